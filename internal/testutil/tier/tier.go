@@ -1,0 +1,55 @@
+// Package tier assigns tests to the unit, integration and full tiers, and lets them wait for conditions.
+//
+// A test belongs to the unit tier unless it calls [Integration] or [Full]. The environment variable
+// SABOT_TIER names the highest tier that may run: unit (the default), integration, or full, for which
+// all is a synonym.
+package tier
+
+import (
+	"fmt"
+	"os"
+	"testing"
+)
+
+type level int
+
+const (
+	unit level = iota
+	integration
+	full
+)
+
+func selected() level {
+	switch name := os.Getenv("SABOT_TIER"); name {
+	case "", "unit":
+		return unit
+	case "integration":
+		return integration
+	case "full", "all":
+		return full
+	default:
+		panic(fmt.Sprintf("SABOT_TIER is %q: use unit, integration, full or all", name))
+	}
+}
+
+// Integration marks a test or subtest that needs MinIO, Kafka, Postgres or DuckDB, or that builds
+// programs and kills them. Call it from a _test.go file, where make test-integration looks for it.
+func Integration(t testing.TB) {
+	t.Helper()
+	if selected() < integration {
+		t.Skip("integration tier: run make test-integration, or set SABOT_TIER=integration")
+	}
+}
+
+// Full marks a test or subtest that needs any other tool, is slow, or asserts elapsed time or
+// resident memory.
+func Full(t testing.TB) {
+	t.Helper()
+	if !IsFull() {
+		t.Skip("full tier: run make test-full, or set SABOT_TIER=full")
+	}
+}
+
+// IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds,
+// or to add an assertion about elapsed time.
+func IsFull() bool { return selected() == full }
