@@ -16,6 +16,13 @@ type Reply struct {
 	LagSeconds float64     `json:"lag_seconds"` // for how long the oldest of them has waited
 	Finished   bool        `json:"finished"`    // the input has ended for good
 	Why        run.TurnEnd `json:"why"`         // reason why the turn has ended
+
+	LateRows       int64 `json:"late_rows"`        // in all invocations
+	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
+	NewLateRows    int64 `json:"new_late_rows"`    // in this invocation
+	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
+	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
+	Warnings string `json:"warnings,omitempty"`
 }
 
 func replyOf(res run.Result) Reply {
@@ -26,6 +33,12 @@ func replyOf(res run.Result) Reply {
 		LagSeconds: res.Lag.Seconds(),
 		Finished:   res.Finished,
 		Why:        res.End,
+
+		LateRows:       res.Late,
+		DeadLetters:    res.Dead,
+		NewLateRows:    res.NewLate,
+		NewDeadLetters: res.NewDead,
+		Warnings:       res.Warnings(),
 	}
 }
 
@@ -41,6 +54,19 @@ func (r Reply) record(to io.Writer, job string, committed time.Time) error {
 			metrics = append(metrics, cloudwatch.Metric{Name: "CommitAgeSeconds", Unit: "Seconds", Value: age})
 		}
 	}
-	fields := map[string]any{"rows": r.Rows, "epoch": r.Epoch, "lag_rows": r.LagRows, "finished": r.Finished, "why": r.Why}
+	fields := map[string]any{
+		"rows":             r.Rows,
+		"epoch":            r.Epoch,
+		"lag_rows":         r.LagRows,
+		"finished":         r.Finished,
+		"why":              r.Why,
+		"late_rows":        r.LateRows,
+		"dead_letters":     r.DeadLetters,
+		"new_late_rows":    r.NewLateRows,
+		"new_dead_letters": r.NewDeadLetters,
+	}
+	if r.Warnings != "" {
+		fields["warnings"] = r.Warnings
+	}
 	return cloudwatch.Write(to, job, now, fields, metrics...)
 }

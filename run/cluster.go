@@ -242,6 +242,9 @@ func (r *localRun) beginOnce(ctx context.Context) (*bind.Graph, *pb.Root, objsto
 	if err := r.claim(ctx, old, root); err != nil {
 		return nil, nil, "", r.result(old), err
 	}
+	if r.initial == nil {
+		r.initial = new(resultOf(root))
+	}
 	r.resumes = old != nil && old.FinishedUs == 0 && old.Run == root.Run && old.Fingerprint == root.Fingerprint
 	return graph, root, version, Result{}, nil
 }

@@ -195,6 +195,9 @@ func execute[P any](ctx context.Context, cl commandLine[P], stdout, stderr io.Wr
 		show(ctx, stdout, stats)
 	}
 	res, err := Run(ctx, build(cl.Params), r.opt)
+	if err != nil || !res.Finished { // the closing message of a finished job includes the warnings
+		fmt.Fprint(stdout, res.Warnings())
+	}
 	var sig signalError
 	switch {
 	case errors.As(err, &sig):

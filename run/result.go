@@ -22,9 +22,9 @@ type Result struct {
 	// Committed is when the last checkpoint was committed; zero if there is none.
 	Committed time.Time
 	RowsRead  int64
-	Late      int64 // rows that were too late for all their windows
-	// TooLate lists the operators with such rows. Reopened is set if some of their windows were closed by
-	// the end of earlier input.
+	Late      int64 // rows that arrived too late for a window, a join or a deduplication
+	// TooLate lists the operators with such rows. Reopened is set if the end of earlier input had
+	// closed some of their state.
 	TooLate  []string
 	Reopened bool
 	Dead     int64 // rows in dead letters
@@ -38,6 +38,9 @@ type Result struct {
 	Lag     time.Duration
 	LagRows int64
 	Sources []SourceResult
+	// Late and Dead are totals since the job's first start. NewLate and NewDead are the parts of them
+	// that this call committed.
+	NewLate, NewDead int64
 
 	freshDeletes string // end of a sentence that lists the outputs --fresh would delete
 }
@@ -55,6 +58,9 @@ type SourceResult struct {
 // result returns the Result of a committed root, which may be nil.
 func (r *localRun) result(root *pb.Root) Result {
 	res := resultOf(root)
+	if r.initial != nil && r.initial.Run == res.Run {
+		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
+	}
 	if res.Dead > 0 {
 		res.DeadAt = r.deadLettersAt(res.Run)
 	}
@@ -130,24 +136,41 @@ func (r Result) String() string {
 		}
 	}
 	b.WriteByte('\n')
+	return b.String() + r.Warnings()
+}
+
+// Warnings describes the input that is missing from the results, such as late rows and dead letters,
+// with one line for each cause. It returns an empty string if nothing is missing.
+func (r Result) Warnings() string {
+	var b strings.Builder
 	if r.Late > 0 {
-		fmt.Fprintf(&b, "%s came too late for the windows of %s. To include such rows, increase MaxDelay or "+
-			"Lateness, or add a late output.\n", plural(r.Late, "row"), strings.Join(r.TooLate, " and "))
+		fmt.Fprintf(&b, "%s came too late for %s%s, so results may be incomplete. To include such rows, increase "+
+			"the source's max_delay (MaxDelay in Go) or the window's lateness.\n",
+			plural(r.Late, "row"), strings.Join(r.TooLate, " and "), inThisRun(r.NewLate, r.Late))
 		if r.Reopened {
-			b.WriteString("The end of earlier input had closed some of these windows. With --until-idle, they stay open " +
-				"for the next run.\n")
+			b.WriteString("The end of earlier input had closed some windows or joins. With --until-idle, they stay " +
+				"open for the next run.\n")
 		}
 	}
 	if r.Lost > 0 {
 		fmt.Fprintf(&b, "%s no longer existed when the job came to read them, and are missing.\n", plural(r.Lost, "row"))
 	}
 	if r.Dead > 0 {
-		fmt.Fprintf(&b, "The dead letters have %s, with reasons: %s\n", plural(r.Dead, "bad record"), r.DeadAt)
+		fmt.Fprintf(&b, "The dead letters have %s%s, with reasons: %s\n",
+			plural(r.Dead, "bad record"), inThisRun(r.NewDead, r.Dead), r.DeadAt)
 	}
 	for _, s := range r.Sources {
 		b.WriteString(s.unknown())
 	}
 	return b.String()
+}
+
+// inThisRun qualifies a total to which earlier runs have contributed.
+func inThisRun(n, total int64) string {
+	if n == total {
+		return ""
+	}
+	return fmt.Sprintf(" (%s in this run)", grouped(n))
 }
 
 func unknownOf(o *pb.OperatorCounts) map[string]int64 {

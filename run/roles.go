@@ -104,7 +104,10 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 		return nil
 	})
 	door.close()
-	_ = asker.Close() // if this process never led, it is still open
+	_ = asker.Close()                // if this process never led, it is still open
+	if err != nil || !res.Finished { // the closing message of a finished job includes the warnings
+		fmt.Fprint(stdout, res.Warnings())
+	}
 	var sig signalError
 	switch {
 	case errors.As(err, &sig):

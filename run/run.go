@@ -223,6 +223,8 @@ type localRun struct {
 	archived  bool   // the first root names a new archive of splits
 	more      bool   // there is input that can only be read once the job has finished with the earlier one
 
+	initial *Result // the committed counts when this process began to lead; nil until then
+
 	worker atomic.Pointer[worker.Worker] // nil unless this process runs a worker
 	driver atomic.Pointer[coord.Driver]  // nil unless this process runs the coordinator
 	// The coordinator of a worker; nil while it has none.

@@ -202,7 +202,7 @@ func (g scrape) load(l *pb.Load) {
 func (g scrape) root(root *pb.Root) {
 	sum := checkpoint.Summarize(root)
 	g.emit(counter, "rows_read_total", "Committed rows read from sources.", float64(sum.RowsRead))
-	g.emit(counter, "rows_late_total", "Committed rows that were too late for all their windows.",
+	g.emit(counter, "rows_late_total", "Committed rows that arrived too late for an operator.",
 		float64(sum.RowsLate))
 	g.emit(counter, "dead_letters_total", "Committed dead letters: rows and records that could not be processed.",
 		float64(sum.RowsDead))

@@ -1,0 +1,139 @@
+package run
+
+import (
+	"encoding/csv"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/jobfile"
+)
+
+// csvJob is a job file that is run repeatedly. Its sources are CSV files with the columns at, k and v.
+// It publishes the changes of the operator r.
+type csvJob struct {
+	t         *testing.T
+	dir       string
+	sources   []string
+	operators []string
+	files     int
+	printed   string // by the last run
+}
+
+func newCSVJob(t *testing.T, operators ...string) *csvJob {
+	t.Parallel()
+	return &csvJob{t: t, dir: t.TempDir(), operators: operators}
+}
+
+// source declares a source. The url is relative to the source's folder, and may be followed by options.
+func (j *csvJob) source(name, url, options string) *csvJob {
+	j.sources = append(j.sources, fmt.Sprintf("%s: {file: {url: %s/%[1]s/%[3]s, columns: {%s}}, %s}",
+		name, j.dir, url, "at: timestamp, k: string, v: int64", options))
+	return j
+}
+
+// timed declares sources with an event time that read all files of their folders.
+func (j *csvJob) timed(names ...string) *csvJob {
+	for _, name := range names {
+		j.source(name, "*.csv", "event_time: at")
+	}
+	return j
+}
+
+// add adds a file with rows such as "10:00,x,1" to a source. The files of a job are numbered from 1.
+func (j *csvJob) add(source string, rows ...string) {
+	j.t.Helper()
+	text := "at,k,v\n"
+	for _, row := range rows {
+		text += "2026-01-01T" + row[:5] + ":00Z" + row[5:] + "\n"
+	}
+	j.files++
+	if err := os.MkdirAll(filepath.Join(j.dir, source), 0o700); err != nil {
+		j.t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(j.dir, source, fmt.Sprint(j.files, ".csv")), []byte(text), 0o600); err != nil {
+		j.t.Fatal(err)
+	}
+}
+
+func (j *csvJob) job(struct{}) *sabot.Job {
+	return jobfile.Parse("job.yaml", fmt.Appendf(nil, "job: j\nsources:\n  %s\noperators:\n  %s\n"+
+		"sinks: {out: {from: r, file: {url: %s/out, format: csv, changes: true}}}\n",
+		strings.Join(j.sources, "\n  "), strings.Join(j.operators, "\n  "), j.dir), nil)
+}
+
+// exits runs the job and checks its exit code.
+func (j *csvJob) exits(want int, flags ...string) {
+	j.t.Helper()
+	var stdout, stderr strings.Builder
+	args := append([]string{"job", "--bucket", filepath.Join(j.dir, "bucket"), "--log-level", "error"}, flags...)
+	code := mainWith(j.t.Context(), args, &stdout, &stderr, j.job)
+	if j.printed = stdout.String() + stderr.String(); code != want {
+		j.t.Fatalf("exit code %d, want %d:\n%s", code, want, j.printed)
+	}
+}
+
+func (j *csvJob) untilIdle() {
+	j.t.Helper()
+	j.exits(exitDone, "--until-idle")
+}
+
+// says checks that the last run has printed a message.
+func (j *csvJob) says(want string) {
+	j.t.Helper()
+	if !strings.Contains(j.printed, want) {
+		j.t.Errorf("the output lacks %q:\n%s", want, j.printed)
+	}
+}
+
+// has checks the rows that remain after all published changes, and the number of late rows.
+func (j *csvJob) has(late int64, want ...string) {
+	j.t.Helper()
+	files, _ := filepath.Glob(filepath.Join(j.dir, "out", "*.csv")) // the pattern is valid
+	var inserted []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			j.t.Fatal(err)
+		}
+		rows, err := csv.NewReader(strings.NewReader(string(text))).ReadAll()
+		if err != nil {
+			j.t.Fatal(err)
+		}
+		for _, row := range rows[1:] {
+			if values := strings.Join(row[:len(row)-1], ","); row[len(row)-1] == "insert" {
+				inserted = append(inserted, values)
+			} else {
+				want = append(want, values)
+			}
+		}
+	}
+	slices.Sort(inserted)
+	if slices.Sort(want); !slices.Equal(inserted, want) {
+		j.t.Errorf("inserted %q, want %q including the deleted rows", inserted, want)
+	}
+	if late > 0 {
+		j.says(plural(late, "row") + " came too late")
+	} else if strings.Contains(j.printed, "too late") {
+		j.t.Errorf("no row should be late:\n%s", j.printed)
+	}
+}
+
+func TestShortRunsReportDroppedRows(t *testing.T) {
+	j := newCSVJob(t, "r: {from: a, key_by: k, window: {tumbling: 1h}, aggregate: {n: sum(v)}}").timed("a")
+	j.add("a", "12:00,x,1")
+	j.untilIdle()
+	j.add("a", "10:00,x,1", "12:01,x,oops")
+	j.untilIdle()
+	j.has(1)
+	j.says("dead letters have 1 bad record,")
+	j.add("a", "10:00,x,1", "10:01,x,1")
+	j.untilIdle()
+	j.says(`3 rows came too late for "r" (2 in this run)`)
+	j.exits(exitDone, "--drain")
+	j.says("1 bad record (0 in this run)")
+}
