@@ -96,7 +96,7 @@ type Spec struct {
 	TTLs []TTL
 }
 
-// Store holds the state of one lane. Only the lane's goroutine may use it.
+// Store holds the state of one operator in one lane. Only the lane's goroutine may use it.
 type Store struct {
 	o       Options
 	decoder *rowkey.Decoder
@@ -173,6 +173,9 @@ func (s *Store) register(spec Spec, p Part) handle {
 	s.parts = append(s.parts, x)
 	return handle{s, x}
 }
+
+// InUse reports whether an operator has added any state to the store.
+func (s *Store) InUse() bool { return len(s.parts)+len(s.keys) > 0 }
 
 // Specs returns the specs of all parts.
 func (s *Store) Specs() []Spec {

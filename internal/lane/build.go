@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
 )
 
@@ -332,19 +331,6 @@ func (b *builder) lane(ctx context.Context, st *bind.Stage, i int) error {
 		return err
 	}
 	l.keyDecoder, l.dead.keys = dec, l.keyValues
-	l.store, err = objstate.NewStore(objstate.Options{
-		Ranges:    l.ranges,
-		Watermark: l.low,
-		Fetch:     b.opt.Storage.State(ctx),
-		Open:      b.opt.Storage.Opener(ctx),
-		KeyFields: st.KeyFields,
-		Memory:    b.opt.Memory,
-		Refs:      func() objstate.Snapshot { return snapshot(b.set.root.Load(), st.ID, l.ranges) },
-		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
-	})
-	if err != nil {
-		return err
-	}
 	heads, err := b.wire(ctx, st, &l.lane)
 	if err != nil {
 		return err

@@ -34,8 +34,8 @@ type part struct {
 	ranges       []rowkey.Range // of the lane's partitions
 	places       []Place
 	low          event.Time
-	frozen       *objstate.Frozen
-	froze        time.Duration // time that the lane took to freeze
+	frozen       []*objstate.Frozen // by operator
+	froze        time.Duration      // time that the lane took to freeze
 	rows         []*pendingRows
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
@@ -48,6 +48,11 @@ type part struct {
 	ended        bool
 	remote       []*remoteRows
 	inputs       []position // read positions, for a reader
+}
+
+// copy copies up to about n changed rows of each operator, and reports whether all are copied.
+func (p *part) copy(n int) (done bool) {
+	return !slices.ContainsFunc(p.frozen, func(f *objstate.Frozen) bool { return !f.Copy(n) })
 }
 
 // Place identifies an output among the open ones: at most one is open in each place.
@@ -165,8 +170,8 @@ func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
 
 // encode encodes the state and output rows of a lane.
 func (e *encoded) encode() error {
-	if e.frozen != nil {
-		err := e.frozen.Encode(func(seg []byte, m objstate.Meta) error {
+	for _, f := range e.frozen {
+		err := f.Encode(func(seg []byte, m objstate.Meta) error {
 			e.segments = append(e.segments, segmentBytes{m, seg})
 			return nil
 		})
@@ -282,8 +287,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 		}
 	}
 	var expired []*pb.Expiry
-	if e.frozen != nil {
-		for _, x := range e.frozen.Expired() {
+	for _, f := range e.frozen {
+		for _, x := range f.Expired() {
 			expired = append(expired, &pb.Expiry{Table: x.Table, BeforeUs: int64(x.Before)})
 		}
 	}

@@ -52,7 +52,9 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		}
 		// Evict between two batches, when no operator holds a slot. If that relieves the memory,
 		// the sources must be woken.
-		l.store.Trim()
+		for _, s := range l.states {
+			s.Trim()
+		}
 		if l.room.update() {
 			l.cuts.wake()
 		}
@@ -179,7 +181,7 @@ func (l *keyedLane) copySome() bool {
 		return false
 	}
 	began := l.meter.clock.Now()
-	done := l.copying.frozen.Copy(copyRows)
+	done := l.copying.copy(copyRows)
 	l.copying.froze = max(l.copying.froze, l.meter.clock.Now().Sub(began))
 	if done {
 		l.cuts.add(l.cut, l.copying)

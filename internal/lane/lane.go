@@ -6,7 +6,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/exchange"
-	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
 )
 
@@ -21,12 +20,12 @@ type lane struct {
 	sinks    []*sinkNode
 	shuffles []*localShuffle
 	remotes  []*remoteShuffle
-	store    *objstate.Store // keyed stages only
-	ranges   []rowkey.Range  // of the lane's partitions
-	held     *backlog        // shared by the lanes of the group
-	low      event.Time      // watermark up to which the lane has processed its input
-	ended    bool            // whether all input has been processed
-	touched  *atomic.Bool    // whether a cut would commit more than rows: time has passed, a split has ended
+	states   []*operatorState // keyed stages only
+	ranges   []rowkey.Range   // of the lane's partitions
+	held     *backlog         // shared by the lanes of the group
+	low      event.Time       // watermark up to which the lane has processed its input
+	ended    bool             // whether all input has been processed
+	touched  *atomic.Bool     // whether a cut would commit more than rows: time has passed, a split has ended
 }
 
 // operatorTime is the time that an operator has taken.
@@ -58,8 +57,8 @@ func (l *lane) freeze(n exchange.Cut) (*part, error) {
 	}
 	l.dropped = 0
 	l.touched.Store(false)
-	if l.store != nil {
-		p.frozen = l.store.Freeze(l.low, uint64(n))
+	for _, s := range l.states {
+		p.frozen = append(p.frozen, s.Freeze(l.low, uint64(n)))
 	}
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {

@@ -132,7 +132,7 @@ func (s *Set) failed(err error) {
 }
 
 // Close waits for the lanes, whose context must have ended, and releases their memory. It returns
-// the statistics of each keyed lane, and an error if a source could not close its clients. Nothing
+// the statistics of each store, and an error if a source could not close its clients. Nothing
 // reads any more, so nothing is lost by that.
 func (s *Set) Close() (stats []objstate.Stats, err error) {
 	s.goroutines.Wait()
@@ -141,8 +141,10 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 		in.Drain()
 	}
 	for _, l := range s.keyed {
-		stats = append(stats, l.store.Stats())
-		l.store.Close()
+		for _, state := range l.states {
+			stats = append(stats, state.Stats())
+			state.Close()
+		}
 	}
 	return stats, err
 }
@@ -260,9 +262,11 @@ func (s *Set) Ended() bool { return s.progress.ended() }
 // TTLs returns the TTLs of a table, as the operators declare them.
 func (s *Set) TTLs(table string) []objstate.TTL {
 	for _, l := range s.keyed {
-		for _, spec := range l.store.Specs() {
-			if spec.Name == table {
-				return spec.TTLs
+		for _, state := range l.states {
+			for _, spec := range state.Specs() {
+				if spec.Name == table {
+					return spec.TTLs
+				}
 			}
 		}
 	}

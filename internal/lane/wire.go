@@ -90,8 +90,14 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 	if err != nil {
 		return fail(err)
 	}
+	state := &operatorState{}
+	if l.stage > 0 {
+		if state, err = b.state(ctx, l); err != nil {
+			return fail(err)
+		}
+	}
 	op, err := kind.Open(&n.Node, operators.Lane{
-		Store:  l.store,
+		Store:  state.Store,
 		Now:    b.opt.Clock.Now,
 		Closed: checkpoint.ClosedOf(b.root, spec.Name),
 		Latest: b.latest,
@@ -106,6 +112,9 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 	}
 	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key}
 	node.to, node.late = b.splitLate(to[spec.ID])
+	if state.Store != nil && state.InUse() {
+		state.node, l.states = node, append(l.states, state)
+	}
 	node.ask()
 	node.useDictionaries()
 	node.dropRowData()

@@ -38,7 +38,7 @@ type Config struct {
 	// sources wait. 0: 256 MiB.
 	Unread int64
 
-	// OnState receives the statistics of each keyed lane when a group stops. May be nil.
+	// OnState receives the statistics of each store when a group stops. May be nil.
 	OnState func(StateStats)
 	// Hold makes the sources wait until a cut releases them.
 	Hold bool
