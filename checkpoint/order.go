@@ -1,6 +1,10 @@
 package checkpoint
 
-import "github.com/sabot-stream/sabot/checkpoint/pb"
+import (
+	"fmt"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
 
 // Publishable returns the outputs of root that a group may publish now. done reports whether it has
 // published one already, which the root lists until the next cut.
@@ -41,3 +45,6 @@ func Publishable(root *pb.Root, group uint32, ordered map[string]bool, done func
 	}
 	return now
 }
+
+// GroupRange returns the range of the outputs that all lanes of a group share.
+func GroupRange(group uint32) string { return fmt.Sprintf("g%d", group) }

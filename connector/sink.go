@@ -15,7 +15,7 @@ type OutputID struct {
 	Job    string
 	Run    string // random; chosen when a job starts with empty state
 	Sink   string // the sink node's name
-	Range  string // the key range, or the lane of a source stage, that wrote the output
+	Range  string // the key range, source lane or worker that wrote the output
 	Number uint64 // the cut that opened the output; rises
 	// Opened is the time at which the output was opened, before its first row was published. Zero if it
 	// is not known. It identifies nothing.
@@ -74,16 +74,65 @@ type Ordered interface {
 	Ordered()
 }
 
-// OpColumn is the text column with the kind of change in the rows of an UpsertSink: insert, update or
-// delete. A sink does not write it.
+// Transactional is an Ordered sink that applies each output atomically. The engine puts the rows of
+// all lanes of a worker into one output, so with one worker a reader sees whole checkpoints.
+type Transactional interface {
+	Ordered
+	// Transactional reports whether this applies to the sink as it is configured.
+	Transactional() bool
+}
+
+// IsTransactional reports whether a sink takes one output per worker instead of one per lane.
+func IsTransactional(sink any) bool {
+	s, ok := sink.(Transactional)
+	return ok && s.Transactional()
+}
+
+// OpColumn is the string column with the kind of change in the rows of an UpsertSink. A sink does
+// not write it. If the column is missing or null, the row is written.
 const OpColumn = "_op"
 
-// UpsertSink is a Sink whose rows can replace and delete one another. It takes results that change: for
-// each checkpoint, it gets at most one row of a key, which OpColumn says to write or to delete.
+// The values of OpColumn.
+const (
+	OpInsert = "insert" // writes the row
+	OpUpdate = "update" // writes the row, whose key had another row before
+	OpDelete = "delete" // deletes the row's key; the other columns may be null
+	// OpTruncate deletes every row in the destination, including earlier rows of the same output.
+	// All other columns are null. Only a Truncater gets it.
+	OpTruncate = "truncate"
+)
+
+// OpAt returns the kind of change of a row, given the index of OpColumn. It returns "" if the index
+// is negative, the value is null, or the column does not hold strings.
+func OpAt(rows arrow.RecordBatch, column, row int) string {
+	if column >= 0 {
+		if ops, ok := rows.Column(column).(*array.String); ok && ops.IsValid(row) {
+			return ops.Value(row)
+		}
+	}
+	return ""
+}
+
+// UpsertSink is a Sink whose rows replace and delete one another by key, as OpColumn says. An
+// output may hold several rows of a key; the last one wins.
 type UpsertSink interface {
 	Sink
 	// UpsertKey returns the columns that identify a row. Without any, the sink can only add rows.
 	UpsertKey() []string
+}
+
+// Truncater is an UpsertSink that can apply OpTruncate. It must also be Transactional, so that a
+// truncate is ordered with the rows of all lanes.
+type Truncater interface {
+	UpsertSink
+	// CanTruncate reports whether the sink, as it is configured, applies OpTruncate.
+	CanTruncate() bool
+}
+
+// CanTruncate reports whether a sink applies OpTruncate.
+func CanTruncate(sink any) bool {
+	s, ok := sink.(Truncater)
+	return ok && s.CanTruncate()
 }
 
 // Roller is a Sink that determines when an output is closed. The default is after 128 MiB, after

@@ -26,6 +26,10 @@ import (
 // has died and has no successor. Until then, consumers that read only committed records wait.
 const transactionTimeout = time.Minute
 
+// longTransactionTimeout applies to the retry of an output that needs longer. It is the most that
+// brokers allow by default (transaction.max.timeout.ms).
+const longTransactionTimeout = 15 * time.Minute
+
 // TLS encrypts connections. The zero value checks the brokers' certificates with the system's
 // authorities.
 type TLS struct {

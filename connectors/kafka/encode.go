@@ -8,14 +8,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/formats"
 )
 
 // OpColumn is the column by which a row says that it deletes its key in a compacted topic: its value
 // is then OpDelete.
 const (
-	OpColumn = "_op"
-	OpDelete = "delete"
+	OpColumn = connector.OpColumn
+	OpDelete = connector.OpDelete
 )
 
 // encoder turns rows into records.
@@ -26,6 +27,7 @@ type encoder struct {
 	op           int  // position of OpColumn, if it is applied; otherwise -1
 	debezium     bool // values are changes of rows
 	compacted    bool
+	truncate     func() error // applies connector.OpTruncate; nil: such rows are skipped
 }
 
 // projection is a selection of the columns of a batch.
@@ -85,41 +87,63 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 	return e, nil
 }
 
-// records passes a record for each row to send. The records keep their memory until they are sent.
+// records passes the records of all rows to send. The records keep their memory until they are sent.
 func (e *encoder) records(ctx context.Context, rows arrow.RecordBatch, send func(*kgo.Record)) error {
-	values, err := encodeAll(ctx, e.value, e.values, rows)
-	if err != nil {
-		return err
+	if e.op < 0 {
+		return e.encode(ctx, rows, false, send)
 	}
+	// Encode runs of writes and of deletes separately: the format may reject the nulls of a delete.
+	for from, to, n := 0, 0, int(rows.NumRows()); from < n; from = to {
+		op := connector.OpAt(rows, e.op, from)
+		for to = from + 1; to < n && sameKind(op, connector.OpAt(rows, e.op, to)); {
+			to++
+		}
+		var err error
+		if op != connector.OpTruncate {
+			run := rows.NewSlice(int64(from), int64(to))
+			err = e.encode(ctx, run, op == OpDelete, send)
+			run.Release()
+		} else if e.truncate != nil {
+			err = e.truncate()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sameKind reports whether two changes both write, both delete or both truncate.
+func sameKind(a, b string) bool {
+	return (a == OpDelete) == (b == OpDelete) && (a == connector.OpTruncate) == (b == connector.OpTruncate)
+}
+
+// encode sends the records of rows that all write, or all delete.
+func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bool, send func(*kgo.Record)) error {
 	keys, err := encodeAll(ctx, e.key, e.keys, rows)
+	var values *formats.Messages
+	if err == nil && (!deletes || e.debezium) {
+		values, err = encodeAll(ctx, e.value, e.values, rows)
+	}
 	if err != nil {
 		return err
-	}
-	var ops *array.String
-	if e.op >= 0 {
-		ops, _ = rows.Column(e.op).(*array.String) // another column of this name has no deletes
 	}
 	records := make([]kgo.Record, rows.NumRows())
 	for i := range records {
-		r, op := &records[i], ""
-		if ops != nil && !ops.IsNull(i) {
-			op = ops.Value(i)
-		}
+		r := &records[i]
 		if keys != nil {
 			r.Key = keys.At(i)
 		}
-		if e.debezium {
-			r.Value = change(op, values.At(i))
-			send(r)
-			if op == OpDelete && e.compacted { // so that the broker can forget the key
-				send(&kgo.Record{Key: r.Key})
-			}
-			continue
-		}
-		if op != OpDelete {
+		if values != nil {
 			r.Value = values.At(i)
 		}
+		if e.debezium {
+			r.Value = change(connector.OpAt(rows, e.op, i), r.Value)
+		}
 		send(r)
+		if e.debezium && deletes && e.compacted { // so that the broker can forget the key
+			send(&kgo.Record{Key: r.Key})
+		}
 	}
 	return nil
 }
@@ -129,7 +153,7 @@ func change(op string, row []byte) []byte {
 	switch op {
 	case OpDelete:
 		return fmt.Appendf(nil, `{"before":%s,"after":null,"op":"d"}`, row)
-	case "update":
+	case connector.OpUpdate:
 		return fmt.Appendf(nil, `{"before":null,"after":%s,"op":"u"}`, row)
 	}
 	return fmt.Appendf(nil, `{"before":null,"after":%s,"op":"c"}`, row)

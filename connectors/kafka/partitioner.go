@@ -19,8 +19,15 @@ func (nullIsKeyOfTopic) RequiresConsistency(*kgo.Record) bool { return true }
 
 // Partition implements kgo.TopicPartitioner.
 func (p nullIsKeyOfTopic) Partition(r *kgo.Record, n int) int {
+	if r.Context != nil && r.Context.Value(keepPartition{}) != nil {
+		return int(r.Partition)
+	}
 	if r.Key == nil {
 		r = &kgo.Record{Key: []byte{}}
 	}
 	return p.by.Partition(r, n)
 }
+
+// keepPartition is the context key of a record whose partition is already set. A tombstone must go
+// where the old value is, even if the topic has gained partitions since.
+type keepPartition struct{}

@@ -88,7 +88,7 @@ func numberGroup(o connector.OutputID) string {
 }
 
 // openPublisher opens the publisher of a range.
-func (s *Sink) openPublisher(ctx context.Context, id connector.OutputID) (*publisher, error) {
+func (s *Sink) openPublisher(ctx context.Context, id connector.OutputID, timeout time.Duration) (*publisher, error) {
 	p := &publisher{
 		txn:    transactionalID(id),
 		group:  numberGroup(id),
@@ -102,7 +102,7 @@ func (s *Sink) openPublisher(ctx context.Context, id connector.OutputID) (*publi
 	}
 	p.client, err = s.connection().dial(s.log.Load(), append(s.producer(l.batch),
 		kgo.TransactionalID(p.txn),
-		kgo.TransactionTimeout(transactionTimeout),
+		kgo.TransactionTimeout(timeout),
 		kgo.ConnIdleTimeout(idleRange/2), // less than that of brokers
 		kgo.WithHooks(p),
 	)...)
@@ -223,11 +223,11 @@ func (p *publisher) publish(ctx context.Context, id connector.OutputID, produce 
 	if err != nil {
 		return err
 	}
-	if n == 0 {
-		return nil // without records, the broker has no transaction to end
-	}
 	if err := p.writeNumber(ctx, number); err != nil {
 		return fmt.Errorf("add the output's number to the transaction: %w", err)
+	}
+	if n == 0 {
+		return p.commitEmpty(ctx)
 	}
 	if err := p.test.at(beforeCommit); err != nil {
 		return err
@@ -243,6 +243,18 @@ func (p *publisher) publish(ctx context.Context, id connector.OutputID, produce 
 	}
 	p.last, p.doubtful = number, false
 	return p.test.at(afterCommit)
+}
+
+// commitEmpty commits a transaction that has only the output's number. The truncation of an empty
+// topic needs it, or a retry would delete later rows. The client does not know that such a
+// transaction exists, so the next output gets a new publisher.
+func (p *publisher) commitEmpty(ctx context.Context) error {
+	p.disconnected.Store(true)
+	producer, epoch, err := p.client.ProducerID(ctx)
+	if err != nil {
+		return err
+	}
+	return p.endTransaction(ctx, producer, epoch, committed)
 }
 
 // produce sends the records of an output and waits until the brokers have stored them. It returns

@@ -141,7 +141,7 @@ func (c *crashes) publishRange(ctx context.Context, index int) error {
 			}
 			if p == nil {
 				var err error
-				if p, err = sink.openPublisher(ctx, id); err != nil {
+				if p, err = sink.openPublisher(ctx, id, transactionTimeout); err != nil {
 					time.Sleep(10 * time.Millisecond) // fenced by a rival while opening
 					continue
 				}
@@ -193,7 +193,7 @@ func wake(ctx context.Context, p *publisher) {
 func (c *crashes) rival(ctx context.Context, id connector.OutputID, delay time.Duration) {
 	time.Sleep(delay)
 	sink := &Sink{Brokers: c.brokers, Topic: c.topic}
-	p, err := sink.openPublisher(ctx, id)
+	p, err := sink.openPublisher(ctx, id, transactionTimeout)
 	if err != nil {
 		return
 	}

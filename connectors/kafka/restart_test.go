@@ -99,7 +99,7 @@ func publishUntil(ctx context.Context, stop <-chan struct{}, brokers []string, t
 			if rand.IntN(2) == 0 {
 				opening, stop = context.WithTimeout(ctx, time.Duration(rand.IntN(60))*time.Millisecond)
 			}
-			p, err = sink.openPublisher(opening, id)
+			p, err = sink.openPublisher(opening, id, transactionTimeout)
 			stop()
 		}
 		if err == nil {

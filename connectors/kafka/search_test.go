@@ -38,7 +38,7 @@ func TestOutputBehindOpenTransaction(t *testing.T) {
 	}
 	sink := &Sink{Brokers: brokers, Topic: topic}
 	id := connector.OutputID{Job: "job", Run: topic, Sink: "sink", Range: "r", Number: 1, Opened: time.Now()}
-	p, err := sink.openPublisher(t.Context(), id)
+	p, err := sink.openPublisher(t.Context(), id, transactionTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestOldBrokers(t *testing.T) {
 	sink := &Sink{Brokers: c.ListenAddrs(), Topic: testTopic}
 	for n := range uint64(2) {
 		id := connector.OutputID{Job: "job", Run: "run", Sink: "sink", Range: "r", Number: n + 1, Opened: time.Now()}
-		p, err := sink.openPublisher(t.Context(), id)
+		p, err := sink.openPublisher(t.Context(), id, transactionTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}

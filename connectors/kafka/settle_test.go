@@ -33,7 +33,7 @@ func TestForgottenTransaction(t *testing.T) {
 			}
 			return nil
 		}}
-		if _, err := f.sink.openPublisher(t.Context(), f.id); !errors.Is(err, errCrash) {
+		if _, err := f.sink.openPublisher(t.Context(), f.id, transactionTimeout); !errors.Is(err, errCrash) {
 			t.Fatalf("step %d is not reached: %v", stop, err)
 		}
 	}
@@ -134,7 +134,7 @@ func newForgotten(t *testing.T) *forgotten {
 // publish publishes the output with a new publisher.
 func (f *forgotten) publish() {
 	f.t.Helper()
-	p, err := f.sink.openPublisher(f.t.Context(), f.id)
+	p, err := f.sink.openPublisher(f.t.Context(), f.id, transactionTimeout)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -85,6 +85,7 @@ type rangePublisher struct {
 
 	mu        sync.Mutex // held while an output is published
 	publisher *publisher
+	slow      bool // the last attempt outlasted its transaction
 }
 
 // idleRange is the time after which the connections of a range without outputs are closed. When
@@ -174,8 +175,12 @@ func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array
 	if r.publisher != nil && r.publisher.disconnected.Load() {
 		r.close()
 	}
+	timeout := transactionTimeout
+	if r.slow {
+		timeout, r.slow = longTransactionTimeout, false
+	}
 	if r.publisher == nil {
-		if r.publisher, err = s.openPublisher(ctx, id); err != nil {
+		if r.publisher, err = s.openPublisher(ctx, id, timeout); err != nil {
 			return fmt.Errorf("publish to topic %q: %w", s.Topic, err)
 		}
 	}
@@ -183,7 +188,11 @@ func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array
 	if err != nil {
 		return err
 	}
+	began := time.Now()
 	err = r.publisher.publish(ctx, id, func(send func(*kgo.Record)) error {
+		if s.CanTruncate() {
+			encode.truncate = func() error { return s.truncate(ctx, r.publisher.client, send) }
+		}
 		for rows.Next() {
 			if err := encode.records(ctx, rows.RecordBatch(), send); err != nil {
 				return err
@@ -194,7 +203,11 @@ func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array
 	if err != nil {
 		r.publisher.abandon()
 		r.publisher = nil
+		r.slow = time.Since(began) > transactionTimeout
 		return fmt.Errorf("publish to topic %q: %w", s.Topic, err)
+	}
+	if timeout != transactionTimeout {
+		r.close()
 	}
 	return nil
 }

@@ -73,6 +73,9 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 			held:   l.held,
 			codes:  connector.TakesDictionaries(spec.Impl),
 		}
+		if connector.IsTransactional(spec.Impl) {
+			s.place.Range = checkpoint.GroupRange(b.set.group)
+		}
 		l.sinks = append(l.sinks, s)
 		return s, nil
 	case spec.Sink != nil:

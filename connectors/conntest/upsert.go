@@ -1,0 +1,120 @@
+package conntest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// Upserts checks a sink with a key, including truncation if the sink supports it. The sink gets the
+// string columns k, which must be its key, and v. Its destination must be empty. Content returns
+// the current v of each k, as a consumer sees it.
+func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]string) {
+	t.Helper()
+	type step struct {
+		number  uint64
+		changes string
+		want    map[string]string
+	}
+	steps := []step{
+		{2, "insert a 1, insert b 2, update a 3, insert c 4, delete c", map[string]string{"a": "3", "b": "2"}},
+		{3, "delete a, delete x, delete b, insert b 5, insert d 6", map[string]string{"b": "5", "d": "6"}},
+	}
+	if connector.CanTruncate(sink) {
+		if !connector.IsTransactional(sink) {
+			t.Error("a sink that can truncate must be transactional")
+		}
+		const twice = "insert e 7, truncate, insert f 8, truncate, insert b 9, insert g 1, delete g"
+		steps = append([]step{{1, "truncate", nil}}, steps...)
+		steps = append(steps,
+			step{4, twice, map[string]string{"b": "9"}},
+			step{5, "insert h 2", map[string]string{"b": "9", "h": "2"}},
+			step{4, twice, map[string]string{"b": "9", "h": "2"}}, // a retry deletes nothing
+			step{6, "truncate", nil})
+	}
+	for i, s := range steps {
+		rows, id := changeRows(t, s.changes), firstID()
+		if c, ok := sink.(connector.Checker); ok && i == 0 {
+			if err := c.Check(t.Context(), env(0), rows.Schema()); err != nil {
+				t.Fatalf("Check: %v", err)
+			}
+		}
+		if r, ok := sink.(connector.Refuser); ok {
+			if refused, err := r.Refused(t.Context(), rows); err != nil || len(refused) > 0 {
+				t.Fatalf("%s: refused %+v, error %v", s.changes, refused, err)
+			}
+		}
+		id.Number = s.number
+		publish(t, sink, id, rows)
+		if diff := cmp.Diff(s.want, content(), cmpopts.EquateEmpty()); diff != "" {
+			t.Fatalf("after output %d (%s): content (-want +got):\n%s", s.number, s.changes, diff)
+		}
+	}
+}
+
+// changeRows parses changes such as "insert a 1, delete b". Missing values are null.
+func changeRows(t *testing.T, changes string) arrow.RecordBatch {
+	var fields []arrow.Field
+	for _, name := range []string{connector.OpColumn, "k", "v"} {
+		fields = append(fields, arrow.Field{Name: name, Type: arrow.BinaryTypes.String, Nullable: true})
+	}
+	b := array.NewRecordBuilder(memory.DefaultAllocator, arrow.NewSchema(fields, nil))
+	defer b.Release()
+	for change := range strings.SplitSeq(changes, ",") {
+		values := strings.Fields(change)
+		for i, column := range b.Fields() {
+			if i < len(values) {
+				column.(*array.StringBuilder).Append(values[i])
+			} else {
+				column.AppendNull()
+			}
+		}
+	}
+	rows := b.NewRecordBatch()
+	t.Cleanup(rows.Release)
+	return rows
+}
+
+// Refusals checks that values which a destination cannot hold never block a job. The sink must
+// refuse exactly the rows at the indexes in bad, each once and with a reason, and publish the
+// others. It must refuse the same rows when the output is retried after it was published.
+func Refusals(t *testing.T, sink connector.Refuser, rows arrow.RecordBatch, bad ...int) {
+	t.Helper()
+	for range 2 {
+		if diff := cmp.Diff(bad, publishAccepted(t, sink, rows), cmpopts.EquateEmpty()); diff != "" {
+			t.Fatalf("refused rows (-want +got):\n%s", diff)
+		}
+	}
+}
+
+// publishAccepted publishes rows as the engine does, and returns the indexes of the refused ones.
+func publishAccepted(t *testing.T, sink connector.Sink, rows arrow.RecordBatch) (bad []int) {
+	t.Helper()
+	var refused []connector.Refusal
+	if r, ok := sink.(connector.Refuser); ok {
+		var err error
+		if refused, err = r.Refused(t.Context(), rows); err != nil {
+			t.Fatalf("Refused: %v", err)
+		}
+	}
+	for i, r := range refused {
+		if r.Reason == "" || i > 0 && r.Row <= refused[i-1].Row {
+			t.Fatalf("refusals must have reasons and ascending rows: %+v", refused)
+		}
+		bad = append(bad, r.Row)
+	}
+	id := firstID()
+	for _, part := range connector.Accepted(rows, refused) {
+		publish(t, sink, id, part)
+		part.Release()
+		id.Number++
+	}
+	return bad
+}
