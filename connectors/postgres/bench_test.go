@@ -32,7 +32,7 @@ func BenchmarkCopyText(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer rows.Release()
-		c := &copyText{rows: rows, columns: []int{0, 1, 2, 3}, whole: memory}
+		c := &copyText{rows: rows, columns: []boundColumn{{index: 0}, {index: 1}, {index: 2}, {index: 3}}, whole: memory}
 		size = 0
 		for err == nil {
 			var n int

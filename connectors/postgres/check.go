@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,8 +85,12 @@ func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema)
 	} else {
 		schema = t.schema
 		s.checkColumns(&f, t, rows, columns)
-		s.checkKey(&f, t)
-		if err := s.checkRights(ctx, db, &f, t, op >= 0); err != nil {
+		d, err := s.describe(ctx, db)
+		if err != nil {
+			return err
+		}
+		s.checkKey(&f, t, d)
+		if err := s.checkRights(ctx, db, &f, t, d, op >= 0); err != nil {
 			return err
 		}
 	}
@@ -143,8 +148,7 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 		case c == nil:
 			f.add(fmt.Sprintf("alter table %s add column %s %s", plain(t.schema, t.name), plain(field.Name),
 				typeFor(field.Type)), "table %s has no column %q", s.Table, field.Name)
-		case c.computed:
-			f.add("", "column %q of table %s is generated from others: leave it out in a select", field.Name, s.Table)
+		case c.computed: // the table computes the value itself
 		case !c.accepts(field.Type):
 			f.add("", "column %q of table %s is %s, which cannot hold the rows' %s: convert it in a select",
 				field.Name, s.Table, c.sqlType, field.Type)
@@ -159,12 +163,12 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 }
 
 // checkKey checks that the database enforces the key, which "on conflict" requires.
-func (s *Sink) checkKey(f *findings, t *table) {
+func (s *Sink) checkKey(f *findings, t *table, d *destination) {
 	if len(s.Key) == 0 {
 		return
 	}
 	want := slices.Sorted(slices.Values(s.Key))
-	if !slices.ContainsFunc(t.unique, func(u []string) bool {
+	if !d.defers(s.Key) && !slices.ContainsFunc(t.unique, func(u []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(u)), want)
 	}) {
 		f.add(fmt.Sprintf("create unique index on %s (%s)", plain(t.schema, t.name), list(s.Key)),
@@ -178,25 +182,17 @@ func (s *Sink) checkKey(f *findings, t *table) {
 	}
 }
 
-func (s *Sink) checkRights(ctx context.Context, db *pgx.Conn, f *findings, t *table, deletes bool) error {
+func (s *Sink) checkRights(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination, deletes bool) error {
 	rights := []string{"insert"}
 	if len(s.Key) > 0 {
 		rights = append(rights, "select", "update")
 		if deletes {
 			rights = append(rights, "delete")
 		}
-		var may bool
-		var name string
-		err := db.QueryRow(ctx,
-			"select has_database_privilege(current_database(), 'temporary'), current_database()::text").
-			Scan(&may, &name)
-		if err != nil {
-			return fmt.Errorf("read the rights on the database: %w", err)
-		}
-		if !may {
-			f.add(fmt.Sprintf("grant temporary on database %s to %s", plain(name), plain(db.Config().User)),
-				"user %s may not create temporary tables", db.Config().User)
-		}
+	}
+	if user := db.Config().User; !d.temporary { // needed to merge rows, and to find those that do not fit
+		f.add(fmt.Sprintf("grant temporary on database %s to %s", plain(cmp.Or(db.Config().Database, user)), plain(user)),
+			"user %s may not create temporary tables", user)
 	}
 	return needs(ctx, db, f, t, rights...)
 }

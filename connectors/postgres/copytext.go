@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/connector"
 )
 
 // copyText is the data of a COPY in the text format, made from rows as they are read. The server
@@ -20,13 +22,15 @@ import (
 // enums and domains.
 type copyText struct {
 	rows    array.RecordReader
-	columns []int // the columns to write
-	number  bool  // append a column with the number of the row
-	rec     arrow.RecordBatch
-	row     int // next row of rec
-	written int64
-	buf     []byte // text that has not been read yet
-	whole   []byte // the memory of buf
+	columns []boundColumn
+	// merge is set if the rows are staged for it. They then end with two more columns: whether the
+	// row is a delete, and its number. Deletes and truncates are recorded in merge.
+	merge *merge
+	op    int // index of connector.OpColumn, or -1
+	rec   arrow.RecordBatch
+	row   int    // next row of rec
+	buf   []byte // text that has not been read yet
+	whole []byte // the memory of buf
 }
 
 // Read implements io.Reader.
@@ -52,19 +56,74 @@ func (c *copyText) Read(p []byte) (int, error) {
 func (c *copyText) encode(size int) {
 	b := c.whole[:0]
 	for ; c.row < int(c.rec.NumRows()) && len(b) < size; c.row++ {
-		for i, col := range c.columns {
-			if i > 0 {
-				b = append(b, '\t')
-			}
-			b = appendValue(b, c.rec.Column(col), c.row)
+		if c.merge == nil {
+			b = append(appendRow(b, c.columns, c.rec, c.row, false), '\n')
+			continue
 		}
-		if c.number {
-			b = strconv.AppendInt(append(b, '\t'), c.written, 10)
+		c.merge.rows++
+		switch op := connector.OpAt(c.rec, c.op, c.row); {
+		case op == connector.OpTruncate:
+			c.merge.from = c.merge.rows + 1
+			continue
+		case op != connector.OpDelete:
+			b = append(appendRow(b, c.columns, c.rec, c.row, false), "\tf\t"...)
+		case nullKey(c.columns, c.rec, c.row) != "":
+			continue // the table has no such row
+		default:
+			c.merge.deletes = true
+			b = append(appendRow(b, c.columns, c.rec, c.row, true), "\tt\t"...)
 		}
-		b = append(b, '\n')
-		c.written++
+		b = append(strconv.AppendInt(b, c.merge.rows, 10), '\n')
 	}
 	c.buf, c.whole = b, b
+}
+
+// nullKey returns the name of a key column that is null in a row, or "".
+func nullKey(columns []boundColumn, rec arrow.RecordBatch, row int) string {
+	for i := range columns {
+		if c := &columns[i]; c.key && rec.Column(c.index).IsNull(row) {
+			return c.name
+		}
+	}
+	return ""
+}
+
+// appendRow appends the values of a row. With keyOnly, columns outside the key are null.
+func appendRow(b []byte, columns []boundColumn, rec arrow.RecordBatch, row int, keyOnly bool) []byte {
+	for i := range columns {
+		if i > 0 {
+			b = append(b, '\t')
+		}
+		switch c := &columns[i]; {
+		case keyOnly && !c.key:
+			b = append(b, `\N`...)
+		case c.isInteger():
+			b = appendInteger(b, rec.Column(c.index), row)
+		default:
+			b = appendValue(b, rec.Column(c.index), row)
+		}
+	}
+	return b
+}
+
+// appendInteger appends a value for an integer column, which accepts neither an exponent nor a
+// decimal point. A value with a fraction stays as it is, so the server rejects it.
+func appendInteger(b []byte, col arrow.Array, i int) []byte {
+	v := math.NaN()
+	switch c := col.(type) {
+	case *array.Float64:
+		v = c.Value(i)
+	case *array.Float32:
+		v = float64(c.Value(i))
+	case *array.Decimal128:
+		if c.DataType().(*arrow.Decimal128Type).Scale > 0 {
+			return bytes.TrimSuffix(bytes.TrimRight(appendValue(b, col, i), "0"), []byte("."))
+		}
+	}
+	if v == math.Trunc(v) && math.Abs(v) < 1e19 && col.IsValid(i) {
+		return strconv.AppendFloat(b, v, 'f', 0, 64)
+	}
+	return appendValue(b, col, i)
 }
 
 // appendValue appends a value as the text format of COPY has it.

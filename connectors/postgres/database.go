@@ -37,6 +37,8 @@ func (d database) config() (*pgx.ConnConfig, error) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "sabot"
 	}
+	// Arrow strings are UTF-8. The server converts them from and to the encoding of the database.
+	c.RuntimeParams["client_encoding"] = "UTF8"
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	return c, nil
@@ -117,11 +119,11 @@ const (
 )
 
 // permanent reports whether the server refused a statement for a reason that no retry removes: the
-// values or the constraints of the table (classes 22 and 23), or the objects and rights that the
-// statement names (42).
+// values or the constraints of the table (classes 22 and 23), the objects and permissions that the
+// statement needs (42), or a limit of the server (54).
 func permanent(err error) bool {
 	c := code(err)
-	return len(c) == 5 && (c[:2] == "22" || c[:2] == "23" || c[:2] == "42")
+	return len(c) == 5 && (c[:2] == "22" || c[:2] == "23" || c[:2] == "42" || c[:2] == "54")
 }
 
 // identifier returns names as quoted SQL.

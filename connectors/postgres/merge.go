@@ -1,71 +1,254 @@
 package postgres
 
 import (
+	"context"
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connector"
 )
 
-// numberColumn has the number of a row in its output. The last row of a key counts.
+// numberColumn has the number of a row in its output. The last row of a key wins.
 const numberColumn = "_sabot_row"
 
-// merge applies rows to a table with a key. COPY cannot replace rows, so they go through a
-// temporary table, which belongs to the connection and is empty outside of a transaction. All
-// names are quoted.
+const (
+	uniqueViolation    = "23505"
+	exclusionViolation = "23P01"
+)
+
+// noNestedLoops precedes joins whose inner side has neither statistics nor an index, and that
+// would take quadratic time if the planner underestimated them.
+const noNestedLoops = "set local enable_nestloop = off; set local jit = off; "
+
+// merge applies an output to a table with a key. COPY cannot replace rows, so they are staged in a
+// temporary table. In all statements, t is a row of the table and s a staged row.
 type merge struct {
-	table   string
-	columns []string
+	table   *destination
+	columns []boundColumn
 	key     []string
-	deletes bool // the staged rows have OpColumn
+	rows    int64 // number of rows in the output
+	deletes bool  // some staged rows are deletes
+	from    int64 // number of the first row after the last truncate; 0: there was no truncate
 }
 
-// staged returns the name of the temporary table, which depends on its columns: clients of a
-// connection pooler find the tables of each other.
-func (m merge) staged() string {
-	h := fnv.New64a()
-	fmt.Fprint(h, m.table, m.columns, m.deletes) // never fails
-	return fmt.Sprintf("pg_temp.sabot_rows_%016x", h.Sum64())
+// sqlList formats each name, quoted, and joins the results.
+func sqlList(format, separator string, names []string) string {
+	out := make([]string, len(names))
+	for i, n := range names {
+		out[i] = fmt.Sprintf(format, identifier(n))
+	}
+	return strings.Join(out, separator)
 }
+
+func (m merge) staged() string { return tempTable("rows", m.table.sql(), m.columns) }
 
 // stage returns the statement that creates the temporary table unless it exists.
 func (m merge) stage() string {
-	columns := slices.Clone(m.columns)
-	if m.deletes {
-		columns = append(columns, "null::text as "+identifier(OpColumn))
+	var columns []string
+	for _, c := range m.columns {
+		name := identifier(c.name)
+		if c.domain && !c.key { // use the base type: the domain may forbid the nulls of a delete
+			name = fmt.Sprintf("case when true then %s end as %[1]s", name)
+		}
+		columns = append(columns, name)
 	}
-	columns = append(columns, "0::bigint as "+numberColumn)
-	return fmt.Sprintf("create temporary table if not exists %s on commit delete rows as select %s from %s with no data",
-		strings.TrimPrefix(m.staged(), "pg_temp."), strings.Join(columns, ", "), m.table)
+	return fmt.Sprintf(`create temporary table if not exists %s on commit delete rows as
+		select %s, false as %s, 0::bigint as %s from %s with no data`,
+		m.staged(), strings.Join(columns, ", "), connector.OpColumn, numberColumn, m.table.sql())
 }
 
-// apply returns the statements that apply the staged rows. They take the rows in the order of the
-// key, so that concurrent publishers do not lock each other out.
-func (m merge) apply() (statements []string) {
-	key := strings.Join(m.key, ", ")
-	last := fmt.Sprintf("select distinct on (%s) * from %s order by %s, %s desc", key, m.staged(), key, numberColumn)
-	stays := ""
-	if m.deletes {
-		same := make([]string, len(m.key))
-		for i, k := range m.key {
-			same[i] = fmt.Sprintf("t.%s = s.%s", k, k)
-		}
-		statements = append(statements, fmt.Sprintf("delete from %s t using (%s) s where %s and s.%s = '%s'",
-			m.table, last,
-			strings.Join(same, " and "), identifier(OpColumn), Delete))
-		stays = fmt.Sprintf(" where %s is distinct from '%s'", identifier(OpColumn), Delete)
+// last returns a subquery s with the last row of each key: those that delete, or those that do
+// not. It is sorted by key, so that concurrent publishers do not deadlock.
+func (m merge) last(deletes bool) string {
+	return fmt.Sprintf(`(select * from (select distinct on (%[1]s) * from %[2]s where %[3]s >= %[4]d
+		order by %[1]s, %[3]s desc) l where %[5]s = %[6]t) s`,
+		sqlList("%s", ", ", m.key), m.staged(), numberColumn, m.from, connector.OpColumn, deletes)
+}
+
+func (m merge) sameKey() string { return sqlList("t.%[1]s = s.%[1]s", " and ", m.key) }
+
+// removed returns the condition for the rows that the output deletes. A truncate deletes only rows
+// that are not written again, and does not use TRUNCATE, which is not MVCC-safe.
+func (m merge) removed() string {
+	exists := fmt.Sprintf("exists (select from %s where %s)", m.last(m.from == 0), m.sameKey())
+	if m.from > 0 {
+		return "not " + exists
 	}
-	var set []string
+	return exists
+}
+
+// changed returns the condition for the rows in which the output changes any of some columns. It
+// compares them as text, because not every type has an equality operator.
+func (m merge) changed(columns []string) string {
+	return fmt.Sprintf("exists (select from %s where %s and row(%s)::text <> row(%s)::text)",
+		m.last(false), m.sameKey(), sqlList("t.%s", ", ", columns), sqlList("s.%s", ", ", columns))
+}
+
+func (m merge) inserted() []string {
+	return columnNames(m.columns, func(c boundColumn) bool { return c.generated == "" })
+}
+
+func (m merge) updated() []string {
+	return columnNames(m.columns, func(c boundColumn) bool { return !c.key && !c.identity })
+}
+
+// upsert returns the statement that writes the staged rows that meet a condition. With lists the
+// common table expressions that precede it.
+func (m merge) upsert(where string, with ...string) string {
+	sql := fmt.Sprintf("insert into %s (%s) overriding system value select %[2]s from %s where %s",
+		m.table.sql(), sqlList("%s", ", ", m.inserted()), m.last(false), where)
+	key := sqlList("%s", ", ", m.key)
+	switch updated := m.updated(); {
+	case m.table.defers(m.key): // "on conflict" does not support such a key
+		sql += fmt.Sprintf(" and not exists (select from %s t where %s)", m.table.sql(), m.sameKey())
+		if len(updated) > 0 {
+			with = append(with, fmt.Sprintf("updated as (update %s t set %s from %s where %s and %s)",
+				m.table.sql(), sqlList("%s = s.%[1]s", ", ", updated), m.last(false), m.sameKey(), where))
+		}
+	case len(updated) == 0:
+		sql += fmt.Sprintf(" on conflict (%s) do nothing", key)
+	default:
+		sql += fmt.Sprintf(" on conflict (%s) do update set %s", key, sqlList("%s = excluded.%[1]s", ", ", updated))
+	}
+	if len(with) == 0 {
+		return sql
+	}
+	return "with " + strings.Join(with, ", ") + " " + sql
+}
+
+// inPlace returns the statements that delete and upsert rows. Deletes come first, to free their
+// unique values, unless other rows of the table may still point to the deleted ones.
+func (m merge) inPlace() string {
+	remove := fmt.Sprintf("delete from %s t where %s", m.table.sql(), m.removed())
+	switch {
+	case !m.deletes && m.from == 0:
+		return m.upsert("true")
+	case m.table.referenced:
+		return m.upsert("true") + "; " + remove
+	}
+	return remove + "; " + m.upsert("true")
+}
+
+// apply applies the staged rows.
+//
+// An output holds the net effect of many source statements. The server checks unique indexes row
+// by row, so it may reject a valid result in which a value has moved from one row to another. Such
+// an output is rolled back and applied again in a way that frees the old values first.
+func (m merge) apply(ctx context.Context, tx pgx.Tx) error {
+	exec := func(sql string) error {
+		_, err := tx.Conn().PgConn().Exec(ctx, sql).ReadAll()
+		return err
+	}
+	if m.from > 0 {
+		if err := exec(noNestedLoops); err != nil {
+			return err
+		}
+	}
+	switch renumbered, err := m.changesIdentity(ctx, tx); {
+	case err != nil:
+		return err
+	case renumbered:
+		return exec(m.reinsert())
+	case m.table.uniques <= 1:
+		return exec(m.inPlace())
+	}
+	err := exec("savepoint sabot_merge; " + m.inPlace())
+	if c := code(err); c != uniqueViolation && c != exclusionViolation {
+		return err
+	}
+	undo := "rollback to savepoint sabot_merge; "
+	if m.rows > 1000 {
+		undo += noNestedLoops
+	}
+	if !m.table.cascades {
+		return exec(undo + m.reinsert())
+	}
+	if parkErr := exec(undo + m.park()); parkErr != nil {
+		return fmt.Errorf("%w; if the value moves between rows, make the constraint deferrable, "+
+			"because it could not be freed first: %v", err, parkErr)
+	}
+	return exec(m.inPlace())
+}
+
+// changesIdentity reports whether the output changes an identity column, which no update can set.
+func (m merge) changesIdentity(ctx context.Context, tx pgx.Tx) (changes bool, err error) {
+	columns := columnNames(m.columns, func(c boundColumn) bool { return c.identity && !c.key })
+	if len(columns) == 0 {
+		return false, nil
+	}
+	sql := fmt.Sprintf("select exists (select from %s t where %s)", m.table.sql(), m.changed(columns))
+	if err := tx.QueryRow(ctx, sql).Scan(&changes); err != nil || !changes || !m.table.cascades {
+		return changes, err
+	}
+	return false, invalid("an identity column changes, and replacing its row would cascade to other rows. "+
+		"Run this SQL and start the job again:\n\nalter table %s %s;\n",
+		m.table.sql(), sqlList("alter column %s set generated by default", ", ", columns))
+}
+
+// contested reports whether a change of a column may conflict with the old value of another row.
+func (m merge) contested(c boundColumn) bool {
+	return !c.key && (c.unique || slices.ContainsFunc(m.table.columns, func(g targetColumn) bool {
+		return g.unique && strings.Contains(g.generated, c.name)
+	}))
+}
+
+// reinsert returns a statement that applies the output by deleting the rows whose unique values
+// change and inserting them again, with the columns that the job does not write. Foreign keys are
+// checked only at the end of the statement.
+func (m merge) reinsert() string {
+	columns, values := m.inserted(), sqlList("s.%s", ", ", m.inserted())
+	for _, c := range m.table.columns {
+		if c.generated == "" && !slices.Contains(columns, c.name) {
+			columns, values = append(columns, c.name), values+", t."+identifier(c.name)
+		}
+	}
+	moving := columnNames(m.columns, func(c boundColumn) bool { return m.contested(c) || c.identity })
+	// Counting the deleted rows forces both deletes to finish before the first insert.
+	const afterDeletes = "(select count(*) from removed) + (select count(*) from moved) >= 0"
+	return m.upsert(fmt.Sprintf("%s and not exists (select from moved t where %s)", afterDeletes, m.sameKey()),
+		fmt.Sprintf("removed as (delete from %s t where %s returning 1)", m.table.sql(), m.removed()),
+		fmt.Sprintf("moved as (delete from %s t where %s returning t.*)", m.table.sql(), m.changed(moving)),
+		fmt.Sprintf("back as (insert into %s (%s) overriding system value select %s from moved t, %s where %s and %s)",
+			m.table.sql(), sqlList("%s", ", ", columns), values, m.last(false), m.sameKey(), afterDeletes))
+}
+
+// park returns statements that replace the unique values that are about to change with
+// placeholders. It serves tables whose rows cannot be reinserted, because a delete would cascade.
+func (m merge) park() (sql string) {
 	for _, c := range m.columns {
-		if !slices.Contains(m.key, c) {
-			set = append(set, c+" = excluded."+c)
+		value := m.placeholder(c)
+		if !m.contested(c) || c.identity || value == "" {
+			continue
+		}
+		for _, where := range []string{m.changed([]string{c.name}), m.removed()} {
+			sql += fmt.Sprintf(`update %[1]s t set %[2]s = (%[3]s)::%[4]s
+				from (select %[5]s, row_number() over () as %[6]s from %[1]s t where %[7]s) s where %[8]s;`,
+				m.table.sql(), identifier(c.name), value, c.sqlType, sqlList("%s", ", ", m.key), numberColumn,
+				where, m.sameKey())
 		}
 	}
-	do := "nothing"
-	if len(set) > 0 {
-		do = "update set " + strings.Join(set, ", ")
+	return sql
+}
+
+// placeholder returns an expression for a value that no row has, or "" if the type offers none.
+func (m merge) placeholder(c boundColumn) string {
+	name := identifier(c.name)
+	above := fmt.Sprintf("greatest((select max(%s) from %s), (select max(%[1]s) from %[3]s)) + s.%s",
+		name, m.table.sql(), m.staged(), numberColumn)
+	switch {
+	case !c.notNull && !c.domain:
+		return "null"
+	case c.isString(): // keep the old value as a suffix, for check constraints on its form
+		return "left(md5(random()::text), 12) || t." + name
+	case c.output == "uuid_out" || c.output == "byteaout":
+		return "md5(random()::text)"
+	case c.isInteger() || c.output == "numeric_out" || strings.HasPrefix(c.output, "float"):
+		return above
+	case c.output == "date_out" || strings.HasPrefix(c.output, "timestamp"):
+		return above + " * interval '1 day'"
 	}
-	columns := strings.Join(m.columns, ", ")
-	return append(statements, fmt.Sprintf("insert into %s (%s) select %s from (%s) s%s on conflict (%s) do %s", m.table,
-		columns, columns, last, stays, key, do))
+	return ""
 }

@@ -29,7 +29,7 @@ func createOutputs(schema string) string {
 // writer is a connection that publishes outputs.
 type writer struct {
 	*pgx.Conn
-	table *table
+	table *destination
 	used  bool // it has published an output before
 }
 
@@ -48,10 +48,7 @@ func (s *Sink) acquire(ctx context.Context) (*writer, error) {
 		return nil, err
 	}
 	w := &writer{Conn: conn}
-	if w.table, err = describe(ctx, conn, s.Table); err == nil && w.table == nil {
-		err = sabot.Permanent(fmt.Errorf("table %s does not exist in %s", s.Table, s.database()))
-	}
-	if err != nil {
+	if w.table, err = s.describe(ctx, conn); err != nil {
 		closeNow(conn)
 		return nil, err
 	}
@@ -64,7 +61,6 @@ func (s *Sink) release(w *writer, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		w.used = true
 		s.idle = append(s.idle, w)
 		return
 	}
@@ -102,18 +98,34 @@ func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array
 	if err != nil {
 		return err
 	}
-	err = s.publish(ctx, w, id, rows)
+	if err = s.publish(ctx, w, id, rows); err == nil {
+		w.used = true
+		s.orphans.Store(0)
+	}
+	return s.finish(w, err)
+}
+
+const (
+	foreignKeyViolation = "23503"
+	// foreignKeyRetries is how often such a violation is retried, for about 13 seconds in all.
+	// Another sink of the job may be about to write the missing row.
+	foreignKeyRetries = 8
+)
+
+// finish releases a connection, and returns the error of its work with the right kind.
+func (s *Sink) finish(w *writer, err error) error {
 	s.release(w, err)
-	// A connection that is used again may know an earlier definition of the table. Its errors are
-	// therefore retried, on a new connection.
-	if err != nil && !w.used && permanent(err) {
-		return sabot.Permanent(fmt.Errorf("write to table %s: %w; the rows are kept: "+
-			"correct the table and start the job again", plain(w.table.schema, w.table.name), detailed(err)))
+	if err == nil {
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("write to table %s: %w", plain(w.table.schema, w.table.name), err)
+	// A connection that has been used before may know an earlier definition of the table. Its
+	// errors are therefore retried, on a new connection.
+	name := plain(w.table.schema, w.table.name)
+	if w.used || !permanent(err) || code(err) == foreignKeyViolation && s.orphans.Add(1) <= foreignKeyRetries {
+		return fmt.Errorf("write to table %s: %w", name, err)
 	}
-	return nil
+	return sabot.Permanent(fmt.Errorf("write to table %s: %w; the rows are kept: "+
+		"correct the table and start the job again", name, detailed(err)))
 }
 
 func (s *Sink) publish(ctx context.Context, w *writer, id connector.OutputID, rows array.RecordReader) error {
@@ -173,7 +185,7 @@ func (w *writer) claim(ctx context.Context, id connector.OutputID, patience time
 			continue
 		}
 		if err == nil {
-			_, err = tx.Exec(ctx, "set local lock_timeout = 0")
+			_, err = tx.Exec(ctx, "set local lock_timeout = 0; set constraints all deferred")
 		}
 		if err == nil {
 			_, err = tx.Exec(ctx, durable)
@@ -192,33 +204,20 @@ func (w *writer) claim(ctx context.Context, id connector.OutputID, patience time
 
 // write writes rows to the table: directly if all are new, or else through a temporary table.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, rows array.RecordReader) error {
-	columns, op := s.columns(rows.Schema())
-	names := make([]string, len(columns))
-	for i, c := range columns {
-		names[i] = identifier(rows.Schema().Field(c).Name)
-	}
+	columns, op := s.bind(w.table, rows.Schema())
+	text := &copyText{rows: rows, columns: columns, op: op}
 	if len(s.Key) == 0 {
-		return copyRows(ctx, tx, w.table.sql(), names, &copyText{rows: rows, columns: columns})
+		return copyRows(ctx, tx, w.table.sql()+" ("+strings.Join(quoted(columnNames(columns, nil)), ", ")+")", text)
 	}
-	m := merge{table: w.table.sql(), columns: names, key: quoted(s.Key), deletes: op >= 0}
+	m := &merge{table: w.table, columns: columns, key: s.Key}
 	if _, err := tx.Exec(ctx, m.stage()); err != nil {
 		return err
 	}
-	into := names
-	if op >= 0 {
-		columns = append(columns, op)
-		into = append(into, identifier(OpColumn))
-	}
-	into = append(into, numberColumn)
-	if err := copyRows(ctx, tx, m.staged(), into, &copyText{rows: rows, columns: columns, number: true}); err != nil {
+	text.merge = m
+	if err := copyRows(ctx, tx, m.staged(), text); err != nil {
 		return err
 	}
-	for _, sql := range m.apply() {
-		if _, err := tx.Exec(ctx, sql); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m.apply(ctx, tx)
 }
 
 func quoted(names []string) []string {
@@ -229,9 +228,8 @@ func quoted(names []string) []string {
 	return out
 }
 
-func copyRows(ctx context.Context, tx pgx.Tx, table string, columns []string, from *copyText) error {
-	sql := fmt.Sprintf("copy %s (%s) from stdin", table, strings.Join(columns, ", "))
-	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, sql)
+func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyText) error {
+	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, "copy "+into+" from stdin")
 	if e := from.rows.Err(); e != nil {
 		return e // the rows could not be read; the server was told to give up
 	}

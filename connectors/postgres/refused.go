@@ -1,49 +1,230 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connector"
 )
 
-// Refused implements connector.Refuser. It refuses rows with a null in the key: no null equals another,
-// so no later row could replace such a row. A row that deletes a null key has no effect, and is
-// accepted.
-func (s *Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
-	var key []int
-	for _, k := range s.Key {
-		for _, c := range rows.Schema().FieldIndices(k) {
-			if rows.Column(c).NullN() > 0 {
-				key = append(key, c)
-			}
+// Refused implements connector.Refuser. It refuses rows that the table cannot hold whatever its
+// other rows are: because of a column's type, a not-null or check constraint, the encoding of the
+// database, the size of an index entry, or a null in the key. Of a delete, only the key counts.
+//
+// Only the server knows all types, so rows are tried in a temporary table, unless their Arrow
+// types already guarantee that they fit.
+func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connector.Refusal, err error) {
+	w, err := s.acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	refused, err = s.refused(ctx, w, rows)
+	if err == nil && len(refused) > 0 { // the table may have been altered to accept these rows
+		var now *destination
+		if now, err = s.describe(ctx, w.Conn); err == nil && !reflect.DeepEqual(now, w.table) {
+			w.table = now
+			refused, err = s.refused(ctx, w, rows)
 		}
 	}
-	if len(key) == 0 {
+	return refused, s.finish(w, err)
+}
+
+func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+	columns, op := s.bind(w.table, rows.Schema())
+	if w.table.holds(columns, rows) {
 		return nil, nil
 	}
-	_, op := s.columns(rows.Schema())
 	var refused []connector.Refusal
+	writes := probe{table: w.table, columns: columns}
+	deletes := probe{table: &destination{schema: w.table.schema, name: w.table.name}}
+	deletes.columns = slices.DeleteFunc(slices.Clone(columns), func(c boundColumn) bool { return !c.key })
 	for row := range int(rows.NumRows()) {
-		if op >= 0 && rows.Column(op).IsValid(row) && rows.Column(op).ValueStr(row) == Delete {
-			continue
-		}
-		for _, c := range key {
-			if rows.Column(c).IsValid(row) {
-				continue
-			}
-			name := rows.ColumnName(c)
+		switch kind, null := connector.OpAt(rows, op, row), nullKey(columns, rows, row); {
+		case kind == connector.OpTruncate, kind == connector.OpDelete && null != "":
+		case kind == connector.OpDelete:
+			deletes.rows = append(deletes.rows, row)
+		case null != "": // no null equals another, so no later row could replace this one
 			refused = append(refused, connector.Refusal{
 				Row:    row,
-				Reason: fmt.Sprintf("column %q of its key for table %s is null", name, s.Table),
-				Column: name,
-				Remedy: fmt.Sprintf("leave out rows without %s in a filter, or give them a value with coalesce, and start "+
-					"the changed job once with --max-bad 100%%, because earlier rows still wait for the table", name),
+				Reason: fmt.Sprintf("column %q of its key for table %s is null", null, s.Table),
+				Column: null,
+				Remedy: fmt.Sprintf("filter out rows without %s, or give them a value with coalesce", null),
 			})
-			break
+		default:
+			writes.rows = append(writes.rows, row)
 		}
 	}
+	for _, p := range []probe{writes, deletes} {
+		found, err := p.run(ctx, w.PgConn(), rows)
+		if err != nil {
+			return nil, err
+		}
+		refused = append(refused, found...)
+	}
+	slices.SortFunc(refused, func(a, b connector.Refusal) int { return a.Row - b.Row })
 	return refused, nil
+}
+
+// longValue is the size in bytes above which a value may overflow a B-tree entry, which has at most
+// 32 columns and about 2,700 bytes.
+const longValue = 80
+
+// holds reports whether the table is certain to accept all rows.
+func (d *destination) holds(columns []boundColumn, rows arrow.RecordBatch) bool {
+	if len(d.checks) > 0 || slices.ContainsFunc(d.columns, func(c targetColumn) bool { return c.generated != "" }) {
+		return false
+	}
+	return !slices.ContainsFunc(columns, func(c boundColumn) bool { return !d.holdsValues(c, rows.Column(c.index)) })
+}
+
+func (d *destination) holdsValues(c boundColumn, values arrow.Array) bool {
+	const firstDay, lastDay, dayUs = -2_400_000, 100_000_000, 86_400_000_000 // within the server's range
+	if (c.notNull || c.key) && values.NullN() > 0 {
+		return false
+	}
+	switch v := values.(type) {
+	case *array.Timestamp:
+		return !c.domain && strings.HasPrefix(c.output, "timestamp") &&
+			!slices.ContainsFunc(v.Values(), func(t arrow.Timestamp) bool { return t < firstDay*dayUs })
+	case *array.Date32:
+		return c.sqlType == "date" &&
+			!slices.ContainsFunc(v.Values(), func(t arrow.Date32) bool { return t < firstDay || t > lastDay })
+	case interface{ ValueLen(int) int }:
+		indexed := slices.ContainsFunc(d.indexes, func(index []string) bool { return slices.Contains(index, c.name) })
+		for i := 0; indexed && i < values.Len(); i++ {
+			if v.ValueLen(i) > longValue {
+				return false
+			}
+		}
+	}
+	return d.utf8 && c.sqlType == strings.ReplaceAll(typeFor(values.DataType()), ", ", ",")
+}
+
+// probe tries rows in a temporary table with the types and row-level constraints of a destination.
+type probe struct {
+	table   *destination
+	columns []boundColumn
+	rows    []int // indexes of the rows to try
+}
+
+// create returns the name of the temporary table, and statements that create it unless it exists.
+// Constraints on columns that the rows do not provide are left out, so no default is evaluated.
+func (p probe) create() (name, sql string) {
+	d, have := p.table, columnNames(p.columns, nil)
+	complete := !d.rewritten && !slices.ContainsFunc(d.columns, func(c targetColumn) bool {
+		return c.generated == "" && !slices.Contains(have, c.name)
+	})
+	var parts []string
+	define := func(c targetColumn, more string) {
+		if c.notNull && !d.rewritten {
+			more += " not null"
+		}
+		parts = append(parts, identifier(c.name)+" "+c.sqlType+more)
+	}
+	for _, c := range p.columns {
+		define(c.targetColumn, "")
+	}
+	for _, c := range d.columns {
+		if complete && !slices.Contains(have, c.name) {
+			define(c, " generated always as ("+c.generated+") stored")
+			have = append(have, c.name)
+		}
+	}
+	lacks := func(name string) bool { return !slices.Contains(have, name) }
+	for _, c := range d.checks {
+		if !d.rewritten && !slices.ContainsFunc(c.columns, lacks) {
+			parts = append(parts, fmt.Sprintf("constraint %s check (%s)", identifier(c.name), c.expr))
+		}
+	}
+	name = tempTable("probe", parts, d.indexes)
+	sql = fmt.Sprintf("create temporary table if not exists %s (%s) on commit delete rows;", name,
+		strings.Join(parts, ", "))
+	for i, index := range d.indexes {
+		long := columnNames(p.columns, func(c boundColumn) bool {
+			return slices.Contains(index, c.name) && (c.isString() || c.output == "byteaout")
+		})
+		if len(long) > 0 && !d.rewritten && !slices.ContainsFunc(index, lacks) {
+			sql += fmt.Sprintf("create index if not exists %s_%d on %s (%s) where %s > %d;",
+				strings.TrimPrefix(name, "pg_temp."), i, name, sqlList("%s", ", ", index),
+				sqlList("coalesce(octet_length(%s), 0)", " + ", long), longValue)
+		}
+	}
+	return name, sql
+}
+
+// run returns the rows that the server rejects. It copies chunks that halve after a failure and
+// double after a success: one COPY if all rows are good, and one per row if all are bad.
+func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBatch) ([]connector.Refusal, error) {
+	if len(p.rows) == 0 {
+		return nil, nil
+	}
+	name, create := p.create()
+	if _, err := conn.Exec(ctx, "begin; "+create+" savepoint probe").ReadAll(); err != nil {
+		return nil, err
+	}
+	var text []byte
+	ends := make([]int, 1, len(p.rows)+1)
+	for _, row := range p.rows {
+		text = append(appendRow(text, p.columns, rec, row, false), '\n')
+		ends = append(ends, len(text))
+	}
+	try := fmt.Sprintf("rollback to probe; copy %s (%s) from stdin", name,
+		sqlList("%s", ", ", columnNames(p.columns, nil)))
+	var refused []connector.Refusal
+	for at, n := 0, len(p.rows); at < len(p.rows); n = min(n, len(p.rows)-at) {
+		_, err := conn.CopyFrom(ctx, bytes.NewReader(text[ends[at]:ends[at+n]]), try)
+		switch bad := rowError(err); {
+		case err == nil:
+			at, n = at+n, 2*n
+		case bad == nil:
+			return nil, err
+		case n > 1:
+			n /= 2
+		default:
+			refused = append(refused, p.refusal(p.rows[at], name, bad))
+			at++
+		}
+	}
+	_, err := conn.Exec(ctx, "rollback to probe; commit").ReadAll()
+	return refused, err
+}
+
+// rowError returns the server's error if a row of a COPY has caused it, and otherwise nil. Besides
+// the classes for data, constraints and limits, the input functions of types report syntax errors
+// (tsquery), internal errors (extensions) and raised exceptions (domains).
+func rowError(err error) *pgconn.PgError {
+	const noPermission = "42501"
+	var e *pgconn.PgError
+	if !errors.As(err, &e) || e.Where == "" || len(e.Code) != 5 || e.Code == noPermission {
+		return nil
+	}
+	if e.Code == "XX000" || slices.Contains([]string{"0A", "22", "23", "42", "54", "P0"}, e.Code[:2]) {
+		return e
+	}
+	return nil
+}
+
+func (p probe) refusal(row int, temp string, e *pgconn.PgError) connector.Refusal {
+	r := connector.Refusal{Row: row, Column: e.ColumnName, Remedy: "alter the table, or convert the value in a select"}
+	for _, c := range p.columns {
+		if r.Column == "" && strings.Contains(e.Where, ", column "+c.name+":") { // only in English
+			r.Column = c.name
+		}
+	}
+	what := "the row"
+	if r.Column != "" {
+		what = fmt.Sprintf("the value of column %q", r.Column)
+	}
+	r.Reason = fmt.Sprintf("table %s cannot hold %s: %.300s", plain(p.table.schema, p.table.name), what,
+		strings.ReplaceAll(e.Message, strings.TrimPrefix(temp, "pg_temp."), p.table.name))
+	return r
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -47,6 +48,8 @@ type Sink struct {
 
 	patience time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
+	orphans atomic.Int32 // consecutive attempts that violated a foreign key
+
 	mu   sync.Mutex
 	idle []*writer // connections without a transaction
 }
@@ -64,6 +67,12 @@ func (s *Sink) GoString() string { return s.Identity() }
 
 // UpsertKey implements connector.UpsertSink.
 func (s *Sink) UpsertKey() []string { return s.Key }
+
+// CanTruncate implements connector.Truncater.
+func (s *Sink) CanTruncate() bool { return len(s.Key) > 0 }
+
+// Transactional implements connector.Transactional.
+func (s *Sink) Transactional() bool { return true }
 
 // Ordered implements connector.Ordered: the sink remembers only the number of the last output.
 func (s *Sink) Ordered() {}
@@ -87,7 +96,7 @@ func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Rec
 func (s *Sink) columns(rows *arrow.Schema) (write []int, op int) {
 	op = -1
 	for i, f := range rows.Fields() {
-		if f.Name == OpColumn && len(s.Key) > 0 {
+		if f.Name == connector.OpColumn && len(s.Key) > 0 {
 			op = i
 			continue
 		}
@@ -109,7 +118,7 @@ func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
 		if !rows.HasField(k) {
 			missing = append(missing, strconv.Quote(k))
 		}
-		if k == OpColumn || slices.Contains(s.Key[:i], k) {
+		if k == connector.OpColumn || slices.Contains(s.Key[:i], k) {
 			wrong = append(wrong, fmt.Sprintf("the key cannot have the column %q here", k))
 		}
 	}

@@ -1,0 +1,192 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot"
+)
+
+// destination is the definition of a sink's table, as far as it affects how rows are written.
+type destination struct {
+	schema, name string
+	columns      []targetColumn
+	checks       []checkConstraint
+	indexes      [][]string // the columns of each B-tree index, whose entries have a size limit
+	deferrable   [][]string // the columns of each deferrable unique constraint
+	uniques      int        // number of unique indexes and exclusion constraints
+	utf8         bool       // the database can store every character
+	temporary    bool       // the user may create temporary tables
+	rewritten    bool       // a trigger may change rows before constraints are checked
+	referenced   bool       // a foreign key of the table points to the table itself
+	cascades     bool       // a foreign key to the table has an "on delete" action
+}
+
+// targetColumn is a column of a destination.
+type targetColumn struct {
+	name      string
+	sqlType   string
+	output    string // the type's output function, which identifies the base type of a domain
+	domain    bool
+	notNull   bool
+	identity  bool   // generated always as identity: it can be inserted, but not updated
+	generated string // the expression of a generated column
+	unique    bool   // a unique index or exclusion constraint reads it
+}
+
+func (c *targetColumn) isInteger() bool {
+	return c.output == "int2out" || c.output == "int4out" || c.output == "int8out"
+}
+
+func (c *targetColumn) isString() bool {
+	return c.output == "textout" || c.output == "varcharout" || c.output == "bpcharout" || c.output == "citextout"
+}
+
+type checkConstraint struct {
+	name, expr string
+	columns    []string
+}
+
+const (
+	findTraits = `
+select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
+	has_database_privilege(current_database(), 'temporary'),
+	(select count(*) from pg_index where indrelid = t and (indisunique or indisexclusion)),
+	exists (select from pg_trigger where tgrelid = t and tgtype & 7 = 7 and tgenabled in ('O', 'A')),
+	exists (select from pg_constraint where confrelid = t and conrelid = t),
+	exists (select from pg_constraint where confrelid = t and confdeltype <> 'a')
+from (select $1::bigint::oid) x(t)`
+
+	findTargetColumns = `
+select a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typtype = 'd', a.attnotnull,
+	a.attidentity = 'a', case a.attgenerated when '' then '' else pg_get_expr(d.adbin, d.adrelid) end,
+	exists (select from pg_index i where i.indrelid = a.attrelid and (i.indisunique or i.indisexclusion)
+		and (a.attnum = any(i.indkey) or exists (select from pg_depend
+			where classid = 'pg_class'::regclass and objid = i.indexrelid
+				and refobjid = a.attrelid and refobjsubid = a.attnum)))
+from pg_attribute a join pg_type t on t.oid = a.atttypid
+	left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
+where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
+order by a.attnum`
+
+	// findConstraints lists check constraints (c), B-tree indexes (i) and deferrable ones (d).
+	findConstraints = `
+select kind, name, expr, array(
+	select attname::text from pg_attribute where attrelid = $1::bigint::oid and attnum = any(columns) order by attnum)
+from (
+	select 'c', conname::text, pg_get_expr(conbin, conrelid), conkey from pg_constraint
+	where conrelid = $1::bigint::oid and contype = 'c' and 0 < all(conkey)
+	union all
+	select case when indisunique and not indimmediate then 'd' else 'i' end, relname::text, '', indkey::int2[]
+	from pg_index join pg_class c on c.oid = indexrelid join pg_am m on m.oid = relam
+	where indrelid = $1::bigint::oid and amname = 'btree' and indpred is null and indexprs is null
+) x(kind, name, expr, columns)
+order by kind, name`
+)
+
+// describe reads the definition of the sink's table from the catalog.
+func (s *Sink) describe(ctx context.Context, db *pgx.Conn) (*destination, error) {
+	t, err := describe(ctx, db, s.Table)
+	if err != nil {
+		return nil, err
+	}
+	if t == nil {
+		return nil, sabot.Permanent(fmt.Errorf("table %s does not exist in %s", s.Table, s.database()))
+	}
+	d := &destination{schema: t.schema, name: t.name}
+	if err := d.read(ctx, db, int64(t.oid)); err != nil {
+		return nil, fmt.Errorf("read the definition of table %s: %w", s.Table, err)
+	}
+	return d, nil
+}
+
+func (d *destination) read(ctx context.Context, db *pgx.Conn, oid int64) error {
+	err := db.QueryRow(ctx, findTraits, oid).
+		Scan(&d.utf8, &d.temporary, &d.uniques, &d.rewritten, &d.referenced, &d.cascades)
+	if err != nil {
+		return err
+	}
+	rows, _ := db.Query(ctx, findTargetColumns, oid) // rows carries the error
+	d.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c targetColumn, err error) {
+		err = r.Scan(&c.name, &c.sqlType, &c.output, &c.domain, &c.notNull, &c.identity, &c.generated, &c.unique)
+		return c, err
+	})
+	if err != nil {
+		return err
+	}
+	var kind string
+	var c checkConstraint
+	rows, _ = db.Query(ctx, findConstraints, oid)
+	_, err = pgx.ForEachRow(rows, []any{&kind, &c.name, &c.expr, &c.columns}, func() error {
+		if kind == "c" {
+			d.checks = append(d.checks, c)
+		} else {
+			d.indexes = append(d.indexes, c.columns)
+		}
+		if kind == "d" {
+			d.deferrable = append(d.deferrable, c.columns)
+		}
+		c.columns = nil
+		return nil
+	})
+	return err
+}
+
+// sql returns the quoted name of the table.
+func (d *destination) sql() string { return identifier(d.schema, d.name) }
+
+// defers reports whether a deferrable constraint enforces a key.
+func (d *destination) defers(key []string) bool {
+	return slices.ContainsFunc(d.deferrable, func(columns []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(columns)), slices.Sorted(slices.Values(key)))
+	})
+}
+
+// boundColumn is a column of the table that the rows provide.
+type boundColumn struct {
+	targetColumn
+	index int  // in the rows
+	key   bool // part of the sink's key
+}
+
+// bind matches the columns of the rows with those of the table. It leaves out generated columns,
+// which the table computes, unless they are needed as the key. It also returns the index of
+// connector.OpColumn, or -1.
+func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, op int) {
+	write, op := s.columns(rows)
+	for _, i := range write {
+		// If the table has lost the column, the server says so when the rows are written.
+		f := rows.Field(i)
+		c := boundColumn{targetColumn{name: f.Name, sqlType: typeFor(f.Type)}, i, slices.Contains(s.Key, f.Name)}
+		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
+			c.targetColumn = d.columns[k]
+		}
+		if c.generated == "" || c.key {
+			columns = append(columns, c)
+		}
+	}
+	return columns, op
+}
+
+// columnNames returns the names of the columns that keep selects, or of all if keep is nil.
+func columnNames(columns []boundColumn, keep func(boundColumn) bool) (names []string) {
+	for _, c := range columns {
+		if keep == nil || keep(c) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+// tempTable returns the name of a temporary table. It depends on the table's definition, because
+// the destination may be altered, and clients of a connection pooler find each other's tables.
+func tempTable(purpose string, definition ...any) string {
+	h := fnv.New64a()
+	fmt.Fprint(h, definition...) // never fails
+	return fmt.Sprintf("pg_temp.sabot_%s_%016x", purpose, h.Sum64())
+}
