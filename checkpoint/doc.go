@@ -61,8 +61,8 @@
 // # Reading a root
 //
 // Splits, Partitions and References iterate over a root; SplitsOf and PartitionsOf are limited to
-// one group. Watermark, SourceWatermark and StageWatermark are the only places that combine
-// watermarks.
+// one group. Watermark, SourceWatermark, StageWatermark and InputWatermark are the only places that
+// combine watermarks.
 //
 // # Scope
 //

@@ -8,6 +8,7 @@ import (
 // Feed is an input of a keyed stage: another keyed stage or, if Stage is 0, the sources whose rows come together.
 type Feed struct {
 	Stage   uint32
+	Inputs  []uint32 // the inputs of Stage from which the rows derive; empty: all
 	Sources []string
 }
 
@@ -15,7 +16,7 @@ type Feed struct {
 // splits are idle.
 func (f Feed) Watermark(root *pb.Root) (low event.Time, ok bool) {
 	if f.Stage != 0 {
-		return StageWatermark(StageOf(root, f.Stage)), true
+		return StageWatermark(StageOf(root, f.Stage), f.Inputs...), true
 	}
 	sources := make([]*pb.Source, len(f.Sources))
 	for i, name := range f.Sources {
@@ -28,19 +29,13 @@ func (f Feed) Watermark(root *pb.Root) (low event.Time, ok bool) {
 // Flow has the inputs of each keyed stage of a job by the id of the stage.
 type Flow map[uint32][]Feed
 
-// Settled reports whether each stage has the watermark of its inputs.
+// Settled reports whether every input of every stage has reached the watermark of its feed.
 func (f Flow) Settled(root *pb.Root) bool {
 	for _, st := range root.Stages {
-		low := event.EndOfTime
-		for _, in := range f[st.Id] {
-			w, ok := in.Watermark(root)
-			if !ok {
-				w = event.NoTime
+		for i, in := range f[st.Id] {
+			if w, ok := in.Watermark(root); ok && StageWatermark(st, uint32(i)) < w {
+				return false
 			}
-			low = min(low, w)
-		}
-		if StageWatermark(st) < low {
-			return false
 		}
 	}
 	return true

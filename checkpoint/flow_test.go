@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/event"
 )
 
 // Each stage is compared with its own inputs: others may be ahead, or may not have begun.
@@ -27,8 +28,36 @@ func TestFlowSettled(t *testing.T) {
 			Sources: []*pb.Source{source("ahead", 50), source("behind", 20), source("new", 0)},
 			Stages:  []*pb.Stage{stage(1, c.first), stage(2, c.second), stage(3, 0)},
 		}
+		if flow.Settled(root) {
+			t.Error("settled, although the first input of stage 2 is behind stage 1")
+		}
+		root.Stages[1].Partitions[0].InputWatermarksUs = []int64{c.first, c.second}
 		if got := flow.Settled(root); got != c.want {
 			t.Errorf("with watermarks %d and %d, settled is %v", c.first, c.second, got)
+		}
+	}
+}
+
+// A source that had ended gets more rows while another one is still running.
+func TestFlowReopen(t *testing.T) {
+	for resumesAt, want := range map[int64]event.Time{10: 20, 30: 30} {
+		p := &pb.Partition{}
+		SetInputWatermarks(p, []event.Time{event.EndOfTime, 20})
+		root := &pb.Root{
+			Sources: []*pb.Source{
+				{Name: "files", Splits: []*pb.Split{{HasWatermark: true, WatermarkUs: resumesAt}}},
+				{Name: "topic", Live: true},
+			},
+			Stages:    []*pb.Stage{{Id: 1, Partitions: []*pb.Partition{p}}},
+			Tables:    []*pb.Table{{Operator: "window", Stage: 1, Inputs: []uint32{0}}, {Operator: "join", Stage: 1}},
+			Operators: []*pb.OperatorCounts{{Name: "window", LatestUs: new(int64(9))}, {Name: "join", LatestUs: new(int64(9))}},
+		}
+		Flow{1: {{Sources: []string{"files"}}, {Sources: []string{"topic"}}}}.Reopen(root)
+		if window, join := InputWatermark(p, 0), InputWatermark(p); window != want || join != 20 {
+			t.Errorf("the window resumes at %d and the join at %d, want %d and 20", window, join, want)
+		}
+		if ClosedOf(root, "window") == nil || ClosedOf(root, "join") != nil {
+			t.Errorf("only the window should be closed: %v", root.Operators)
 		}
 	}
 }

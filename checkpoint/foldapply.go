@@ -105,6 +105,7 @@ func (f *folder) applyPartitions() {
 	for _, rp := range f.r.Partitions {
 		p := f.parts[partitionID{rp.Stage, rp.Lo, rp.Hi}]
 		p.WatermarkUs, p.HasWatermark = rp.WatermarkUs, rp.HasWatermark
+		p.InputWatermarksUs = slices.Clone(rp.InputWatermarksUs)
 		p.Inputs = nil
 		for _, in := range rp.Inputs {
 			p.Inputs = append(p.Inputs, &pb.Input{Group: in.Group, Cut: in.Cut})

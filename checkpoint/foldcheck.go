@@ -63,7 +63,7 @@ func (f *folder) checkSplits() error {
 func (f *folder) checkPartitions() error {
 	for _, p := range f.r.Partitions {
 		old := f.parts[partitionID{p.Stage, p.Lo, p.Hi}]
-		if old.HasWatermark && (!p.HasWatermark || p.WatermarkUs < old.WatermarkUs) {
+		if watermarkFalls(old, p) {
 			return fmt.Errorf("the watermark of partition [%d,%d) of stage %d decreases", p.Lo, p.Hi, p.Stage)
 		}
 		if err := f.checkInputs(old, p.Inputs); err != nil {

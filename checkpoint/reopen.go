@@ -26,7 +26,7 @@ func Reopened(old *pb.Root, latest event.Time) *pb.Root {
 	}
 	for _, st := range root.Stages {
 		for _, p := range st.Partitions {
-			p.WatermarkUs, p.HasWatermark = StoredWatermark(low)
+			SetInputWatermarks(p, []event.Time{low})
 		}
 	}
 	for _, o := range root.Operators {
@@ -49,12 +49,74 @@ func LastTime(root *pb.Root) event.Time {
 	return low
 }
 
-// Closing reports whether the end of the input has closed windows of a job that has not finished yet.
-// Until then, it cannot read more.
+// Reopen is Reopened for an unfinished job in which only some sources had ended. It lowers the
+// watermark of each input that had reached the end of time but can have rows again. Root is the
+// first root of a term and is modified in place.
+func (f Flow) Reopen(root *pb.Root) {
+	for _, st := range root.Stages { // upstream stages come first
+		feeds := make([]event.Time, len(f[st.Id]))
+		for i, feed := range f[st.Id] {
+			feeds[i], _ = feed.Watermark(root)
+		}
+		for _, p := range st.Partitions {
+			inputs := InputWatermarks(p, len(feeds))
+			for i, w := range feeds {
+				if w == event.EndOfTime || inputs[i] != event.EndOfTime {
+					continue
+				}
+				inputs[i] = max(w, closeReaders(root, st.Id, p, uint32(i)))
+				for _, g := range root.Groups {
+					g.Ended, g.Previous = false, -1 // running lanes still have the old watermark
+				}
+			}
+			SetInputWatermarks(p, inputs)
+		}
+	}
+}
+
+// closeReaders marks the operators that read an input and have seen the end of time as closed. It
+// returns the highest watermark of the input's other readers, which must not fall.
+func closeReaders(root *pb.Root, stage uint32, p *pb.Partition, input uint32) event.Time {
+	floor := event.NoTime
+	for _, t := range root.Tables {
+		if t.Stage != stage || !Reads(t, input) {
+			continue
+		}
+		if w := InputWatermark(p, t.Inputs...); w != event.EndOfTime {
+			floor = max(floor, w)
+			continue
+		}
+		for _, o := range root.Operators {
+			if o.Name == t.Operator && o.LatestUs != nil {
+				o.ClosedUs = proto.Int64(*o.LatestUs)
+			}
+		}
+	}
+	return floor
+}
+
+// Reads reports whether the watermark of a table depends on an input of its stage.
+func Reads(t *pb.Table, input uint32) bool {
+	return len(t.Inputs) == 0 || slices.Contains(t.Inputs, input)
+}
+
+// Closing reports whether the end of the input has closed windows of a job that is about to finish.
+// It reads no new input until then. A job with an endless source never finishes, see Flow.Reopen.
 func Closing(root *pb.Root) bool {
-	return root.FinishedUs == 0 && (root.Ended || slices.ContainsFunc(root.Stages, func(st *pb.Stage) bool {
-		return slices.ContainsFunc(st.Partitions, func(p *pb.Partition) bool { return WatermarkOf(p) == event.EndOfTime })
-	}))
+	if root.FinishedUs != 0 || root.Ended {
+		return root.FinishedUs == 0
+	}
+	for _, src := range root.Sources {
+		if src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded && !s.Ended }) {
+			return false
+		}
+	}
+	for _, p := range Partitions(root) {
+		if WatermarkOf(p) == event.EndOfTime {
+			return true
+		}
+	}
+	return false
 }
 
 // ClosedOf returns the time up to which earlier input had ended for an operator, as operators.Lane

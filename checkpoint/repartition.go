@@ -81,11 +81,12 @@ func redivide(st *pb.Stage, bounds []uint64) {
 			from, to := max(p.Lo, lo), min(p.Hi, hi)
 			if begins || !sameProgress(p, parts[len(parts)-1]) {
 				parts = append(parts, &pb.Partition{
-					Lo:           from,
-					Group:        p.Group,
-					WatermarkUs:  p.WatermarkUs,
-					HasWatermark: p.HasWatermark,
-					Inputs:       copyInputs(p.Inputs),
+					Lo:                from,
+					Group:             p.Group,
+					WatermarkUs:       p.WatermarkUs,
+					HasWatermark:      p.HasWatermark,
+					InputWatermarksUs: p.InputWatermarksUs,
+					Inputs:            copyInputs(p.Inputs),
 				})
 				refs = append(refs, nil)
 				begins = false
@@ -107,7 +108,7 @@ func redivide(st *pb.Stage, bounds []uint64) {
 // sameProgress reports whether two partitions have the same watermark and have read the same
 // exchanges.
 func sameProgress(a, b *pb.Partition) bool {
-	if a.HasWatermark != b.HasWatermark || a.WatermarkUs != b.WatermarkUs || len(a.Inputs) != len(b.Inputs) {
+	if !SameWatermarks(a, b) || len(a.Inputs) != len(b.Inputs) {
 		return false
 	}
 	for _, x := range a.Inputs {

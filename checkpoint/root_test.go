@@ -111,7 +111,7 @@ func TestDecodeRootOfNewerFormat(t *testing.T) {
 	b := reseal(append(bytes.Clone(encoded(t, sampleRoot())[:headerSize]), "anything"...), 7)
 	_, err := DecodeRoot(b)
 	if sabot.KindOf(err) != sabot.Invalid || err == nil ||
-		!strings.Contains(err.Error(), "format 7; this one reads up to 4") {
+		!strings.Contains(err.Error(), "format 7; this one reads up to 5") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -154,7 +154,7 @@ func TestValidate(t *testing.T) {
 		want  string
 		spoil func(*pb.Root)
 	}{
-		{"format 5", func(r *pb.Root) { r.Format = 5 }},
+		{"format 7", func(r *pb.Root) { r.Format = 7 }},
 		{"no term", func(r *pb.Root) { r.Term = 0 }},
 		{"no run", func(r *pb.Root) { r.Run = "" }},
 		{"job name", func(r *pb.Root) { r.Job = "../x" }},

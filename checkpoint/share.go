@@ -113,11 +113,12 @@ func (s *sharer) stages() {
 		for _, p := range st.Partitions {
 			if p.Group != s.group {
 				c.Partitions = append(c.Partitions, &pb.Partition{
-					Lo:           p.Lo,
-					Hi:           p.Hi,
-					Group:        p.Group,
-					WatermarkUs:  p.WatermarkUs,
-					HasWatermark: p.HasWatermark,
+					Lo:                p.Lo,
+					Hi:                p.Hi,
+					Group:             p.Group,
+					WatermarkUs:       p.WatermarkUs,
+					HasWatermark:      p.HasWatermark,
+					InputWatermarksUs: p.InputWatermarksUs,
 				})
 				continue
 			}

@@ -1,10 +1,9 @@
 package checkpoint
 
 import (
-	"slices"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // marked is a message that has a watermark: a split, a partition, or the load of a lane.
@@ -30,55 +29,42 @@ func StoredWatermark(low event.Time) (us int64, has bool) {
 	return int64(low), true
 }
 
-// SourceWatermark returns the watermark that sources pass on together: the lowest one of their
-// splits that are neither ended nor idle, or event.EndOfTime if all splits have ended. If all
-// remaining splits are idle, the sources keep their recorded watermarks. Without one, nothing is passed on;
-// low is then the lowest watermark of these splits. A live source that has not begun has no watermark, and
-// the others wait for it.
+// SourceWatermark returns the lowest watermark of some sources, or event.EndOfTime if all have ended.
+// It ignores idle sources that have never had a watermark. If only such sources remain, low is
+// event.NoTime and idle is true.
 func SourceWatermark(sources ...*pb.Source) (low event.Time, idle bool) {
-	awake, asleep := event.EndOfTime, event.EndOfTime
-	reading := false
+	low = event.EndOfTime
 	for _, src := range sources {
-		active, idles := false, false
-		for _, s := range src.GetSplits() {
-			switch {
-			case !Holds(src, s):
-			case s.Idle:
-				asleep, idle, idles = min(asleep, WatermarkOf(s)), true, true
-			default:
-				awake, active = min(awake, WatermarkOf(s)), true
-			}
-		}
-		switch {
-		case active:
-			reading = true
-		case !src.GetLive() && !idles: // it has ended
-		case src.HasWatermark:
-			awake, reading = min(awake, WatermarkOf(src)), true
-		case idles:
-		case src.Idle:
-			asleep, idle = event.NoTime, true
-		default:
-			awake, reading = event.NoTime, true
+		if w := summarize(src).Watermark(); w == event.NoTime && idles(src) {
+			idle = true
+		} else {
+			low = min(low, w)
 		}
 	}
-	if idle && !reading {
-		return asleep, true
+	if idle && low == event.EndOfTime {
+		return event.NoTime, true
 	}
-	return awake, false
+	return low, false
+}
+
+// summarize returns the summary from which the watermark of a source is derived.
+func summarize(src *pb.Source) timers.Source {
+	sum := timers.NewSource(src.GetLive(), WatermarkOf(src))
+	for _, s := range src.GetSplits() {
+		sum.Add(splitTime(s))
+	}
+	return sum
+}
+
+func splitTime(s *pb.Split) timers.Split {
+	return timers.Split{Watermark: WatermarkOf(s), Idle: s.Idle, Ended: s.Ended, Bounded: s.Bounded, Settled: s.Settled}
 }
 
 // remains reports whether a source can still have rows. A live one always can.
-func remains(src *pb.Source) bool {
-	return src.GetLive() || slices.ContainsFunc(src.GetSplits(), func(s *pb.Split) bool { return !s.Ended })
-}
+func remains(src *pb.Source) bool { return summarize(src).Watermark() != event.EndOfTime }
 
-// Holds reports whether a split counts for the watermark of its source. If the split is unbounded,
-// as a shard is, others may continue where it has ended. It then counts until a discovery has found
-// them, so that their rows are not late.
-func Holds(src *pb.Source, s *pb.Split) bool {
-	return !s.Ended || src.Live && !s.Bounded && !s.Settled
-}
+// Holds reports whether a split counts for the watermark of its source, see timers.Split.Open.
+func Holds(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open(src.Live) }
 
 // keepHighest raises the recorded watermark of a source. A split may be read to its end, or become
 // idle, between two cuts, and no root then lists it with rows to come. If no other split has rows, it
@@ -118,45 +104,26 @@ func raiseIdle(root *pb.Root) {
 // idles reports whether a source is idle as a whole: all of its open splits are or, if it has none, no new one has come
 // for its idle timeout.
 func idles(src *pb.Source) bool {
-	open := false
-	for _, s := range src.Splits {
-		if Holds(src, s) {
-			if !s.Idle {
-				return false
-			}
-			open = true
-		}
-	}
-	return open || src.Idle
+	sum := summarize(src)
+	return !sum.Active() && (sum.Open() || src.Idle)
 }
 
-// highest returns the watermark that keepHighest records.
+// highest returns the watermark that keepHighest records. It is never event.EndOfTime, because a
+// later run may find more input.
 func highest(src *pb.Source, added ...*pb.Split) event.Time {
-	low, high, active := event.EndOfTime, event.NoTime, false
-	for _, splits := range [...][]*pb.Split{src.Splits, added} {
-		for _, s := range splits {
-			if Holds(src, s) && !s.Idle {
-				low, active = min(low, WatermarkOf(s)), true
-			} else {
-				high = max(high, WatermarkOf(s))
-			}
-		}
+	sum := summarize(src)
+	for _, s := range added {
+		sum.Add(splitTime(s))
 	}
-	if active {
-		high = low
-	}
-	return max(high, WatermarkOf(src))
+	return max(WatermarkOf(src), min(sum.Watermark(), sum.Highest()))
 }
 
-// StageWatermark returns the watermark of a keyed stage: the lowest one of its partitions. Any of
-// them may be combined in one lane, which takes the lowest watermark of its partitions.
-func StageWatermark(st *pb.Stage) event.Time { return LowestWatermark(st.GetPartitions()) }
-
-// LowestWatermark returns the lowest watermark of partitions, or event.EndOfTime if there are none.
-func LowestWatermark(parts []*pb.Partition) event.Time {
+// StageWatermark returns the lowest watermark of the given inputs of a keyed stage, over all of its
+// partitions. Without arguments, it covers all inputs.
+func StageWatermark(st *pb.Stage, inputs ...uint32) event.Time {
 	low := event.EndOfTime
-	for _, p := range parts {
-		low = min(low, WatermarkOf(p))
+	for _, p := range st.GetPartitions() {
+		low = min(low, InputWatermark(p, inputs...))
 	}
 	return low
 }

@@ -16,19 +16,22 @@ func TestSourceWatermark(t *testing.T) {
 		low    event.Time
 		idle   bool
 	}{
-		"lowest":            {[]*pb.Split{at(30), at(20)}, 20, false},
-		"one without rows":  {[]*pb.Split{at(30), {}}, event.NoTime, false},
-		"idle is left out":  {[]*pb.Split{at(30), idle(20)}, 30, false},
-		"all idle":          {[]*pb.Split{idle(30), idle(20), over}, 20, true},
-		"ended is left out": {[]*pb.Split{at(30), over}, 30, false},
-		"all ended":         {[]*pb.Split{over, over}, event.EndOfTime, false},
-		"no splits":         {nil, event.EndOfTime, false},
+		"lowest":              {[]*pb.Split{at(30), at(20)}, 20, false},
+		"one without rows":    {[]*pb.Split{at(30), {}}, event.NoTime, false},
+		"idle is left out":    {[]*pb.Split{at(30), idle(20)}, 30, false},
+		"all idle":            {[]*pb.Split{idle(30), idle(20), over}, 30, false},
+		"idle from the start": {[]*pb.Split{{Idle: true}}, event.NoTime, true},
+		"ended is left out":   {[]*pb.Split{at(30), over}, 30, false},
+		"all ended":           {[]*pb.Split{over, over}, event.EndOfTime, false},
+		"no splits":           {nil, event.EndOfTime, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var sources []*pb.Source // the rule holds for several sources as for one
 			for _, s := range c.splits {
-				sources = append(sources, &pb.Source{Splits: []*pb.Split{s}})
+				sources = append(sources, &pb.Source{Component: "a", Splits: []*pb.Split{s}})
+				keepHighest(sources[len(sources)-1])
 			}
+			raiseIdle(&pb.Root{Sources: sources}) // as each commit does
 			for _, sources := range [][]*pb.Source{sources, {{Splits: c.splits}}} {
 				if low, idle := SourceWatermark(sources...); low != c.low || idle != c.idle {
 					t.Errorf("SourceWatermark of %d sources = %d, %v; want %d, %v", len(sources), low, idle, c.low, c.idle)

@@ -39,6 +39,15 @@ type Discoverer interface {
 	Every() time.Duration
 }
 
+// Fixed is a Source that knows whether a later run can find more splits. With --until-idle, the
+// engine otherwise assumes so, and the source holds the watermark back after its last row.
+type Fixed interface {
+	Source
+	// Fixed reports whether Describe always returns the same splits, such as a single file. The source
+	// then ends with these splits. Any goroutine may call it.
+	Fixed() bool
+}
+
 // Accumulating is a Discoverer whose splits stay when they have been read, such as the files of a
 // folder. A checkpoint does not list all of them: the engine moves the ids of those that have been
 // read to an archive.

@@ -114,7 +114,7 @@ func (r *localRun) decide(old *pb.Root, now map[string]described) (*bind.Graph, 
 
 // inflow returns the stages and sources that feed a keyed stage.
 func inflow(g *bind.Graph, st *bind.Stage) change.Stage {
-	out := change.Stage{ID: uint32(st.ID)}
+	out := change.Stage{ID: uint32(st.ID), Inputs: len(st.Inputs)}
 	for _, e := range st.Inputs {
 		if e.From.Stage > 0 {
 			out.From = append(out.From, uint32(e.From.Stage))

@@ -24,7 +24,13 @@ func (r *localRun) discoverer(source string) connector.Discoverer {
 }
 
 // live reports whether more input may follow the present one, so that its end closes nothing.
-func (r *localRun) live(source string) bool { return r.opt.UntilIdle || r.discoverer(source) != nil }
+func (r *localRun) live(source string) bool {
+	if r.discoverer(source) != nil {
+		return true
+	}
+	fixed, ok := r.plan.Node(source).Impl.(connector.Fixed)
+	return r.opt.UntilIdle && !(ok && fixed.Fixed())
+}
 
 // discoveries returns the discoveries of all live sources, for the coordinator.
 func (r *localRun) discoveries() (all []coord.Discovery) {

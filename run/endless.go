@@ -16,7 +16,7 @@ func (r *localRun) warnOfEndless(graph *bind.Graph) {
 		case n.Spec.Source == nil:
 		case r.discoverer(n.Spec.Name) != nil:
 			endless[i] = fmt.Sprintf("the source %q never ends", n.Spec.Name)
-		case r.opt.UntilIdle:
+		case r.live(n.Spec.Name):
 			endless[i] = "the input does not end in a run with --until-idle"
 		}
 		for _, in := range n.Spec.Inputs {

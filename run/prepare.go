@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/change"
+	"github.com/sabot-stream/sabot/internal/lane"
 	"github.com/sabot-stream/sabot/internal/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -102,7 +103,9 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		}
 		setComponents(root, r.plan) // a version that did not record them may have written the root
 		r.noteSilence(root)
-		return graph, root, r.discover(ctx, root, now)
+		err = r.discover(ctx, root, now)
+		lane.FlowOf(graph).Reopen(root)
+		return graph, root, err
 	}
 	if err != nil {
 		return nil, nil, err
@@ -305,12 +308,17 @@ func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]descr
 	}
 	// The graph is the same, but an earlier version may have stored it in another form.
 	root.Plan, root.Fingerprint = plan, graph.Fingerprint()
+	tables, err := graph.Tables()
+	if err != nil {
+		return nil, err
+	}
 	if len(root.Tables) == 0 { // written by a version that did not record them
-		tables, err := graph.Tables()
-		if err != nil {
-			return nil, err
-		}
 		root.Tables = tables
+	}
+	for _, t := range root.Tables { // or that did not record their inputs
+		if i := slices.IndexFunc(tables, func(now *pb.Table) bool { return now.Name == t.Name }); i >= 0 {
+			t.Inputs = tables[i].Inputs
+		}
 	}
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
 		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s rows read so far.", r.plan.Job, old.Epoch,

@@ -137,3 +137,41 @@ func TestShortRunsReportDroppedRows(t *testing.T) {
 	j.exits(exitDone, "--drain")
 	j.says("1 bad record (0 in this run)")
 }
+
+const (
+	selectPair = "select: {x: a.v, y: b.v}"
+	dedupeA    = "d: {from: a, dedupe: {by: [k], within: 10m}}"
+)
+
+// An operator that is ahead of another input of its stage resumes at its own watermark.
+func TestShortRunsKeepInputWatermarks(t *testing.T) {
+	for name, options := range map[string]string{"untimed": "", "slow": "event_time: at"} {
+		t.Run(name, func(t *testing.T) {
+			j := newCSVJob(t, dedupeA, "r: {join: [d, b], on: k, select: {x: d.v, y: b.v}}")
+			j.timed("a").source("b", "*.csv", options).add("b", "00:00,x,7")
+			for _, row := range []string{"10:00,x,1", "12:30,z,0", "12:40,z,0", "12:50,x,2"} {
+				j.add("a", row)
+				j.untilIdle()
+			}
+			j.has(0, "1,7")
+			j.operators[1] = "p: {join: [d, b], on: k, select: {x: d.v, y: b.v}}"
+			j.operators = append(j.operators, "r: {from: p, filter: x > 0}")
+			j.add("a", "13:00,z,0")
+			j.add("b", "00:01,x,8")
+			j.exits(exitDone, "--until-idle", "--allow-state-loss") // the join starts empty, but d does not
+			j.has(0, "1,7", "2,8")
+		})
+	}
+}
+
+// A single file ends in a short run, and the job still finds the new files of its other sources.
+func TestShortRunsEndSingleFile(t *testing.T) {
+	j := newCSVJob(t, "b: {from: prices, dedupe: {by: [v]}}", "r: {join: [a, b], type: asof, on: k, "+selectPair+"}")
+	j.timed("a").source("prices", "1.csv", "event_time: at").add("prices", "09:00,x,50")
+	j.add("a", "10:00,x,1", "11:00,x,2")
+	j.untilIdle()
+	j.has(0, "1,50")
+	j.add("a", "12:00,x,3")
+	j.untilIdle()
+	j.has(0, "1,50", "2,50")
+}

@@ -1,5 +1,8 @@
 // Package timers keeps the timers of keyed operators in memory, and combines watermarks.
 //
+// Source.Watermark derives the watermark of a source from its splits, for lanes and checkpoints
+// alike. A Tracker combines the watermarks of several inputs.
+//
 // A Set holds the timers of one operator in one lane, either of event time or of processing time. A
 // timer consists of a key (as its slot in memory), an id (which of the operator's timers it is) and
 // a time. Setting the same timer twice has no further effect.

@@ -17,7 +17,7 @@ func LowOf(v *View, table string) event.Time {
 	}
 	low := event.EndOfTime
 	for _, p := range v.snap.partitions(t) {
-		low = min(low, v.snap.instant(p).Low)
+		low = min(low, v.snap.instant(t, p).Low)
 	}
 	return low
 }

@@ -122,7 +122,7 @@ func (g *get) read(p *part, s *share) error {
 	}
 	// All rows of the share go into one record batch. Rows are appended key by key, so that the
 	// rows of a key follow each other, as RecordOf requires.
-	b, at, total := batch.NewBuilder(g.schema), g.snap.instant(s.meta), 0
+	b, at, total := batch.NewBuilder(g.schema), g.snap.instant(g.table, s.meta), 0
 	counts := make([]int, len(s.wants))
 	for i, n := range s.wants {
 		w := &g.wants[n]

@@ -47,7 +47,7 @@ func (v *View) Batches(ctx context.Context, table string) iter.Seq2[arrow.Record
 			return
 		}
 		for _, m := range s.partitions(t) {
-			sc := &scan{table: t, b: batch.NewBuilder(t.schema), at: s.instant(m), yield: yield}
+			sc := &scan{table: t, b: batch.NewBuilder(t.schema), at: s.instant(t, m), yield: yield}
 			switch err := v.scan(ctx, s, m, sc); {
 			case errors.Is(err, errStopped):
 				return

@@ -34,6 +34,7 @@ func (t Table) Schema() *arrow.Schema {
 type table struct {
 	Table
 	stage   uint32
+	inputs  []uint32       // as in pb.Table
 	stored  segment.Schema // columns in segments
 	schema  *arrow.Schema
 	decoder *rowkey.Decoder
@@ -51,7 +52,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		return nil, err
 	}
 	out := &table{Table: Table{Name: t.Name, Operator: t.Operator, Kind: t.Kind, Key: key}, stage: t.Stage,
-		stored: stored}
+		inputs: t.Inputs, stored: stored}
 	if out.decoder, err = rowkey.NewDecoder(key); err != nil {
 		return nil, err
 	}

@@ -252,14 +252,14 @@ func (s *snapshot) partitions(t *table) []*pb.Partition {
 }
 
 // instant returns the times that decide which rows of a partition have expired.
-func (s *snapshot) instant(p *pb.Partition) operators.Instant {
-	return operators.Instant{Low: checkpoint.WatermarkOf(p), Last: s.last, Now: s.now}
+func (s *snapshot) instant(t *table, p *pb.Partition) operators.Instant {
+	return operators.Instant{Low: checkpoint.InputWatermark(p, t.inputs...), Last: s.last, Now: s.now}
 }
 
 // refs returns a partition's references to segments of a table, without those whose periods
 // have expired.
 func (s *snapshot) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
-	dead := t.rows.Dead(s.instant(p))
+	dead := t.rows.Dead(s.instant(t, p))
 	for _, r := range p.Refs {
 		b := objstate.Period{Lo: event.Time(r.PeriodLo), Hi: event.Time(r.PeriodHi)}
 		if r.Table != t.Name || b != (objstate.Period{}) && b.Hi <= dead {

@@ -940,12 +940,14 @@ type Table struct {
 	// Earlier versions described the table in a sentence. DecodeRoot converts it to terms and timers.
 	Meaning string `protobuf:"bytes,7,opt,name=meaning,proto3" json:"meaning,omitempty"`
 	// Columns of earlier plans: segments may still hold them, so their names cannot be reused.
-	Gone          []string  `protobuf:"bytes,8,rep,name=gone,proto3" json:"gone,omitempty"`
-	Terms         []*Term   `protobuf:"bytes,9,rep,name=terms,proto3" json:"terms,omitempty"`    // a changed job keeps the rows only if all of these are equal
-	Timers        []*Timer  `protobuf:"bytes,10,rep,name=timers,proto3" json:"timers,omitempty"` // in the order of their numbers in stored rows
-	Evolution     Evolution `protobuf:"varint,11,opt,name=evolution,proto3,enum=sabot.checkpoint.v1.Evolution" json:"evolution,omitempty"`
-	Label         string    `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"` // names the table to people: "windows", "map seen"; never compared
-	Needs         string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table, without which the rows mean nothing
+	Gone      []string  `protobuf:"bytes,8,rep,name=gone,proto3" json:"gone,omitempty"`
+	Terms     []*Term   `protobuf:"bytes,9,rep,name=terms,proto3" json:"terms,omitempty"`    // a changed job keeps the rows only if all of these are equal
+	Timers    []*Timer  `protobuf:"bytes,10,rep,name=timers,proto3" json:"timers,omitempty"` // in the order of their numbers in stored rows
+	Evolution Evolution `protobuf:"varint,11,opt,name=evolution,proto3,enum=sabot.checkpoint.v1.Evolution" json:"evolution,omitempty"`
+	Label     string    `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"` // names the table to people: "windows", "map seen"; never compared
+	Needs     string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table, without which the rows mean nothing
+	// The inputs of the stage whose lowest watermark applies to the table. Empty: all of them.
+	Inputs        []uint32 `protobuf:"varint,50,rep,packed,name=inputs,proto3" json:"inputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1069,6 +1071,13 @@ func (x *Table) GetNeeds() string {
 		return x.Needs
 	}
 	return ""
+}
+
+func (x *Table) GetInputs() []uint32 {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
 }
 
 // Term is an option that determines how the rows of a table must be interpreted.
@@ -2261,16 +2270,19 @@ func (x *Stage) GetCount() uint32 {
 // Partition is a range of hashes that one group owns. It stands for one partition of the stage, or
 // for several neighbours with common state and positions.
 type Partition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lo            uint64                 `protobuf:"varint,1,opt,name=lo,proto3" json:"lo,omitempty"` // hash32, inclusive
-	Hi            uint64                 `protobuf:"varint,2,opt,name=hi,proto3" json:"hi,omitempty"` // exclusive, at most 2^32
-	Group         uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
-	WatermarkUs   int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
-	HasWatermark  bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
-	Refs          []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"`     // oldest first
-	Inputs        []*Input               `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"` // only for groups with exchanges in the root
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Lo           uint64                 `protobuf:"varint,1,opt,name=lo,proto3" json:"lo,omitempty"` // hash32, inclusive
+	Hi           uint64                 `protobuf:"varint,2,opt,name=hi,proto3" json:"hi,omitempty"` // exclusive, at most 2^32
+	Group        uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
+	WatermarkUs  int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
+	HasWatermark bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
+	Refs         []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"`     // oldest first
+	Inputs       []*Input               `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"` // only for groups with exchanges in the root
+	// The watermark of each input of the stage; the lowest int64 stands for none. watermark_us is their
+	// minimum. Empty if they are all equal.
+	InputWatermarksUs []int64 `protobuf:"varint,50,rep,packed,name=input_watermarks_us,json=inputWatermarksUs,proto3" json:"input_watermarks_us,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
@@ -2348,6 +2360,13 @@ func (x *Partition) GetRefs() []*Reference {
 func (x *Partition) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Partition) GetInputWatermarksUs() []int64 {
+	if x != nil {
+		return x.InputWatermarksUs
 	}
 	return nil
 }
@@ -2881,7 +2900,7 @@ type OperatorCounts struct {
 	// Reports only: the most frequent cause of dead letters, with an example.
 	Cause  string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
 	Remedy string `protobuf:"bytes,8,opt,name=remedy,proto3" json:"remedy,omitempty"` // reports only: how to fix that cause
-	// Windows only: the latest event time of a row that they have counted.
+	// The latest event time in state that the end of the input closes, such as windows and joins.
 	LatestUs *int64 `protobuf:"varint,9,opt,name=latest_us,json=latestUs,proto3,oneof" json:"latest_us,omitempty"`
 	// Roots only: windows that contain this time, or an earlier one, were closed by the end of earlier
 	// input and stay closed.
@@ -3425,17 +3444,18 @@ func (x *ReportSplit) GetReadUs() int64 {
 // ReportPartition is the progress of a partition as of the cut, and the state that changed since
 // the base cut.
 type ReportPartition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Stage         uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"`
-	Lo            uint64                 `protobuf:"varint,2,opt,name=lo,proto3" json:"lo,omitempty"`
-	Hi            uint64                 `protobuf:"varint,3,opt,name=hi,proto3" json:"hi,omitempty"`
-	WatermarkUs   int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
-	HasWatermark  bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
-	Refs          []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"` // new references, newer than all existing ones
-	Expired       []*Expiry              `protobuf:"bytes,7,rep,name=expired,proto3" json:"expired,omitempty"`
-	Inputs        []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Stage             uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"`
+	Lo                uint64                 `protobuf:"varint,2,opt,name=lo,proto3" json:"lo,omitempty"`
+	Hi                uint64                 `protobuf:"varint,3,opt,name=hi,proto3" json:"hi,omitempty"`
+	WatermarkUs       int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
+	HasWatermark      bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
+	Refs              []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"` // new references, newer than all existing ones
+	Expired           []*Expiry              `protobuf:"bytes,7,rep,name=expired,proto3" json:"expired,omitempty"`
+	Inputs            []*Input               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	InputWatermarksUs []int64                `protobuf:"varint,50,rep,packed,name=input_watermarks_us,json=inputWatermarksUs,proto3" json:"input_watermarks_us,omitempty"` // as in Partition
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReportPartition) Reset() {
@@ -3520,6 +3540,13 @@ func (x *ReportPartition) GetExpired() []*Expiry {
 func (x *ReportPartition) GetInputs() []*Input {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *ReportPartition) GetInputWatermarksUs() []int64 {
+	if x != nil {
+		return x.InputWatermarksUs
 	}
 	return nil
 }
@@ -5544,7 +5571,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tupload_us\x18\x06 \x01(\x03R\buploadUs\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x03R\x05bytes\x12\x1f\n" +
 	"\vuploaded_us\x18\b \x01(\x03R\n" +
-	"uploadedUs\"\xc4\x03\n" +
+	"uploadedUs\"\xdc\x03\n" +
 	"\x05Table\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12\x12\n" +
@@ -5559,7 +5586,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x03(\v2\x1a.sabot.checkpoint.v1.TimerR\x06timers\x12<\n" +
 	"\tevolution\x18\v \x01(\x0e2\x1e.sabot.checkpoint.v1.EvolutionR\tevolution\x12\x14\n" +
 	"\x05label\x18\f \x01(\tR\x05label\x12\x14\n" +
-	"\x05needs\x18\r \x01(\tR\x05needs\"0\n" +
+	"\x05needs\x18\r \x01(\tR\x05needs\x12\x16\n" +
+	"\x06inputs\x182 \x03(\rR\x06inputs\"0\n" +
 	"\x04Term\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"D\n" +
@@ -5666,7 +5694,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1e.sabot.checkpoint.v1.PartitionR\n" +
 	"partitions\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count\"\xf1\x01\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\"\xa1\x02\n" +
 	"\tPartition\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\x02 \x01(\x04R\x02hi\x12\x14\n" +
@@ -5674,7 +5702,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fwatermark_us\x18\x04 \x01(\x03R\vwatermarkUs\x12#\n" +
 	"\rhas_watermark\x18\x05 \x01(\bR\fhasWatermark\x122\n" +
 	"\x04refs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x04refs\x122\n" +
-	"\x06inputs\x18\a \x03(\v2\x1a.sabot.checkpoint.v1.InputR\x06inputs\"\x8f\x02\n" +
+	"\x06inputs\x18\a \x03(\v2\x1a.sabot.checkpoint.v1.InputR\x06inputs\x12.\n" +
+	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\x8f\x02\n" +
 	"\tReference\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x16\n" +
 	"\x06object\x18\x02 \x01(\rR\x06object\x12\x16\n" +
@@ -5789,7 +5818,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04idle\x18\n" +
 	" \x01(\bR\x04idle\x12\x14\n" +
 	"\x05added\x18\v \x01(\x04R\x05added\x12\x17\n" +
-	"\aread_us\x18\f \x01(\x03R\x06readUs\"\xae\x02\n" +
+	"\aread_us\x18\f \x01(\x03R\x06readUs\"\xde\x02\n" +
 	"\x0fReportPartition\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x0e\n" +
 	"\x02lo\x18\x02 \x01(\x04R\x02lo\x12\x0e\n" +
@@ -5798,7 +5827,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\rhas_watermark\x18\x05 \x01(\bR\fhasWatermark\x122\n" +
 	"\x04refs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x04refs\x125\n" +
 	"\aexpired\x18\a \x03(\v2\x1b.sabot.checkpoint.v1.ExpiryR\aexpired\x122\n" +
-	"\x06inputs\x18\b \x03(\v2\x1a.sabot.checkpoint.v1.InputR\x06inputs\";\n" +
+	"\x06inputs\x18\b \x03(\v2\x1a.sabot.checkpoint.v1.InputR\x06inputs\x12.\n" +
+	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\";\n" +
 	"\x06Expiry\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x1b\n" +
 	"\tbefore_us\x18\x02 \x01(\x03R\bbeforeUs\"\xc5\x01\n" +

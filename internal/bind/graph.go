@@ -22,6 +22,9 @@ type Graph struct {
 type Node struct {
 	operators.Node
 	Stage int
+	// Inputs lists the inputs of the stage whose rows reach the node, in ascending order. The node's
+	// watermark is the lowest of theirs. It is empty in stage 0.
+	Inputs []uint32
 }
 
 // Shuffles reports whether the node sends its rows to another stage.
@@ -65,6 +68,9 @@ func (g *Graph) Tables() ([]*pb.Table, error) {
 		}
 		for _, t := range tables {
 			t.Stage = uint32(n.Stage)
+			if len(n.Inputs) < len(g.Stages[n.Stage].Inputs) {
+				t.Inputs = n.Inputs
+			}
 		}
 		out = append(out, tables...)
 	}

@@ -181,7 +181,7 @@ func (s *stager) place(numbers map[int]int) {
 			}
 		}
 		st := s.g.Stages[n.Stage]
-		st.Nodes = append(st.Nodes, n)
+		st.Nodes, n.Inputs = append(st.Nodes, n), s.inputsOf(n, st)
 		if n.Spec.Source != nil {
 			st.Sources = append(st.Sources, n)
 		}
@@ -195,4 +195,18 @@ func (s *stager) place(numbers map[int]int) {
 			}
 		}
 	}
+}
+
+// inputsOf returns the inputs of a stage whose rows reach n. Upstream nodes must have been placed.
+func (s *stager) inputsOf(n *Node, st *Stage) (inputs []uint32) {
+	for _, id := range n.Spec.Inputs {
+		from := s.g.Nodes[id]
+		if i := slices.IndexFunc(st.Inputs, func(in *Input) bool { return in.From == from }); i >= 0 {
+			inputs = append(inputs, uint32(i))
+		} else {
+			inputs = append(inputs, from.Inputs...)
+		}
+	}
+	slices.Sort(inputs)
+	return slices.Compact(inputs)
 }

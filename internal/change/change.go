@@ -72,6 +72,7 @@ type Stage struct {
 	ID      uint32
 	Sources []string // sources that reach the stage without passing another keyed stage
 	From    []uint32 // keyed stages that send rows to it; their ids are lower
+	Inputs  int      // number of shuffles that feed it
 }
 
 // Decision is the result of Decide.

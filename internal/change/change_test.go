@@ -310,7 +310,7 @@ func TestWatermarkOfNewStage(t *testing.T) {
 		"idle is passed": {[]*pb.Split{split(30, true, false, false), split(20, true, true, false)},
 			30},
 		"all idle": {[]*pb.Split{split(30, true, true, false), split(20, true, true, false)},
-			20},
+			30},
 		"ended is passed": {[]*pb.Split{split(30, true, false, false), split(20, true, false, true)},
 			30},
 		"all of it ended":  {[]*pb.Split{split(30, true, false, true)}, event.EndOfTime},

@@ -113,8 +113,42 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 			}
 		}
 	}
+	for i, p := range out {
+		if operator := d.keepWatermarks(st, i, p); operator != "" {
+			d.report(operator, "", Refused, "its new inputs are ahead of its state in event time: rename the "+
+				"operator, which drops its state")
+			break
+		}
+	}
 	d.checkEnd(st, out)
 	return out
+}
+
+// keepWatermarks sets the input watermarks of p, the i-th partition of a stage, so that every kept
+// table continues at its old watermark, although inputs may have been added, removed or reordered.
+// If that is impossible for an operator, keepWatermarks returns its name.
+func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator string) {
+	inputs := checkpoint.InputWatermarks(p, max(1, st.Inputs))
+	old := map[*pb.Table]event.Time{}
+	for _, t := range d.tables {
+		was := d.kept[t.Name]
+		if was == nil || t.Stage != st.ID || checkpoint.StageOf(d.root, was.Stage) == nil {
+			continue
+		}
+		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.root, was.Stage).Partitions[i], was.Inputs...)
+		for k := range inputs {
+			if checkpoint.Reads(t, uint32(k)) {
+				inputs[k] = max(inputs[k], old[t])
+			}
+		}
+	}
+	checkpoint.SetInputWatermarks(p, inputs)
+	for _, t := range d.tables {
+		if w, kept := old[t]; kept && checkpoint.InputWatermark(p, t.Inputs...) != w {
+			return t.Operator
+		}
+	}
+	return ""
 }
 
 // sameProgress reports whether partitions have the same ranges and watermarks.

@@ -77,9 +77,7 @@ type builder struct {
 	stages []*stageLanes
 	limit  *limiter
 	align  *aligner
-	lows   map[string][]atomic.Int64 // by source: its watermark in each source lane
-	tops   map[string][]atomic.Int64 // by source: see sourceInput
-	seen   map[string][]atomic.Uint64
+	peers  map[string]*sourcePeers // by source
 }
 
 // latest implements operators.Lane.Latest. Of several sources, it goes by the one that ends first, because an operator may
@@ -90,10 +88,7 @@ func (b *builder) latest() event.Time {
 	}
 	first := event.EndOfTime
 	for _, src := range b.opt.Graph.Stages[0].Sources {
-		top := event.NoTime
-		for i := range b.tops[src.Spec.Name] {
-			top = max(top, event.Time(b.tops[src.Spec.Name][i].Load()))
-		}
+		top := b.peers[src.Spec.Name].highest()
 		if top != event.NoTime { // a watermark, which is behind the latest row
 			top += event.Time(src.Spec.Source.MaxDelay.Microseconds())
 		}
@@ -129,17 +124,9 @@ func (b *builder) plan(st *bind.Stage) *stageLanes {
 		s.n = max(1, min(b.opt.Lanes, splits))
 		b.limit = newLimiter(b.opt.Rate, b.opt.Clock)
 		b.align = newAligner(s.n)
-		b.lows, b.tops, b.seen = map[string][]atomic.Int64{}, map[string][]atomic.Int64{}, map[string][]atomic.Uint64{}
+		b.peers = map[string]*sourcePeers{}
 		for _, src := range st.Sources {
-			b.lows[src.Spec.Name] = make([]atomic.Int64, s.n)
-			b.seen[src.Spec.Name] = make([]atomic.Uint64, s.n)
-			if b.shared {
-				continue
-			}
-			b.tops[src.Spec.Name] = make([]atomic.Int64, s.n)
-			for i := range s.n {
-				b.tops[src.Spec.Name][i].Store(int64(event.NoTime))
-			}
+			b.peers[src.Spec.Name] = newSourcePeers(s.n)
 		}
 		return s
 	}
@@ -176,8 +163,7 @@ func laneRanges(parts []*pb.Partition, n int) [][]rowkey.Range {
 	size := (len(parts) + n - 1) / max(1, n)
 	var lanes [][]rowkey.Range
 	for i, p := range parts {
-		if i == 0 || len(lanes[len(lanes)-1]) >= size ||
-			p.HasWatermark != parts[i-1].HasWatermark || p.WatermarkUs != parts[i-1].WatermarkUs {
+		if i == 0 || len(lanes[len(lanes)-1]) >= size || !checkpoint.SameWatermarks(p, parts[i-1]) {
 			lanes = append(lanes, nil)
 		}
 		lanes[len(lanes)-1] = append(lanes[len(lanes)-1], rowkey.Range{Lo: p.Lo, Hi: p.Hi})
@@ -250,7 +236,7 @@ func FlowOf(g *bind.Graph) checkpoint.Flow {
 
 func feedOf(g *bind.Graph, in *bind.Input) checkpoint.Feed {
 	if in.From.Stage != 0 {
-		return checkpoint.Feed{Stage: uint32(in.From.Stage)}
+		return checkpoint.Feed{Stage: uint32(in.From.Stage), Inputs: in.From.Inputs}
 	}
 	return checkpoint.Feed{Sources: sourcesOf(g, in.From)}
 }
@@ -264,15 +250,6 @@ func sourcesOf(g *bind.Graph, n *bind.Node) (names []string) {
 		names = append(names, sourcesOf(g, g.Nodes[in])...)
 	}
 	return names
-}
-
-// hasUntimed reports whether rows of a source without event time reach a node.
-func hasUntimed(g *bind.Graph, n *bind.Node) bool {
-	if n.Spec.Source != nil {
-		_, timed := n.Spec.Source.EventTime()
-		return !timed
-	}
-	return slices.ContainsFunc(n.Spec.Inputs, func(in int) bool { return hasUntimed(g, g.Nodes[in]) })
 }
 
 // env returns the environment of connectors.
@@ -324,7 +301,8 @@ func (b *builder) lane(ctx context.Context, st *bind.Stage, i int) error {
 	}
 	b.set.keyed = append(b.set.keyed, l)
 	l.ranges = s.ranges[i]
-	l.low = committedLow(b.root, st.ID, l.ranges)
+	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.root, st.ID, l.ranges)[0], len(st.Inputs))
+	l.low = slices.Min(l.watermarks)
 	l.meter.low.Store(int64(l.low))
 	dec, err := rowkey.NewDecoder(st.KeyFields)
 	if err != nil {
@@ -337,8 +315,6 @@ func (b *builder) lane(ctx context.Context, st *bind.Stage, i int) error {
 	}
 	for i, e := range st.Inputs {
 		l.entry, s.entry[i] = append(l.entry, heads[e.From.Spec.ID]), heads[e.From.Spec.ID]
-		l.lows = append(l.lows, l.low)
-		l.untimed = l.untimed || hasUntimed(b.opt.Graph, e.From)
 	}
 	return nil
 }
@@ -363,9 +339,7 @@ func (b *builder) splits(st *bind.Stage, l *sourceLane, heads map[int][]target) 
 			flow:   b.opt.Flows[src.Spec.Name],
 			to:     heads[src.Spec.ID],
 			sent:   event.NoTime,
-			lows:   b.lows[src.Spec.Name],
-			tops:   b.tops[src.Spec.Name],
-			seen:   b.seen[src.Spec.Name],
+			peers:  b.peers[src.Spec.Name],
 		}
 		var err error
 		if in.time, err = operators.EventTime(src.Spec.Source, src.Out.Columns); err != nil {

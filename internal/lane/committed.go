@@ -6,15 +6,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/internal/compaction"
 	"github.com/sabot-stream/sabot/objstate"
 )
-
-// committedLow returns the lowest committed watermark of the partitions in the ranges.
-func committedLow(root *pb.Root, stage int, ranges []rowkey.Range) event.Time {
-	return checkpoint.LowestWatermark(partitionsIn(root, stage, ranges))
-}
 
 // snapshot returns the committed references of the partitions in the ranges.
 func snapshot(root *pb.Root, stage int, ranges []rowkey.Range) objstate.Snapshot {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/event"
@@ -34,6 +35,7 @@ type part struct {
 	ranges       []rowkey.Range // of the lane's partitions
 	places       []Place
 	low          event.Time
+	watermarks   []event.Time       // by input of a keyed stage
 	frozen       []*objstate.Frozen // by operator
 	froze        time.Duration      // time that the lane took to freeze
 	rows         []*pendingRows
@@ -302,6 +304,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 			Expired:      expired,
 			Refs:         refs[rng],
 			Inputs:       inputs[partitionAt{e.stage, rng.Lo}],
+
+			InputWatermarksUs: checkpoint.StoredInputWatermarks(e.watermarks),
 		})
 	}
 	r.TimersDropped += e.dropped

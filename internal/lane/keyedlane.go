@@ -16,9 +16,7 @@ import (
 type keyedLane struct {
 	lane
 	inbox    *exchange.Inbox
-	entry    [][]target   // by input of the stage: the targets of its rows
-	lows     []event.Time // by input: its watermark
-	untimed  bool         // an input has rows of a source without event time
+	entry    [][]target // by input of the stage: the targets of its rows
 	clock    clock.Clock
 	progress *progress
 	cuts     *cutter
@@ -69,14 +67,21 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// announce sends the committed watermark to the next stages. They may be behind it because of another input,
-// and this lane will not send it again: at the end of its input, they would wait forever.
+// announce propagates the committed watermarks through the lane. Operators with several inputs and
+// downstream stages need them, and an input that has ended will not send its watermark again.
 func (l *keyedLane) announce() error {
-	if l.low == event.NoTime {
-		return nil
+	for input := range l.watermarks {
+		if err := l.propagate(input); err != nil {
+			return err
+		}
 	}
-	for _, e := range l.shuffles {
-		if err := e.watermark(l.low); err != nil {
+	return nil
+}
+
+// propagate passes the watermark of an input to the operators that read it.
+func (l *keyedLane) propagate(input int) error {
+	for _, t := range l.entry[input] {
+		if err := t.watermark(l.watermarks[input]); err != nil {
 			return err
 		}
 	}
@@ -98,27 +103,14 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	// After a restart the producers announce watermarks that this lane had passed before. They have
 	// no effect.
-	if !ev.Rose || ev.Watermark <= l.lows[ev.Input] {
+	if !ev.Rose || ev.Watermark <= l.watermarks[ev.Input] {
 		return nil
 	}
-	l.lows[ev.Input] = ev.Watermark
-	low := slices.Min(l.lows)
-	// Operators that do not read the slowest input wait for it as well. The root records a single watermark for all state
-	// of the lane: after a restart, an operator that had been ahead of it would emit the same results again.
-	to, w := l.entry, low
-	if l.untimed { // an input without event time has no watermark until it ends, so the others cannot wait for it
-		to, w = l.entry[ev.Input:ev.Input+1], ev.Watermark
-	} else if low <= l.low {
-		return nil
-	}
+	l.watermarks[ev.Input] = ev.Watermark
+	l.low = slices.Min(l.watermarks)
 	l.touched.Store(true)
-	l.low = low
-	for _, targets := range to {
-		for _, t := range targets {
-			if err := t.watermark(w); err != nil {
-				return err
-			}
-		}
+	if err := l.propagate(ev.Input); err != nil {
+		return err
 	}
 	l.meter.low.Store(int64(l.low))
 	l.noteEnd()

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -26,6 +27,8 @@ type lane struct {
 	low      event.Time       // watermark up to which the lane has processed its input
 	ended    bool             // whether all input has been processed
 	touched  *atomic.Bool     // whether a cut would commit more than rows: time has passed, a split has ended
+
+	watermarks []event.Time // keyed stages only: by input of the stage; low is their minimum
 }
 
 // operatorTime is the time that an operator has taken.
@@ -55,10 +58,11 @@ func (l *lane) freeze(n exchange.Cut) (*part, error) {
 		dropped: l.dropped,
 		ended:   l.ended,
 	}
+	p.watermarks = slices.Clone(l.watermarks)
 	l.dropped = 0
 	l.touched.Store(false)
 	for _, s := range l.states {
-		p.frozen = append(p.frozen, s.Freeze(l.low, uint64(n)))
+		p.frozen = append(p.frozen, s.Freeze(s.node.low, uint64(n)))
 	}
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {

@@ -27,6 +27,7 @@ type node struct {
 	to     []target
 	late   []target // for late rows; empty: they are counted and dropped
 	counts counts
+	low    event.Time   // the operator's watermark
 	time   atomic.Int64 // see call
 }
 
@@ -46,11 +47,14 @@ func (n *node) from(in int, b *batch.Batch) error {
 }
 
 func (n *node) watermark(w event.Time) error {
-	leave := n.scope.enter(n.call(nil))
-	err := n.op.Watermark(w, n)
-	leave()
-	if err != nil {
-		return err
+	if w > n.low { // the operator was opened with its committed watermark
+		n.low = w
+		leave := n.scope.enter(n.call(nil))
+		err := n.op.Watermark(w, n)
+		leave()
+		if err != nil {
+			return err
+		}
 	}
 	for _, t := range n.to {
 		if err := t.watermark(w); err != nil {

@@ -205,7 +205,7 @@ func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 func (l *sourceLane) advance() error {
 	l.low = event.EndOfTime
 	for _, in := range l.inputs {
-		w := l.lowOf(in)
+		w := l.watermarkOf(in)
 		if w > in.sent {
 			in.sent = w
 			for _, t := range in.to {

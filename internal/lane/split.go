@@ -35,15 +35,7 @@ type sourceInput struct {
 	flow    *Counter
 	to      []target
 	sent    event.Time // watermark sent last
-	// lows is the source's watermark by lane, shared by the lanes. It is event.EndOfTime where every
-	// open split is idle.
-	lows []atomic.Int64
-	// tops is the highest watermark of the source's splits by lane, if the job has a single group. With
-	// several, only the root knows how far the others are.
-	tops []atomic.Int64
-	// seen is the discoveries as of which lows and tops are up to date, by lane. A lane that has not adopted a
-	// new split yet may look as if it had no rows.
-	seen    []atomic.Uint64
+	peers   *sourcePeers
 	counts  counts
 	unknown []*pb.UnknownField // since the lane started
 }
@@ -102,9 +94,6 @@ type splitRun struct {
 func (s *splitRun) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
 
 func (s *splitRun) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
-
-// holds reports whether the split counts for the watermark of its source, as checkpoint.Holds does.
-func (s *splitRun) holds() bool { return !s.ended || s.in.live && !s.split.Bounded && !s.settled }
 
 // noteEmpty records that the split had no rows at now, and decides when to ask it again. It reports
 // whether the reader knows that nothing is left.

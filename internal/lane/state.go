@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -15,12 +16,12 @@ type operatorState struct {
 }
 
 // state returns empty state for an operator of a keyed lane.
-func (b *builder) state(ctx context.Context, l *lane) (*operatorState, error) {
+func (b *builder) state(ctx context.Context, l *lane, watermark event.Time) (*operatorState, error) {
 	s := &operatorState{}
 	var err error
 	s.Store, err = objstate.NewStore(objstate.Options{
 		Ranges:    l.ranges,
-		Watermark: l.low,
+		Watermark: watermark,
 		Fetch:     b.opt.Storage.State(ctx),
 		Open:      b.opt.Storage.Opener(ctx),
 		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,

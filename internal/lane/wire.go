@@ -93,9 +93,9 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 	if err != nil {
 		return fail(err)
 	}
-	state := &operatorState{}
+	state, low := &operatorState{}, l.committedWatermark(n.Inputs)
 	if l.stage > 0 {
-		if state, err = b.state(ctx, l); err != nil {
+		if state, err = b.state(ctx, l, low); err != nil {
 			return fail(err)
 		}
 	}
@@ -113,7 +113,7 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 	if err != nil {
 		return fail(err)
 	}
-	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key}
+	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, low: low}
 	node.to, node.late = b.splitLate(to[spec.ID])
 	if state.Store != nil && state.InUse() {
 		state.node, l.states = node, append(l.states, state)

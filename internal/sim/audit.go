@@ -76,7 +76,7 @@ func begins(root *pb.Root) bool {
 func least(parts []*pb.Partition) int64 {
 	low := forever
 	for _, p := range parts {
-		low = min(low, p.WatermarkUs)
+		low = min(low, markOf(p))
 	}
 	return low
 }
@@ -126,9 +126,9 @@ func (a auditor) inFlight(stage uint32) map[row]bool {
 func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
 	for _, p := range stageParts(a.root, stage) {
 		for r := range inFlight {
-			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= p.WatermarkUs && !a.j.mayBeLate(r) {
+			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= markOf(p) && !a.j.mayBeLate(r) {
 				a.j.fail("time runs backwards: row %d of time %d is in an exchange for stage %d, whose watermark is %d",
-					r, r.time(), stage, p.WatermarkUs)
+					r, r.time(), stage, markOf(p))
 			}
 		}
 		var mine []row
@@ -149,8 +149,8 @@ func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
 					a.j.fail("row %d is in period [%d,%d)", r, ref.PeriodLo, ref.PeriodHi)
 				}
 			}
-			if ref.Table == "open" && ref.PeriodHi <= p.WatermarkUs {
-				a.j.fail("stage %d: period ending at %d outlives watermark %d", stage, ref.PeriodHi, p.WatermarkUs)
+			if ref.Table == "open" && ref.PeriodHi <= markOf(p) {
+				a.j.fail("stage %d: period ending at %d outlives watermark %d", stage, ref.PeriodHi, markOf(p))
 			}
 		}
 		a.compare(stage, "all", got["all"], mine)
@@ -158,7 +158,7 @@ func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
 		if stage == 1 {
 			a.compare(stage, "last", newest(got["last"]), newest(mine))
 		} else {
-			open := slices.DeleteFunc(slices.Clone(mine), func(r row) bool { return r.end() <= p.WatermarkUs })
+			open := slices.DeleteFunc(slices.Clone(mine), func(r row) bool { return r.end() <= markOf(p) })
 			a.compare(stage, "open", got["open"], open)
 		}
 	}
@@ -234,9 +234,9 @@ func (a auditor) windows(out []row, came map[row]bool) (rows []row) {
 		for r := range came {
 			if w := r.window(); within(w.hash, p.Lo, p.Hi) {
 				switch n := fired[w.fired()]; {
-				case w.end > p.WatermarkUs && n > 0:
+				case w.end > markOf(p) && n > 0:
 					a.j.fail("window %x fired before its end", w.fired())
-				case w.end <= p.WatermarkUs && n == 0 && !a.j.mayBeLate(r):
+				case w.end <= markOf(p) && n == 0 && !a.j.mayBeLate(r):
 					a.j.fail("window %x has not fired", w.fired())
 				}
 			}

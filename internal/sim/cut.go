@@ -69,9 +69,12 @@ func (g *group) barrier(n uint64) {
 				Stage:        stage,
 				Lo:           p.lo,
 				Hi:           p.hi,
-				WatermarkUs:  p.mark,
+				WatermarkUs:  int64(slices.Min(p.inputWatermarks())),
 				HasWatermark: true,
 				Inputs:       g.read[stage].Parts[i].Inputs(),
+			}
+			if !g.j.rules[OneWatermark] {
+				rp.InputWatermarksUs = checkpoint.StoredInputWatermarks(p.inputWatermarks())
 			}
 			if stage == 2 {
 				rp.Expired = []*pb.Expiry{{Table: "open", BeforeUs: p.mark}}

@@ -4,6 +4,7 @@
 //
 // All decisions are made by the production code: coord.Machine, and Fold, Store, Ledger, Reading,
 // Garbage, Collectable, Sweep, TakeOver, Restored, Cloned and Repartition of package checkpoint.
+// Source lanes and checkpoints both get their watermarks from timers.Source.
 // Only the work of the operators is simulated. State, exchanges and outputs hold row numbers and
 // marks for fired windows, so that after every commit the whole state can be compared with the rows
 // that the committed positions cover.

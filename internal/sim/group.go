@@ -17,6 +17,7 @@ type group struct {
 	rows   int64    // rows that it has read since
 	shared bool     // other groups own partitions, so rows go through the bucket
 	ledger *checkpoint.Ledger
+	lanes  [2]sourceLane
 
 	pos    map[int]int                    // next row of each split
 	splits map[int]*pb.Split              // each split in the newest root that lists it
@@ -45,7 +46,7 @@ type part struct {
 	stage   uint32
 	lo, hi  uint64
 	mark    int64 // watermark
-	lane    int64 // watermark of its lane; equal to mark unless the rule MixLanes is switched off
+	lane    int64 // watermark of its lane; equal to mark unless MixLanes or LowestInput is switched off
 	fresh   []row
 	out     []row           // rows for the sink
 	windows map[window]bool // windows that have rows and have not fired
@@ -70,6 +71,9 @@ func newGroup(k *worker, root *pb.Root, id uint32) *group {
 		done:    map[string]bool{},
 	}
 	g.start = checkpoint.RowsOf(root)[id]
+	for i := range g.lanes {
+		g.lanes[i].found = checkpoint.Discoveries(root)
+	}
 	g.join()
 	for _, stage := range []uint32{1, 2} {
 		g.read[stage] = checkpoint.NewReading(root, stage, id)
@@ -83,8 +87,8 @@ func newGroup(k *worker, root *pb.Root, id uint32) *group {
 				stage:   stage,
 				lo:      p.Lo,
 				hi:      p.Hi,
-				mark:    p.WatermarkUs,
-				lane:    p.WatermarkUs,
+				mark:    markOf(p),
+				lane:    markOf(p),
 				windows: map[window]bool{},
 			})
 		}

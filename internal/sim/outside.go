@@ -117,7 +117,7 @@ func (j *job) published(root *pb.Root) map[string][]row {
 
 func sameStage(ra, rb *pb.Root, a, b *pb.Stage) bool {
 	return slices.EqualFunc(a.Partitions, b.Partitions, func(x, y *pb.Partition) bool {
-		return x.Lo == y.Lo && x.WatermarkUs == y.WatermarkUs && slices.EqualFunc(x.Refs, y.Refs,
+		return x.Lo == y.Lo && checkpoint.SameWatermarks(x, y) && slices.EqualFunc(x.Refs, y.Refs,
 			func(p, q *pb.Reference) bool {
 				return ra.Objects[p.Object].Key == rb.Objects[q.Object].Key && p.Offset == q.Offset &&
 					p.Length == q.Length

@@ -89,6 +89,12 @@ const (
 	KeepGeneration = "new generations after a restore"
 	// MixLanes: all partitions of a group share their lowest watermark.
 	MixLanes = "lanes of one watermark"
+	// OneWatermark: a partition stores only the lowest watermark of its inputs.
+	OneWatermark = "stored watermark for each input"
+	// LowestInput: an operator restarts at the lowest watermark of its stage's inputs.
+	LowestInput = "restart at the operator's own watermark"
+	// StalePeers: a lane without rows follows lanes that have not adopted the same splits.
+	StalePeers = "peers with the same splits"
 	// NoNonce: equal roots have equal bytes, and therefore one version.
 	NoNonce = "nonce"
 	// HoldsOn: sources that a coordinator has held stay held after a takeover.

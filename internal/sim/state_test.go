@@ -124,7 +124,7 @@ func stateScenarios() []scenario {
 			k.frozen = forGood
 			s.until("all other partitions have higher watermarks", func() bool {
 				return !slices.ContainsFunc(stageParts(s.current, 2),
-					func(p *pb.Partition) bool { return p.Group != k.g.id && p.WatermarkUs <= mark(k) })
+					func(p *pb.Partition) bool { return p.Group != k.g.id && markOf(p) <= mark(k) })
 			})
 			k.crash()
 			s.worker("a worker has partitions with two watermarks", func(k *worker) bool {
@@ -149,7 +149,7 @@ func stateScenarios() []scenario {
 				s.rescale(x.n, func() bool {
 					parts := stageParts(s.current, 2)
 					return slices.ContainsFunc(parts,
-						func(p *pb.Partition) bool { return p.WatermarkUs != parts[0].WatermarkUs })
+						func(p *pb.Partition) bool { return markOf(p) != markOf(parts[0]) })
 				})
 			}},
 			scenario{x.name + " while the coordinator dies", 3, func(s *script) {

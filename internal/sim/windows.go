@@ -5,7 +5,23 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/event"
 )
+
+// Each keyed stage has two inputs. All rows arrive at rowInput, and the windows read only that one.
+// The other input stands for a slow source: its watermark follows in steps of slowStep.
+const (
+	rowInput = 0
+	slowStep = 4 * width
+)
+
+// inputWatermarks returns the watermarks of both inputs of a partition.
+func (p *part) inputWatermarks() []event.Time {
+	return []event.Time{event.Time(p.mark), event.Time(p.mark - p.mark%slowStep)}
+}
+
+// markOf returns the committed watermark of a partition's windows, or 0 if they have none.
+func markOf(p *pb.Partition) int64 { return max(0, int64(checkpoint.InputWatermark(p, rowInput))) }
 
 // openWindows loads the windows of a partition that have rows and have not fired.
 func (g *group) openWindows(p *part) {
@@ -15,6 +31,9 @@ func (g *group) openWindows(p *part) {
 	for _, own := range g.own(g.root, 2) {
 		if own.Lo != p.lo {
 			continue
+		}
+		if g.j.rules[LowestInput] {
+			p.lane = own.WatermarkUs
 		}
 		for _, ref := range own.Refs {
 			if ref.Table != "open" {
@@ -43,10 +62,9 @@ func (g *group) adopt() {
 		}
 	}
 	if !g.shared {
-		if low, known := g.sourceMark(g.reading()); known {
-			raise(1, low)
-			raise(2, low)
-		}
+		low := g.laneWatermark()
+		raise(1, low)
+		raise(2, low)
 		return
 	}
 	low, known := g.sourceMark(g.root.Sources[0]) // with the splits of other groups
@@ -54,7 +72,8 @@ func (g *group) adopt() {
 		raise(1, low)
 	}
 	if g.read[2].Next(g.root) == nil || g.j.rules[EagerWatermark] {
-		raise(2, least(stageParts(g.root, 1)))
+		low, _ := checkpoint.Feed{Stage: 1, Inputs: []uint32{rowInput}}.Watermark(g.root)
+		raise(2, int64(low))
 	}
 }
 

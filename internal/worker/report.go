@@ -101,11 +101,12 @@ func reportFinished(r *pb.Report, root *pb.Root) {
 	}
 	for st, p := range checkpoint.PartitionsOf(root, r.Group) {
 		r.Partitions = append(r.Partitions, &pb.ReportPartition{
-			Stage:        st.Id,
-			Lo:           p.Lo,
-			Hi:           p.Hi,
-			WatermarkUs:  p.WatermarkUs,
-			HasWatermark: p.HasWatermark,
+			Stage:             st.Id,
+			Lo:                p.Lo,
+			Hi:                p.Hi,
+			WatermarkUs:       p.WatermarkUs,
+			HasWatermark:      p.HasWatermark,
+			InputWatermarksUs: p.InputWatermarksUs,
 		})
 	}
 }

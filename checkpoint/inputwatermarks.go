@@ -1,0 +1,70 @@
+package checkpoint
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/event"
+)
+
+// partitionMarks is a partition of a root or of a report.
+type partitionMarks interface {
+	marked
+	GetInputWatermarksUs() []int64
+}
+
+// InputWatermark returns the lowest watermark of the given inputs of a partition, which is the
+// watermark of an operator that reads these inputs. Without arguments, it covers all inputs.
+func InputWatermark(p partitionMarks, inputs ...uint32) event.Time {
+	stored := p.GetInputWatermarksUs()
+	if len(inputs) == 0 || int(slices.Max(inputs)) >= len(stored) {
+		return WatermarkOf(p)
+	}
+	low := event.EndOfTime
+	for _, i := range inputs {
+		low = min(low, event.Time(stored[i]))
+	}
+	return low
+}
+
+// InputWatermarks returns the watermark of each input of a partition whose stage has n inputs.
+func InputWatermarks(p *pb.Partition, n int) []event.Time {
+	all := make([]event.Time, n)
+	for i := range all {
+		all[i] = InputWatermark(p, uint32(i))
+	}
+	return all
+}
+
+// StoredInputWatermarks returns the watermarks of a stage's inputs as a partition stores them. The
+// result is nil if they are all equal.
+func StoredInputWatermarks(inputs []event.Time) (us []int64) {
+	if len(inputs) == 0 || slices.Min(inputs) == slices.Max(inputs) {
+		return nil
+	}
+	for _, w := range inputs {
+		us = append(us, int64(w))
+	}
+	return us
+}
+
+// SetInputWatermarks sets the watermarks of a partition. There must be at least one input.
+func SetInputWatermarks(p *pb.Partition, inputs []event.Time) {
+	p.WatermarkUs, p.HasWatermark = StoredWatermark(slices.Min(inputs))
+	p.InputWatermarksUs = StoredInputWatermarks(inputs)
+}
+
+// SameWatermarks reports whether two partitions of a stage agree on the watermark of every input.
+func SameWatermarks(a, b *pb.Partition) bool {
+	return WatermarkOf(a) == WatermarkOf(b) && slices.Equal(a.InputWatermarksUs, b.InputWatermarksUs)
+}
+
+// watermarkFalls reports whether a report would lower the watermark of any input of a partition.
+func watermarkFalls(old *pb.Partition, now *pb.ReportPartition) bool {
+	for i := range uint32(len(old.InputWatermarksUs)) {
+		if InputWatermark(now, i) < InputWatermark(old, i) {
+			return true
+		}
+	}
+	return WatermarkOf(now) < WatermarkOf(old)
+}

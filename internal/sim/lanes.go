@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// sourceLane is one of the two source lanes of a group. Split s belongs to lane s%2.
+type sourceLane struct {
+	found uint64     // the lane has adopted the splits of this many discoveries
+	sent  event.Time // its watermark
+}
+
+// laneWatermark returns the watermark that the source lanes of a single group pass on in memory. The
+// lanes adopt new splits one after the other. Their results are checked against the watermark that a
+// checkpoint would derive from all splits.
+func (g *group) laneWatermark() int64 {
+	want, _ := checkpoint.SourceWatermark(g.reading())
+	for adopts := range g.lanes {
+		g.lanes[adopts].found = checkpoint.Discoveries(g.root)
+		peers := []timers.Source{g.summary(0), g.summary(1)}
+		for i, own := range peers {
+			w := own.Watermark(peers...)
+			if !own.Active() && w != event.EndOfTime && w > want {
+				g.j.fail("lane %d has no rows, and advances to %d although the source is at %d", i, w, want)
+			}
+			g.lanes[i].sent = max(g.lanes[i].sent, w)
+		}
+	}
+	low := min(g.lanes[0].sent, g.lanes[1].sent)
+	if low < want {
+		g.j.fail("the lanes are stuck at watermark %d, although the source is at %d", low, want)
+	}
+	return min(int64(low), forever)
+}
+
+// summary summarizes the splits that a lane has adopted.
+func (g *group) summary(lane int) timers.Source {
+	src, found := g.root.Sources[0], g.lanes[lane].found
+	sum := timers.NewSource(src.Live, checkpoint.WatermarkOf(src))
+	if !g.j.rules[StalePeers] {
+		sum.Version = found
+	}
+	for s, split := range g.splits {
+		if s%len(g.lanes) == lane && (split.Added <= found || !src.Live) {
+			sum.Add(timers.Split{
+				Watermark: event.Time(g.low(s)),
+				Idle:      g.idle(s),
+				Ended:     g.pos[s] == splitRows,
+				Bounded:   split.Bounded,
+				Settled:   split.Settled,
+			})
+		}
+	}
+	return sum
+}

@@ -1,0 +1,82 @@
+package timers
+
+import "github.com/sabot-stream/sabot/event"
+
+// Split is the part of a split's state that determines the watermark of its source.
+type Split struct {
+	Watermark event.Time
+	Idle      bool // it has returned no rows for the source's idle timeout
+	Ended     bool
+	Bounded   bool // it cannot have successors, unlike a shard
+	Settled   bool // its successors have been discovered
+}
+
+// Open reports whether more rows may come from the split or from undiscovered successors. An ended
+// shard of a live source stays open until its successors are known, so that their rows are not late.
+func (s Split) Open(live bool) bool { return !s.Ended || live && !s.Bounded && !s.Settled }
+
+// Source summarizes the splits of a source that one observer knows: a lane, or a checkpoint.
+type Source struct {
+	// Version identifies the list of splits from which the observer's splits were taken.
+	Version uint64
+
+	live    bool
+	open    bool       // some split is open
+	lowest  event.Time // of the open splits that are not idle; EndOfTime if there is none
+	highest event.Time // of all splits, and of the source so far
+}
+
+// NewSource returns a summary without splits. A live source may get more splits, so it never ends.
+// Reached is the highest watermark that the source has had, or event.NoTime.
+func NewSource(live bool, reached event.Time) Source {
+	return Source{live: live, lowest: event.EndOfTime, highest: reached}
+}
+
+// Add adds a split to the summary.
+func (s *Source) Add(split Split) {
+	s.highest = max(s.highest, split.Watermark)
+	if !split.Open(s.live) {
+		return
+	}
+	s.open = true
+	if !split.Idle {
+		s.lowest = min(s.lowest, split.Watermark)
+	}
+}
+
+// Open reports whether some split is open.
+func (s Source) Open() bool { return s.open }
+
+// Active reports whether some split is open and not idle.
+func (s Source) Active() bool { return s.lowest != event.EndOfTime }
+
+// Highest returns the highest watermark that any split or the source has reached.
+func (s Source) Highest() event.Time { return s.highest }
+
+// Watermark returns the watermark of the source. A lane passes the summaries of all lanes as peers.
+// A checkpoint knows every split, so it passes none. The first matching rule applies:
+//
+//  1. If the observer has active splits, the result is their lowest watermark.
+//  2. If it has no open split and cannot get one, the result is event.EndOfTime.
+//  3. If a peer has another Version, the result is event.NoTime: some split may be missing from all
+//     summaries, and advancing would make its rows late.
+//  4. If peers have active splits, the result is their lowest watermark.
+//  5. Otherwise it is the highest watermark of all splits, so that the result does not depend on the
+//     order in which they ended or became idle.
+//
+// The result may be lower than an earlier one. Callers keep the maximum.
+func (s Source) Watermark(peers ...Source) event.Time {
+	if s.Active() || !s.open && !s.live {
+		return s.lowest
+	}
+	for _, peer := range peers {
+		if peer.Version != s.Version {
+			return event.NoTime
+		}
+		s.lowest, s.highest = min(s.lowest, peer.lowest), max(s.highest, peer.highest)
+	}
+	if s.Active() {
+		return s.lowest
+	}
+	return s.highest
+}
