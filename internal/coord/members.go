@@ -263,10 +263,10 @@ func (m *Machine) listed() int {
 
 // repartition changes the number of partitions in body if Rescale has requested it and the job is
 // quiet. Otherwise it adapts the number of entries to the lanes of the workers. If it changes
-// anything, it returns all groups that own something, which must restart from body. They also
+// anything, it returns all groups that owned something, which must restart from body. They also
 // restart if a rescale is given up, because their sources are held.
 func (m *Machine) repartition(body *pb.Root) (starts []uint32) {
-	n := m.rescale
+	n, before := m.rescale, checkpoint.Owners(body)
 	m.rescale = 0
 	if n == 0 {
 		if !checkpoint.Fit(body, m.listed()) {
@@ -278,11 +278,10 @@ func (m *Machine) repartition(body *pb.Root) (starts []uint32) {
 	} else {
 		m.log(false, "rescaled", "partitions", n)
 	}
-	starts = checkpoint.Owners(body)
-	for _, g := range starts {
+	for _, g := range before {
 		checkpoint.Raise(body, g)
 	}
-	return starts
+	return before
 }
 
 // settled reports whether the last cuts before a planned reassignment have been folded, or are
@@ -341,11 +340,17 @@ func (m *Machine) startSingle(now time.Time) {
 	if !checkpoint.Fits(m.root, m.listed()) {
 		return
 	}
-	w := m.members[0]
-	w.has, w.group = true, m.root.Groups[0].Id
+	group := m.root.Groups[0].Id
 	if len(owners) == 1 {
-		w.group = owners[0]
+		group = owners[0]
 	}
+	// A group that has lost its partitions may still have rows to publish. Only assign moves them.
+	if slices.ContainsFunc(m.root.Outputs, func(o *pb.Output) bool { return o.Group != group }) ||
+		slices.ContainsFunc(m.root.DeadSections, func(d *pb.DeadSection) bool { return d.Group != group }) {
+		return
+	}
+	w := m.members[0]
+	w.has, w.group = true, group
 	m.reassign = nil
 	m.start(w)
 	if m.set.UntilIdle > 0 { // it may end after its first commit, and compactions would never begin
@@ -388,6 +393,11 @@ func (m *Machine) redistribute(body *pb.Root) map[uint32]bool {
 	}
 	for _, g := range assign(body, live, m.loads()) {
 		starts[g] = true
+	}
+	// A group that restarts without splits or partitions will add no rows to its open outputs.
+	owners = checkpoint.Owners(body)
+	for _, o := range body.Outputs {
+		o.Closed = o.Closed || starts[o.Group] && !slices.Contains(owners, o.Group)
 	}
 	for id := range starts {
 		checkpoint.GroupOf(body, id).Previous = -1 // too late for a claim by its previous worker

@@ -33,6 +33,22 @@ func stateScenarios() []scenario {
 			s.plan.compact = nil
 			before.compact() // the old group runs the compaction, without knowing of the change
 		}},
+		{"a rescale leaves outputs with a group that owns nothing, and one process resumes", 2, func(s *script) {
+			s.slow()
+			s.shared()
+			s.plan.publish = func(*worker) bool { return false }
+			s.untilCommit("both groups have outputs", func() bool {
+				outputs := s.current.Outputs
+				return slices.ContainsFunc(outputs, func(o *pb.Output) bool { return o.Group != outputs[0].Group })
+			})
+			s.rescale(1, nil)
+			s.leads("the coordinator is between two commits", func(c *coordinator) bool { return !c.busy }).die()
+			for _, k := range s.workers {
+				k.crash()
+			}
+			s.giveAllToOneGroup()
+			s.workers = s.workers[:1]
+		}},
 		{"compaction runs twice", 2, func(s *script) {
 			s.slow()
 			first := true
@@ -166,6 +182,25 @@ func stateScenarios() []scenario {
 			}})
 	}
 	return all
+}
+
+// giveAllToOneGroup commits the assignment of a job with one split and one partition. The simulated
+// job has too many splits to get there by itself.
+func (s *script) giveAllToOneGroup() {
+	s.depth += 99 // no other actor runs meanwhile
+	defer func() { s.depth -= 99 }()
+	store := newStore(s.job)
+	old, version, err := store.Read(s.ctx())
+	s.must("the root is readable", err == nil)
+	root := checkpoint.TakeOver(old)
+	for _, split := range checkpoint.Splits(root) {
+		split.Group = 0
+	}
+	for _, p := range checkpoint.Partitions(root) {
+		p.Group = 0
+	}
+	_, err = store.Commit(s.ctx(), root, version)
+	s.must("the assignment is committed", err == nil)
 }
 
 // rescale asks for n partitions once a condition holds, and waits until the job has them.
