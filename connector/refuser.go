@@ -6,10 +6,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Refuser is a Sink whose destination cannot store every row, such as a topic that limits the size
-// of its records. One such row would otherwise stop the job.
+// Refuser is a Sink or ImmediateSink whose destination cannot store every row, such as a topic that
+// limits the size of its records. One such row would otherwise block the job.
 type Refuser interface {
-	Sink
 	// Refused returns the rows of a batch that the destination would refuse at every attempt, in
 	// their order. The engine calls it for all rows of an output before it publishes them. It keeps
 	// the refused ones as dead letters and publishes the others.

@@ -7,13 +7,15 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
 )
 
 // keepRaw is the size of the part of a bad message that is kept.
 const keepRaw = 64 << 10
 
-// Bad is the error for a message that cannot be decoded, however often it is tried.
+// Bad is the error for a message that cannot be decoded, or a row that cannot be encoded, however
+// often it is tried.
 type Bad struct {
 	Reason string
 	Column string // the column with the bad value; empty: the whole message is bad
@@ -40,6 +42,21 @@ func (b *Bad) Record(message []byte, position string) connector.BadRecord {
 		Column:   b.Column,
 		Remedy:   b.Remedy,
 	}
+}
+
+// Refusal returns the refusal of the row, by its index, that could not be encoded.
+func (b *Bad) Refusal(row int) connector.Refusal {
+	return connector.Refusal{Row: row, Reason: b.Reason, Column: b.Column, Remedy: b.Remedy}
+}
+
+// Unencodable returns the error of an Encoder for a value that the schema of a format cannot hold.
+// It wraps a *Bad and is of kind Invalid.
+func Unencodable(format, column string, cause error) error {
+	return sabot.WithKind(sabot.Invalid, &Bad{
+		Reason: fmt.Sprintf("encode column %q as %s: %v", column, format, cause),
+		Column: column,
+		Remedy: "change the schema, or convert the value in a select",
+	})
 }
 
 var errNotText = &Bad{Reason: "it is not valid UTF-8"}

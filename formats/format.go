@@ -69,7 +69,8 @@ type UnknownFields interface {
 // Encoder encodes rows. It is used by one goroutine.
 type Encoder interface {
 	// Encode appends one message for each row. Equal rows give equal messages. The rows are not
-	// retained.
+	// retained. If the format cannot hold a value, AsBad finds a *Bad in the error, and the
+	// messages of all earlier rows have been appended.
 	Encode(ctx context.Context, to *Messages, rows arrow.RecordBatch) error
 }
 

@@ -34,6 +34,7 @@ func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBa
 	t.Run("other ids", func(t *testing.T) { otherIDs(t, open(t), rows) })
 	t.Run("in order", func(t *testing.T) { inOrder(t, open(t), rows) })
 	t.Run("ended context", func(t *testing.T) { publishEnded(t, open(t), rows) })
+	t.Run("extreme values", func(t *testing.T) { extremeValues(t, open(t), rows.Schema()) })
 	t.Run("sweep", func(t *testing.T) { sweep(t, open(t), rows) })
 	t.Run("owners", func(t *testing.T) { owners(t, open(t), rows) })
 	t.Run("check", func(t *testing.T) { check(t, open(t), rows.Schema(), bad) })

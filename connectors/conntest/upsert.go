@@ -1,6 +1,7 @@
 package conntest
 
 import (
+	"math"
 	"strings"
 	"testing"
 
@@ -85,13 +86,42 @@ func changeRows(t *testing.T, changes string) arrow.RecordBatch {
 // Refusals checks that values which a destination cannot hold never block a job. The sink must
 // refuse exactly the rows at the indexes in bad, each once and with a reason, and publish the
 // others. It must refuse the same rows when the output is retried after it was published.
-func Refusals(t *testing.T, sink connector.Refuser, rows arrow.RecordBatch, bad ...int) {
+func Refusals(t *testing.T, sink connector.Sink, rows arrow.RecordBatch, bad ...int) {
 	t.Helper()
 	for range 2 {
 		if diff := cmp.Diff(bad, publishAccepted(t, sink, rows), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("refused rows (-want +got):\n%s", diff)
 		}
 	}
+}
+
+// extremeValues publishes nulls and the extremes of each column's type. The sink may refuse any of
+// them, but must not fail.
+func extremeValues(t *testing.T, d Destination, schema *arrow.Schema) {
+	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
+	defer b.Release()
+	for i, column := range b.Fields() {
+		switch c := column.(type) {
+		case *array.StringBuilder:
+			c.AppendValues([]string{"", "\x00\\\"\n/\U0001F600", strings.Repeat("x", 2<<20)}, nil)
+		case *array.Int64Builder:
+			c.AppendValues([]int64{math.MinInt64, math.MaxInt64, 0}, nil)
+		case *array.Float64Builder:
+			c.AppendValues([]float64{math.NaN(), math.Inf(-1), math.MaxFloat64}, nil)
+		case *array.TimestampBuilder:
+			c.AppendValues([]arrow.Timestamp{math.MinInt64, math.MaxInt64, 0}, nil)
+		default:
+			c.AppendEmptyValues(3)
+		}
+		if schema.Field(i).Nullable {
+			column.AppendNull()
+		} else {
+			column.AppendEmptyValue()
+		}
+	}
+	rows := b.NewRecordBatch()
+	defer rows.Release()
+	publishAccepted(t, d.Open(), rows)
 }
 
 // publishAccepted publishes rows as the engine does, and returns the indexes of the refused ones.

@@ -27,6 +27,15 @@ func (s *Immediate) Check(ctx context.Context, env connector.Env, rows *arrow.Sc
 	return (*Sink)(s).checkTopic(ctx, rows)
 }
 
+// Refused implements connector.Refuser, as Sink does.
+func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+	refused, err := (*Sink)(s).Refused(ctx, rows)
+	if err != nil && sabot.KindOf(err) != sabot.Invalid {
+		err = sabot.WithKind(sabot.Retry, err)
+	}
+	return refused, err
+}
+
 // Write implements connector.ImmediateSink. It returns when the brokers have stored the rows, so a
 // checkpoint never commits the input of a row that is not there.
 func (s *Immediate) Write(ctx context.Context, rows arrow.RecordBatch) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 const (
@@ -75,85 +76,81 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 
 func (s *Sink) maxBytes() int { return cmp.Or(s.MaxBytes, 1_000_000) }
 
-// Refused implements connector.Refuser. It finds the records that are too large for the topic, and
-// those without a key for a compacted one.
+// Refused implements connector.Refuser. It finds the rows that the format cannot encode, records
+// that are too large for the topic, and records without a key for a compacted one.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
 	l, err := s.limits(ctx)
 	if err != nil {
 		return nil, err
 	}
-	doubtful := s.doubtful(l, rows)
-	if len(doubtful) == 0 {
+	if holdsAll(s.format()) && holdsAll(s.keyFormat()) && !s.doubtful(l, rows) {
 		return nil, nil
 	}
 	encode, err := newEncoder(ctx, s, rows.Schema())
 	if err != nil {
 		return nil, err
 	}
+	// Bisect the batch, so that a few bad rows do not cost one call of the encoder for every row.
 	var found []connector.Refusal
-	for _, i := range doubtful {
-		one := rows.NewSlice(int64(i), int64(i)+1)
-		err := encode.records(ctx, one, func(r *kgo.Record) {
-			switch n := len(r.Key) + len(r.Value); {
-			case n > l.record():
-				found = append(found, connector.Refusal{
-					Row:    i,
-					Reason: fmt.Sprintf("the record has %d bytes, and topic %q takes %d", n, s.Topic, l.record()),
-					Remedy: "raise max.message.bytes of the topic, and max_bytes of the sink (MaxBytes in Go)",
-				})
-			case r.Key == nil && l.needsKey && len(s.Key) > 0:
-				found = append(found, connector.Refusal{
-					Row:    i,
-					Reason: fmt.Sprintf("its key is null, and topic %q is compacted", s.Topic),
-					Column: s.Key[0],
-				})
-			}
-		})
-		one.Release()
-		if err != nil {
-			return nil, err
+	var search func(from, to int64) error
+	search = func(from, to int64) error {
+		part := rows.NewSlice(from, to)
+		defer part.Release()
+		var bad *formats.Bad
+		err := encode.records(ctx, part, func(r *kgo.Record) { bad = cmp.Or(bad, s.rejects(l, r)) })
+		switch bad = cmp.Or(bad, formats.AsBad(err)); {
+		case bad == nil:
+			return err
+		case to-from == 1:
+			found = append(found, bad.Refusal(int(from)))
+			return nil
 		}
+		return cmp.Or(search(from, (from+to)/2), search((from+to)/2, to))
 	}
-	return found, nil
+	err = search(0, rows.NumRows())
+	return found, err
 }
 
-// doubtful returns the rows whose records the topic might refuse. There are usually none, so that no
+// holdsAll reports whether a format has no schema that could reject a value.
+func holdsAll(f formats.Format) bool {
+	switch f.(type) {
+	case formats.JSON, formats.CSV, formats.Raw:
+		return true
+	}
+	return false
+}
+
+// rejects returns why the topic would reject a record, or nil.
+func (s *Sink) rejects(l limits, r *kgo.Record) *formats.Bad {
+	switch n := len(r.Key) + len(r.Value); {
+	case n > l.record():
+		return &formats.Bad{
+			Reason: fmt.Sprintf("the record has %d bytes, and topic %q takes %d", n, s.Topic, l.record()),
+			Remedy: "raise max.message.bytes of the topic, and max_bytes of the sink (MaxBytes in Go)",
+		}
+	case r.Key == nil && l.needsKey && len(s.Key) > 0:
+		return &formats.Bad{Reason: fmt.Sprintf("its key is null, and topic %q is compacted", s.Topic), Column: s.Key[0]}
+	}
+	return nil
+}
+
+// doubtful reports whether the topic might reject a row of a batch. It usually cannot, so that no
 // row has to be encoded twice.
-func (s *Sink) doubtful(l limits, rows arrow.RecordBatch) (doubtful []int) {
-	const other = 64    // most bytes of a value that is not text, with its separators
-	fixed := 0          // bytes of a record besides its texts
-	var texts [][]int32 // where the texts of a column begin, and where the last one ends
-	var key arrow.Array
+func (s *Sink) doubtful(l limits, rows arrow.RecordBatch) bool {
+	const other = 64 // most bytes of a value that is not a string, with its separators
+	size := 0
 	for i, f := range rows.Schema().Fields() {
-		fixed += growth*len(f.Name) + other
-		if t, ok := rows.Column(i).(interface{ ValueOffsets() []int32 }); ok && rows.NumRows() > 0 {
-			texts = append(texts, t.ValueOffsets())
-		}
 		if l.needsKey && len(s.Key) == 1 && f.Name == s.Key[0] && rows.Column(i).NullN() > 0 {
-			key = rows.Column(i)
+			return true
 		}
-	}
-	// The columns of the key may be in the value as well.
-	room := l.record()/2 - fixed
-	widest := 0
-	for _, ends := range texts {
 		longest := int32(0)
-		for i := range len(ends) - 1 {
-			longest = max(longest, ends[i+1]-ends[i])
+		if t, ok := rows.Column(i).(interface{ ValueOffsets() []int32 }); ok && rows.NumRows() > 0 {
+			ends := t.ValueOffsets()
+			for i := range len(ends) - 1 {
+				longest = max(longest, ends[i+1]-ends[i])
+			}
 		}
-		widest += int(longest)
+		size += growth*(len(f.Name)+int(longest)) + other
 	}
-	if growth*widest <= room && key == nil {
-		return nil
-	}
-	for i := range int(rows.NumRows()) {
-		n := 0
-		for _, ends := range texts {
-			n += int(ends[i+1] - ends[i])
-		}
-		if growth*n > room || key != nil && key.IsNull(i) {
-			doubtful = append(doubtful, i)
-		}
-	}
-	return doubtful
+	return 2*size > l.record() // the columns of the key are in the value as well
 }

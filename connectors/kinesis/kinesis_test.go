@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/formats"
 )
 
 var server servertest.SharedKinesis
@@ -356,6 +357,18 @@ func TestSinkConformance(t *testing.T) {
 		"a missing stream": &Sink{Stream: "nothing", Endpoint: server.Get(t).Endpoint},
 		"a missing key":    &Sink{Stream: "sink1", Endpoint: server.Get(t).Endpoint, Key: []string{"x"}},
 	})
+}
+
+func TestSinkRefusals(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
+	rec, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema,
+		strings.NewReader(`[{"v":"a"},{"v":null},{"v":"`+strings.Repeat("x", 2<<20)+`"},{"v":"b"}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rec.Release()
+	s := newStream(t, "refusals", 1)
+	conntest.Refusals(t, &Sink{Stream: s.name, Endpoint: s.s.endpoint, Format: formats.Raw{}, NoID: true}, rec, 1, 2)
 }
 
 // outputs returns the rows of each output, as a consumer sees them that removes duplicates.

@@ -31,7 +31,7 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 		}
 		for k, write := range fields {
 			if to.Data, err = write(to.Data, i); err != nil {
-				return sabot.WithKind(sabot.Invalid, fmt.Errorf("encode column %q as Avro: %w", e.s.fields[k].name, err))
+				return formats.Unencodable("Avro", e.s.fields[k].name, err)
 			}
 		}
 		to.End()

@@ -88,7 +88,7 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 				continue // a null is a missing field
 			}
 			if to.Data, err = write(to.Data, i); err != nil {
-				return sabot.WithKind(sabot.Invalid, fmt.Errorf("encode column %q as Protobuf: %w", rows.ColumnName(k), err))
+				return formats.Unencodable("Protobuf", rows.ColumnName(k), err)
 			}
 		}
 		to.End()

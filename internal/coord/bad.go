@@ -24,6 +24,10 @@ func (m *Machine) tooManyBad(root *pb.Root, r *pb.Report) error {
 		if ends := ended(root, o.Name) && !ended(m.root, o.Name); o.Dead == 0 && !ends {
 			continue // the report changes nothing about the share
 		}
+		// The rows that a sink refuses are already committed, so every restart would stop here again.
+		if slices.ContainsFunc(root.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == o.Name }) {
+			continue
+		}
 		bad, all, what := badOf(root, o.Name)
 		share := float64(bad) / float64(max(1, all))
 		if all < minRecords && !(bad == all && ended(root, o.Name)) || share <= m.set.MaxBad {

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -93,6 +94,21 @@ type immediateNode struct {
 // newImmediate binds the sink to the context of the group, because targets receive none.
 func newImmediate(ctx context.Context, s *scope, name string, sink connector.ImmediateSink) *immediateNode {
 	write := func(r arrow.RecordBatch) error { return sink.Write(ctx, r) }
+	if refuser, ok := sink.(connector.Refuser); ok {
+		write = func(rows arrow.RecordBatch) error {
+			refused, err := refuser.Refused(ctx, rows)
+			for _, r := range refused {
+				err = cmp.Or(err, s.dead.add(RefusedRow(name, rows, r.Row, r.Reason, "a row of its input"), r.Column, r.Remedy))
+			}
+			for _, part := range connector.Accepted(rows, refused) {
+				if err == nil {
+					err = sink.Write(ctx, part)
+				}
+				part.Release()
+			}
+			return err
+		}
+	}
 	return &immediateNode{scope: s, name: name, write: write}
 }
 

@@ -44,7 +44,7 @@ func (p *publisher) nextDead(ctx context.Context) {
 			continue
 		}
 		p.letters[key] = false
-		p.work(ctx, func() error { return p.writeDead(ctx, root, d, id) }, func() {
+		p.work(ctx, false, func() error { return p.writeDead(ctx, root, d, id) }, func() {
 			p.letters[key] = true
 			p.written = append(p.written, &pb.DeadKey{Cut: d.Cut, Index: d.Index})
 			if ordered {

@@ -98,7 +98,7 @@ func (p *publisher) start(ctx context.Context, root *pb.Root) {
 	// may have written some after the first removal.
 	last := root.Ended
 	if checkpoint.SweepDue(root) && firstOwner(root) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
-		p.work(ctx, func() error { return p.sweep(ctx, root) }, func() { p.swept, p.last = true, p.last || last })
+		p.work(ctx, false, func() error { return p.sweep(ctx, root) }, func() { p.swept, p.last = true, p.last || last })
 	}
 }
 
@@ -112,12 +112,12 @@ func (p *publisher) next(ctx context.Context) {
 		}
 		p.known[keyOf(o)] = false
 		var refused refusals
-		p.work(ctx, func() (err error) {
+		p.work(ctx, p.ordered[o.Sink], func() (err error) {
 			refused, err = p.publish(ctx, root, o)
 			return err
 		}, func() {
 			p.known[keyOf(o)] = true
-			p.refused[o.Sink] = p.refused[o.Sink].plus(refused)
+			p.refused[o.Sink] += refused
 			p.done = append(p.done, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})
 			if p.ordered[o.Sink] {
 				p.next(ctx)
@@ -145,7 +145,7 @@ func (p *publisher) begin(what string) bool {
 
 // work runs do until it succeeds, and then note, which records the result for the next report. An
 // error that no retry can repair ends the job.
-func (p *publisher) work(ctx context.Context, do func() error, note func()) {
+func (p *publisher) work(ctx context.Context, yield bool, do func() error, note func()) {
 	p.wg.Go(func() {
 		select {
 		case p.slots <- struct{}{}:
@@ -153,7 +153,7 @@ func (p *publisher) work(ctx context.Context, do func() error, note func()) {
 			return
 		}
 		defer func() { <-p.slots }()
-		if err := p.retry(ctx, do); err != nil {
+		if err := p.retry(ctx, yield, do); err != nil {
 			if ctx.Err() == nil {
 				p.fail(err)
 			}
@@ -167,7 +167,9 @@ func (p *publisher) work(ctx context.Context, do func() error, note func()) {
 }
 
 // retry calls do until it succeeds, the context ends, or the error is one that no retry can repair.
-func (p *publisher) retry(ctx context.Context, do func() error) error {
+// With yield, it gives up its slot between attempts: a table may be waiting for the rows of another
+// sink. Only ordered outputs yield, since few of them can be in progress.
+func (p *publisher) retry(ctx context.Context, yield bool, do func() error) error {
 	t := trouble{of: p.storage.troubles}
 	defer t.over()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
@@ -180,7 +182,14 @@ func (p *publisher) retry(ctx context.Context, do func() error) error {
 		}
 		t.failed(p.clock.Now(), err)
 		p.log.Warn("publishing failed, retrying", "wait", wait, "error", err)
-		if err := p.clock.Sleep(ctx, wait); err != nil {
+		if yield {
+			<-p.slots
+		}
+		err = p.clock.Sleep(ctx, wait)
+		if yield {
+			p.slots <- struct{}{} // all holders return once the context has ended
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -237,6 +246,10 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 		if err := publishTo(ctx, sink, id, rows); err != nil && rows.err == nil {
 			return refused, &sinkError{o.Sink, fmt.Errorf("publish %s: %w", id, err)}
 		}
+	}
+	// A sink reads no rows of an output that it has published before, but the refused ones have not
+	// been counted yet.
+	for sift != nil && rows.Next() {
 	}
 	// A section that could not be read may be readable at the next attempt, so its error takes
 	// precedence over the sink's.

@@ -40,6 +40,14 @@ func newSieve(p *publisher, sink connector.Sink, id connector.OutputID) *sieve {
 // section returns the rows of the next section that the sink accepts. It takes over the references
 // to the records.
 func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
+	// The sink may ask its server about each batch, so small batches are combined.
+	if len(recs) > 1 && rowsIn(recs) < smallBatch*len(recs) && !connector.TakesDictionaries(s.sink) {
+		one, err := concatenate(recs)
+		if releaseAll(recs); err != nil {
+			return nil, err
+		}
+		recs = []arrow.RecordBatch{one}
+	}
 	defer releaseAll(recs)
 	var accepted []arrow.RecordBatch
 	var letters []byte
@@ -72,6 +80,15 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 	return accepted, nil
 }
 
+const smallBatch = 512 // rows
+
+func rowsIn(recs []arrow.RecordBatch) (n int) {
+	for _, r := range recs {
+		n += int(r.NumRows())
+	}
+	return n
+}
+
 func releaseAll(recs []arrow.RecordBatch) {
 	for _, r := range recs {
 		r.Release()
@@ -90,29 +107,30 @@ func (s *sieve) letters(to []byte, rows arrow.RecordBatch, refused []connector.R
 		if to, err = letter.AppendLine(to); err != nil {
 			return nil, err
 		}
-		s.refused = s.refused.plus(refusals{1, where + ": " + r.Reason, r.Remedy})
+		if s.refused++; s.refused == 1 {
+			s.warn(r)
+		}
 	}
 	return to, nil
 }
 
-// refusals counts the refused rows of a sink.
-type refusals struct {
-	rows            int64
-	example, remedy string // of the first one
+// warn logs the first refusal of each sink. The reason may quote a value, so it is left out.
+func (s *sieve) warn(r connector.Refusal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.begin("refusal/" + s.id.Sink) {
+		s.log.Warn("the destination cannot hold some rows; they become dead letters",
+			"sink", s.id.Sink, "column", r.Column, "remedy", r.Remedy)
+	}
 }
 
-func (r refusals) plus(more refusals) refusals {
-	if r.rows == 0 {
-		return more
-	}
-	r.rows += more.rows
-	return r
-}
+// refusals counts the refused rows of a sink.
+type refusals int64
 
 // report adds the rows to the dead letters in a report. The same report says that their outputs are
 // published, so they are counted once.
 func (r refusals) report(to *pb.Report, sink string) {
-	if r.rows == 0 {
+	if r == 0 {
 		return
 	}
 	i := slices.IndexFunc(to.Operators, func(o *pb.OperatorCounts) bool { return o.Name == sink })
@@ -120,8 +138,6 @@ func (r refusals) report(to *pb.Report, sink string) {
 		i = len(to.Operators)
 		to.Operators = append(to.Operators, &pb.OperatorCounts{Name: sink})
 	}
-	o := to.Operators[i]
-	o.Dead += r.rows
-	o.Cause, o.Remedy = r.example, r.remedy
-	to.Dead += r.rows
+	to.Operators[i].Dead += int64(r)
+	to.Dead += int64(r)
 }

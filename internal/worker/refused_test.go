@@ -77,7 +77,7 @@ func TestRefusedRows(t *testing.T) {
 			var res run.Result
 			err := errors.New("not run")
 			for attempt := 0; err != nil && attempt < 5; attempt++ {
-				res, err = run.Run(t.Context(), job(), run.Options{Store: bucket, MaxBad: 0.5})
+				res, err = run.Run(t.Context(), job(), run.Options{Store: bucket, MaxBad: 0.01}) // refusals do not count
 			}
 			if err != nil {
 				t.Fatal(err)
