@@ -234,6 +234,9 @@ func join(first, next []connector.Split, over bool) []connector.Split {
 			after = append(after, seam)
 		}
 		s.ID, s.After = nextPrefix+s.ID, after
+		if s.Replaces != "" {
+			s.Replaces = nextPrefix + s.Replaces
+		}
 		out = append(out, s)
 	}
 	return out

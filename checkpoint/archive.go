@@ -12,7 +12,7 @@ import (
 )
 
 // A root lists every split that a source still has, or the source would take it for a new one. A
-// folder may hold a hundred thousand files that have been read. Their ids therefore move from the
+// folder may hold a hundred thousand files that have been read. They therefore move from the
 // root to an archive: an object with a sorted list, which a discovery merges with the sorted list of
 // the files that exist.
 
@@ -42,27 +42,29 @@ func archiveKey(root *pb.Root, src *pb.Source) string {
 	return root.Objects[src.Archive.Ids.Object].Key
 }
 
-// Archived iterates over the ids in the archive of a source, in ascending order, without those whose
-// splits no longer exist. An error ends the iteration.
-func (s Store) Archived(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
+// Archived iterates over the archive of a source in ascending order of the ids, without the splits
+// that have been forgotten. Only Id, Version, Position, Bounded and Ended are set.
+// An error ends the iteration.
+func (s Store) Archived(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[*pb.Split, error] {
+	return func(yield func(*pb.Split, error) bool) {
 		if src.GetArchive() == nil {
 			return
 		}
 		gone := src.Archive.Gone
 		key := archiveKey(root, src)
-		for id, err := range readArchive(&rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}) {
+		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}
+		for split, err := range readArchive(in, src.Archive.Versions) {
 			if err != nil {
-				yield("", fmt.Errorf("read %s, the splits that source %q has read: %w", key, src.Name, err))
+				yield(nil, fmt.Errorf("read %s, the splits that source %q has read: %w", key, src.Name, err))
 				return
 			}
-			for len(gone) > 0 && gone[0] < id {
+			for len(gone) > 0 && gone[0] < split.Id {
 				gone = gone[1:]
 			}
-			if len(gone) > 0 && gone[0] == id {
+			if len(gone) > 0 && gone[0] == split.Id {
 				continue
 			}
-			if !yield(id, nil) {
+			if !yield(split, nil) {
 				return
 			}
 		}
@@ -76,7 +78,7 @@ func ArchiveDue(root *pb.Root, l Listing) bool {
 		return false
 	}
 	src := SourceOf(root, l.Source)
-	changes := len(archivable(l)) + len(l.Gone) + len(src.GetArchive().GetGone())
+	changes := len(archivable(src, l)) + len(l.forgotten()) + len(src.GetArchive().GetGone())
 	if changes >= archiveAfter {
 		return true
 	}
@@ -86,11 +88,30 @@ func ArchiveDue(root *pb.Root, l Listing) bool {
 	return key != "" && !own
 }
 
-// archivable returns the listed splits that have been read to their end, ordered by id.
-func archivable(l Listing) (splits []*pb.Split) {
-	now := byID(l.Now)
-	for _, s := range l.Known {
-		if n := now[s.Id]; s.Ended && s.Bounded && n != nil && n.Version == s.Version {
+// forgotten returns the ids that leave the archive, ascending: those in Gone and those replaced.
+func (l Listing) forgotten() []string {
+	ids, known := slices.Clone(l.Gone), byID(l.Known)
+	for id := range Successors(l.Now) {
+		if known[id] == nil {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// archivable returns the listed splits that have been read to their end, ordered by id. Splits that
+// are set aside stay in the manifest, where they can be reported.
+func archivable(src *pb.Source, l Listing) (splits []*pb.Split) {
+	known, next := byID(l.Known), Successors(l.Now)
+	for _, n := range l.Now {
+		s := known[n.Id]
+		// New splits that have ended skip the manifest: renaming a folder can create very many.
+		if s == nil || s.Version != n.Version || next[n.Id] != "" {
+			s = shallow(n)
+			s.Added = src.Discoveries + 1
+		}
+		if s.Ended && s.Bounded && s.Problem == "" {
 			splits = append(splits, s)
 		}
 	}
@@ -102,7 +123,7 @@ func archivable(l Listing) (splits []*pb.Split) {
 // number of the pack; it must hold back the floor until a root names the archive.
 func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uint64) (*NewArchive, error) {
 	src := SourceOf(root, l.Source)
-	add := archivable(l)
+	add := archivable(src, l)
 	a := &NewArchive{splits: map[archivedSplit]bool{}}
 	for _, x := range add {
 		a.splits[archivedSplit{x.Id, x.Added}] = true
@@ -111,11 +132,12 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 	if err != nil {
 		return nil, err
 	}
-	gone := l.Gone
-	for id, err := range s.Archived(ctx, root, src) {
+	gone := l.forgotten()
+	for split, err := range s.Archived(ctx, root, src) {
 		if err != nil {
 			return nil, err
 		}
+		id := split.Id
 		for len(gone) > 0 && gone[0] < id {
 			gone = gone[1:]
 		}
@@ -123,15 +145,15 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 			continue
 		}
 		for len(add) > 0 && add[0].Id < id {
-			w.add(add[0].Id)
+			w.add(add[0])
 			add = add[1:]
 		}
 		if len(add) == 0 || add[0].Id != id {
-			w.add(id)
+			w.add(split)
 		}
 	}
 	for _, x := range add {
-		w.add(x.Id)
+		w.add(x)
 	}
 	body, err := w.close()
 	if err != nil {
@@ -149,11 +171,11 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 // being prepared. It reports whether that changes root.
 func (l Listing) applyArchive(root *pb.Root, src *pb.Source) bool {
 	if l.Archive == nil {
-		if len(l.Gone) == 0 || src.Archive == nil {
+		if src.Archive == nil {
 			return false
 		}
 		before := len(src.Archive.Gone)
-		gone := append(src.Archive.Gone, l.Gone...)
+		gone := append(src.Archive.Gone, l.forgotten()...)
 		slices.Sort(gone)
 		src.Archive.Gone = slices.Compact(gone)
 		return len(src.Archive.Gone) > before
@@ -168,7 +190,7 @@ func (l Listing) applyArchive(root *pb.Root, src *pb.Source) bool {
 	ids := shallow(l.Archive.ids)
 	ids.Object = uint32(len(root.Objects))
 	root.Objects = append(root.Objects, l.Archive.object)
-	src.Archive = &pb.Archive{Ids: ids}
+	src.Archive = &pb.Archive{Ids: ids, Versions: true}
 	dropUnnamed(root)
 	return true
 }

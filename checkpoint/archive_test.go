@@ -29,7 +29,8 @@ func (f *inbox) list(root *pb.Root) Listing {
 	l := ListingOf(root, src)
 	l.Archives = true
 	known, old := byID(src.Splits), map[string]bool{}
-	for id, err := range f.store.Archived(f.t.Context(), root, src) {
+	for split, err := range f.store.Archived(f.t.Context(), root, src) {
+		id := split.GetId()
 		if err != nil {
 			f.t.Fatal(err)
 		}
@@ -140,8 +141,8 @@ func TestArchive(t *testing.T) {
 	if len(f.reads) != created || RowsRead(f.root) != int64(created) {
 		t.Errorf("%d files were read, and the root counts %d rows, want %d", len(f.reads), RowsRead(f.root), created)
 	}
-	if f.root.Format != 3 || len(f.root.Objects) != 1 {
-		t.Errorf("the root has format %d and %d objects, want 3 and 1", f.root.Format, len(f.root.Objects))
+	if f.root.Format != 5 || len(f.root.Objects) != 1 {
+		t.Errorf("the root has format %d and %d objects, want 5 and 1", f.root.Format, len(f.root.Objects))
 	}
 	if _, err := f.store.Commit(t.Context(), f.root, ""); err != nil {
 		t.Fatal(err)

@@ -17,8 +17,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// The list of an archive is a zstd stream. For each id it has the length of the beginning that the id
-// shares with its predecessor, the length of the rest, and the rest; both lengths are varints.
+// An archive is a zstd stream with three strings for each split: its id, version and final position.
+// Without pb.Archive.Versions it has only the id. Each string is prefix-compressed against the same
+// field of the previous split: the varint length of the shared prefix, that of the rest, and the rest.
 
 const (
 	// archiveWindow limits the memory for reading an archive.
@@ -29,11 +30,11 @@ const (
 	maxSplitID = 1 << 20
 )
 
-// archiveWriter writes ids in ascending order.
+// archiveWriter writes splits in ascending order of their ids.
 type archiveWriter struct {
 	out  bytes.Buffer
 	zip  *zstd.Encoder
-	last string
+	last [3]string
 	n    int64
 	err  error
 }
@@ -46,16 +47,20 @@ func newArchiveWriter() (*archiveWriter, error) {
 	return w, err
 }
 
-func (w *archiveWriter) add(id string) {
-	shared := 0
-	for shared < min(len(id), len(w.last)) && id[shared] == w.last[shared] {
-		shared++
+func (w *archiveWriter) add(s *pb.Split) {
+	var b []byte
+	for i, field := range [...]string{s.Id, s.Version, s.Position} {
+		shared, last := 0, w.last[i]
+		for shared < min(len(field), len(last)) && field[shared] == last[shared] {
+			shared++
+		}
+		b = binary.AppendUvarint(b, uint64(shared))
+		b = binary.AppendUvarint(b, uint64(len(field)-shared))
+		b, w.last[i] = append(b, field[shared:]...), field
 	}
-	b := binary.AppendUvarint(nil, uint64(shared))
-	b = binary.AppendUvarint(b, uint64(len(id)-shared))
-	_, err := w.zip.Write(append(b, id[shared:]...))
+	_, err := w.zip.Write(b)
 	w.err = errors.Join(w.err, err)
-	w.last, w.n = id, w.n+1
+	w.n++
 }
 
 func (w *archiveWriter) close() ([]byte, error) {
@@ -63,31 +68,37 @@ func (w *archiveWriter) close() ([]byte, error) {
 	return w.out.Bytes(), err
 }
 
-// readArchive iterates over the ids of an archive.
-func readArchive(in io.Reader) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
+// readArchive iterates over the splits of an archive.
+func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
+	return func(yield func(*pb.Split, error) bool) {
 		zip, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 			zstd.WithDecoderMaxWindow(archiveWindow))
 		if err != nil {
-			yield("", err)
+			yield(nil, err)
 			return
 		}
 		defer zip.Close()
 		r := bufio.NewReader(zip)
-		for id := []byte(nil); ; {
-			id, err = nextID(r, id)
-			if errors.Is(err, io.EOF) {
+		for id, version, position := []byte(nil), []byte(nil), []byte(nil); ; {
+			if id, err = nextField(r, id); errors.Is(err, io.EOF) {
 				return
 			}
-			if !yield(string(id), err) || err != nil {
+			if versions && err == nil {
+				version, err = nextField(r, version)
+			}
+			if versions && err == nil {
+				position, err = nextField(r, position)
+			}
+			s := &pb.Split{Id: string(id), Version: string(version), Position: string(position), Bounded: true, Ended: true}
+			if !yield(s, err) || err != nil {
 				return
 			}
 		}
 	}
 }
 
-// nextID returns the id that follows last, in the memory of last, or io.EOF after the final one.
-func nextID(r *bufio.Reader, last []byte) ([]byte, error) {
+// nextField returns the string that follows last, in the memory of last, or io.EOF at the end.
+func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	shared, err := binary.ReadUvarint(r)
 	if err != nil {
 		return nil, err

@@ -26,14 +26,17 @@ type Listing struct {
 	IdleAfter time.Duration // the source's idle timeout; 0: never
 	// Archive takes the place of the source's archive; nil: the archive stays.
 	Archive *NewArchive
+	// Starting means that the job is starting, so that splits may be replaced before they have ended.
+	Starting bool
 
-	archive string // key of the archive that the source was shown; empty: none
+	archive string       // key of the archive that the source was shown; empty: none
+	shown   *splitCounts // of the source as it was shown; nil: unknown
 }
 
 // ListingOf returns the part of a listing that root determines: the splits and the archive that the
 // source is shown.
 func ListingOf(root *pb.Root, src *pb.Source) Listing {
-	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(root, src)}
+	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(root, src), shown: countsOf(src)}
 }
 
 // Found is the result of a discovery.
@@ -43,7 +46,8 @@ type Found struct {
 	// Missing are splits that no longer exist although they have not been read to their end. They
 	// stay in the root until the caller abandons them: their reader may have reached the end in a
 	// cut that is not committed yet.
-	Missing []*pb.Split
+	Missing  []*pb.Split
+	Warnings []string // of the new splits
 }
 
 // Discovered brings the splits of a source up to date in root, which is being prepared. It calls
@@ -58,21 +62,20 @@ func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
 		return f
 	}
 	src := root.Sources[i]
-	// The listing may be older than the archive, and name splits that have moved there. They would
-	// count as new ones.
-	if archiveKey(root, src) != l.archive {
+	if l.stale(root, src) {
 		return f
 	}
 	was, now, ended := byID(src.Splits), byID(l.Now), byID(l.Known)
 	maps.DeleteFunc(ended, func(_ string, s *pb.Split) bool { return !s.Ended })
 	// An ended split that could still have successors is dropped only if they are listed by now.
-	past := func(s *pb.Split) bool { return s.Ended && (s.Bounded || ended[s.Id] != nil) }
-	gone := map[string]bool{}
+	past := func(s *pb.Split) bool { return s.Ended && (!hasSuccessors(s) || ended[s.Id] != nil) }
+	gone := l.retire(root, src)
 	for _, s := range src.Splits {
 		n := now[s.Id]
 		switch {
+		case gone[s.Id]:
 		case n != nil && n.Version == s.Version:
-			if past(s) && !s.Bounded && !s.Settled {
+			if past(s) && hasSuccessors(s) && !s.Settled {
 				s.Settled, f.Changed = true, true
 			}
 		case past(s):
@@ -81,6 +84,10 @@ func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
 			f.Missing = append(f.Missing, s)
 		}
 	}
+	if src.Sequential {
+		group := sequentialOwner(src, owner)
+		owner = func() uint32 { return group }
+	}
 	for _, n := range l.Now {
 		if was[n.Id] != nil && !gone[n.Id] {
 			continue
@@ -88,19 +95,12 @@ func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
 		if len(f.Added) == 0 {
 			src.Discoveries++
 		}
-		f.Added = append(f.Added, &pb.Split{
-			Id:           n.Id,
-			Version:      n.Version,
-			Bytes:        n.Bytes,
-			Bounded:      n.Bounded,
-			Position:     n.Position,
-			After:        slices.Clone(n.After),
-			Group:        owner(),
-			Added:        src.Discoveries,
-			WatermarkUs:  src.WatermarkUs,
-			HasWatermark: src.HasWatermark,
-		})
+		f.Added = append(f.Added, admit(src, n, owner))
+		if n.Warning != "" {
+			f.Warnings = append(f.Warnings, n.Warning)
+		}
 	}
+	addWarnings(src, f.Warnings)
 	f.Changed = f.Changed || len(f.Added) > 0
 	for _, s := range f.Added {
 		was[s.Id] = s
@@ -117,10 +117,36 @@ func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
 		return gone[s.Id]
 	})
 	src.Splits = append(src.Splits, f.Added...)
+	l.relink(src)
 	f.Changed = l.applyArchive(root, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed
 	raiseIdle(root)
 	return f
+}
+
+// admit returns a listed split as the manifest stores it.
+func admit(src *pb.Source, n *pb.Split, owner func() uint32) *pb.Split {
+	s := &pb.Split{
+		Id:           n.Id,
+		Version:      n.Version,
+		Bytes:        n.Bytes,
+		Bounded:      n.Bounded,
+		Position:     n.Position,
+		After:        slices.Clone(n.After),
+		Ended:        n.Ended,
+		Problem:      n.Problem,
+		Group:        owner(),
+		Added:        src.Discoveries,
+		WatermarkUs:  src.WatermarkUs,
+		HasWatermark: src.HasWatermark,
+	}
+	if s.Ended && s.Problem == "" {
+		s.Done = 1
+	}
+	if n.Replaces != "" { // a split and its successors count once
+		src.PastSplits--
+	}
+	return s
 }
 
 // noteFinished records since when a source has had no open split, and whether it counts as idle. It reports whether

@@ -89,6 +89,7 @@ func (f *folder) applySplits() {
 		sp := f.splits[splitID{s.Source, s.Id}]
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
+		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
 		// The watermark of an unread split may have risen since the worker saw it, see follow.
 		if s.HasWatermark && (!sp.HasWatermark || s.WatermarkUs > sp.WatermarkUs) {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true

@@ -39,6 +39,7 @@ type Snapshot struct {
 	DeadWaiting   int             `json:"dead_waiting"`
 	Splits        []SplitSnapshot `json:"splits"`
 	UnknownFields []UnknownField  `json:"unknown_fields,omitempty"`
+	Warnings      []string        `json:"warnings,omitempty"` // see InputWarnings
 }
 
 // UnknownField is a field that appears in the records of a source but is not one of its columns, so
@@ -59,6 +60,7 @@ type SplitSnapshot struct {
 	Watermark *string `json:"watermark"`
 	Done      float64 `json:"done"` // fraction that has been read
 	Ended     bool    `json:"ended"`
+	Problem   string  `json:"problem,omitempty"` // why it is set aside
 }
 
 // EndOfInput is the watermark of input that has ended, as shown in a Snapshot: the last instant
@@ -94,6 +96,7 @@ func Summarize(root *pb.Root) *Snapshot {
 		DeadWaiting: len(root.DeadSections),
 		Watermark:   WatermarkText(Watermark(root)),
 		Splits:      []SplitSnapshot{},
+		Warnings:    InputWarnings(root),
 	}
 	if s.Finished {
 		at := Instant(root.FinishedUs)
@@ -107,6 +110,7 @@ func Summarize(root *pb.Root) *Snapshot {
 	for src, sp := range Splits(root) {
 		s.Splits = append(s.Splits, SplitSnapshot{
 			src.Name, sp.Id, sp.Rows, sp.Dead, sp.Position, WatermarkText(WatermarkOf(sp)), sp.Done, sp.Ended,
+			sp.Problem,
 		})
 	}
 	for _, st := range root.Stages {

@@ -20,11 +20,17 @@ import (
 //	2  some of the rows are retractions, which readers of format 1 would take for inserts
 //	3  a source has an archive, whose splits readers of format 2 would read again
 //	4  rows between groups have been added up, which readers of format 3 would take for rows
-//	5  the inputs of a stage have different watermarks, so readers of format 4 would repeat results
+//	5  the inputs of a stage have different watermarks, so readers of format 4 would repeat results;
+//	   or an archive has versions, or a split is set aside, which they would take for read
 const Format = 5
 
 // formatOf returns the lowest format that suffices for a root.
 func formatOf(root *pb.Root) uint32 {
+	for _, src := range root.Sources {
+		if src.Archive.GetVersions() || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
+			return 5
+		}
+	}
 	for _, p := range Partitions(root) {
 		if len(p.InputWatermarksUs) > 0 {
 			return 5

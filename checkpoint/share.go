@@ -67,7 +67,7 @@ func (s *sharer) sources() {
 	s.out.Sources = nil
 	for _, src := range s.root.Sources {
 		c := shallow(src)
-		c.Splits, c.Unread, c.Archive = nil, nil, nil
+		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
 		sums := map[state]*pb.Split{}
 		for _, sp := range src.Splits {
 			if sp.Group == s.group {

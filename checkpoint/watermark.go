@@ -57,7 +57,8 @@ func summarize(src *pb.Source) timers.Source {
 }
 
 func splitTime(s *pb.Split) timers.Split {
-	return timers.Split{Watermark: WatermarkOf(s), Idle: s.Idle, Ended: s.Ended, Bounded: s.Bounded, Settled: s.Settled}
+	bounded := !hasSuccessors(s)
+	return timers.Split{Watermark: WatermarkOf(s), Idle: s.Idle, Ended: s.Ended, Bounded: bounded, Settled: s.Settled}
 }
 
 // remains reports whether a source can still have rows. A live one always can.

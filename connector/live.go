@@ -49,14 +49,44 @@ type Fixed interface {
 }
 
 // Accumulating is a Discoverer whose splits stay when they have been read, such as the files of a
-// folder. A checkpoint does not list all of them: the engine moves the ids of those that have been
-// read to an archive.
+// folder. A checkpoint does not list all of them: the engine moves the splits that have been read to
+// an archive.
 type Accumulating interface {
 	Discoverer
-	// DiscoverNew is called in place of Discover. Read iterates over the ids of the archive, in
-	// ascending order of their bytes. Its errors must be returned.
-	DiscoverNew(ctx context.Context, env Env, known []Split, read iter.Seq2[SplitID, error]) (Discovery, error)
+	// DiscoverNew is called in place of Discover. Archived iterates over the archive in ascending
+	// byte order of the IDs, and may be used more than once. Its splits have ID, Version, Position and
+	// Ended; those archived by early releases lack Version and Position. Its errors must be returned.
+	DiscoverNew(ctx context.Context, env Env, known []Split, archived iter.Seq2[Split, error]) (Discovery, error)
 }
+
+// OrderedSource is a Source that lists bounded splits from oldest to newest. If its rows reach a sink
+// with a key without being aggregated, the engine reads one split at a time, so the newest row wins.
+type OrderedSource interface {
+	Source
+	// StrictOrder reports whether the user has asked for this order. The engine then also keeps it
+	// for other sinks, unless the source has an event time, by which splits are merged instead.
+	StrictOrder() bool
+}
+
+// SetAside is an error of Open or Read that ends one split of a Discoverer while the job continues.
+// It may be wrapped. The engine reports the split until a discovery replaces or omits it.
+type SetAside struct {
+	Err error
+	// Interrupted means that the split has moved or changed. It holds the watermark until the next
+	// discovery, so that the rows of its successor are not late.
+	Interrupted bool
+}
+
+func (e *SetAside) Error() string { return e.Err.Error() }
+func (e *SetAside) Unwrap() error { return e.Err }
+
+// Fatal is an error of Describe or Discover that only the user can resolve. It may be wrapped. The
+// engine retries other discovery errors forever, but stops the job if this one persists for a few
+// seconds.
+type Fatal struct{ Err error }
+
+func (e *Fatal) Error() string { return e.Err.Error() }
+func (e *Fatal) Unwrap() error { return e.Err }
 
 // Discovery is the result of DiscoverNew.
 type Discovery struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -55,7 +56,22 @@ type Split struct {
 	After   []SplitID
 	Bytes   int64 // size, to estimate progress; 0 if unknown
 	Bounded bool  // the split has an end
-	Ended   bool  // set by the engine for Discover: the split has been read to its end
+	// Ended means that the split has been read to its end or set aside. A source may set it on a new
+	// split to have the engine record the split without opening it.
+	Ended bool
+
+	// The remaining fields serve sources whose splits can be renamed, grow or be damaged.
+
+	Position    Position // set by the engine: the last committed position
+	Problem     string   // why the split was set aside, see SetAside; empty if it was not
+	Interrupted bool     // set by the engine from SetAside.Interrupted
+	// Replaces names the known or archived split that this one succeeds, under the same ID or another
+	// one. One commit removes the predecessor and adds this split, which begins at Start. The
+	// predecessor must have ended, unless Env.Starting is set.
+	Replaces SplitID
+	// Warning tells the user that rows of a new split may be missing or duplicated. It must name the
+	// split. The engine stores it in the checkpoint and shows it in summaries and in the job's status.
+	Warning string
 }
 
 // Reader reads one split. It is used by one goroutine.
@@ -101,6 +117,12 @@ type Env struct {
 	Notice   func(string)     // shows a message to the user who starts the job; may be nil
 	MaxRows  int              // maximum number of rows per Chunk; 0: 8192
 	Known    *Known           // for Describe: the source as recorded at the run's first start; nil at that start
+	// Starting is for Describe and Discover: the job is starting, so all known positions are final.
+	Starting bool
+	// SkipLost is for Describe and Discover: the user accepts the loss of rows that no longer exist.
+	SkipLost bool
+	// Lookup is for Describe: the source is a lookup table, so no position is ever stored.
+	Lookup bool
 	// Columns is for Open: all columns of the source, even if the job does not read them; nil if unknown.
 	Columns []string
 	// Needed is for Open: the rows that have an effect; nil: all.
@@ -133,6 +155,8 @@ type Needed struct {
 type Known struct {
 	Schema *arrow.Schema
 	Splits []Split
+	// Archived iterates over the archived splits, see Accumulating. It may be nil.
+	Archived iter.Seq2[Split, error]
 }
 
 // Version returns the recorded version of a split; ok is false if there is none.

@@ -35,6 +35,7 @@ func (t WholeTable) Splits(ctx context.Context, env Env) (*arrow.Schema, []Split
 	if t.Source == nil {
 		return nil, nil, "", errors.New("the table has no source")
 	}
+	env.Lookup = true
 	columns, splits, err := t.Source.Describe(ctx, env)
 	if err != nil {
 		return nil, nil, "", err

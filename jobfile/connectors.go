@@ -154,7 +154,8 @@ var timeUnits = map[string]time.Duration{
 
 func (r *reader) files(n *yaml.Node) file.Source {
 	var s file.Source
-	for _, e := range r.entries(shorthand(n, "url"), "file", "url", "format", "columns", "csv", "partitions", "watch", "order") {
+	keys := []string{"url", "format", "columns", "csv", "partitions", "watch", "order", "settle"}
+	for _, e := range r.entries(shorthand(n, "url"), "file", keys...) {
 		switch e.key {
 		case "url":
 			s.URL = r.scalar(e.value, "url")
@@ -163,6 +164,10 @@ func (r *reader) files(n *yaml.Node) file.Source {
 		case "watch":
 			if s.Watch = r.duration(e.value); s.Watch <= 0 {
 				r.problem(e.value, "watch is %s: it must be a positive interval, such as 10s", e.value.Value)
+			}
+		case "settle":
+			if s.Settle = r.duration(e.value); s.Settle <= 0 {
+				r.problem(e.value, "settle is %s: it must be a positive duration, such as 1m", e.value.Value)
 			}
 		case "order":
 			s.Order = file.Order(r.scalar(e.value, "order"))
@@ -179,6 +184,9 @@ func (r *reader) files(n *yaml.Node) file.Source {
 	}
 	if s.URL == "" {
 		r.problem(n, "the file has no url")
+	}
+	if s.Settle != 0 && s.Watch == 0 {
+		r.problem(n, "settle applies to watched files only: add watch, such as watch: 10s")
 	}
 	if s.Order != "" && s.Watch == 0 {
 		r.problem(n, "order applies to new files only: add watch, such as watch: 10s")

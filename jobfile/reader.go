@@ -55,7 +55,7 @@ var synonyms = map[string]string{
 // homes has the keys that are easily written one level too high, with the mapping in which they belong.
 var homes = map[string]string{
 	"url": "file", "format": "file", "columns": "file", "partitions": "file", "watch": "file", "partition_by": "file",
-	"final": "file", "changes": "file",
+	"settle": "file", "final": "file", "changes": "file",
 	"column": "event_time", "max_delay": "event_time", "max_future": "event_time", "idle": "event_time",
 	"tumbling": "window", "hopping": "window", "session": "window", "every": "window", "lateness": "window",
 }

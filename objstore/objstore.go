@@ -43,6 +43,9 @@ type Object struct {
 	Key      string
 	Size     int64
 	Modified time.Time // when it was written; zero if the bucket does not know
+	// Tag changes when the content does, even within one tick of Modified. It is empty if the bucket
+	// has no such value, and it is not a Version.
+	Tag string
 }
 
 // Bucket is an object store. Keys are as CheckKey describes; in addition, no key is the folder of

@@ -139,6 +139,7 @@ func inflow(g *bind.Graph, st *bind.Stage) change.Stage {
 const (
 	undoHelp  = "Undo the change to resume, use another --bucket and output folder, or start over with --fresh"
 	inputHelp = "A job can only resume with its original input: restore the old files, " +
+		"continue without them (on_loss: skip in a job file, sabot.SkipLost in Go), " +
 		"or read the input as it is now by starting over with --fresh"
 	drainHelp = "Run the previous program once more with --drain, which finishes this work and reads nothing new; " +
 		"for a cluster, use sabot stop --drain. Then start this program"

@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -41,7 +42,7 @@ func (r *localRun) discoveries() (all []coord.Discovery) {
 				Every:    r.discoverer(n.Name).Every(),
 				SkipLost: n.Source.SkipLost,
 				List: func(ctx context.Context, root *pb.Root) (checkpoint.Listing, error) {
-					return r.list(ctx, root, n.Name)
+					return r.list(ctx, root, n.Name, false)
 				},
 			})
 		}
@@ -57,13 +58,15 @@ func (r *localRun) listingOf(root *pb.Root, src *pb.Source) checkpoint.Listing {
 }
 
 // list asks a source of root for its present splits. It does not change root.
-func (r *localRun) list(ctx context.Context, root *pb.Root, source string) (checkpoint.Listing, error) {
+func (r *localRun) list(ctx context.Context, root *pb.Root, source string, starting bool) (checkpoint.Listing, error) {
 	env := connector.Env{
-		Job:   r.plan.Job,
-		Run:   root.Run,
-		Log:   r.opt.Log,
-		Now:   r.opt.Clock.Now,
-		Share: r.shared.Of(source),
+		Job:      r.plan.Job,
+		Run:      root.Run,
+		Log:      r.opt.Log,
+		Now:      r.opt.Clock.Now,
+		Share:    r.shared.Of(source),
+		Starting: starting,
+		SkipLost: r.plan.Node(source).Source.SkipLost,
 	}
 	src := checkpoint.SourceOf(root, source)
 	l := r.listingOf(root, src)
@@ -78,13 +81,7 @@ func (r *localRun) list(ctx context.Context, root *pb.Root, source string) (chec
 		l.Now = storedSplits(splits)
 		return l, err
 	}
-	found, err := all.DiscoverNew(ctx, env, known, func(yield func(connector.SplitID, error) bool) {
-		for id, err := range r.store.Archived(ctx, root, src) {
-			if !yield(connector.SplitID(id), err) {
-				return
-			}
-		}
-	})
+	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, root, src))
 	l.Archives, l.Now, l.More = true, storedSplits(found.Splits), found.More
 	for _, id := range found.Gone {
 		l.Gone = append(l.Gone, string(id))
@@ -106,8 +103,12 @@ func (r *localRun) discover(ctx context.Context, root *pb.Root, described map[st
 		l := r.listingOf(root, src)
 		l.Now = storedSplits(described[src.Name].splits)
 		if r.discoverer(src.Name) != nil {
+			// A source may have a fixed part, such as the files before a topic, which only Describe checks.
+			if l.Now = withSuccessors(src.Splits, l.Now); l.Now != nil {
+				r.applyListing(root, src, l)
+			}
 			var err error
-			if l, err = r.list(ctx, root, src.Name); err != nil && r.opt.UntilIdle {
+			if l, err = r.list(ctx, root, src.Name, true); err != nil && r.opt.UntilIdle {
 				return fmt.Errorf("find out whether source %q has new splits: %w", src.Name, err)
 			} else if err != nil { // a takeover must not fail because of this; the coordinator tries again
 				r.opt.Notice(fmt.Sprintf("Cannot find out yet whether source %q has new splits: %v", src.Name, err))
@@ -121,30 +122,49 @@ func (r *localRun) discover(ctx context.Context, root *pb.Root, described map[st
 				r.archived = true
 			}
 		}
-		owners := append(checkpoint.Owners(root), root.Groups[0].Id)
-		l.Known = checkpoint.CopySplits(src)
-		// The coordinator decides on splits that are missing.
-		checkpoint.Discovered(root, l, func() uint32 { return owners[0] })
+		r.applyListing(root, src, l)
 	}
 	return nil
 }
 
-// notArchived removes the splits that a run has read and moved to the archive of a source. It has one if the
-// source looked for new splits in an earlier process, and no longer does.
-func (r *localRun) notArchived(ctx context.Context, known *pb.Root, source string, splits []connector.Split) (
-	[]connector.Split, error) {
-	src := checkpoint.SourceOf(known, source)
-	if src.GetArchive() == nil || r.store == nil || r.discoverer(source) != nil {
-		return splits, nil
+// applyListing applies a listing to the first manifest of this process. The coordinator decides on
+// splits that are missing.
+func (r *localRun) applyListing(root *pb.Root, src *pb.Source, l checkpoint.Listing) {
+	owners := append(checkpoint.Owners(root), root.Groups[0].Id)
+	l.Known, l.Starting = checkpoint.CopySplits(src), true
+	for _, w := range checkpoint.Discovered(root, l, func() uint32 { return owners[0] }).Warnings {
+		r.opt.Log.Warn(w, "source", src.Name)
 	}
-	read := map[connector.SplitID]bool{}
-	for id, err := range r.store.Archived(ctx, known, src) {
-		if err != nil {
-			return nil, err
+}
+
+// withSuccessors returns the known splits, with each one that a described split replaces exchanged
+// for it. It returns nil if none is replaced.
+func withSuccessors(known, described []*pb.Split) []*pb.Split {
+	next := checkpoint.Successors(described)
+	if len(next) == 0 {
+		return nil
+	}
+	return slices.Concat(
+		slices.DeleteFunc(slices.Clone(known), func(s *pb.Split) bool { return next[s.Id] != "" }),
+		slices.DeleteFunc(described, func(s *pb.Split) bool { return s.Replaces == "" && next[s.Id] == "" }))
+}
+
+// archivedSplits iterates over the archive of a source.
+func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[connector.Split, error] {
+	return func(yield func(connector.Split, error) bool) {
+		if r.store == nil {
+			return
 		}
-		read[connector.SplitID(id)] = true
+		for s, err := range r.store.Archived(ctx, root, src) {
+			if err != nil {
+				yield(connector.Split{}, err)
+				return
+			}
+			if !yield(splitOf(s), nil) {
+				return
+			}
+		}
 	}
-	return slices.DeleteFunc(splits, func(s connector.Split) bool { return read[s.ID] }), nil
 }
 
 // splitOf returns a split of a root as connectors see it.
@@ -154,12 +174,15 @@ func splitOf(s *pb.Split) connector.Split {
 		after[i] = connector.SplitID(id)
 	}
 	return connector.Split{
-		ID:      connector.SplitID(s.Id),
-		Version: s.Version,
-		After:   after,
-		Bytes:   s.Bytes,
-		Bounded: s.Bounded,
-		Ended:   s.Ended,
+		ID:          connector.SplitID(s.Id),
+		Version:     s.Version,
+		After:       after,
+		Bytes:       s.Bytes,
+		Bounded:     s.Bounded,
+		Ended:       s.Ended,
+		Position:    connector.Position(s.Position),
+		Problem:     s.Problem,
+		Interrupted: s.Interrupted,
 	}
 }
 
@@ -172,6 +195,10 @@ func storedSplits(splits []connector.Split) (out []*pb.Split) {
 			Bytes:    s.Bytes,
 			Bounded:  s.Bounded,
 			Position: string(s.Start),
+			Ended:    s.Ended,
+			Problem:  s.Problem,
+			Replaces: string(s.Replaces),
+			Warning:  s.Warning,
 		}
 		for _, id := range s.After {
 			x.After = append(x.After, string(id))

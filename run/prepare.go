@@ -102,6 +102,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 			return nil, nil, err
 		}
 		setComponents(root, r.plan) // a version that did not record them may have written the root
+		setSequential(root, r.plan)
 		r.noteSilence(root)
 		err = r.discover(ctx, root, now)
 		lane.FlowOf(graph).Reopen(root)
@@ -119,6 +120,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		return nil, nil, err
 	}
 	setComponents(root, r.plan)
+	setSequential(root, r.plan)
 	return graph, root, nil
 }
 
@@ -160,6 +162,9 @@ func (r *localRun) endedWithout(old *pb.Root, missing error) error {
 		return err
 	}
 	differs := plan.Diff(was, r.plan)
+	if fatal := (*connector.Fatal)(nil); len(differs) == 0 && errors.As(missing, &fatal) {
+		return missing // the input is not missing but unreadable
+	}
 	if len(differs) == 0 {
 		return nil
 	}
@@ -189,6 +194,10 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 		if w := was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity {
 			env.Known = knownOf(known, n.Name)
 		}
+		if env.Known != nil {
+			env.Known.Archived = r.archivedSplits(ctx, known, checkpoint.SourceOf(known, n.Name))
+		}
+		env.Starting, env.SkipLost = true, n.Source.SkipLost
 		schema, splits, err := n.Impl.(connector.Source).Describe(ctx, env)
 		if sabot.KindOf(err) == sabot.Retry && env.Known != nil && env.Known.Schema != nil {
 			r.opt.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))
@@ -200,9 +209,6 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 			}
 			bad = append(bad, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
-		}
-		if splits, err = r.notArchived(ctx, known, n.Name, splits); err != nil {
-			return nil, err
 		}
 		out[n.Name] = described{batch.NormalizeSchema(schema), splits}
 	}

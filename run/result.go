@@ -41,6 +41,8 @@ type Result struct {
 	// Late and Dead are totals since the job's first start. NewLate and NewDead are the parts of them
 	// that this call committed.
 	NewLate, NewDead int64
+	// InputWarnings name the files that are set aside or whose rows may be missing or duplicated.
+	InputWarnings []string
 
 	freshDeletes string // end of a sentence that lists the outputs --fresh would delete
 }
@@ -89,6 +91,7 @@ func resultOf(root *pb.Root) Result {
 	r := Result{Job: root.Job, Run: root.Run, Finished: root.FinishedUs != 0, Epoch: root.Epoch,
 		RowsRead: checkpoint.RowsRead(root), Late: root.Late,
 		Dead: root.Dead, Lost: root.Lost, Started: time.UnixMicro(root.StartedUs)}
+	r.InputWarnings = checkpoint.InputWarnings(root)
 	if root.CommittedUs != 0 {
 		r.Committed = time.UnixMicro(root.CommittedUs)
 	}
@@ -161,6 +164,9 @@ func (r Result) Warnings() string {
 	}
 	for _, s := range r.Sources {
 		b.WriteString(s.unknown())
+	}
+	for _, w := range r.InputWarnings {
+		fmt.Fprintf(&b, "Warning: %s\n", w)
 	}
 	return b.String()
 }

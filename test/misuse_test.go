@@ -182,7 +182,7 @@ func TestBadInput(t *testing.T) {
 		"no such file":      {filepath.Join(dir, "none.parquet"), []string{"no such file", "none.parquet"}},
 		"empty glob":        {filepath.Join(dir, "*.pq"), []string{"no file matches", "*.pq"}},
 		"no folder":         {filepath.Join(dir, "x", "*.parquet"), []string{"there is no folder"}},
-		"folder":            {dir, []string{"is a folder"}},
+		"empty folder":      {t.TempDir(), []string{"no file matches"}},
 		"truncated parquet": {write("cut.parquet", string(whole[:len(whole)/2])), []string{"cut.parquet", "truncated"}},
 		"no parquet":        {write("text.parquet", "hello, this is no Parquet file at all"), []string{"text.parquet"}},
 		"empty parquet":     {write("empty.parquet", ""), []string{"empty.parquet"}},

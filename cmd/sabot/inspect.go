@@ -63,6 +63,9 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 			orDash(sp.Watermark), sp.Position})
 	}
 	t.Render()
+	for _, warning := range s.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
 	for _, u := range s.UnknownFields {
 		fmt.Fprintf(w, "not read: field %q in %d records of source %q, because the source has no such column\n",
 			u.Field, u.Records, u.Source)

@@ -44,6 +44,9 @@ func statusText(w io.Writer, s *status.Job) {
 	for _, why := range s.Slow {
 		wrapped(w, "slow:  ", why)
 	}
+	for _, warning := range s.Warnings {
+		wrapped(w, "input: ", warning)
+	}
 }
 
 // sharesText prints every split and partition.

@@ -7,6 +7,9 @@
 //
 // Discoverer adds splits to a source, and checks that each is found and read from its beginning.
 //
+// Mutable renames, rewrites, hides and damages the splits of a source. Each row must be read once, or
+// the source must name the split.
+//
 // Sink publishes outputs repeatedly and concurrently, under the same id and under ids that differ
 // in one part. It checks that Sweep removes exactly the sink's own outputs among foreign objects.
 //

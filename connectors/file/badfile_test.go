@@ -41,7 +41,7 @@ func TestRefusedInput(t *testing.T) {
 		{"empty glob", file.Source{URL: filepath.Join(dir, "*.none")}, "no file matches"},
 		{"glob in no folder", file.Source{URL: filepath.Join(dir, "nowhere", "*.csv")}, "there is no folder"},
 		{"malformed glob", file.Source{URL: filepath.Join(dir, "[a")}, "invalid pattern"},
-		{"a folder", file.Source{URL: dir}, "is a folder; use a glob for its files"},
+		{"an empty folder", file.Source{URL: t.TempDir()}, "no file matches"},
 		{"a file as a folder", file.Source{URL: filepath.Join(put("plain.csv", "a\n1\n"), "x.csv")}, "plain.csv"},
 		{"another scheme", file.Source{URL: "ftp://bucket/x.parquet"}, "not ftp"},
 		{"unknown format", file.Source{URL: put("x.csv", "a\n1\n"), Format: "xml"}, `unknown file format "xml"`},

@@ -1,23 +1,19 @@
 // Package file reads and writes files: Parquet, Arrow IPC, CSV and JSON lines.
 //
-// A Source is a path, a glob (** crosses folders), a file:// URL, a bucket's URL, or "-" for
-// standard input. Each file is a split. A position is a number of rows (Parquet, Arrow) or of bytes
-// of the decompressed text (CSV, JSON lines), and reading resumes exactly there.
+// A Source is a file, a folder, a glob (** crosses folders), a file:// URL, a bucket's URL, or "-"
+// for standard input. A position is a number of rows (Parquet, Arrow) or of bytes of the
+// decompressed text (CSV, JSON lines), and reading resumes exactly there.
 //
 // # Files that change
 //
-// A run reads each file as it was when the run began. If a file has changed, the run fails and
-// names it. A split's Version consists of the size and
+// Each split is one version of a file, and its reader never returns a row of another version: a local
+// file is checked after each chunk, and every request for an object names the version. If a watched
+// file has changed or cannot be read, the reader returns connector.SetAside. Without Watch, it fails.
 //
-//   - for a local file its modification time and inode, and a checksum of its content. If time or
-//     inode differ, the checksum decides, so a file may be touched or copied. If a source has more
-//     than 1 GiB, the checksum covers only both ends of each file. After a touch, such a file is
-//     accepted only if it is text and the part before the position still has the position's
-//     checksum;
-//   - for an object the version that its store reports. Every request names this version.
-//
-// If a file changes while it is read, no row of its new content gets into the job: after each
-// chunk, its size and modification time must still be the same.
+// A poll decides what became of each file. It runs at every start and, with Watch, at that interval.
+// If a new or changed file begins with the rows that the job has read from a known one, its split
+// replaces the known split and starts at its position. Any decision that may lose or duplicate rows
+// comes with a warning that names the file. docs/input.md lists the cases and the limits.
 //
 // # Types
 //

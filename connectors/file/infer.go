@@ -37,6 +37,7 @@ type textFile struct {
 	// forward is set if the text can be read only from its beginning: it is compressed, or a
 	// stream.
 	forward bool
+	growing bool // its header may be incomplete
 }
 
 // stretch is a part of a text file.
@@ -97,7 +98,7 @@ func (s Source) open(ctx context.Context, f, first *textFile) error {
 		return err
 	}
 	defer in.close()
-	f.rows = place{0, 1}
+	f.rows, in.growing = place{0, 1}, f.growing
 	if f.format == CSV {
 		var h header
 		if err := s.readHeader(in, &h); err != nil {

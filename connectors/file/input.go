@@ -7,12 +7,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/bmatcuk/doublestar/v4"
 	"golang.org/x/sys/unix"
 
 	"github.com/sabot-stream/sabot"
@@ -55,6 +53,9 @@ func openInput(ctx context.Context, location string) (input, error) {
 		return openObject(ctx, location)
 	}
 	f, err := os.Open(location)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = &movedError{err}
+	}
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open input: %w", err))
 	}
@@ -73,18 +74,19 @@ type localInput struct {
 }
 
 func (l *localInput) open() error {
-	st, err := l.Stat()
-	if err != nil {
-		return err
+	var st unix.Stat_t
+	err := unix.Fstat(int(l.Fd()), &st)
+	l.opened = localStamp(&st)
+	return err
+}
+
+// localStamp returns the part of a version that the file system keeps.
+func localStamp(st *unix.Stat_t) version {
+	return version{
+		size:     st.Size,
+		modified: stampTime(time.Unix(st.Mtim.Unix())),
+		inode:    fmt.Sprintf("%d of %s", st.Ino, stampTime(time.Unix(st.Ctim.Unix()))),
 	}
-	var raw unix.Stat_t
-	if err := unix.Fstat(int(l.Fd()), &raw); err != nil {
-		return err
-	}
-	changed := time.Unix(raw.Ctim.Unix())
-	l.opened = version{size: st.Size(), modified: stampTime(st.ModTime())}
-	l.opened.inode = fmt.Sprintf("%d of %s", raw.Ino, stampTime(changed))
-	return nil
 }
 
 func (l *localInput) Size() int64 { return l.opened.size }
@@ -104,49 +106,18 @@ func (l *localInput) changed() error {
 	return nil
 }
 
-// find returns the location that a URL names, or all that a glob matches, ordered by name.
-func find(ctx context.Context, url string) ([]string, error) {
-	if remote(url) {
-		return findObjects(ctx, url)
+// movedError reports that a location no longer has the file of a split.
+type movedError struct{ error }
+
+func (e *movedError) Unwrap() error { return e.error }
+
+// causeOf returns the failed request behind a decoder's error, if there is one. Decoders would report
+// an outage of the bucket as a damaged file.
+func causeOf(in input, err error) error {
+	if o, ok := in.(*objectInput); ok && err != nil && o.failed != nil {
+		return o.failed
 	}
-	bad := func(format string, args ...any) ([]string, error) {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
-	}
-	path := strings.TrimPrefix(url, "file://")
-	if path == "" {
-		return bad("the source's URL is empty")
-	}
-	if path == standardInput {
-		return []string{path}, nil
-	}
-	st, err := os.Stat(path)
-	if !strings.ContainsAny(path, globs) || err == nil && st.Mode().IsRegular() { // a file may have the name of a pattern
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return bad("no such file: %s", path)
-		case err != nil:
-			return bad("open input: %w", err)
-		case st.IsDir():
-			return bad("%s is a folder; use a glob for its files, such as %s", path, filepath.Join(path, "*.parquet"))
-		}
-		return []string{filepath.Clean(path)}, nil
-	}
-	paths, err := doublestar.FilepathGlob(path, doublestar.WithFilesOnly())
-	if err != nil {
-		return bad("invalid pattern %s: %w", path, err)
-	}
-	paths = slices.DeleteFunc(paths, func(p string) bool {
-		return strings.HasPrefix(filepath.Base(p), ".") || isRecord(p)
-	})
-	if len(paths) == 0 {
-		base, _ := doublestar.SplitPattern(filepath.ToSlash(path))
-		if _, err := os.Stat(base); err != nil {
-			return bad("no file matches %s: there is no folder %s", path, base)
-		}
-		return nil, sabot.WithKind(sabot.Invalid, &noMatchError{fmt.Errorf("no file matches %s in the folder %s", path, base)})
-	}
-	slices.Sort(paths)
-	return paths, nil
+	return err
 }
 
 // noMatchError reports that a pattern matches nothing, although the place exists.
@@ -157,39 +128,6 @@ func (*noMatchError) Unwrap() error { return connector.ErrNoInput }
 
 // globs are the characters that make a name a pattern.
 const globs = "*?[{"
-
-// findObjects is find for a bucket. The locations lack the URL's query parameters.
-func findObjects(ctx context.Context, url string) ([]string, error) {
-	root, pattern := bucketurl.Split(url)
-	if pattern == "" || !doublestar.ValidatePattern(pattern) {
-		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s does not name an object and is not a valid pattern", url))
-	}
-	ctx = context.WithoutCancel(ctx) // a description asks only once; the store's own timeouts apply
-	b, err := bucketurl.Open(ctx, root)
-	if err != nil {
-		return nil, err
-	}
-	defer b.Close()
-	prefix := pattern
-	if i := strings.IndexAny(pattern, globs); i >= 0 {
-		prefix = pattern[:i]
-	}
-	base, _, _ := strings.Cut(root, "?")
-	var found []string
-	for o, err := range b.List(ctx, prefix) {
-		if err != nil {
-			return nil, fmt.Errorf("list %s: %w", url, err)
-		}
-		if ok, err := doublestar.Match(pattern, o.Key); ok && err == nil && !isRecord(o.Key) {
-			found = append(found, base+"/"+o.Key)
-		}
-	}
-	if len(found) == 0 {
-		return nil, sabot.WithKind(sabot.Invalid, &noMatchError{fmt.Errorf("no object matches %s", url)})
-	}
-	return found, nil
-}
 
 // Objects are read in blocks. The last two are cached, because file formats read back and forth.
 // Long reads from larger objects bypass the cache: columns that are read side by side would
@@ -202,12 +140,14 @@ const (
 
 // objectInput is an object that is being read.
 type objectInput struct {
-	bucket objstore.Bucket
-	key    string
-	opened version
-	pos    int64
-	blocks []block // the most recently used one last
-	gone   error   // set if the object has been replaced or deleted
+	bucket    objstore.Bucket
+	key       string
+	opened    version
+	pos       int64
+	blocks    []block // the most recently used one last
+	gone      error   // set if the object has been replaced or deleted
+	failed    error   // the last request that failed
+	blockSize int64
 }
 
 type block struct {
@@ -224,14 +164,14 @@ func openObject(ctx context.Context, location string) (input, error) {
 	}
 	size, v, err := b.Stat(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
-		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("no such object: %s", location))
+		err = sabot.WithKind(sabot.Invalid, &movedError{fmt.Errorf("no such object: %s", key)})
 	} else if err != nil {
 		err = fmt.Errorf("open input %s: %w", location, err)
 	}
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
-	return &objectInput{bucket: b, key: key, opened: version{size: size, tag: string(v)}}, nil
+	return &objectInput{bucket: b, key: key, opened: version{size: size, tag: string(v)}, blockSize: blockBytes}, nil
 }
 
 func (o *objectInput) Size() int64 { return o.opened.size }
@@ -259,7 +199,7 @@ func (o *objectInput) ReadAt(p []byte, off int64) (n int, err error) {
 
 func (o *objectInput) readBlocks(p []byte, off int64) (n int, err error) {
 	for n < len(p) && off+int64(n) < o.opened.size {
-		b, err := o.block((off + int64(n)) / blockBytes * blockBytes)
+		b, err := o.block((off + int64(n)) / o.blockSize * o.blockSize)
 		if err != nil {
 			return n, err
 		}
@@ -276,7 +216,11 @@ func (o *objectInput) get(at, n int64) ([]byte, error) {
 	n = min(n, o.opened.size-at)
 	data, err := o.bucket.GetRangeIf(context.Background(), o.key, at, n, objstore.Version(o.opened.tag))
 	if errors.Is(err, objstore.ErrPrecondition) || errors.Is(err, objstore.ErrNotFound) {
+		err = &movedError{err}
 		o.gone = err
+	}
+	if err != nil {
+		o.failed = err
 	}
 	return data, err
 }
@@ -288,7 +232,7 @@ func (o *objectInput) block(at int64) (block, error) {
 		o.blocks = append(slices.Delete(o.blocks, i, i+1), b)
 		return b, nil
 	}
-	data, err := o.get(at, blockBytes)
+	data, err := o.get(at, o.blockSize)
 	if err != nil {
 		return block{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/bmatcuk/doublestar/v4"
+	"golang.org/x/sys/unix"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/objstore"
@@ -23,21 +25,18 @@ import (
 // listed is a file in a listing.
 type listed struct {
 	path     string
-	modified time.Time // zero: unknown, see modifiedAt
+	modified time.Time
+	stamp    version // the fields that are known without opening the file
 }
 
-// modifiedAt returns when the file was last written. A listing of a local folder leaves it out, since
-// it costs a call for each file.
-func (f listed) modifiedAt() time.Time {
-	if f.modified.IsZero() && !remote(f.path) {
-		if st, err := os.Stat(f.path); err == nil { // opening the file reports the error
-			return st.ModTime()
-		}
-	}
-	return f.modified
+// statFile returns a local file as a listing shows it.
+func statFile(path string) (listed, error) {
+	var st unix.Stat_t
+	err := unix.Stat(path, &st)
+	return listed{path, time.Unix(st.Mtim.Unix()), localStamp(&st)}, err
 }
 
-// watched is the pattern of the files that a source watches.
+// watched is the pattern of the files that a source reads.
 type watched struct {
 	pattern string
 	folder  bool   // the user has named a folder, and the pattern stands for all files below it
@@ -49,13 +48,16 @@ func (s Source) watched() watched {
 	w := watched{strings.TrimPrefix(s.URL, "file://"), false, s.Format}
 	if !remote(s.URL) {
 		if st, err := os.Stat(w.pattern); err == nil && st.IsDir() {
-			w.pattern, w.folder = filepath.Join(w.pattern, "**", "*"), true
+			w.pattern, w.folder = filepath.Join(escapeGlobs(w.pattern), "**", "*"), true
 		}
 		return w
 	}
 	path, query, has := strings.Cut(s.URL, "?")
 	_, key := bucketurl.Split(path)
 	_, other := formatOf(path, "") // a name that tells no format is that of a folder
+	if s.Watch <= 0 && s.Format != "" {
+		other = nil
+	}
 	if key == "" || strings.HasSuffix(key, "/") || other != nil && !strings.ContainsAny(key, globs) {
 		w.pattern, w.folder = strings.TrimSuffix(path, "/")+"/**/*", true
 		if has {
@@ -65,35 +67,52 @@ func (s Source) watched() watched {
 	return w
 }
 
-// ignores reports whether a file is not input. Below a folder, these are hidden files, the marks of
-// other programs such as _SUCCESS, and files whose extension is not that of a format.
+// escapeGlobs returns a pattern that matches only the given path.
+func escapeGlobs(path string) string {
+	return strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`, "{", `\{`, "}", `\}`).Replace(path)
+}
+
+// ignores reports whether a file is a sink's ownership record or, below a folder, has no known format.
 func (w watched) ignores(path string) bool {
 	if isRecord(path) {
 		return true
 	}
-	if !w.folder {
-		return !remote(path) && strings.HasPrefix(filepath.Base(path), ".")
+	if !w.folder || w.format != "" {
+		return false
 	}
-	if _, err := formatOf(path, w.format); err != nil && w.format == "" {
-		return true
-	}
-	return hidden(filepath.Base(path))
+	_, err := formatOf(path, "")
+	return err != nil
 }
 
-// hidden reports whether a folder or a file below a watched folder is not meant for readers. A folder
-// of a partition may have any name.
-func hidden(name string) bool {
-	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_") && !strings.Contains(name, "=")
+// hidden reports whether wildcards skip a file or folder, such as _SUCCESS or _temporary. A pattern
+// selects such a name only by spelling out its first character. Partition folders are never hidden.
+func (w watched) hidden(name string) bool {
+	if !strings.HasPrefix(name, ".") && (!strings.HasPrefix(name, "_") || strings.Contains(name, "=")) {
+		return false
+	}
+	pattern := w.pattern
+	if remote(pattern) {
+		_, pattern = bucketurl.Split(pattern)
+	}
+	_, rest := doublestar.SplitPattern(pattern)
+	return !slices.ContainsFunc(strings.Split(rest, "/"), func(part string) bool {
+		first := name[:1]
+		spelled := strings.HasPrefix(part, first) || strings.HasPrefix(part, "{"+first) || strings.Contains(part, ","+first)
+		return spelled && doublestar.MatchUnvalidated(part, name)
+	})
 }
 
-// skips reports whether a listing skips a file below the folder because of its name.
+// skips reports whether a listing skips a file because of its name.
 func (w watched) skips(path string) bool {
-	pattern, _, _ := strings.Cut(w.pattern, "?")
-	folder, _, _ := strings.Cut(pattern, "**")
-	return w.folder && (w.ignores(path) || w.inHidden(strings.TrimPrefix(path, folder)))
+	folder, _ := doublestar.SplitPattern(w.pattern)
+	if !remote(folder) {
+		folder = filepath.Clean(folder)
+	}
+	below, ok := strings.CutPrefix(path, folder+"/")
+	return w.ignores(path) || ok && w.inHidden(below)
 }
 
-// from iterates over the files whose paths are not less than a path, in the order of their bytes.
+// from iterates over the files in the byte order of their paths. In a bucket, it starts at a path.
 func (w watched) from(ctx context.Context, from string) iter.Seq2[listed, error] {
 	return func(yield func(listed, error) bool) {
 		list := w.local
@@ -125,28 +144,44 @@ func (w watched) objects(ctx context.Context, from string, yield func(listed) bo
 	if i := strings.IndexAny(pattern, globs); i >= 0 {
 		prefix = pattern[:i]
 	}
+	tables := bucketTables{bucket: b, base: base, prefix: prefix, literal: prefix == pattern, probed: from != ""}
 	for o, err := range objstore.ListFrom(ctx, b, prefix, strings.TrimPrefix(from, base+"/")) {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", base+"/"+prefix, err)
 		}
+		if err := tables.see(o.Key); err != nil {
+			return err
+		}
 		ok, err := doublestar.Match(pattern, o.Key)
-		if !ok || err != nil || w.ignores(o.Key) || w.inHidden(o.Key[len(prefix):]) {
+		if !ok || err != nil || w.ignores(o.Key) || w.inHidden(o.Key[strings.LastIndex(prefix, "/")+1:]) {
 			continue
 		}
-		if !yield(listed{base + "/" + o.Key, o.Modified}) {
+		if err := tables.check(ctx, o.Key); err != nil {
+			return err
+		}
+		stamp := version{size: o.Size, listed: fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))}
+		if !yield(listed{base + "/" + o.Key, o.Modified, stamp}) {
 			return errStopped
 		}
 	}
 	return nil
 }
 
-// inHidden reports whether one of the folders in a path below a watched folder is hidden.
+// inHidden reports whether a path has a hidden element.
 func (w watched) inHidden(rest string) bool {
-	return w.folder && slices.ContainsFunc(strings.Split(rest, "/"), hidden)
+	return slices.ContainsFunc(strings.Split(rest, "/"), w.hidden)
 }
 
-// local lists the files of a file system.
-func (w watched) local(ctx context.Context, from string, yield func(listed) bool) error {
+// local lists the files of a file system, always all of them.
+func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) error {
+	// The URL may name one file, even if it looks like a pattern.
+	if st, err := os.Stat(w.pattern); err == nil && !st.IsDir() {
+		f, err := statFile(filepath.Clean(w.pattern))
+		if err == nil {
+			yield(f)
+		}
+		return err
+	}
 	pattern := filepath.ToSlash(filepath.Clean(w.pattern))
 	if !doublestar.ValidatePattern(pattern) {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("invalid pattern %s", w.pattern))
@@ -167,7 +202,7 @@ func (w watched) local(ctx context.Context, from string, yield func(listed) bool
 		return err
 	}
 	deep := strings.Contains(rest, "{") || strings.Contains(rest, "**")
-	t := tree{watched: w, ctx: ctx, from: from, rest: rest, deep: deep}
+	t := tree{watched: w, ctx: ctx, rest: rest, deep: deep, checked: map[string]bool{}}
 	if err := t.walk(base, "", yield); err != nil {
 		return err
 	}
@@ -177,10 +212,10 @@ func (w watched) local(ctx context.Context, from string, yield func(listed) bool
 // tree is a listing of the folders below one.
 type tree struct {
 	watched
-	ctx  context.Context
-	from string
-	rest string // the pattern below the first folder
-	deep bool   // the pattern may match files at any depth
+	ctx     context.Context
+	checked map[string]bool // folders that are known not to be tables
+	rest    string          // the pattern below the first folder
+	deep    bool            // the pattern may match files at any depth
 }
 
 // walk lists a folder, whose path below the first one is below.
@@ -205,7 +240,14 @@ func (t *tree) walk(folder, below string, yield func(listed) bool) error {
 		if ok, err := doublestar.Match(t.rest, below+name); !ok || err != nil {
 			continue
 		}
-		if !yield(listed{path: path}) {
+		if err := checkLocalTable(folder, t.checked); err != nil {
+			return err
+		}
+		f, err := statFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // opening the file reports any other error
+			continue
+		}
+		if !yield(f) {
 			return errStopped
 		}
 	}
@@ -248,14 +290,21 @@ func (t *tree) entry(folder string, depth int, e fs.DirEntry) string {
 		dir = st.IsDir()
 	}
 	switch {
-	case dir && (t.folder && hidden(e.Name()) || !t.deep && depth >= strings.Count(t.rest, "/")):
-		return ""
-	case dir && path+"/" < t.from && !strings.HasPrefix(t.from, path+"/"):
+	case t.hidden(e.Name()), dir && !t.enters(e.Name(), depth):
 		return ""
 	case dir:
 		return e.Name() + "/"
-	case path < t.from || t.ignores(path) || !e.Type().IsRegular() && isStream(path):
+	case t.ignores(path) || !e.Type().IsRegular() && isStream(path):
 		return ""
 	}
 	return e.Name()
+}
+
+// enters reports whether the pattern can match a file below a folder.
+func (t *tree) enters(name string, depth int) bool {
+	if t.deep {
+		return name != "lost+found" // every ext4 volume has one, and only root may list it
+	}
+	parts := strings.Split(t.rest, "/")
+	return depth < len(parts)-1 && doublestar.MatchUnvalidated(parts[depth], name)
 }

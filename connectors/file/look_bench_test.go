@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -51,21 +52,22 @@ func BenchmarkLook(b *testing.B) {
 				slices.Sort(ids)
 				slices.Sort(s.keys)
 				store := checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("job"), Clock: clock.Real()}
-				root := archived(b, store, ids, order)
 				source := file.Source{URL: dir + "/", Watch: time.Second, Order: order}
-				known := []connector.Split{{ID: connector.SplitID(ids[old-1]), Bounded: true, Ended: true}}
+				root := archived(ctx, b, store, source, ids)
+				var shared sharing.Values
+				env := connector.Env{Share: shared.Of("in")}
 				s.listed = 0
 				peak := watchHeap()
 				b.ResetTimer()
 				for range b.N {
-					d, err := source.DiscoverNew(ctx, connector.Env{}, known, func(yield func(connector.SplitID, error) bool) {
-						for id, err := range store.Archived(ctx, root, root.Sources[0]) {
-							if !yield(connector.SplitID(id), err) {
+					d, err := source.DiscoverNew(ctx, env, nil, func(yield func(connector.Split, error) bool) {
+						for x, err := range store.Archived(ctx, root, root.Sources[0]) {
+							if !yield(connector.Split{ID: connector.SplitID(x.GetId()), Version: x.GetVersion(), Ended: true}, err) {
 								return
 							}
 						}
 					})
-					if err != nil || len(d.Splits) > 1 || len(d.Gone) > 0 {
+					if err != nil || len(d.Splits) > 0 || len(d.Gone) > 0 {
 						b.Fatalf("%d splits, %d gone, %v", len(d.Splits), len(d.Gone), err)
 					}
 				}
@@ -104,19 +106,23 @@ func (r *rack) ListFrom(_ context.Context, _, from string) iter.Seq2[objstore.Ob
 	}
 }
 
-// archived returns a root whose source has read all files. In the order of names, none of them is left.
-func archived(b *testing.B, store checkpoint.Store, ids []string, order file.Order) *pb.Root {
+// archived returns a root whose source has read all files.
+func archived(ctx context.Context, b *testing.B, store checkpoint.Store, source file.Source, ids []string) *pb.Root {
 	src := &pb.Source{Name: "in", Live: true}
 	root := &pb.Root{Job: "job", Run: "r", Term: 1, Sources: []*pb.Source{src}}
-	if order == file.ByName {
-		return root
+	var names []connector.Split
+	for _, id := range ids {
+		names = append(names, connector.Split{ID: connector.SplitID(id), Ended: true})
 	}
-	for _, id := range ids[:len(ids)-1] {
-		src.Splits = append(src.Splits, &pb.Split{Id: id, Bounded: true, Ended: true})
+	d, err := source.DiscoverNew(ctx, connector.Env{}, nil, sorted(names)) // adds their versions
+	if err != nil {
+		b.Fatal(err)
+	}
+	for _, s := range d.Splits {
+		src.Splits = append(src.Splits, &pb.Split{Id: string(s.ID), Version: s.Version, Bounded: true, Ended: true})
 	}
 	l := checkpoint.ListingOf(root, src)
 	l.Archives, l.Now = true, src.Splits
-	var err error
 	if l.Archive, err = store.WriteArchive(b.Context(), root, l, 1); err != nil {
 		b.Fatal(err)
 	}

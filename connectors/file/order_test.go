@@ -1,6 +1,7 @@
 package file_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -8,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -49,19 +52,25 @@ type reading struct {
 	ctx     context.Context
 	source  file.Source
 	known   []connector.Split
-	archive []connector.SplitID
+	archive []connector.Split
 	seen    []string // new files, in the order in which they were found
+}
+
+// sorted returns splits as the engine passes an archive.
+func sorted(splits []connector.Split) iter.Seq2[connector.Split, error] {
+	slices.SortFunc(splits, func(a, b connector.Split) int { return cmp.Compare(a.ID, b.ID) })
+	return func(yield func(connector.Split, error) bool) {
+		for _, s := range splits {
+			if !yield(s, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (r *reading) look() connector.Discovery {
 	r.t.Helper()
-	d, err := r.source.DiscoverNew(r.ctx, connector.Env{}, r.known, func(yield func(connector.SplitID, error) bool) {
-		for _, id := range r.archive {
-			if !yield(id, nil) {
-				return
-			}
-		}
-	})
+	d, err := r.source.DiscoverNew(r.ctx, connector.Env{}, r.known, sorted(r.archive))
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -76,7 +85,7 @@ func (r *reading) look() connector.Discovery {
 		}
 	}
 	r.known = d.Splits
-	r.archive = slices.DeleteFunc(r.archive, func(id connector.SplitID) bool { return slices.Contains(d.Gone, id) })
+	r.archive = slices.DeleteFunc(r.archive, func(s connector.Split) bool { return slices.Contains(d.Gone, s.ID) })
 	return d
 }
 
@@ -90,11 +99,10 @@ func (r *reading) read(rng *rand.Rand) {
 	}
 	r.known = slices.DeleteFunc(r.known, func(k connector.Split) bool {
 		if k.Ended {
-			r.archive = append(r.archive, k.ID)
+			r.archive = append(r.archive, k)
 		}
 		return k.Ended
 	})
-	slices.Sort(r.archive)
 }
 
 // Each file is found once, in both orders, on disks and in buckets, while others are deleted. The
@@ -143,15 +151,6 @@ func TestOrders(t *testing.T) {
 				if slices.Sort(r.seen); !slices.Equal(r.seen, want) {
 					t.Errorf("found %d files, want each of %d once", len(r.seen), len(want))
 				}
-				for i := range r.known {
-					r.known[i].Ended = true
-				}
-				r.look()
-				if b.listed = 0; order == file.ByName && remote {
-					if r.look(); b.listed > 3 || len(r.known) != 1 {
-						t.Errorf("a look without new files listed %d files, and the root keeps %d", b.listed, len(r.known))
-					}
-				}
 			})
 		}
 	}
@@ -199,35 +198,68 @@ func TestManyNewFiles(t *testing.T) {
 		}
 	}
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
-		found, known := 0, []connector.Split(nil)
-		var archive []connector.SplitID
+		found := 0
+		var archive []connector.Split
 		for more := true; more; {
-			d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: order}.DiscoverNew(ctx, connector.Env{}, known,
-				func(yield func(connector.SplitID, error) bool) {
-					for _, id := range archive {
-						if !yield(id, nil) {
-							return
-						}
-					}
-				})
+			d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: order}.DiscoverNew(ctx, connector.Env{}, nil,
+				sorted(archive))
 			if err != nil || len(d.Splits) > 10_001 {
 				t.Fatalf("by %s: a look returned %d files, %v", order, len(d.Splits), err)
 			}
-			known, more = nil, d.More
+			more = d.More
 			for _, s := range d.Splits {
 				if !s.Ended {
 					found++
 				}
-				if s.Ended = true; order == file.ByName {
-					known = append(known, s)
-				} else {
-					archive = append(archive, s.ID)
-				}
+				s.Ended = true
+				archive = append(archive, s)
 			}
-			slices.Sort(archive)
 		}
 		if found != n {
 			t.Errorf("by %s: found %d files, want %d", order, found, n)
 		}
+	}
+}
+
+// By name, most polls of a large bucket list only its end. The others find files that sort earlier.
+func TestPollsByName(t *testing.T) {
+	b, now := &shelf{Bucket: mem.New()}, time.Now()
+	ctx := b.known(t.Context())
+	put := func(name string) {
+		if err := b.Put(ctx, "in/"+name+".csv", []byte("n\n"+name+"\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range 1200 {
+		put(strconv.Itoa(1000 + i))
+	}
+	var shared sharing.Values
+	var archive []connector.Split
+	poll := func(starting bool) int {
+		env := connector.Env{Share: shared.Of("in"), Now: func() time.Time { return now }, Starting: starting}
+		b.listed = 0
+		d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: file.ByName}.
+			DiscoverNew(ctx, env, nil, sorted(archive))
+		if err != nil || len(d.Gone) > 0 {
+			t.Fatalf("the poll forgot %v: %v", d.Gone, err)
+		}
+		for _, s := range d.Splits {
+			s.Ended = true
+			archive = append(archive, s)
+		}
+		return len(d.Splits)
+	}
+	poll(true)
+	poll(false)
+	put("9")
+	put("0")
+	if n := poll(false); n != 1 || b.listed > 3 {
+		t.Errorf("a poll listed %d objects and found %d files, want at most 3 and 1", b.listed, n)
+	}
+	if now = now.Add(5 * time.Minute); poll(false) != 1 {
+		t.Error("a file that sorts earlier was not found after five minutes")
+	}
+	if put("00"); poll(true) != 1 {
+		t.Error("a file that sorts earlier was not found at the next start")
 	}
 }

@@ -203,6 +203,9 @@ func (r *partitioned) release() {
 	r.columns = nil
 }
 
+// misplacedPosition is the position after the dead letter of a misplaced file.
+const misplacedPosition = "misplaced"
+
 // misplaced reads a file that lacks a folder for a partition, or has one with an invalid value. The
 // file becomes a single dead letter, so that the job goes on with the others.
 type misplaced struct {
@@ -221,7 +224,7 @@ func (r *misplaced) Read(ctx context.Context) (connector.Chunk, error) {
 	}
 	r.read = true
 	bad := r.why.Record([]byte(r.path), "the whole file")
-	return connector.Chunk{Bad: []connector.BadRecord{bad}, After: "misplaced", Done: 1}, nil
+	return connector.Chunk{Bad: []connector.BadRecord{bad}, After: misplacedPosition, Done: 1}, nil
 }
 
 // Close implements connector.Reader.

@@ -3,6 +3,7 @@ package file
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -25,9 +26,10 @@ var errTooLong = errors.New("the record is longer than 16 MiB")
 // may contain line ends. Lines end with LF, CR LF or, if the first line does, with CR alone. A byte
 // order mark at the beginning is skipped.
 type records struct {
-	path  string
-	text  text
-	comma byte // 0: lines
+	path    string
+	text    text
+	comma   byte // 0: lines
+	growing bool // an unterminated last record may be incomplete
 
 	mark          // mark of buf[from], except for the checksum, see here
 	buf    []byte // read ahead
@@ -149,6 +151,10 @@ func (r *records) next() (rec []byte, line int64, err error) {
 		if r.eof {
 			if scanned == 0 {
 				return nil, line, io.EOF
+			}
+			// A JSON object shows by itself whether it is complete. A CSV record does not.
+			if rest := r.buf[r.from:]; r.growing && (r.comma != 0 || !json.Valid(rest)) {
+				return nil, line, errUnfinished
 			}
 			// The quote is never closed. Only the first line is a bad record, so that the rows
 			// after it are not lost.

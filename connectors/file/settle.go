@@ -1,56 +1,102 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"path/filepath"
+	"slices"
 	"time"
 )
 
-// settleTime is how long nobody must have written to a local file before a source that watches reads it.
-// Programs such as cp write a file under its final name.
-const settleTime = 300 * time.Millisecond
+const (
+	// quietTime is how long a poll waits after the last write to a local file. Programs such as cp
+	// write under the final name, and a second write within one clock tick would leave no trace.
+	quietTime = 300 * time.Millisecond
+	// defaultSettle is the default of Source.Settle.
+	defaultSettle = 20 * time.Second
+)
 
-// settled leaves out the new files that are being written: a later look finds them. It waits for files that
-// have just been written. With byName, it also leaves out all later files, because a look never goes back.
-func settled(ctx context.Context, files []listed, byName bool) (done []listed, err error) {
-	type state struct {
-		size     int64
-		modified time.Time
+// awaitWriters waits for watched files that have just been written, and defers those that keep
+// changing. A text that only grows is read anyway, or a busy log would never be. With ByName, the new
+// files after either kind are deferred as well, to keep the order.
+func (p *poll) awaitWriters(ctx context.Context) error {
+	if p.Watch <= 0 || remote(p.URL) { // objects appear atomically
+		return nil
 	}
-	before, youngest := map[string]state{}, time.Time{}
-	for _, f := range files {
-		if remote(f.path) { // objects appear as a whole
-			continue
-		}
-		st, err := os.Stat(f.path)
-		if err != nil { // opening the file reports the error
-			continue
-		}
-		if m := st.ModTime(); time.Since(m) < settleTime {
-			before[f.path] = state{st.Size(), m}
-			if m.After(youngest) {
-				youngest = m
-			}
+	wait := time.Duration(0)
+	for _, c := range p.candidates {
+		if !c.deferred {
+			wait = max(wait, quietTime-time.Since(c.modified).Abs())
 		}
 	}
-	if len(before) == 0 {
-		return files, nil
+	if wait == 0 {
+		return nil
 	}
 	select {
-	case <-time.After(min(settleTime, time.Until(youngest.Add(settleTime)))):
+	case <-time.After(wait):
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
-	for _, f := range files {
-		was, young := before[f.path]
-		st, err := os.Stat(f.path)
-		if young && err == nil && (st.Size() != was.size || !st.ModTime().Equal(was.modified)) {
-			if byName {
-				break
+	blocked := false
+	for _, c := range p.candidates {
+		now, err := statFile(c.path)
+		changing := err == nil && (now.stamp.size != c.stamp.size || !now.modified.Equal(c.modified))
+		appended := now.stamp.size > c.stamp.size && p.appendable(c.path)
+		c.deferred = c.deferred || changing && !appended || blocked && c.previous == nil
+		blocked = blocked || changing && p.Order == ByName && c.previous == nil
+	}
+	return nil
+}
+
+// appendable reports whether a location is a local, uncompressed text.
+func (s Source) appendable(path string) bool {
+	_, compressed := trimCompression(path)
+	return !remote(path) && !compressed && s.isText(path)
+}
+
+func (s Source) isText(path string) bool {
+	f, _ := formatOf(path, s.Format) // without a format, it is no text
+	return f == CSV || f == JSONL
+}
+
+// mayGrow reports whether a writer may still be in the middle of a watched local file.
+func (p *poll) mayGrow(f listed) bool {
+	if p.Watch <= 0 || remote(f.path) {
+		return false
+	}
+	if now, err := statFile(f.path); err == nil {
+		f = now
+	}
+	return time.Since(f.modified).Abs() < cmp.Or(p.Settle, defaultSettle) || p.writers.has(f.path)
+}
+
+// writers finds the files that are open for writing. It sees only the processes that /proc shows to
+// this user, and none on systems without /proc. The zero value is ready for use.
+type writers struct {
+	descriptors map[string][]string // paths in /proc by the base name of their file; nil: not listed yet
+}
+
+func (w *writers) has(path string) bool {
+	if w.descriptors == nil {
+		w.descriptors = map[string][]string{}
+		all, _ := filepath.Glob("/proc/[0-9]*/fd/*") // fails only for a bad pattern
+		for _, fd := range all {
+			if target, err := os.Readlink(fd); err == nil {
+				name := filepath.Base(target)
+				w.descriptors[name] = append(w.descriptors[name], fd)
 			}
-			continue
 		}
-		done = append(done, f)
 	}
-	return done, nil
+	return slices.ContainsFunc(w.descriptors[filepath.Base(path)], func(fd string) bool {
+		link, err := os.Lstat(fd) // the permissions of the link are the mode of the descriptor
+		return err == nil && link.Mode()&0o200 != 0 && sameFile(fd, path)
+	})
+}
+
+// sameFile reports whether two local paths currently lead to the same file.
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
 }

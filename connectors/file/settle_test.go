@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// A file that is being written is found when it is complete, in either order.
+// A Parquet file that is being written is found when it is complete, in either order.
 func TestFileIsBeingWritten(t *testing.T) {
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
 		t.Run(string(order), func(t *testing.T) {
@@ -20,7 +20,7 @@ func TestFileIsBeingWritten(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			f, err := os.Create(filepath.Join(dir, "b.csv"))
+			f, err := os.Create(filepath.Join(dir, "b.parquet"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,7 +44,7 @@ func TestFileIsBeingWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i := range first {
-				if first[i].ID == connector.SplitID(filepath.Join(dir, "b.csv")) {
+				if first[i].ID == connector.SplitID(filepath.Join(dir, "b.parquet")) {
 					t.Errorf("the first look has found a file that was being written")
 				}
 				first[i].Ended = true

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,7 +20,7 @@ import (
 
 // Source reads files.
 type Source struct {
-	URL    string        // a file: path, file:// or bucket URL; or a glob for several
+	URL    string        // a file, a folder or a glob: path, file:// or bucket URL
 	Format Format        // empty: by extension
 	Schema *arrow.Schema // columns of CSV and JSON lines; nil: Like, or inferred
 	Like   any           // like Schema, but a struct or a pointer to one; its fields are the columns
@@ -29,10 +28,13 @@ type Source struct {
 	// Partitions are columns whose values are in the names of folders: dt in
 	// in/dt=2026-01-01/a.parquet. Every file must lie in a folder for each of them.
 	Partitions *arrow.Schema
-	// Watch is how often to look for new files. The URL may then be a folder, and the source never
-	// ends. 0: read the files that exist at the first start.
+	// Watch is how often to look for new files. The source then never
+	// ends. 0: read the files that exist at each start.
 	Watch time.Duration
 	Order Order // in which new files are read; empty: ByTime
+	// Settle is how long a watched local text must be unchanged before a last line without a line end
+	// counts as complete. Set it above the longest pause of the writer. 0: 20 seconds.
+	Settle time.Duration
 
 	known []string // all columns of the run if they were inferred; set by Open
 }
@@ -60,34 +62,7 @@ func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema,
 	if s.Watch > 0 && !isStream(s.URL) {
 		return s.describeWatched(ctx, env)
 	}
-	paths, err := find(ctx, s.URL)
-	if none := (*noMatchError)(nil); errors.As(err, &none) && env.Known != nil && env.Known.Schema != nil {
-		return env.Known.Schema, nil, nil // a run may have read all of its files, and new ones may follow
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	if i := slices.IndexFunc(paths, isStream); i >= 0 && len(paths) > 1 {
-		return nil, nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s is a pipe, but %s also matches other files; a source reads either files or one pipe",
-				paths[i], s.URL))
-	} else if i == 0 {
-		return s.describeStream(ctx, env, paths[0])
-	}
-	var splits []connector.Split
-	for _, id := range paths {
-		p := withQuery(id, s.URL)
-		if _, err := formatOf(p, s.Format); err != nil {
-			return nil, nil, err
-		}
-		version, size, err := s.version(ctx, p, env.Known, connector.SplitID(id))
-		if err != nil {
-			return nil, nil, err
-		}
-		splits = append(splits, connector.Split{ID: connector.SplitID(id), Version: version, Bytes: size, Bounded: true})
-	}
-	schema, err := s.columnsOf(ctx, env, splits)
-	return schema, splits, err
+	return s.describeUnwatched(ctx, env)
 }
 
 // columnsOf returns the columns that all of the given files have.
@@ -147,31 +122,6 @@ func twoColumns(path, name string) error {
 
 func lacksColumn(first, name, other string) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s has a column %q, but %s does not", first, name, other))
-}
-
-// version returns the version and size of a file. If the file still has the content that the run
-// recorded, this is the recorded version.
-func (s Source) version(ctx context.Context, path string, known *connector.Known, id connector.SplitID) (
-	text string, size int64, err error) {
-	if text, ok := known.Version(id); ok {
-		was, err := parseVersion(text)
-		if err != nil {
-			return "", 0, err
-		}
-		in, err := openInput(ctx, path)
-		if err != nil {
-			return "", 0, err
-		}
-		changed, err := was.changes(in)
-		if err = errors.Join(err, in.Close()); err != nil {
-			return "", 0, fmt.Errorf("read input %s: %w", path, err)
-		}
-		if changed == nil || errors.Is(changed, errTouched) { // Open knows the position, and decides
-			return text, was.size, nil
-		}
-	}
-	v, err := versionOf(ctx, path)
-	return v.String(), v.size, err
 }
 
 // declared returns the columns of the files that the user has set, or nil. Like may also have those
@@ -246,8 +196,13 @@ func (s Source) Open(
 	} else {
 		r, err = s.openWhole(ctx, env, schema, split, at)
 	}
-	if err != nil {
+	switch {
+	case err != nil && s.Watch > 0:
+		return nil, setAside(err)
+	case err != nil:
 		return nil, err
+	case s.Watch > 0:
+		return watchedReader{readAheadOf(ctx, r)}, nil
 	}
 	return readAheadOf(ctx, r), nil
 }
@@ -275,13 +230,14 @@ func (s Source) openColumns(ctx context.Context, env connector.Env, schema *arro
 	if err != nil {
 		return r, err
 	}
+	in = s.pinned(path, in, was)
 	at, known := cutSum(at)
 	sum := newLateSum(in, was, known)
 	was.content = cmp.Or(was.content, known)
 	opened, err := s.openFile(ctx, env, path, in, schema, was, at)
 	if err != nil {
 		in.Close()
-		return r, err
+		return r, causeOf(in, err)
 	}
 	return steady{opened, path, in, sum}, nil
 }
@@ -314,13 +270,26 @@ func (s Source) openFile(
 	case Arrow:
 		return openArrow(path, in, schema, env.MaxRows, at)
 	}
+	return s.openTextFile(ctx, env, path, in, schema, was, at, changed != nil)
+}
+
+// openTextFile is openFile for CSV and JSON lines. A touched file may differ from its version.
+func (s Source) openTextFile(ctx context.Context, env connector.Env, path string, in input,
+	schema *arrow.Schema, was version, at connector.Position, touched bool) (connector.Reader, error) {
+	f, err := formatOf(path, s.Format)
+	if err == nil && s.Watch > 0 && at == "" {
+		err = verifyCompressed(ctx, path, in)
+	}
+	if err != nil {
+		return nil, err
+	}
 	t, err := newText(path, in)
 	if err != nil {
 		return nil, err
 	}
 	// Without random access, the reader has to read the part before its position, and compares its
 	// checksum.
-	if changed != nil {
+	if touched {
 		t = touchedText{t}
 		if env.Log != nil {
 			env.Log.Warn("an input file was modified after the job's first start: "+
@@ -330,6 +299,7 @@ func (s Source) openFile(
 	}
 	r, err := s.newTextReader(path, t, f, schema, env.MaxRows, at, &header{})
 	if err == nil {
+		r.in.growing = was.role == roleGrowing && s.Watch > 0
 		err = r.begin(ctx)
 	}
 	if other := (*otherTextError)(nil); errors.As(err, &other) {

@@ -90,6 +90,9 @@ func (r *textReader) begin(ctx context.Context) error {
 	if known := r.source.known; known != nil {
 		r.strays = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(known, n) })
 	}
+	if len(r.strays) == len(names) && len(r.source.known) > 0 { // every row would consist of nulls
+		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: its header has none of the source's columns", r.in.path))
+	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
 	fields := make([]arrow.Field, len(names))
 	for i, n := range names {
@@ -115,7 +118,7 @@ func (r *textReader) Read(ctx context.Context) (connector.Chunk, error) {
 	read, raw := 0, 0 // records; bytes of bad ones
 	for ; read < r.maxRows && r.build.Text()+raw < batch.MaxBytes; read++ {
 		rec, line, err := r.in.next()
-		if errors.Is(err, io.EOF) || errors.Is(err, errNotYet) {
+		if errors.Is(err, io.EOF) || errors.Is(err, errNotYet) || errors.Is(err, errUnfinished) {
 			if read == 0 {
 				return c, ignoreNotYet(err)
 			}

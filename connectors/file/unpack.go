@@ -140,7 +140,10 @@ func (t *compressedText) damaged(err error) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf("decompress %s: the file is damaged or truncated: %w", t.path, err))
 }
 
-func (t *compressedText) Close() error { return errors.Join(t.unpacked.Close(), t.in.Close()) }
+func (t *compressedText) Close() error {
+	_ = t.unpacked.Close() // it only repeats an error of Read
+	return t.in.Close()
+}
 
 func (t *compressedText) seek(int64) bool { return false }
 

@@ -26,12 +26,34 @@ const endBytes = 64 << 10
 // has it (see lateSum), and otherwise that of the ends.
 type version struct {
 	size     int64
-	tag      string // version of an object in a bucket; the following fields are then empty
+	tag      string // version of an object in a bucket
 	modified string // modification time of a local file
 	inode    string // inode of a local file and its ctime, which cannot be set back
 	content  string // checksum of the whole content; from a position, or recorded by an earlier release
 	ends     string // checksum of both ends
+
+	// These fields recognize a file after it has moved or changed. See identify.
+	born   string // creation time of a local file, or unknownBirth
+	listed string // stamp of an object in the bucket's listing
+	head   string // checksum of a text up to the end of its first row, or of a Parquet footer
+
+	// These fields carry the source's own notes from one poll to the next.
+	role    string // roleGrowing, roleLink, roleAdopted, or empty
+	rest    string // restNone, restAbandoned, or empty
+	missing string // when a poll first missed the file, in Unix seconds
+	misses  string // how many readers in a row have not found a file that polls do find
 }
+
+const (
+	unknownBirth = "unknown"
+
+	roleGrowing = "growing" // the file may still be written, so an unterminated last line is not read
+	roleLink    = "link"    // another name of a file that is read under its first name
+	roleAdopted = "adopted" // read by an early release, which kept no position
+
+	restNone      = "none"      // all rows have been read; the split's problem concerns newer content
+	restAbandoned = "abandoned" // the file disappeared with unread rows, and the job has moved on
+)
 
 func (v version) String() string {
 	parts := []string{fmt.Sprintf("%d bytes", v.size)}
@@ -54,6 +76,13 @@ func (v *version) fields() []versionField {
 		{"modified", &v.modified},
 		{"inode", &v.inode},
 		{"content", &v.content},
+		{"born", &v.born},
+		{"listed", &v.listed},
+		{"head", &v.head},
+		{"role", &v.role},
+		{"rest", &v.rest},
+		{"missing", &v.missing},
+		{"misses", &v.misses},
 		{"checksum", &v.ends},
 	}
 }
@@ -99,15 +128,17 @@ func versionOf(ctx context.Context, path string) (v version, err error) {
 
 func contentSum(in input) (string, error) { return checksum(io.NewSectionReader(in, 0, in.Size())) }
 
-func endsSum(in input) (string, error) {
-	first := io.NewSectionReader(in, 0, endBytes)
-	last := io.NewSectionReader(in, max(0, in.Size()-endBytes), endBytes)
-	return checksum(io.MultiReader(first, last))
+func endsSum(in input) (string, error) { return prefixEndsSum(in, in.Size()) }
+
+// prefixEndsSum returns the checksum of both ends of the first size bytes.
+func prefixEndsSum(in io.ReaderAt, size int64) (string, error) {
+	n := min(size, endBytes)
+	return checksum(io.MultiReader(io.NewSectionReader(in, 0, n), io.NewSectionReader(in, size-n, n)))
 }
 
 func checksum(r io.Reader) (string, error) {
 	h := xxh3.New()
-	_, err := io.CopyBuffer(h, r, make([]byte, 256<<10))
+	_, err := io.CopyBuffer(h, r, make([]byte, 32<<10))
 	return sumText(h), err
 }
 
@@ -146,12 +177,12 @@ func (was version) changes(in input) (how, err error) {
 
 // changedError returns the error for a file that has changed, with the ways to continue.
 func changedError(path string, was version, why error) error {
-	help := "put the old file back to resume, or start over with --fresh"
+	help := "put the old file back or leave the new one, and start the job again"
 	if errors.Is(why, errTouched) {
 		help = fmt.Sprintf("if only its modification time has changed, set it back to resume (touch -d %s %s); "+
-			"otherwise put the old file back, or start over with --fresh", was.modified, path)
+			"otherwise put the old file back", was.modified, path)
 	}
-	err := fmt.Errorf("%s has changed since the job's first start: %w; %s", path, why, help)
+	err := fmt.Errorf("%s has changed since the job's first start: %w; %s", path, &movedError{why}, help)
 	return sabot.WithKind(sabot.Invalid, err)
 }
 
@@ -172,14 +203,14 @@ func (r steady) Read(ctx context.Context) (connector.Chunk, error) {
 	changed := r.in.changed()
 	if changed == nil {
 		c.After = r.sum.join(c.After)
-		return c, err
+		return c, causeOf(r.in, err)
 	}
 	if c.Rows != nil {
 		c.Rows.Release()
 	}
 	// The job returns to its last checkpoint and opens the file again. Open then decides whether
 	// the content differs.
-	err = fmt.Errorf("%s was modified while it was read: %w", r.path, changed)
+	err = fmt.Errorf("%s was modified while it was read: %w", r.path, &movedError{changed})
 	return connector.Chunk{}, sabot.WithKind(sabot.Retry, err)
 }
 

@@ -1,14 +1,15 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
@@ -18,12 +19,12 @@ import (
 type Order string
 
 const (
-	// ByTime is the default: new files may have any name, and are read in the order in which they were
-	// written. The source lists all files at each look.
+	// ByTime is the default: new files are started in the order in which they were written. Each poll
+	// lists all files.
 	ByTime Order = "time"
-	// ByName is for files whose names rise, such as dated ones, and reads them in this order. The source
-	// lists only the last files at each look. It never sees a new file whose name, with its folders, is
-	// less than one that it knows.
+	// ByName is for files whose names rise, such as dated ones, and reads them in this order. In a
+	// bucket with many files, most polls list only the last ones. A file that sorts earlier, or a
+	// change to an old file, is then found at the next start or within five minutes.
 	ByName Order = "name"
 )
 
@@ -35,6 +36,10 @@ const (
 	mostChecked = 100
 	// openAtOnce is the number of new files that are opened at the same time for their versions.
 	openAtOnce = 16
+	// auditEvery is the interval between polls that list all files and retry those that are set aside.
+	auditEvery = 5 * time.Minute
+	// listingPage is the number of objects that one request lists.
+	listingPage = 1000
 )
 
 // Every implements connector.Discoverer. A source that does not watch has the files of its first
@@ -48,83 +53,58 @@ func (s Source) Every() time.Duration {
 
 // Discover implements connector.Discoverer.
 func (s Source) Discover(ctx context.Context, env connector.Env, known []connector.Split) ([]connector.Split, error) {
-	found, err := s.DiscoverNew(ctx, env, known, func(func(connector.SplitID, error) bool) {})
+	found, err := s.DiscoverNew(ctx, env, known, nil)
 	return found.Splits, err
 }
 
-// DiscoverNew implements connector.Accumulating. It merges the sorted list of files with the sorted
-// list of those that have been read, and so needs no memory for either.
-func (s Source) DiscoverNew(ctx context.Context, _ connector.Env, known []connector.Split,
-	read iter.Seq2[connector.SplitID, error]) (found connector.Discovery, err error) {
+// StrictOrder implements connector.OrderedSource.
+func (s Source) StrictOrder() bool { return s.Order != "" }
+
+// DiscoverNew implements connector.Accumulating.
+func (s Source) DiscoverNew(ctx context.Context, env connector.Env, known []connector.Split,
+	archived iter.Seq2[connector.Split, error]) (found connector.Discovery, err error) {
 	if s.Order != "" && s.Order != ByTime && s.Order != ByName {
 		return found, sabot.WithKind(sabot.Invalid, fmt.Errorf("unknown order %q: use %s or %s", s.Order, ByTime, ByName))
 	}
-	files := remember(known)
-	fresh := newFiles{byName: s.Order == ByName, room: max(0, mostNew-files.unread)}
-	from := ""
-	if fresh.byName {
-		if from, err = files.resume(read); err != nil {
-			return found, err
-		}
+	p := &poll{Source: s, env: env, ledger: newLedger(known, archived)}
+	history := historyOf(env, p.now())
+	p.retry = env.Starting || p.now().Sub(history.audited) >= auditEvery
+	interrupted := slices.ContainsFunc(known, func(s connector.Split) bool { return s.Interrupted })
+	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted {
+		p.from = history.last
 	}
-	old, stop := newReadFiles(read)
-	defer stop()
-	whole := true
-	for f, err := range s.watched().from(ctx, from) {
-		if err != nil {
-			return found, err
-		}
-		done := old.has(f.path)
-		if old.err != nil {
-			return found, old.err
-		}
-		if k, ok := files.byID[f.path]; ok { // Open notices a change that concerns unread rows
-			found.Splits = append(found.Splits, k)
-		} else if !done && !fresh.add(f) && f.path > files.greatest {
-			whole = false
-			break
-		}
+	if found, err = p.run(ctx); err == nil && p.incomplete {
+		p = &poll{Source: s, env: env, ledger: p.ledger}
+		found, err = p.run(ctx)
 	}
-	found.Splits = append(found.Splits, files.skipped(s.watched())...)
-	if whole { // otherwise the other files that have been read may still exist
-		old.end()
-	}
-	if old.err != nil {
-		return found, old.err
-	}
-	if fresh.byName { // the next look begins at the last file, even if that has been deleted
-		old.gone = slices.DeleteFunc(old.gone, func(id connector.SplitID) bool { return string(id) == files.greatest })
-		last, ok := files.byID[files.greatest]
-		if ok && last.Ended && !slices.ContainsFunc(found.Splits, func(s connector.Split) bool { return s.ID == last.ID }) {
-			found.Splits = append(found.Splits, last)
-		}
-	}
-	ready, err := settled(ctx, fresh.first(), fresh.byName)
 	if err != nil {
 		return found, err
 	}
-	added, err := s.splitsOf(ctx, ready)
-	found.Splits, found.Gone, found.More = append(found.Splits, added...), old.gone, fresh.more
-	return found, err
+	if p.retry {
+		history.audited = p.now()
+	}
+	if p.entries >= listingPage {
+		history.last = cmp.Or(p.last, p.from)
+	}
+	return found, nil
 }
 
-// splitsOf returns the splits of new files.
-func (s Source) splitsOf(ctx context.Context, files []listed) ([]connector.Split, error) {
-	paths := make([]string, len(files))
-	for i, f := range files {
-		paths[i] = withQuery(f.path, s.URL)
+// pollHistory is what a process remembers between polls. Losing it only makes the next one slower.
+type pollHistory struct {
+	audited time.Time // see auditEvery
+	last    string    // where the next listing by name may start
+}
+
+func (*pollHistory) Close() error { return nil }
+
+func historyOf(env connector.Env, now time.Time) *pollHistory {
+	h := &pollHistory{audited: now}
+	if env.Share != nil {
+		if shared, err := env.Share("polls", func() (io.Closer, error) { return h, nil }); err == nil {
+			return shared.(*pollHistory)
+		}
 	}
-	splits := make([]connector.Split, len(files))
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(openAtOnce)
-	for i, f := range files {
-		all.Go(func() error {
-			v, err := versionOf(ctx, paths[i])
-			splits[i] = connector.Split{ID: connector.SplitID(f.path), Version: v.String(), Bytes: v.size, Bounded: true}
-			return err
-		})
-	}
-	return splits, all.Wait()
+	return h
 }
 
 // describeWatched is Describe for a source that watches. A run keeps its columns, and a user may
@@ -134,15 +114,20 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 		schema, err := s.declaredSince(env.Known)
 		return schema, nil, err
 	}
-	found, err := s.DiscoverNew(ctx, env, nil, func(func(connector.SplitID, error) bool) {})
+	found, err := s.DiscoverNew(ctx, env, nil, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(found.Splits) > 0 {
-		schema, err := s.columnsOf(ctx, env, found.Splits[:min(mostChecked, len(found.Splits))])
+	readable, unreadable := s.readable(ctx, found.Splits)
+	if len(readable) > 0 {
+		schema, err := s.columnsOf(ctx, env, readable)
 		return schema, found.Splits, err
 	}
 	schema, err := s.declared()
+	if unreadable != nil && schema == nil && err == nil {
+		err = sabot.WithKind(sabot.KindOf(unreadable), &noMatchError{fmt.Errorf(
+			"%s has no readable file yet, so the columns are unknown: %w", s.URL, unreadable)})
+	}
 	if schema == nil && err == nil {
 		err = sabot.WithKind(sabot.Invalid, &noMatchError{fmt.Errorf("%s has no files yet, so the types of the "+
 			"columns are unknown: declare them (columns in a job file, Schema in Go), or start the job when there is "+
@@ -152,7 +137,34 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 		return nil, nil, err
 	}
 	schema, err = s.withPartitions(s.URL, schema)
-	return schema, nil, err
+	return schema, found.Splits, err
+}
+
+// readable returns the first files whose columns can be determined, and the error of one whose
+// columns cannot. Such a file is set aside when its turn comes.
+func (s Source) readable(ctx context.Context, splits []connector.Split) (files []connector.Split, unreadable error) {
+	for _, split := range splits {
+		if split.Ended || len(files) == mostChecked {
+			continue
+		}
+		path := withQuery(string(split.ID), s.URL)
+		var schema *arrow.Schema
+		f, err := formatOf(path, s.Format)
+		if err == nil {
+			schema, err = s.schemaOf(ctx, path, f)
+		}
+		if err == nil && schema == nil {
+			v, _ := parseVersion(split.Version) // written by this poll
+			text := &textFile{path: path, format: f, growing: v.role == roleGrowing}
+			if err = s.open(ctx, text, text); err == nil {
+				_, err = s.look(ctx, stretch{text, text.rows.offset, text.rows.offset + 1})
+			}
+		}
+		if unreadable = cmp.Or(unreadable, err); err == nil {
+			files = append(files, split)
+		}
+	}
+	return files, unreadable
 }
 
 // declaredSince returns the columns of a run that resumes: those of its first start, unless the user declares
@@ -160,7 +172,7 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 func (s Source) declaredSince(known *connector.Known) (*arrow.Schema, error) {
 	path := s.URL
 	if len(known.Splits) > 0 {
-		path = withQuery(string(known.Splits[0].ID), s.URL)
+		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)
 	}
 	if f, err := formatOf(path, s.Format); err == nil && f != CSV && f != JSONL {
 		return known.Schema, nil

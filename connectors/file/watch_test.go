@@ -48,7 +48,7 @@ func TestWatch(t *testing.T) {
 		for _, k := range known {
 			got = append(got, string(k.ID))
 		}
-		if !slices.Equal(got, paths) {
+		if slices.Sort(got); !slices.Equal(got, paths) {
 			t.Errorf("%s: the files are %q, want %q", why, got, paths)
 		}
 	}
@@ -59,13 +59,17 @@ func TestWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("a file has changed", a, b)
-	if known[0].Version != before {
+	if !slices.ContainsFunc(known, func(k connector.Split) bool { return k.Version == before }) {
 		t.Error("a changed file counts as a new one, so its rows would be read again")
 	}
 	if err := os.Remove(a); err != nil {
 		t.Fatal(err)
 	}
-	want("a file is deleted", b)
+	want("a file is deleted while its reader may have it open", a, b)
+	for i := range known {
+		known[i].Ended = true
+	}
+	want("a file without rows is deleted", b)
 	// A folder that is not mounted must not look like one whose files were deleted.
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)

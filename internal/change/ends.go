@@ -91,12 +91,14 @@ func (d *decider) owner() uint32 {
 }
 
 // Splits compares a source's splits with those of a run. It describes each split that has changed, or
-// is missing although it has not been read to its end, and returns the ids of new splits.
+// is missing although it has not been read to its end, and returns the ids of new splits. A split
+// with a successor does not count as changed, and the successor is new if it has rows or a warning.
 func Splits(was, now *pb.Source) (differs, added []string) {
+	next := checkpoint.Successors(now.Splits)
 	for _, x := range was.Splits {
 		i := slices.IndexFunc(now.Splits, func(s *pb.Split) bool { return s.Id == x.Id })
 		switch {
-		case i < 0 && x.Ended:
+		case i < 0 && x.Ended, next[x.Id] != "":
 		case i < 0:
 			differs = append(differs, fmt.Sprintf("input %s of source %q no longer exists", x.Id, was.Name))
 		case now.Splits[i].Version != x.Version:
@@ -109,7 +111,8 @@ func Splits(was, now *pb.Source) (differs, added []string) {
 		}
 	}
 	for _, s := range now.Splits {
-		if !slices.ContainsFunc(was.Splits, func(x *pb.Split) bool { return x.Id == s.Id }) {
+		known := next[s.Id] == "" && slices.ContainsFunc(was.Splits, func(x *pb.Split) bool { return x.Id == s.Id })
+		if !known && !s.Ended || s.Warning != "" {
 			added = append(added, s.Id)
 		}
 	}

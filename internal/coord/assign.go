@@ -42,7 +42,11 @@ func assign(root *pb.Root, live []uint32, loads loads) (changed []uint32) {
 				sp.Group = live[0]
 			}
 		}
-		divide(open, live)
+		if src.Sequential && len(open) > 0 {
+			divide(open, one(live, []uint32{*open[0]}))
+		} else {
+			divide(open, live)
+		}
 		divide(waiting, live)
 	}
 	for _, st := range root.Stages {

@@ -3,6 +3,7 @@ package coord
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
 )
 
 // Discovery finds the splits of a live source.
@@ -42,6 +44,7 @@ const (
 func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
 	wait, failing, more := x.Every, time.Duration(0), 0
+	var fatalSince time.Time
 	for {
 		if !d.untilListing(ctx, x.Source, wait, more) {
 			return
@@ -51,6 +54,9 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 			return
 		}
 		l, err := x.List(ctx, root)
+		if d.giveUp(ctx, x.Source, err, &fatalSince) {
+			return
+		}
 		if err != nil {
 			if ctx.Err() != nil {
 				return
@@ -76,6 +82,27 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 			return
 		}
 	}
+}
+
+// giveUp ends the job if discoveries have failed with connector.Fatal for missingPatience, and
+// reports whether it has. It keeps the time of the first such failure in since.
+func (d *Driver) giveUp(ctx context.Context, source string, err error, since *time.Time) bool {
+	var fatal *connector.Fatal
+	switch now := d.opt.Clock.Now(); {
+	case !errors.As(err, &fatal):
+		*since = time.Time{}
+	case since.IsZero():
+		*since = now
+	case now.Sub(*since) >= missingPatience:
+		end := &End{Err: sabot.WithKind(sabot.Invalid, fmt.Errorf("source %q: %w", source, err))}
+		_ = d.Do(ctx, func(m *Machine, _ time.Time) { // fails only if the machine has ended
+			if m.end == nil {
+				m.finish(end, "the input cannot be read")
+			}
+		})
+		return true
+	}
+	return false
 }
 
 // untilListing waits for the next discovery of a source: for d or, if a split has ended that may
@@ -218,8 +245,11 @@ func (m *Machine) discover(body *pb.Root, restart map[uint32]bool, now time.Time
 		f := checkpoint.Discovered(body, l, func() uint32 { return m.host(body, now) })
 		changed = changed || f.Changed
 		m.settle(l)
-		if n := len(f.Added); n > 0 {
-			m.log(false, "reading new splits", "source", source, "splits", n, "first", f.Added[0].Id)
+		for _, w := range f.Warnings {
+			m.log(true, w, "source", source)
+		}
+		if open := slices.DeleteFunc(f.Added, (*pb.Split).GetEnded); len(open) > 0 {
+			m.log(false, "reading new splits", "source", source, "splits", len(open), "first", open[0].Id)
 		}
 	}
 	clear(m.listings)

@@ -347,6 +347,7 @@ func (b *builder) splits(st *bind.Stage, l *sourceLane, heads map[int][]target) 
 		}
 		committed := checkpoint.SourceOf(b.root, src.Spec.Name)
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
+		in.sequential = committed.GetSequential()
 		if err := in.setColumns(committed.GetSchema()); err != nil {
 			return err
 		}
@@ -355,16 +356,16 @@ func (b *builder) splits(st *bind.Stage, l *sourceLane, heads map[int][]target) 
 			if s.Group != b.set.group {
 				continue
 			}
-			if mine := k%b.stages[st.ID].n == l.index; !mine {
-				if !s.Ended {
-					k++
-				}
-				continue
+			owner := k % b.stages[st.ID].n
+			if in.sequential {
+				owner = sequentialLane
 			}
 			if !s.Ended {
 				k++
 			}
-			l.splits = append(l.splits, resumed(in, s))
+			if owner == l.index {
+				l.splits = append(l.splits, resumed(in, s))
+			}
 		}
 	}
 	l.showSplits()

@@ -73,6 +73,9 @@ type splitState struct {
 	ended    bool
 	idling   bool  // idle as of the last cut
 	readUs   int64 // as in pb.Split
+
+	problem     string // why it was set aside
+	interrupted bool   // as in pb.Split
 }
 
 // position lists the cuts of each group that a partition has read.
@@ -266,6 +269,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 			Idle:         s.idling,
 			Added:        s.added,
 			ReadUs:       s.readUs,
+			Problem:      s.problem,
+			Interrupted:  s.interrupted,
 		})
 	}
 	refs := map[rowkey.Range][]*pb.Reference{}

@@ -89,6 +89,9 @@ func (d *dealer) committed(root *pb.Root) {
 	}
 	for _, k := range added {
 		i := slices.Index(reading, slices.Min(reading))
+		if checkpoint.SourceOf(root, k.source).Sequential {
+			i = sequentialLane
+		}
 		d.lane[k], news[i].splits[k] = i, listed[k]
 		reading[i]++
 	}
@@ -134,6 +137,24 @@ func (l *sourceLane) adopt() bool {
 	}
 	l.showSplits()
 	return true
+}
+
+// sequentialLane is the lane that reads all splits of sequential sources.
+const sequentialLane = 0
+
+// queueSplits makes all splits of a sequential source wait, except for the first unfinished one.
+func (l *sourceLane) queueSplits() {
+	for _, in := range l.inputs {
+		if !in.sequential {
+			continue
+		}
+		busy := false
+		for _, s := range l.splits {
+			if s.in == in && !s.ended {
+				s.waits, busy = busy, true
+			}
+		}
+	}
 }
 
 // showSplits makes the list of splits visible to other goroutines.

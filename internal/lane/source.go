@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -95,8 +96,12 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 }
 
 // lost handles an error of a split's reader. If rows no longer exist, and the job may go on without
-// them, the split continues behind the gap. Otherwise lost returns an error.
+// them, the split continues behind the gap. If the reader asks for it, the split is set aside.
+// Otherwise lost returns an error.
 func (l *sourceLane) lost(s *splitRun, err error) error {
+	if aside := (*connector.SetAside)(nil); errors.As(err, &aside) && s.in.live {
+		return l.setAside(s, aside)
+	}
 	var gap *connector.Lost
 	if !errors.As(err, &gap) {
 		return err
@@ -111,6 +116,18 @@ func (l *sourceLane) lost(s *splitRun, err error) error {
 	l.env.Log.Warn("rows are lost", "source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
 	s.in.counts.lost += max(0, gap.Rows)
 	s.position = gap.Next
+	l.touched.Store(true)
+	return s.close()
+}
+
+// setAside ends a split at its current position, so that the other splits and the watermark continue.
+func (l *sourceLane) setAside(s *splitRun, why *connector.SetAside) error {
+	s.ended, s.interrupted = true, why.Interrupted
+	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
+	if !s.interrupted {                                                            // otherwise the lane is behind until a discovery has found the successor
+		l.env.Log.Warn("a split is set aside until it can be read", "source", s.in.name, "split", s.id, "reason", s.problem)
+		l.caught(s)
+	}
 	l.touched.Store(true)
 	return s.close()
 }

@@ -53,12 +53,14 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	}()
 	defer l.recovered(&err)
 	var last exchange.Cut
+	l.queueSplits()
 	if err := l.advance(); err != nil { // announce the committed watermarks
 		return err
 	}
 	l.countBehind()
 	for ctx.Err() == nil {
 		if l.adopt() {
+			l.queueSplits()
 			l.countBehind()
 			if err := l.advance(); err != nil {
 				return err
@@ -129,6 +131,9 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 			return err
 		}
+		if s.ended && s.in.sequential {
+			l.queueSplits()
+		}
 		l.turns.extend(l.clock.Now())
 		l.turns.done(s)
 		s.publishStatus()
@@ -148,7 +153,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 func (l *sourceLane) countBehind() {
 	l.behind = 0
 	for _, s := range l.splits {
-		if !s.ended && !s.caught {
+		if !s.ended && !s.caught || s.interrupted && !s.settled {
 			l.behind++
 		}
 	}

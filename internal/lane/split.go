@@ -38,6 +38,8 @@ type sourceInput struct {
 	peers   *sourcePeers
 	counts  counts
 	unknown []*pb.UnknownField // since the lane started
+
+	sequential bool // as in pb.Source
 }
 
 // shareFunc is the type of connector.Env.Share.
@@ -206,6 +208,7 @@ func resumed(in *sourceInput, s *pb.Split) *splitRun {
 		ended:    s.Ended,
 		readUs:   s.ReadUs,
 	}
+	r.problem, r.interrupted = s.Problem, s.Interrupted
 	r.silence = timers.SilentFor(time.Duration(s.SilentUs) * time.Microsecond)
 	return r
 }

@@ -40,7 +40,7 @@ func (l *sourceLane) watermarkOf(in *sourceInput) event.Time {
 				Watermark: s.low,
 				Idle:      s.idle(),
 				Ended:     s.ended,
-				Bounded:   s.split.Bounded,
+				Bounded:   s.split.Bounded && !s.interrupted,
 				Settled:   s.settled,
 			})
 		}

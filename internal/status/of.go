@@ -78,6 +78,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Moving:         r.Moving,
 		Stuck:          append([]string{}, r.Stuck...),
 		Slow:           append([]string{}, r.Slow...),
+		Warnings:       sum.Warnings,
 		Workers:        []Worker{},
 		Splits:         []Split{},
 		Partitions:     []Partition{},

@@ -19,6 +19,7 @@ type Job struct {
 	Moving         bool        `json:"moving"` // shares are being reassigned
 	Stuck          []string    `json:"stuck"`
 	Slow           []string    `json:"slow"`
+	Warnings       []string    `json:"warnings,omitempty"` // about input files
 	Workers        []Worker    `json:"workers"`
 	Splits         []Split     `json:"splits"`
 	Partitions     []Partition `json:"partitions"`

@@ -97,6 +97,7 @@ func reportFinished(r *pb.Report, root *pb.Root) {
 			Done:         s.Done,
 			Dead:         s.Dead,
 			Added:        s.Added,
+			Problem:      s.Problem,
 		})
 	}
 	for st, p := range checkpoint.PartitionsOf(root, r.Group) {

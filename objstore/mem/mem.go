@@ -133,7 +133,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 		var found []objstore.Object
 		for k, o := range b.objects {
 			if strings.HasPrefix(k, prefix) {
-				found = append(found, objstore.Object{Key: k, Size: int64(len(o.body))})
+				found = append(found, objstore.Object{Key: k, Size: int64(len(o.body)), Tag: string(o.version)})
 			}
 		}
 		b.mu.Unlock()

@@ -353,7 +353,7 @@ func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[ob
 			if key < from || objstore.CheckKey(key) != nil {
 				continue // not an object of Sabot, such as a folder marker
 			}
-			if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.LastModified}, nil) {
+			if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.LastModified, Tag: o.ETag}, nil) {
 				return
 			}
 		}

@@ -320,7 +320,8 @@ func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[ob
 				if key < from {
 					continue
 				}
-				if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.ModTime}, nil) {
+				tag := fmt.Sprintf("%x", o.MD5)
+				if !yield(objstore.Object{Key: key, Size: o.Size, Modified: o.ModTime, Tag: tag}, nil) {
 					return
 				}
 			}

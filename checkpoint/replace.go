@@ -1,0 +1,132 @@
+package checkpoint
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// A split is one version of its data. If a file is renamed, grows or is repaired, its source lists a
+// successor that starts at the committed position, and one commit exchanges the two.
+
+// maxWarnings is the number of warnings that a manifest keeps for each source.
+const maxWarnings = 100
+
+// splitCounts changes whenever a source gains or loses a split.
+type splitCounts struct {
+	discoveries uint64
+	listed      int
+}
+
+func countsOf(src *pb.Source) *splitCounts { return &splitCounts{src.Discoveries, len(src.Splits)} }
+
+// stale reports whether another listing has been applied since this one was made. A stale listing
+// would add back splits that have been archived or replaced, and their rows would be read twice.
+func (l Listing) stale(root *pb.Root, src *pb.Source) bool {
+	return archiveKey(root, src) != l.archive || l.shown != nil && *l.shown != *countsOf(src)
+}
+
+// hasSuccessors reports whether other splits may continue where this one ends.
+func hasSuccessors(s *pb.Split) bool { return !s.Bounded || s.Interrupted }
+
+// Successors maps the id of each split that a listed split replaces to the id of that successor.
+func Successors(listed []*pb.Split) map[string]string {
+	next := map[string]string{}
+	for _, n := range listed {
+		if n.Replaces != "" {
+			next[n.Replaces] = n.Id
+		}
+	}
+	return next
+}
+
+// retire ends the splits that the listing replaces, and returns their ids.
+func (l Listing) retire(root *pb.Root, src *pb.Source) map[string]bool {
+	retired, next := map[string]bool{}, Successors(l.Now)
+	for _, s := range src.Splits {
+		if next[s.Id] == "" || !s.Ended && !l.Starting {
+			continue
+		}
+		if !s.Ended { // a worker that has survived its coordinator may have read past the position
+			Raise(root, s.Group)
+		}
+		retired[s.Id], s.Ended, s.Settled = true, true, true
+	}
+	return retired
+}
+
+// relink restores the order of reading after open splits have been replaced: a split that waited
+// for one now waits for its successor, and a sequential source follows the order of the listing.
+func (l Listing) relink(src *pb.Source) {
+	next := Successors(l.Now)
+	if !l.Starting || len(next) == 0 {
+		return
+	}
+	for _, s := range src.Splits {
+		for i, id := range s.After {
+			s.After[i] = cmp.Or(next[id], id)
+		}
+	}
+	followAll(src)
+	if src.Sequential {
+		rank := make(map[string]int, len(l.Now))
+		for i, n := range l.Now {
+			rank[n.Id] = i
+		}
+		slices.SortStableFunc(src.Splits, func(a, b *pb.Split) int { return cmp.Compare(rank[a.Id], rank[b.Id]) })
+	}
+}
+
+// SetSequential records whether a source is read one split at a time in root, which is being
+// prepared. If it is, all of its open splits move to one group.
+func SetSequential(root *pb.Root, src *pb.Source, sequential bool) {
+	if src.Sequential = sequential; !sequential {
+		return
+	}
+	group := sequentialOwner(src, func() uint32 { return 0 })
+	for _, s := range src.Splits {
+		if !s.Ended && s.Group != group {
+			Raise(root, s.Group)
+			Raise(root, group)
+			s.Group = group
+		}
+	}
+}
+
+// sequentialOwner returns the group that reads a sequential source, or calls choose if none does.
+func sequentialOwner(src *pb.Source, choose func() uint32) uint32 {
+	if i := slices.IndexFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }); i >= 0 {
+		return src.Splits[i].Group
+	}
+	if n := len(src.Splits); n > 0 {
+		return src.Splits[n-1].Group
+	}
+	return choose()
+}
+
+func addWarnings(src *pb.Source, warnings []string) {
+	src.WarningCount += int64(len(warnings))
+	src.Warnings = append(src.Warnings, warnings...)
+	src.Warnings = src.Warnings[max(0, len(src.Warnings)-maxWarnings):]
+}
+
+// InputWarnings describes the splits that are set aside, and the accidents that may have lost or
+// duplicated rows during the run. Each entry is a sentence for the user.
+func InputWarnings(root *pb.Root) (all []string) {
+	for _, src := range root.GetSources() {
+		if n := src.WarningCount - int64(len(src.Warnings)); n > 0 {
+			all = append(all, fmt.Sprintf("source %q: %d earlier warnings are only in the log", src.Name, n))
+		}
+		for _, w := range src.Warnings {
+			all = append(all, fmt.Sprintf("source %q: %s", src.Name, w))
+		}
+		for _, s := range src.Splits {
+			if s.Problem != "" {
+				all = append(all, fmt.Sprintf("source %q: %s is set aside: %s", src.Name, s.Id, s.Problem))
+			}
+		}
+	}
+	return all
+}

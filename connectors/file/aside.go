@@ -1,0 +1,95 @@
+package file
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// errUnfinished is the error of a growing text that ends in the middle of a record.
+var errUnfinished = sabot.WithKind(sabot.Invalid, errors.New("its last line has no line end. "+
+	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time"))
+
+// setAside turns an error that concerns only one file into a connector.SetAside. It returns other
+// errors unchanged, such as an outage of the bucket, for which the engine retries.
+func setAside(err error) error {
+	var moved *movedError
+	var local *fs.PathError
+	switch kind := sabot.KindOf(err); {
+	case errors.As(err, &moved):
+		return &connector.SetAside{Err: moved, Interrupted: true}
+	case kind == sabot.Invalid || kind == sabot.Corrupt || kind != sabot.Retry && errors.As(err, &local):
+		return &connector.SetAside{Err: err}
+	}
+	return err
+}
+
+// watchedReader reads a watched file, whose errors must not stop the job.
+type watchedReader struct{ *ahead }
+
+// Read implements connector.Reader.
+func (r watchedReader) Read(ctx context.Context) (connector.Chunk, error) {
+	c, err := r.ahead.Read(ctx)
+	return c, setAside(err)
+}
+
+// verifyCompressed decompresses a whole text to verify its checksums, which come after the data that
+// they protect. Otherwise rows with flipped bits would be published before the damage is found.
+func verifyCompressed(ctx context.Context, path string, in input) error {
+	t, err := newText(path, borrowed{in})
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	for _, compressed := t.(*compressedText); compressed && err == nil; err = cmp.Or(err, ctx.Err()) {
+		_, err = io.CopyN(io.Discard, t, 4*readAhead)
+	}
+	if err != nil && err != io.EOF {
+		return err
+	}
+	_, err = in.Seek(0, io.SeekStart)
+	return err
+}
+
+// pinned returns an input that ends where a watched text ended at version v, however much is
+// appended. It returns in itself for other files, and if the text has changed in another way.
+func (s Source) pinned(path string, in input, v version) input {
+	local, ok := in.(*localInput)
+	if !ok || s.Watch <= 0 || !s.appendable(path) {
+		return in
+	}
+	now := in.stamp()
+	if same := now.size == v.size && now.sameTime(v) && now.inode == v.inode; !same && !extends(in, v) {
+		return in
+	}
+	return &pinnedInput{SectionReader: io.NewSectionReader(in, 0, v.size), file: local, v: v}
+}
+
+// pinnedInput is the beginning of a local file that may grow.
+type pinnedInput struct {
+	*io.SectionReader
+	file *localInput
+	v    version
+}
+
+func (p *pinnedInput) Close() error { return p.file.Close() }
+
+func (p *pinnedInput) stamp() version { return p.v }
+
+func (p *pinnedInput) changed() error {
+	err := p.file.changed()
+	if err == nil {
+		return nil
+	}
+	now := &localInput{File: p.file.File}
+	if now.open() != nil || !extends(now, p.v) {
+		return err
+	}
+	p.file = now
+	return nil
+}

@@ -1,0 +1,9 @@
+//go:build !linux
+
+package file
+
+import (
+	"os"
+)
+
+func birthTime(*os.File) string { return unknownBirth }

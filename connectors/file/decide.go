@@ -1,0 +1,233 @@
+package file
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// A file that has disappeared may come back, as when a volume is mounted late. Its entry is kept for
+// keepMissing, and beyond that while it is among the keptMissing that disappeared last.
+const (
+	keepMissing = 24 * time.Hour
+	keptMissing = 10_000
+)
+
+// decide turns the candidates and the unmatched entries into splits.
+func (p *poll) decide(context.Context) error {
+	misnamed := map[connector.SplitID]error{}
+	for _, c := range p.candidates {
+		p.undecided = p.undecided || c.deferred
+		if utf8.ValidString(c.path) {
+			p.decideFile(c)
+		} else if c.err != nil { // a manifest cannot hold the name
+			misnamed[connector.SplitID(strconv.Quote(c.path))] = c.err
+		}
+	}
+	var missing []*entry
+	for _, e := range p.loose {
+		switch {
+		case e.heir != nil || e.occupant != nil:
+		case e.busy || p.found.More || misnamed[e.ID] != nil:
+			delete(misnamed, e.ID)
+			p.keep(e)
+		case e.v.missing != "":
+			missing = append(missing, e)
+		default:
+			if err := p.decideMissing(e); err != nil {
+				return err
+			}
+		}
+	}
+	for id, err := range misnamed {
+		s := splitOf(string(id), version{born: unknownBirth})
+		s.Ended, s.Problem = true, err.Error()
+		p.add(s)
+	}
+	p.expire(missing)
+	slices.Sort(p.found.Gone)
+	return nil
+}
+
+// decideFile adds the split of a candidate, and disposes of the entry that had its name.
+func (p *poll) decideFile(c *candidate) {
+	old := c.previous
+	if old != nil && old.heir != nil {
+		old = nil
+	}
+	switch {
+	case c.deferred && old != nil:
+		p.keep(old)
+		return
+	case c.deferred:
+		return
+	case c.origin != nil && c.origin == c.previous && !c.origin.Ended && c.same && c.warning == "":
+		p.keep(c.origin) // it was only touched, which its reader accepts
+		return
+	case c.origin == nil && old != nil && old.consumed() && p.awaitRewrite(old, c):
+		return
+	}
+	s := p.splitFor(c)
+	switch {
+	case old == nil:
+	case c.err != nil && old.Problem == s.Problem:
+		s = old.Split
+	case old.consumed() && p.Watch <= 0 && !p.env.SkipLost && !old.archived && old.v.missing == "" && c.start == "":
+		// The engine refuses a changed split that has no successor, and tells the user how to go on.
+	case !old.consumed() && s.Replaces == "" && (p.Watch <= 0 || !old.pending() || old.v.head == c.v.head):
+		s.Replaces = old.ID
+	default:
+		p.add(p.displace(old, s))
+	}
+	p.add(s)
+}
+
+// displace returns the tombstone of an entry whose name now belongs to another split.
+func (p *poll) displace(old *entry, by connector.Split) connector.Split {
+	s := p.tombstone(old)
+	s.ID += connector.SplitID(fmt.Sprintf("%s%016x", replacedMark, xxh3.HashString(s.Version)))
+	const effect = " The new content counts as another file, so rows that both versions contain are duplicated"
+	switch {
+	case !old.consumed() && old.pending():
+		s.Warning = old.path() + " was replaced before it was read. Only its new content is read"
+	case !old.consumed():
+	case !old.finished():
+		s.Warning = old.path() + " was replaced after only a part of it had been read." + effect
+	case by.Start == "":
+		s.Warning = old.path() + " was replaced after it had been read." + effect
+	}
+	return s
+}
+
+// splitFor returns the split that reads the new rows of a candidate.
+func (p *poll) splitFor(c *candidate) connector.Split {
+	v, e := c.v, c.origin
+	done := v.role == roleLink || e != nil && e.consumed() && e.finished() && c.same ||
+		p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
+	switch {
+	case e != nil && e.v.role == roleAdopted:
+		v.role = roleAdopted
+	case c.err != nil: // without a stamp, it is a candidate again at the next poll
+		v = version{size: v.size, born: unknownBirth}
+	case !done && p.appendable(c.path) && p.mayGrow(c.listed):
+		v.role = roleGrowing
+	}
+	s := splitOf(c.path, v)
+	s.Start, s.Ended, s.Warning = c.start, done, c.warning
+	switch {
+	case e != nil:
+		s.Replaces = e.ID
+	case c.err != nil:
+		s.Ended, s.Problem = true, c.err.Error()
+	case p.Order == ByName && !done && c.path < p.last:
+		s.Warning = cmp.Or(s.Warning, fmt.Sprintf("%s is read out of order, after %s", c.path, p.last))
+	}
+	return s
+}
+
+// rewriting returns why it is too early to say that a watched file has new content, or nil. A file
+// that is uploaded a second time passes through states in which it is empty, short or unreadable.
+func (p *poll) rewriting(old *entry, c *candidate) error {
+	f, _ := formatOf(c.path, p.Format) // the reader reports an unknown format
+	similar := c.v.head == "" || c.v.head == old.v.head || f == Arrow
+	switch {
+	case p.Watch <= 0 || c.err != nil:
+		return c.err
+	case c.v.size == 0:
+		return errors.New("it has been emptied since it was read")
+	case !p.isText(c.path) && c.v.head == "":
+		return errors.New("it has changed since it was read, and is now incomplete or damaged")
+	case c.v.size < old.v.size && similar && p.mayGrow(c.listed):
+		return errors.New("it is shorter than when it was read, and may still be being written")
+	}
+	return nil
+}
+
+// awaitRewrite sets an entry aside if its file is being rewritten, and reports whether it is.
+func (p *poll) awaitRewrite(old *entry, c *candidate) bool {
+	why := p.rewriting(old, c)
+	if why == nil {
+		return false
+	}
+	problem := why.Error()
+	if old.Problem == problem {
+		p.keep(old)
+		return true
+	}
+	v := old.v
+	if v.missing = ""; old.finished() {
+		v.rest = restNone
+	}
+	s := old.amended(v)
+	s.Problem = problem
+	p.add(s)
+	return true
+}
+
+// decideMissing handles a file that the previous poll still found.
+func (p *poll) decideMissing(e *entry) error {
+	s := p.tombstone(e)
+	switch {
+	case e.Version == "": // an early release has read it
+		p.keep(e)
+		return nil
+	case !e.consumed() && !e.pending():
+		p.forget(e)
+		return nil
+	case e.finished() || e.v.rest == restAbandoned:
+	case p.undecided || e.awaited:
+		p.keep(e)
+		return nil
+	case !e.consumed():
+		s.Warning = e.path() + " disappeared before it was read. It is read if it comes back"
+	case p.env.SkipLost:
+		s.Warning = fmt.Sprintf("%s disappeared; its rows after position %q are lost", e.path(), e.Position)
+	default:
+		return fatal(fmt.Errorf("%s no longer exists, but had not been read to its end: its rows after position %q "+
+			"are lost. Put the file back, or allow the source to lose rows (on_loss: skip in a job file, "+
+			"sabot.SkipLost in Go)", e.path(), e.Position))
+	}
+	p.add(s)
+	return nil
+}
+
+// tombstone returns the successor of an entry whose file is gone.
+func (p *poll) tombstone(e *entry) connector.Split {
+	v := e.v
+	if v.missing, v.rest = strconv.FormatInt(p.now().Unix(), 10), ""; !e.finished() {
+		v.rest = restAbandoned
+	}
+	return e.amended(v)
+}
+
+// expire keeps the tombstones that are still needed, and forgets the others.
+func (p *poll) expire(missing []*entry) {
+	since := func(e *entry) time.Time {
+		seconds, _ := strconv.ParseInt(e.v.missing, 10, 64) // written by tombstone
+		return time.Unix(seconds, 0)
+	}
+	slices.SortStableFunc(missing, func(a, b *entry) int { return since(b).Compare(since(a)) })
+	for i, e := range missing {
+		if i >= keptMissing && p.now().Sub(since(e)) > keepMissing {
+			p.forget(e)
+		} else {
+			p.keep(e)
+		}
+	}
+}
+
+func (p *poll) now() time.Time {
+	if p.env.Now == nil {
+		return time.Now()
+	}
+	return p.env.Now()
+}

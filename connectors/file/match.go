@@ -1,0 +1,208 @@
+package file
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+const (
+	// distinctiveBytes is the size from which equal content shows that a file has moved. Smaller
+	// files, such as heartbeats, are often equal by chance.
+	distinctiveBytes = 1 << 10
+	// maxSuspects limits the comparisons among files that share a fingerprint.
+	maxSuspects = 8
+)
+
+// fingerprints returns the keys under which a file is looked up, the most specific one first.
+func (v version) fingerprints() []string {
+	keys := []string{v.inodeNumber(), v.ends + v.modified, v.ends, v.head}
+	return slices.Compact(slices.DeleteFunc(keys, func(k string) bool { return k == "" }))
+}
+
+// index finds files by their fingerprints.
+type index[T comparable] map[string][]T
+
+func (x index[T]) add(v version, item T) {
+	for _, k := range v.fingerprints() {
+		x[k] = append(x[k], item)
+	}
+}
+
+// find returns a few items that share a fingerprint with v. It drops those that are done for good.
+func (x index[T]) find(v version, done func(T) bool) (found []T) {
+	for _, k := range v.fingerprints() {
+		for len(x[k]) > 0 && done(x[k][0]) {
+			x[k] = x[k][1:]
+		}
+		for _, item := range x[k][:min(len(x[k]), maxSuspects)] {
+			if !done(item) && !slices.Contains(found, item) {
+				found = append(found, item)
+			}
+		}
+	}
+	return found
+}
+
+// matchRules say which entry a candidate may continue, from the strongest evidence to the weakest.
+// Each rule is applied to all candidates before the next one, so that a rotated log claims its entry
+// before the new file with its old name does.
+var matchRules = []func(e *entry, c *candidate) bool{
+	func(e *entry, c *candidate) bool { return e.consumed() && e == c.previous && e.v.sameInode(c.v) },
+	func(e *entry, c *candidate) bool { return (e.consumed() || e.busy) && provablyMoved(e, c) },
+	func(e *entry, c *candidate) bool { return e.consumed() && e == c.previous },
+	func(e *entry, c *candidate) bool { return (e.consumed() || e.busy) && probablyMoved(e, c) },
+	func(e *entry, c *candidate) bool { return !e.consumed() && (provablyMoved(e, c) || e.v.sameEnds(c.v)) },
+}
+
+// provablyMoved reports whether the file system links a candidate to an entry. A move across file
+// systems, and gzip, keep the modification time.
+func provablyMoved(e *entry, c *candidate) bool {
+	if e.v.sameTime(c.v) {
+		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
+	}
+	return e.v.sameInode(c.v) && (e.path() != c.path || c.previous == nil || !c.previous.v.sameInode(c.v))
+}
+
+// probablyMoved reports whether a candidate may be a copy of an entry whose original is gone. This is
+// the only way to rename an object.
+func probablyMoved(e *entry, c *candidate) bool {
+	similar := e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
+	justVanished := remote(c.path) && e.v.missing == ""
+	return similar && e.path() != c.path && (e.busy || justVanished || e.v.size >= distinctiveBytes)
+}
+
+// unmatched reports whether the content of a candidate is new, as far as is known yet.
+func (c *candidate) unmatched() bool { return c.origin == nil && !c.deferred && c.err == nil }
+
+func (p *poll) match(ctx context.Context) error {
+	if len(p.candidates) == 0 {
+		return nil
+	}
+	loose := index[*entry]{}
+	for _, e := range p.loose {
+		if e.v.role != roleLink {
+			loose.add(e.v, e)
+		}
+	}
+	type pair struct {
+		e *entry
+		c *candidate
+	}
+	tried := map[pair]bool{}
+	for _, rule := range matchRules {
+		for _, c := range p.candidates {
+			if !c.unmatched() {
+				continue
+			}
+			suspects := loose.find(c.v, func(e *entry) bool { return e.heir != nil })
+			if c.previous != nil && c.previous.v.role != roleLink {
+				suspects = slices.Insert(suspects, 0, c.previous)
+			}
+			for _, e := range suspects {
+				if !c.unmatched() || e.heir != nil || tried[pair{e, c}] || !rule(e, c) {
+					continue
+				}
+				tried[pair{e, c}] = true
+				if err := p.claim(ctx, e, c); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return p.findDuplicates(ctx)
+}
+
+// claim makes a candidate the heir of an entry if its content agrees.
+func (p *poll) claim(ctx context.Context, e *entry, c *candidate) (err error) {
+	if e.busy { // its final position is not known yet
+		c.deferred = true
+		return nil
+	}
+	next := &continuation{same: e.v.sameEnds(c.v)}
+	if e.consumed() {
+		if next, err = p.continues(ctx, e, c); err != nil || next == nil {
+			if err = p.tolerate(c, err); e.v.sameInode(c.v) && e != c.previous {
+				c.err = p.rewriting(e, c)
+				e.awaited = c.err != nil
+			}
+			return err
+		}
+	}
+	e.heir, c.origin, c.continuation = c, e, *next
+	switch {
+	case c.warning != "" || !e.consumed() || e.v.sameInode(c.v):
+	case e.path() != c.path:
+		c.warning = fmt.Sprintf("%s has the content of %s, which is gone. It counts as the same file, "+
+			"so these rows are not read again", c.path, e.path())
+	case e.v.missing != "" && !e.v.sameTime(c.v):
+		c.warning = fmt.Sprintf("%s was deleted and is back with the same rows, which are not read again", c.path)
+	}
+	return nil
+}
+
+// findDuplicates looks for the new files among all others. A link to a known file is not read. A copy
+// is a file of its own, but the user is warned, because it may be the first half of a move.
+func (p *poll) findDuplicates(ctx context.Context) error {
+	if p.Watch <= 0 && p.entries == 0 { // the first start reads exactly the files that the user has named
+		return nil
+	}
+	fresh, names := index[*candidate]{}, map[string]*candidate{}
+	for _, c := range p.candidates {
+		if c.origin != nil {
+			names[c.v.inodeNumber()] = c
+		}
+	}
+	for _, c := range p.candidates {
+		if first := names[c.v.inodeNumber()]; c.unmatched() && first != nil && first.v.sameInode(c.v) {
+			c.link(first.path)
+		} else if c.unmatched() {
+			names[c.v.inodeNumber()] = c
+			fresh.add(c.v, c)
+		}
+	}
+	if len(fresh) == 0 {
+		return nil
+	}
+	loose, compared := map[connector.SplitID]bool{}, map[*candidate]int{}
+	for _, e := range p.loose {
+		loose[e.ID] = e.occupant == nil || !e.occupant.deferred
+	}
+	for e, err := range p.ledger.entries {
+		if err != nil {
+			return err
+		}
+		for _, c := range fresh.find(e.v, func(c *candidate) bool { return !c.unmatched() }) {
+			switch {
+			case e.path() == c.path || e.v.role == roleLink || c.v.role == roleLink:
+			case e.v.sameInode(c.v) && !loose[e.ID]:
+				c.link(e.path())
+			case c.warning == "" && (e.consumed() || !e.Ended) && compared[c] < maxSuspects:
+				compared[c]++
+				p.warnOfCopy(ctx, e, c)
+			}
+		}
+	}
+	return nil
+}
+
+// link marks a candidate as another name of a file. If that file is no longer there, it was renamed
+// during the listing, and the next poll sees the result.
+func (c *candidate) link(to string) {
+	c.v.role, c.warning, c.deferred = roleLink, "", !sameFile(to, c.path)
+}
+
+// warnOfCopy sets the warning of a new file if it repeats the rows of an entry.
+func (p *poll) warnOfCopy(ctx context.Context, e *entry, c *candidate) {
+	repeats := e.v.sameInode(c.v) || e.v.sameEnds(c.v)
+	if !repeats && e.consumed() && e.v.head != "" && e.v.head == c.v.head {
+		next, _ := p.continues(ctx, e, c) // the reader reports errors
+		repeats = next != nil
+	}
+	if repeats {
+		p.incomplete = p.incomplete || string(e.ID) < p.from
+		c.warning = fmt.Sprintf("%s looks like a copy of %s. Both are read, so rows may be duplicated", c.path, e.path())
+	}
+}

@@ -1,0 +1,132 @@
+package file
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// A table format keeps deleted and uncommitted data files next to the current ones, and only its log
+// tells them apart. Reading such a folder as plain files would return wrong rows, so it is refused.
+
+// tableLog is the folder that marks the root of a table.
+type tableLog struct {
+	folder string
+	suffix string // of a file that the folder must contain
+	kind   string
+}
+
+var tableLogs = []tableLog{
+	{"_delta_log", "", "a Delta Lake table"},
+	{".hoodie", "", "a Hudi table"},
+	{"metadata", ".metadata.json", "an Iceberg table"},
+	{"_spark_metadata", "", "the output of a Spark streaming query"},
+}
+
+func (l tableLog) refuse(root string) error {
+	return sabot.WithKind(sabot.Invalid, &connector.Fatal{Err: fmt.Errorf(
+		"%s is %s: only its log (%s) says which files are current, and the file source does not read it. "+
+			"Export the current rows to a plain folder", root, l.kind, l.folder)})
+}
+
+// insideTable reports whether the parent of a folder with data files may be the root of their table.
+func insideTable(folder string) bool {
+	name := path.Base(folder)
+	return name == "data" || strings.Contains(name, "=")
+}
+
+// checkLocalTable returns an error if the files in a folder belong to a table.
+func checkLocalTable(folder string, checked map[string]bool) error {
+	if checked[folder] {
+		return nil
+	}
+	checked[folder] = true
+	for _, l := range tableLogs {
+		entries, _ := os.ReadDir(filepath.Join(folder, l.folder)) // usually it does not exist
+		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), l.suffix) }) {
+			return l.refuse(folder)
+		}
+	}
+	// Delta Lake can also spread its files over folders with random names of two characters.
+	if insideTable(folder) || len(filepath.Base(folder)) == 2 {
+		return checkLocalTable(filepath.Dir(folder), checked)
+	}
+	return nil
+}
+
+// bucketTables looks for tables during one listing of a bucket.
+type bucketTables struct {
+	bucket  objstore.Bucket
+	base    string // URL of the bucket
+	prefix  string // of the listing
+	literal bool   // the URL names one object, which may well be part of a table
+	probed  bool
+	found   map[string]tableLog // by the root of the table, which is empty or ends in a slash
+	matched string              // the last key that the source reads
+}
+
+// see must be called with every listed key, in order.
+func (t *bucketTables) see(key string) error {
+	for _, l := range tableLogs {
+		root, _, ok := strings.Cut(key, l.folder+"/")
+		if !ok || !strings.HasSuffix(key, l.suffix) || root != "" && !strings.HasSuffix(root, "/") {
+			continue
+		}
+		if t.matched != "" && strings.HasPrefix(t.matched, root) {
+			return l.refuse(t.base + "/" + root)
+		}
+		if t.found == nil {
+			t.found = map[string]tableLog{}
+		}
+		t.found[root] = l
+	}
+	return nil
+}
+
+// check must be called with every key that the source reads.
+func (t *bucketTables) check(ctx context.Context, key string) error {
+	if t.literal {
+		return nil
+	}
+	t.matched = key
+	for root, l := range t.found {
+		if strings.HasPrefix(key, root) {
+			return l.refuse(t.base + "/" + root)
+		}
+	}
+	if t.probed || !strings.HasSuffix(key, ".parquet") {
+		return nil
+	}
+	t.probed = true
+	return t.probe(ctx)
+}
+
+// probe looks for a log that lies outside of the listing, as for the pattern table/dt=1/part-*.
+func (t *bucketTables) probe(ctx context.Context) error {
+	for folder := path.Dir(t.prefix + "x"); ; folder = path.Dir(folder) {
+		for _, l := range tableLogs {
+			prefix := path.Join(folder, l.folder) + "/"
+			if strings.HasPrefix(prefix, t.prefix) || strings.Contains(path.Base(folder), "=") {
+				continue
+			}
+			for o, err := range t.bucket.List(ctx, prefix) {
+				if err == nil && strings.HasSuffix(o.Key, l.suffix) { // permissions may cover only the files
+					return l.refuse(t.base + "/" + folder)
+				}
+				break
+			}
+		}
+		if !insideTable(folder) {
+			return nil
+		}
+	}
+}

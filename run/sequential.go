@@ -1,0 +1,37 @@
+package run
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// setSequential records which sources are read one split at a time. See connector.OrderedSource.
+func setSequential(root *pb.Root, p *plan.Plan) {
+	for _, src := range root.Sources {
+		n := p.Node(src.Name)
+		ordered, ok := n.Impl.(connector.OrderedSource)
+		_, timed := n.Source.EventTime()
+		checkpoint.SetSequential(root, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
+	}
+}
+
+// feedsUpserts reports whether the rows of a node reach a sink with a key without being aggregated.
+// Their order then decides which row of a key remains.
+func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
+	return slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
+		if !slices.Contains(n.Inputs, from.ID) {
+			return false
+		}
+		switch n.Kind {
+		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
+			plan.KindChanges:
+			return feedsUpserts(p, n)
+		}
+		sink, ok := n.Impl.(connector.UpsertSink)
+		return ok && len(sink.UpsertKey()) > 0
+	})
+}
