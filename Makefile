@@ -3,10 +3,11 @@ export CGO_ENABLED = 0
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform moto duckdb proto clean image release lambda lambda-local rie
+.PHONY: test-integration test-full test-all fuzz integration-tools full-tools postgres helm
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
+	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
 
 run: ## run the flights example on the flights in testdata
 	@$(GO) run ./examples/flights
@@ -21,24 +22,69 @@ routes: ## run the routes example on the same flights
 live: ## add up sales from Kafka to Kafka while they happen, with an in-process broker; kill it and start it again
 	@$(GO) run ./examples/live
 
-# The package test takes longest, so it begins first.
-test: ## run all tests
-	cd deploy && $(GO) test ./...
-	cd test/page && $(GO) test ./...
-	$(GO) test -timeout 20m ./test ./...
+# make lint runs vet. The slowest packages are listed first, so that they start first. Many tests mostly wait, so
+# we run more of them at once than there are cores.
+TEST = $(GO) test -vet=off
+OVERLAP = -p $(JOBS) -parallel $(JOBS)
+JOBS = $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
+PACKAGES = ./test ./run ./...
 
-# Packages that hold state, or pass it between goroutines and the bucket.
-RACE = ./objstate/... ./timers ./operators ./view ./checkpoint ./exchange ./internal/lane ./internal/worker ./internal/coord ./objstore/...
+test: ## run the unit tier, which needs only Go
+	cd deploy && $(TEST) ./monitoring
+	SABOT_TIER=unit $(TEST) $(OVERLAP) $(PACKAGES)
+	@echo "Left out: lint, repeated kills, old buckets, MinIO, Kafka, Postgres and DuckDB (make test-integration);"
+	@echo "other emulators, browser, Terraform, images, time and memory bounds, races and fuzzing (make test-full)."
 
-race: ## run the short tests of the core packages with the race detector; needs a C compiler
-	CGO_ENABLED=1 $(GO) test -race -short -p 1 $(RACE)
+test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
+	@tests=$$($(GO) run ./internal/testutil/selecttests) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 20m $$tests
+
+test-full: lint test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
+
+# One package at a time, because this tier asserts elapsed time.
+test-all: export SABOT_TIER = full
+test-all: full-tools
+	$(TEST) -p 1 -timeout 40m $(PACKAGES)
+	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
+	cd test/page && $(TEST) ./...
+
+race: ## run the unit tier with the race detector; needs a C compiler
+	SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race -short -timeout 40m ./...
+
+FUZZTIME = 10s
+
+fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
+	scripts/fuzz $(FUZZTIME)
+
+# A tool that a variable names is not installed again.
+integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
+integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
+
+full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
+full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
+full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
+	@scripts/need chromium chromium chromium-browser google-chrome
+	@scripts/need rpm rpm
+	@scripts/need runc runc
+	@scripts/need protobuf-compiler protoc
+	@scripts/need systemd systemd-analyze
+
+postgres:
+	@scripts/need postgresql initdb /usr/lib/postgresql/*/bin/initdb
+
+helm:
+	@command -v helm >/dev/null || test -x .tools/conda/helm/bin/helm || \
+		micromamba create -y -q -p .tools/conda/helm -c conda-forge kubernetes-helm
+
+STATICCHECK = $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 lint: ## run gofmt, go vet and staticcheck
-	@test -z "$$(gofmt -l .)" || { echo "run make fmt to format these files:"; gofmt -l .; exit 1; }
+	@test -z "$$(gofmt -l *.go */)" || { echo "run make fmt to format these files:"; gofmt -l *.go */; exit 1; }
 	$(GO) vet ./...
 	cd deploy && $(GO) vet ./...
 	cd test/page && $(GO) vet ./...
-	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	$(STATICCHECK) ./...
+	cd deploy && $(STATICCHECK) ./...
+	cd test/page && $(STATICCHECK) ./...
 
 fmt: ## format the code
 	gofmt -w .
@@ -123,6 +169,7 @@ azurite: .tools/azurite/node_modules/.bin/azurite-blob ## install the Azurite em
 kafka: .tools/kafka ## fetch Apache Kafka for tests; needs Java 17 and Maven
 
 .tools/kafka: connectors/servertest/kafka.pom.xml
+	@scripts/need maven mvn
 	mvn -q -f connectors/servertest/kafka.pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.tools/kafka \
 		-DincludeScope=runtime
 	touch .tools/kafka

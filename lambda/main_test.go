@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/lambda"
@@ -253,6 +254,7 @@ func TestMistakes(t *testing.T) {
 
 // Lambda sends SIGTERM before it ends a process. A turn then commits the rows that it has read.
 func TestTerminated(t *testing.T) {
+	tier.Full(t)
 	f := startFunction(t, "SABOT_RATE=500", "SABOT_CHECKPOINT=1h")
 	f.put(t, "a.jsonl", 0, 60)
 	go f.invoke("{}", time.Minute)

@@ -8,11 +8,14 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The heap hands out the addresses for which Linux was asked for huge pages. The test runs in a new process, as a job
 // does: in this one, other tests may have left free memory at lower addresses.
 func TestHugePages(t *testing.T) {
+	tier.Full(t)
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("the kernel has no transparent huge pages")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/operators/kindtest"
@@ -192,6 +193,7 @@ func lowOf(st *pb.Stage, key string) event.Time {
 // The state of every kind of operator survives kills, a rescale, another graph, a restored savepoint
 // and a memory limit far below its size, and people can read it.
 func TestStateOfEveryKind(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // the workers of the test share one garbage collector
 	for _, kind := range operators.StatefulKinds() {
 		for _, sample := range kindtest.Of(t, kind) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/operators/kindtest"
 )
@@ -15,6 +16,7 @@ var everySeed = flag.Bool("limits", false, "run every kind of state with every m
 // State larger than memory is evicted and read back. The output stays exact while workers and
 // coordinators die and partitions change, at random times.
 func TestStateLargerThanMemory(t *testing.T) {
+	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // the workers of the test share one garbage collector
 	for i, kind := range operators.StatefulKinds() {
 		for _, sample := range kindtest.Of(t, kind) {

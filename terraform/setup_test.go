@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // providers are the stand-ins, with the versions that their schemas have.
@@ -78,6 +80,7 @@ func newWorkspace(t *testing.T) workspace {
 
 func findProgram(t *testing.T) string {
 	t.Helper()
+	tier.Full(t)
 	if path := os.Getenv("SABOT_TERRAFORM"); path != "" {
 		return path
 	}
@@ -89,7 +92,7 @@ func findProgram(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skip("there is neither OpenTofu nor Terraform: make terraform installs it, or SABOT_TERRAFORM names it")
+	t.Fatal("there is neither OpenTofu nor Terraform: make terraform installs it, or SABOT_TERRAFORM names it")
 	return ""
 }
 

@@ -86,7 +86,7 @@ func (tr *trial) run() {
 			}
 			switch {
 			case strings.Contains(out, "request signature"):
-				t.Skip("this version of moto refuses valid signatures: make moto installs a better one")
+				t.Fatal("this version of moto refuses valid signatures: make moto installs a better one")
 			case a.works && err != nil:
 				t.Errorf("the job lacks a right: %v\n%s", err, out)
 			case !a.works && !errors.Is(err, errDenied):

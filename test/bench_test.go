@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // figure is a line of the output of sabot bench --json.
@@ -55,6 +57,7 @@ var benchAll = flag.Bool("all-parts", false, "run all parts of the cluster bench
 // The benchmark prints every figure with a plausible value. The speed of the machine does not
 // matter.
 func TestBenchCluster(t *testing.T) {
+	tier.Full(t)
 	args := []string{"cluster", "--quick", "--json"}
 	if !*benchAll {
 		args = append(args, "--only", "requests")
@@ -143,6 +146,7 @@ func addOtherParts(add func(name, unit string, above0 bool), targets map[string]
 
 // A short soak ends without an error: its output matches brute force, and its bucket is intact.
 func TestBenchSoak(t *testing.T) {
+	tier.Full(t)
 	got := bench(t, "soak", "--duration", "8s", "--json")
 	var names []string
 	for name := range got {

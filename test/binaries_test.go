@@ -36,8 +36,8 @@ func buildAndRun(m *testing.M) int {
 		defer os.RemoveAll(dir)
 		bin = dir
 		var out []byte
-		if out, err = exec.Command("go", "build", "-o", dir+"/", "../cmd/sabot", "../cmd/worker", "../cmd/coordinator",
-			"../examples/flights", "../examples/routes", "./clicks").CombinedOutput(); err != nil {
+		if out, err = exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "../cmd/sabot", "../cmd/worker",
+			"../cmd/coordinator", "../examples/flights", "../examples/routes", "./clicks").CombinedOutput(); err != nil {
 			err = fmt.Errorf("%w\n%s", err, out)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var bursts = flag.Int("bursts", 0, "bursts of input for which sabot autoscale starts and stops workers, about a minute each")
@@ -22,6 +23,7 @@ var bursts = flag.Int("bursts", 0, "bursts of input for which sabot autoscale st
 // Bursts of input bring workers up, and they go when it has been read. That takes less work than a fixed number
 // of workers for the bursts, and no row is lost or counted twice.
 func TestWorkersFollowBursts(t *testing.T) {
+	tier.Full(t)
 	if *bursts == 0 {
 		t.Skip("it takes a minute for each burst: set -bursts")
 	}

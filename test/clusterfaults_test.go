@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // The output of a cluster is exact although processes die, freeze for longer than their lease and
 // wake up again, the bucket fails for a while, and the number of partitions changes twice.
 func TestClusterOnMinIO(t *testing.T) {
+	tier.Integration(t)
 	flights := mustFlights(t, slice)
 	for _, ex := range examples {
 		t.Run(ex, func(t *testing.T) {

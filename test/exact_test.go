@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
@@ -87,6 +88,7 @@ func TestCountedLateAndDeadAddUp(t *testing.T) {
 
 // The output equals brute force for the full flights file, as it is and spread over files.
 func TestExactWhole(t *testing.T) {
+	tier.Full(t)
 	path := os.Getenv("SABOT_FLIGHTS_3M")
 	if path == "" {
 		t.Skip("set SABOT_FLIGHTS_3M to the path of the full flights file, which is not in the repository")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var folderFor = flag.Duration("folder", 15*time.Second, "how long files arrive in the folder of TestFolder")
@@ -33,6 +34,7 @@ const (
 // Files arrive in a folder while workers, and sometimes the coordinator, are killed. Each row is
 // published once, and neither the memory of the processes nor the root grows with the files.
 func TestFolder(t *testing.T) {
+	tier.Integration(t)
 	for _, order := range []string{"time", "name"} {
 		t.Run(order, func(t *testing.T) {
 			t.Parallel()

@@ -25,6 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/freeport"
 	"github.com/sabot-stream/sabot/internal/miniotest"
 	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
@@ -148,6 +149,7 @@ func (s *sandbox) torment(r *rand.Rand) string {
 // Functions take turns at the same time, are killed and frozen, and time out. The output is that of an
 // undisturbed run, and nothing in the bucket is missing or damaged.
 func TestFunctionsAreTormented(t *testing.T) {
+	tier.Full(t)
 	emulator(t)
 	store := miniotest.Start(t)
 	want := oracle.Hourly(oracle.Closed(mustFlights(t, slice)))
@@ -225,6 +227,7 @@ func tormented(t *testing.T, boxes []*sandbox, r *rand.Rand) map[string]int {
 // With one processor, a turn with new input sends at most five requests to the job's bucket, and one without
 // sends two reads.
 func TestRequestsOfFunction(t *testing.T) {
+	tier.Full(t)
 	emulator(t)
 	store := miniotest.Start(t)
 	target, err := url.Parse(store.Endpoint)

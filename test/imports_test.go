@@ -38,8 +38,8 @@ var allowed = map[string][]string{
 		"internal/secret"},
 	"objstore/metered":    {"objstore", "internal/clock"},
 	"internal/freeport":   {},
-	"internal/miniotest":  {"internal/freeport"},
-	"internal/mototest":   {"internal/freeport"},
+	"internal/miniotest":  {"internal/freeport", "internal/testutil"},
+	"internal/mototest":   {"internal/freeport", "internal/testutil"},
 	"internal/cloudwatch": {},
 	"arrow/batch":         {"arrow/rowkey", "arrow/uncleared", "internal/row"},
 	"arrow/rowkey":        {"arrow/uncleared"},
@@ -85,7 +85,7 @@ var allowed = map[string][]string{
 	"connectors/file": {"connectors/file/column", "connectors/file/columnwriter", "formats", "objstore", "arrow", "internal/row", "internal/jsonl",
 		"internal/syntax", "internal/clock"},
 	"connectors/conntest":   {"internal/sharing"},
-	"connectors/servertest": {"internal/freeport"},
+	"connectors/servertest": {"internal/freeport", "internal/testutil"},
 	"internal/change":       {"checkpoint"},
 	"internal/solo":         {},
 	"internal/fleet":        {},
@@ -115,7 +115,7 @@ var allowed = map[string][]string{
 	"lambda":           {"run", "internal/cloudwatch"},
 	"localstack":       {"objstore/s3", "internal/freeport"},
 	"lambda/bootstrap": {"run", "lambda", "jobfile"},
-	"test":             {"test"},
+	"test":             {"test", "internal/testutil"},
 	"test/clicks":      {"run", "connectors", "test/clicks"},
 
 	"internal/oracle": {"internal/oracle"}, // nothing of the engine

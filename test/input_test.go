@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
@@ -145,6 +146,7 @@ func TestCompressedInput(t *testing.T) {
 
 // A job that waits for a pipe exits on a signal, whether or not the pipe has a writer.
 func TestSignalAtPipe(t *testing.T) {
+	tier.Full(t)
 	path := filepath.Join(t.TempDir(), "pipe.csv")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var kills = flag.Int("kills", 0, "how often TestKilled kills each job; 0 means 30 times, or 8 with -short")
@@ -23,6 +25,7 @@ func killable(kills int) int { return min(15_000, 15_000*30/kills) }
 // loses a committed row, and after each kill it reads at most two checkpoint intervals of rows
 // again.
 func TestKilled(t *testing.T) {
+	tier.Full(t)
 	flights := mustFlights(t, slice)
 	const interval = 100 * time.Millisecond
 	kills := *kills

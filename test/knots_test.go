@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // maxKnot is the maximum number of files in a knot.
@@ -28,6 +30,7 @@ var tangled = []string{"arrow/kernel", "bench/micro", "checkpoint", "connectors/
 // understood together. A knot is a strongly connected component of the files of a package, where a
 // file refers to another if it uses a name that is declared there.
 func TestKnots(t *testing.T) {
+	tier.Integration(t)
 	exports := map[string]string{}
 	var ours []listed
 	cmd := exec.Command("go", "list", "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export", "./...")

@@ -16,12 +16,14 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/miniotest"
 	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
 // emulator returns the path of AWS's Runtime Interface Emulator: SABOT_RIE, or what make rie has built.
 func emulator(t *testing.T) string {
 	t.Helper()
+	tier.Full(t)
 	at := os.Getenv("SABOT_RIE")
 	if at == "" {
 		at = "../.tools/aws-lambda-rie"
@@ -31,7 +33,7 @@ func emulator(t *testing.T) string {
 		_, err = os.Stat(at)
 	}
 	if err != nil {
-		t.Skip("there is no emulator of AWS Lambda: make rie builds it, or SABOT_RIE names it")
+		t.Fatal("there is no emulator of AWS Lambda: make rie builds it, or SABOT_RIE names it")
 	}
 	return at
 }
@@ -40,7 +42,7 @@ func emulator(t *testing.T) string {
 func TestLocalStack(t *testing.T) {
 	rie := emulator(t)
 	if miniotest.Binary() == "" {
-		t.Skip("there is no MinIO: make minio installs it, or SABOT_MINIO names it")
+		t.Fatal("there is no MinIO: make minio installs it, or SABOT_MINIO names it")
 	}
 	up := exec.Command("../localstack/up")
 	up.Env = append(os.Environ(), "EVERY=1", "SABOT_RIE="+rie, "SABOT_MINIO="+miniotest.Binary())

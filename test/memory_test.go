@@ -19,6 +19,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
@@ -57,6 +58,7 @@ func measured(t *testing.T, cmd *exec.Cmd) (peak int64) {
 // With --memory, the size of the rows in flight is limited, and not only their number. The input is
 // a small file, because its rows share a single text of a megabyte.
 func TestLargeRows(t *testing.T) {
+	tier.Full(t)
 	const rows, size, bound = 400, 1 << 20, 160
 	dir := t.TempDir()
 	writeTexts(t, filepath.Join(dir, "in.parquet"), rows, size)
@@ -145,6 +147,7 @@ func countTexts(t *testing.T, dir string, size int) (n int) {
 // A job can read more files than it may have open, even if all of them overlap in time, and its
 // memory does not grow with their number.
 func TestManyFiles(t *testing.T) {
+	tier.Full(t)
 	const descriptors, bound = 128, 400 // MiB
 	flights := mustFlights(t, slice)
 	for _, format := range []string{"parquet", "arrow", "csv", "jsonl"} {

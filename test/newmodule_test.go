@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // ownJob converts the section of README.md about writing a job into a shell script. It runs the
@@ -40,6 +42,7 @@ func ownJob(t *testing.T) string {
 
 // The steps in README.md work in an empty folder beside the checkout.
 func TestOwnModule(t *testing.T) {
+	tier.Full(t)
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

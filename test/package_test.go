@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The package for job files runs one that it carries, and is small enough for Lambda.
 func TestPackageForJobFiles(t *testing.T) {
+	tier.Full(t)
 	emulator(t)
 	j := newJob(t, "flights", slice)
 	name := "../bin/lambda/sabot.zip"

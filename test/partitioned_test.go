@@ -10,11 +10,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A job files its rows in a folder for each minute. However often it is killed while an output has only
 // some of its files, each row is published once, in the right folder.
 func TestPartitionedOutputKilled(t *testing.T) {
+	tier.Integration(t)
 	const rows, minutes, kills = 20_000, 10, 8
 	dir := t.TempDir()
 	text := "id,minute\n"

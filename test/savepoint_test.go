@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // A cluster creates savepoints, stops with one and is restored to another. The restored job and a
 // clone of it both produce the exact output.
 func TestClusterSavepoints(t *testing.T) {
+	tier.Integration(t)
 	flights := mustFlights(t, slice)
 	pattern, written, err := deal.Deal(t.TempDir(), flights,
 		deal.How{Seed: 9, Files: 6, Displace: 50e9, Format: "parquet"})

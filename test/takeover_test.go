@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // With the default lease, a standby takes over from a coordinator that is killed, frozen or
 // stopped. The log of the test shows the time until it leads and until it commits rows.
 func TestTakeoverTakes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for leases to expire")
-	}
+	tier.Full(t)
 	pattern, _, err := deal.Deal(t.TempDir(), mustFlights(t, slice), deal.How{Seed: 5, Files: 1, Format: "parquet"})
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // defaultClicks is the number of clicks that the clicks job generates by default.
@@ -19,6 +21,7 @@ const defaultClicks = 100_000
 // Jobs of earlier versions resume in the middle of their input. TestRecordBuckets has written each
 // archive; its name ends with the version.
 func TestEarlierBuckets(t *testing.T) {
+	tier.Integration(t)
 	archives, err := filepath.Glob("testdata/buckets-*.tar.zst")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("archives %v, %v", archives, err)

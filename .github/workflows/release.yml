@@ -7,7 +7,10 @@ permissions:
   contents: write
   packages: write
 jobs:
+  test:
+    uses: ./.github/workflows/nightly.yml
   release:
+    needs: test
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
@@ -16,7 +19,6 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: .ci/run
       - name: log in to the registry
         run: echo "$TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
         env:

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // units lists the names and units of all figures, in order.
@@ -30,9 +31,7 @@ var units = [][2]string{
 
 // The quick form prints all figures with plausible values. Their size does not matter.
 func TestQuick(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures for half a minute")
-	}
+	tier.Full(t)
 	var out bytes.Buffer
 	if err := Run(context.Background(), Options{Quick: true, JSON: true, Figures: &out}); err != nil {
 		t.Fatal(err)

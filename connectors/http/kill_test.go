@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
@@ -42,6 +43,7 @@ func TestMain(m *testing.M) {
 // Clients repeat each request until it is accepted, while the job is killed. In the end there is
 // each row once.
 func TestInboxSurvives(t *testing.T) {
+	tier.Integration(t)
 	address, out := freeport.Must(t), t.TempDir()
 	v := conntest.NewVictim(t, "orders", "--address", address, "--output", out)
 	v.Freezes = 0 // a frozen process keeps the port

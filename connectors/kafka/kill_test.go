@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
@@ -65,6 +66,7 @@ type disturb func(t *testing.T, v *conntest.Victim, grow func()) []*exec.Cmd
 // Processes are killed and frozen at random moments while rows arrive, and a partition is added. In
 // the end the topic has every row once, and those of each writer in order.
 func TestExactlyOnce(t *testing.T) {
+	tier.Integration(t)
 	t.Run("kfake", func(t *testing.T) {
 		brokers := cluster(t, 1).ListenAddrs()
 		exactlyOnce(t, brokers, killed(brokers, func() {}))
@@ -104,9 +106,6 @@ func TestExactlyOnceNeedsTheNumber(t *testing.T) {
 // apacheKafka returns the shared Apache Kafka.
 func apacheKafka(t *testing.T) *servertest.Kafka {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a broker")
-	}
 	k := kafka.Broker.Get(t)
 	return k
 }

@@ -61,13 +61,10 @@ func TestPublishersThatCrashNeedTheNumber(t *testing.T) {
 	}
 }
 
-// each runs a test on an in-process broker and, unless -short is set, on Apache Kafka.
+// each runs a test on an in-process broker and, in the integration tier, on Apache Kafka.
 func each(t *testing.T, test func(*testing.T, []string)) {
 	t.Run("kfake", func(t *testing.T) { test(t, fake(t)) })
 	t.Run("Apache Kafka", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("starts a broker")
-		}
 		brokers := []string{Broker.Get(t).Addr}
 		admin, err := kadm.NewOptClient(kgo.SeedBrokers(brokers...))
 		if err != nil {

@@ -22,9 +22,6 @@ var restarts = flag.Int("kafka.restarts", 1, "how often a test kills the broker 
 // The broker is killed while several ranges are published, and many of their publishers with it. A
 // consumer sees each row once, and no range waits for a transaction that nobody ends.
 func TestBrokerThatRestarts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("restarts a broker")
-	}
 	k := Broker.Get(t)
 	const topic = "restarts"
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(k.Addr))

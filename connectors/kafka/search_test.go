@@ -14,9 +14,6 @@ import (
 
 // A search finds an output that the open transaction of another client hides from consumers.
 func TestOutputBehindOpenTransaction(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a broker")
-	}
 	brokers := []string{Broker.Get(t).Addr}
 	const topic = "hidden"
 	other, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.TransactionalID("other"),

@@ -114,9 +114,6 @@ type forgotten struct {
 
 func newForgotten(t *testing.T) *forgotten {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a broker")
-	}
 	f := &forgotten{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
 	f.id = connector.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.sink.Brokers...), kgo.MaxVersions(kversion.V3_7_0()))

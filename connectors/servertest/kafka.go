@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Kafka is an Apache Kafka broker in KRaft mode, which is its own controller. Topics must be
@@ -74,16 +75,14 @@ type SharedKafka struct {
 	err    error
 }
 
-// errNoKafka is the reason for which a test is skipped.
+// errNoKafka reports that the server is not installed.
 var errNoKafka = errors.New("there is no installation of Apache Kafka")
 
-// Get returns the broker. Without Kafka or Java, the test is skipped.
+// Get returns the broker. It puts the test in the integration tier.
 func (s *SharedKafka) Get(t testing.TB) *Kafka {
 	t.Helper()
+	tier.Integration(t)
 	s.once.Do(func() { s.server, s.err = newKafka() })
-	if errors.Is(s.err, errNoKafka) {
-		t.Skip(s.err)
-	}
 	if s.err != nil {
 		t.Fatal(s.err)
 	}

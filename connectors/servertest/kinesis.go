@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Kinesis is a kinesis-mock server, which keeps its streams in memory.
@@ -51,16 +52,14 @@ type SharedKinesis struct {
 	err    error
 }
 
-// errNoKinesis is the reason for which a test is skipped.
+// errNoKinesis reports that the server is not installed.
 var errNoKinesis = errors.New("kinesis-mock is not installed")
 
-// Get returns the server. Without kinesis-mock or Node, the test is skipped.
+// Get returns the server. It puts the test in the full tier.
 func (s *SharedKinesis) Get(t testing.TB) *Kinesis {
 	t.Helper()
+	tier.Full(t)
 	s.once.Do(func() { s.server, s.err = newKinesis() })
-	if errors.Is(s.err, errNoKinesis) {
-		t.Skip(s.err)
-	}
 	if s.err != nil {
 		t.Fatal(s.err)
 	}

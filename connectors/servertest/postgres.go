@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Postgres is a server with logical decoding whose superuser, postgres, needs no password.
@@ -64,13 +65,11 @@ type SharedPostgres struct {
 	err    error
 }
 
-// Get returns the server. Without one, the test is skipped.
+// Get returns the server. It puts the test in the integration tier.
 func (s *SharedPostgres) Get(t testing.TB) *Postgres {
 	t.Helper()
+	tier.Integration(t)
 	s.once.Do(func() { s.server, s.err = newPostgres() })
-	if errors.Is(s.err, errMissing) {
-		t.Skip(s.err)
-	}
 	if s.err != nil {
 		t.Fatal(s.err)
 	}
@@ -85,7 +84,7 @@ func (s *SharedPostgres) Stop() {
 	}
 }
 
-// errMissing is the reason for which a test is skipped.
+// errMissing reports that the server is not installed.
 var errMissing = errors.New("the server is not installed")
 
 func newPostgres() (*Postgres, error) {

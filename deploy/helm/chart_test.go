@@ -30,7 +30,7 @@ var secret = regexp.MustCompile(`(?m)^  token: .*$`)
 func TestRenderedChart(t *testing.T) {
 	helm, err := exec.LookPath("helm")
 	if err != nil {
-		t.Skip("rendering the chart needs helm; the other tests use the committed result")
+		t.Fatal("rendering the chart needs helm; the other tests use the committed result")
 	}
 	for name := range cases {
 		cmd := exec.CommandContext(t.Context(), helm, "template", "flights", "sabot", "--namespace", "jobs",

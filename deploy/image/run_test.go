@@ -26,7 +26,7 @@ const maxSize = 50 << 20
 func TestFlightsInContainer(t *testing.T) {
 	runc, err := exec.LookPath("runc")
 	if err != nil || os.Getuid() != 0 {
-		t.Skip("containers need runc (Debian's package runc) and root")
+		t.Fatal("containers need runc (Debian's package runc) and root")
 	}
 	flights := compiled(t, "../..", "./examples/flights", "linux/"+runtime.GOARCH)
 	made, err := New("flights", flights)

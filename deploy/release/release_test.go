@@ -99,7 +99,7 @@ func TestPackages(t *testing.T) {
 	} {
 		t.Run(strings.Join(command[:2], " "), func(t *testing.T) {
 			if _, err := exec.LookPath(command[0]); err != nil {
-				t.Skipf("%s is not installed", command[0])
+				t.Fatalf("%s is not installed", command[0])
 			}
 			out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput()
 			if err != nil {
@@ -131,7 +131,7 @@ func TestNotes(t *testing.T) {
 // systemd understands every line of the unit, and the process has few rights.
 func TestUnit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("checking the unit needs systemd-analyze")
+		t.Fatal("checking the unit needs systemd-analyze")
 	}
 	const unit = "../systemd/sabot@.service"
 	if out, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", unit).CombinedOutput(); err != nil ||

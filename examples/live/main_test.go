@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // asProgram is the variable of the environment that makes the test's binary the example itself.
@@ -25,9 +27,7 @@ var counted = regexp.MustCompile(`(\d+) orders in (\d+) windows?, each counted e
 
 // The example continues after a kill, and counts every order once.
 func TestKilledLive(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes ten seconds")
-	}
+	tier.Integration(t)
 	folder := t.TempDir()
 	before := ""
 	for run := range 2 {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/connectors/file"
 	source "github.com/sabot-stream/sabot/connectors/nexmark"
@@ -41,6 +42,7 @@ var inputs = map[string]source.Source{
 // Every query publishes the rows that its oracle computes, for any number of partitions, and also if it is
 // killed on the way.
 func TestQueries(t *testing.T) {
+	tier.Integration(t)
 	names := queries.Names()
 	if len(names) == 0 {
 		t.Fatal("there are no queries")

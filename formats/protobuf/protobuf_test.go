@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/protobuf"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // orders is the descriptor of a file with the message shop.Order, which has fields of all kinds.
@@ -262,6 +263,7 @@ func TestRoundTrip(t *testing.T) {
 
 // A sink with Create registers a schema that protoc would accept, and writes messages with it.
 func TestCreate(t *testing.T) {
+	tier.Full(t)
 	server := registrytest.New(t)
 	f := protobuf.Format{Registry: server.Client(), Create: true}
 	topic := formats.Topic{Name: "order-totals.v2"}
@@ -293,7 +295,7 @@ message OrderTotalsV2 {
 `)
 	// protoc reads the schema, and the message has the same values with its descriptors.
 	if _, err := exec.LookPath("protoc"); err != nil {
-		t.Skip("protoc is not installed")
+		t.Fatal("protoc is not installed")
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "a.proto"), []byte(registered.Text), 0o600); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // User and Password are those of every server that Start starts.
@@ -49,11 +50,13 @@ func Binary() string {
 	return path
 }
 
-// Start starts a server with an empty disk, which ends with the test. Without a MinIO program the test is skipped.
+// Start starts a server with an empty disk, which ends with the test.
+// It puts the test in the integration tier.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	tier.Integration(t)
 	if Binary() == "" {
-		t.Skip("there is no MinIO: `make minio` builds it, or SABOT_MINIO names it")
+		t.Fatal("there is no MinIO: `make minio` builds it, or SABOT_MINIO names it")
 	}
 	s := &Server{t: t, dir: t.TempDir(), addr: freeport.Must(t)}
 	s.Endpoint = "http://" + s.addr

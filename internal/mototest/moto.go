@@ -15,9 +15,11 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// Start starts a server that ends with the test, and returns its URL. Without moto, the test is skipped.
+// Start starts a server that ends with the test, and returns its URL.
+// It puts the test in the full tier.
 func Start(t testing.TB) string {
 	t.Helper()
 	addr := freeport.Must(t)
@@ -45,6 +47,7 @@ func Start(t testing.TB) string {
 // program returns the path of moto_server: SABOT_MOTO, the one that make moto installs, or one in PATH.
 func program(t testing.TB) string {
 	t.Helper()
+	tier.Full(t)
 	if path := os.Getenv("SABOT_MOTO"); path != "" {
 		return path
 	}
@@ -55,7 +58,7 @@ func program(t testing.TB) string {
 			return path
 		}
 	}
-	t.Skip("there is no moto_server: make moto installs it, or SABOT_MOTO names it")
+	t.Fatal("there is no moto_server: make moto installs it, or SABOT_MOTO names it")
 	return ""
 }
 

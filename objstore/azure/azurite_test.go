@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The default account of Azurite and its key, which is public.
@@ -19,14 +20,16 @@ const (
 
 // azurite starts an empty Azurite, Microsoft's emulator, puts its credentials into the environment,
 // and returns the URL of its account. SABOT_AZURITE is the path of azurite-blob; the default is the
-// one that `make azurite` installs. Without either, the test is skipped.
+// one that `make azurite` installs.
+// It puts the test in the full tier.
 func azurite(t *testing.T) (endpoint string) {
 	t.Helper()
+	tier.Full(t)
 	program := os.Getenv("SABOT_AZURITE")
 	if program == "" {
 		program = filepath.Join("..", "..", ".tools", "azurite", "node_modules", ".bin", "azurite-blob")
 		if _, err := os.Stat(program); err != nil {
-			t.Skip("Azurite is not installed: `make azurite` installs it, or set SABOT_AZURITE to the path of " +
+			t.Fatal("Azurite is not installed: `make azurite` installs it, or set SABOT_AZURITE to the path of " +
 				"azurite-blob")
 		}
 	}

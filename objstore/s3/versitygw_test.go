@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/freeport"
 	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/s3"
 	"github.com/sabot-stream/sabot/objstore/storetest"
@@ -22,14 +23,16 @@ import (
 
 // versitygw starts the S3 gateway of the Versity project on a folder and returns its URL.
 // SABOT_VERSITYGW is the path of the program; the default is the one that `make versitygw` builds.
-// Without either, the test is skipped.
+//
+// It puts the test in the full tier.
 func versitygw(t *testing.T) string {
 	t.Helper()
+	tier.Full(t)
 	program := os.Getenv("SABOT_VERSITYGW")
 	if program == "" {
 		program = filepath.Join("..", "..", ".tools", "versitygw")
 		if _, err := os.Stat(program); err != nil {
-			t.Skip("versitygw is not installed: `make versitygw` builds it, or set SABOT_VERSITYGW to its path")
+			t.Fatal("versitygw is not installed: `make versitygw` builds it, or set SABOT_VERSITYGW to its path")
 		}
 	}
 	addr := freeport.Must(t)

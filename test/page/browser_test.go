@@ -60,7 +60,7 @@ type tab struct {
 func open(t *testing.T, url string, width, height int64, dark bool) tab {
 	t.Helper()
 	if browser == nil {
-		t.Skip("there is no Chromium in PATH: install the package chromium")
+		t.Fatal("there is no Chromium in PATH: install the package chromium")
 	}
 	ctx, cancel := chromedp.NewContext(browser)
 	ctx, stop := context.WithTimeout(ctx, time.Minute)

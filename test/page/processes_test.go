@@ -19,7 +19,7 @@ import (
 // Real processes serve the page of a job while it runs and, from the bucket alone, after it has stopped.
 func TestProcesses(t *testing.T) {
 	if browser == nil {
-		t.Skip("there is no Chromium in PATH: install the package chromium")
+		t.Fatal("there is no Chromium in PATH: install the package chromium")
 	}
 	bin, dir := t.TempDir(), t.TempDir()
 	build := exec.Command("go", "build", "-o", bin, "./cmd/sabot", "./examples/flights")

@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // DuckDB returns the path of the DuckDB program, and skips the test if there is none.
 func DuckDB(t testing.TB) string {
 	t.Helper()
+	tier.Integration(t)
 	if path := os.Getenv("SABOT_DUCKDB"); path != "" {
 		return path
 	}
@@ -27,7 +30,7 @@ func DuckDB(t testing.TB) string {
 	}
 	path, err := exec.LookPath("duckdb")
 	if err != nil {
-		t.Skip("DuckDB computes the expected answers: run make duckdb, or set SABOT_DUCKDB to the path of the program")
+		t.Fatal("DuckDB computes the expected answers: run make duckdb, or set SABOT_DUCKDB to the path of the program")
 	}
 	return path
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/connectors/file/columnwriter"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // DuckDB copies a file with all types to another one, which then has the same rows.
@@ -72,6 +73,7 @@ func TestDuckDBReads(t *testing.T) {
 // duckdb returns the path of the DuckDB program, and skips the test if there is none.
 func duckdb(t *testing.T) string {
 	t.Helper()
+	tier.Integration(t)
 	if path := os.Getenv("SABOT_DUCKDB"); path != "" {
 		return path
 	}
@@ -82,7 +84,7 @@ func duckdb(t *testing.T) string {
 	}
 	path, err := exec.LookPath("duckdb")
 	if err != nil {
-		t.Skip("DuckDB reads the files: run make duckdb, or set SABOT_DUCKDB to the path of the program")
+		t.Fatal("DuckDB reads the files: run make duckdb, or set SABOT_DUCKDB to the path of the program")
 	}
 	return path
 }

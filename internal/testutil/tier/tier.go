@@ -33,7 +33,7 @@ func selected() level {
 }
 
 // Integration marks a test or subtest that needs MinIO, Kafka, Postgres or DuckDB, or that builds
-// programs and kills them. Call it from a _test.go file, where make test-integration looks for it.
+// programs and kills them. The helpers that start these servers call it themselves.
 func Integration(t testing.TB) {
 	t.Helper()
 	if selected() < integration {
