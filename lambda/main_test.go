@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/lambda"
 )
 
@@ -187,7 +187,7 @@ func (f *function) published(t *testing.T) (minutes int) {
 // from which CloudWatch takes metrics.
 func (f *function) metrics(t *testing.T, turns int) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); strings.Count(f.logged(), "_aws") < turns && time.Now().Before(end); {
+	for end := time.Now().Add(tier.Timeout); strings.Count(f.logged(), "_aws") < turns && time.Now().Before(end); {
 		time.Sleep(time.Millisecond) // the log comes through a pipe
 	}
 	for line := range strings.Lines(f.logged()) {

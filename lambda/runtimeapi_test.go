@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // runtimeAPI is the part of Lambda that a function's process asks for work. Tests use it where they need
@@ -74,7 +76,7 @@ func (a *runtimeAPI) invoke(payload string, timeout time.Duration) (got answer, 
 	a.mu.Unlock()
 	select {
 	case a.invocations <- i:
-	case <-time.After(30 * time.Second):
+	case <-time.After(tier.Timeout):
 		return answer{failed: functionError{Message: "the function has not asked for work"}}, true
 	}
 	select {

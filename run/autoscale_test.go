@@ -289,6 +289,7 @@ func TestScalingHoldsAfterATakeover(t *testing.T) {
 // The coordinator serves /v1/scaling within its limits and exports the same number as a metric. A
 // worker serves its own metrics.
 func TestClusterServesHTTP(t *testing.T) {
+	t.Parallel()
 	c := slowCluster(t, 600)
 	c.opt.HTTP, c.opt.MinWorkers, c.opt.MaxWorkers = freeport.Must(t), 2, 5
 	coordinator := "http://" + c.opt.HTTP

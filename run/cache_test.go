@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -34,7 +35,7 @@ func crashMeters(t *testing.T) crashed {
 		ended <- err
 	}()
 	store := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
-	for until := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	for until := time.Now().Add(tier.Timeout); ; time.Sleep(5 * time.Millisecond) {
 		root, _, err := store.Read(t.Context())
 		if err == nil && checkpoint.RowsRead(root) > meterSplits*meterRows/4 {
 			break

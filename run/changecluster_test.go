@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // gated returns the meters job with sinks that publish only while the gate is open.
@@ -65,6 +66,7 @@ func wider(l *ledger) *sabot.Job {
 // resume. After a crash, a single process with the old graph drains them first. Workers may start
 // before their coordinator.
 func TestClusterChangesItsGraph(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"stop", "drain", "crash"} {
 		t.Run(how, func(t *testing.T) {
 			defer goleak.VerifyNone(t)
@@ -81,7 +83,7 @@ func TestClusterChangesItsGraph(t *testing.T) {
 					len(root.Exchanges) > 0 {
 					break
 				}
-				if !co.running() || time.Since(began) > 60*time.Second {
+				if !co.running() || time.Since(began) > tier.Timeout {
 					t.Fatalf("no unread exchanges after a third of the input: %s", c.stuck())
 				}
 			}
@@ -147,6 +149,7 @@ func (c *cluster) drainAlone(l *ledger) {
 // A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them, even
 // if nothing else asks for a cut.
 func TestCoordinatorDiesDuringDrain(t *testing.T) {
+	t.Parallel()
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	var gate sync.RWMutex
@@ -160,7 +163,7 @@ func TestCoordinatorDiesDuringDrain(t *testing.T) {
 			if root := c.root(); root != nil && ok(root) {
 				return
 			}
-			if !co.running() || time.Since(began) > 60*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				gate.Unlock()
 				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 			}

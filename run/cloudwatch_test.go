@@ -16,6 +16,7 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 func TestCoordinatorReportsToCloudWatch(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		written := make(lines, 10)
 		c := slowCluster(t, 600)

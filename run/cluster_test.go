@@ -25,6 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The tests in this file run a cluster in one process: a coordinator and workers over a bucket in
@@ -343,6 +344,7 @@ func TestClusterIsExact(t *testing.T) {
 
 // The number of partitions may change while the job runs.
 func TestClusterIsRescaled(t *testing.T) {
+	t.Parallel()
 	for _, workers := range []int{1, 3} {
 		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
 			l := newLedger(t)
@@ -360,7 +362,7 @@ func TestClusterIsRescaled(t *testing.T) {
 			wait := func(what string, ok func() bool) {
 				t.Helper()
 				for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
-					if !co.running() || time.Since(began) > 30*time.Second {
+					if !co.running() || time.Since(began) > tier.Timeout {
 						t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 					}
 				}

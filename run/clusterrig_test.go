@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -36,7 +37,7 @@ type cluster struct {
 }
 
 func newCluster(t testing.TB, job func() *sabot.Job) *cluster {
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), tier.Timeout)
 	c := &cluster{t: t, ctx: ctx, bucket: mem.New(), job: job, meet: make(chan arrival)}
 	level := slog.LevelError
 	if os.Getenv("SABOT_TEST_LOG") != "" {

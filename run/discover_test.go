@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -184,7 +185,7 @@ func libraryJob(s *library, out connector.Sink, opts ...sabot.SourceOption) *sab
 
 func (p *pages) until(t *testing.T, want string) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); p.text() != want; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(tier.Timeout); p.text() != want; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the job has published %q, want %q", p.text(), want)
 		}
@@ -218,7 +219,7 @@ func TestSplitsComeAndGo(t *testing.T) {
 	p.until(t, "a0 a1 b0 b1 c0")
 	s.remove("a")
 	s.remove("b")
-	for end := time.Now().Add(10 * time.Second); len(c.root().Sources[0].Splits) > 1; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(tier.Timeout); len(c.root().Sources[0].Splits) > 1; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("splits that have ended are still listed: %v", c.root().Sources[0].Splits)
 		}
@@ -363,6 +364,7 @@ func TestSplitsArriveInCluster(t *testing.T) {
 // A source that is silent as a whole follows the one that it meets, whichever workers read them. It is silent if no
 // rows come, and also if no splits do.
 func TestIdleSourceFollowsInCluster(t *testing.T) {
+	t.Parallel()
 	for _, workers := range []int{1, 2} {
 		for _, open := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%d workers, open %t", workers, open), func(t *testing.T) {
@@ -426,7 +428,7 @@ func TestNoSplitsLeft(t *testing.T) {
 			case <-rows:
 			case err := <-ended:
 				t.Fatalf("the job has ended: %v", err)
-			case <-time.After(20 * time.Second):
+			case <-time.After(tier.Timeout):
 				t.Fatal("a row is missing")
 			}
 		}

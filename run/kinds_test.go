@@ -218,7 +218,7 @@ func (s *sampled) survive() {
 			if root := c.root(); root != nil && ok(root) {
 				return
 			}
-			if !co.running() || time.Since(began) > 60*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 			}
 		}

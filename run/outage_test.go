@@ -24,6 +24,7 @@ import (
 // If the leader dies during an outage of the bucket, the standby reports the outage, retries, and
 // then takes over.
 func TestStandbyOutlivesAnOutage(t *testing.T) {
+	t.Parallel()
 	defer goleak.VerifyNone(t)
 	var away atomic.Bool
 	all := fault.Wrap(shared{mem.New()}, func(fault.Call) (f fault.Fault) {

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // manyKeys is the number of meters in TestManyPartitions, enough for rows in every partition.
@@ -60,7 +61,7 @@ func TestManyPartitions(t *testing.T) {
 	wait := func(what string, ok func() bool) {
 		t.Helper()
 		for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
-			if !co.running() || time.Since(began) > 30*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("waiting for %s: %s", what, co.status(c.ctx))
 			}
 			if root := c.root(); root != nil && root.Epoch != epoch {

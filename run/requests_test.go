@@ -11,12 +11,14 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
 // While no rows arrive, a job sends no requests to its bucket, however many workers it has.
 func TestIdleClusterSendsNoRequests(t *testing.T) {
+	t.Parallel()
 	bucket := fault.Wrap(mem.New(), nil)
 	c := newCluster(t, func() *sabot.Job {
 		job := sabot.NewJob("meters")
@@ -32,7 +34,7 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 	}
 	co := c.coordinator()
 	for began := time.Now(); !strings.Contains(co.status(c.ctx), "worker-2 Group:"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > 20*time.Second {
+		if time.Since(began) > tier.Timeout {
 			t.Fatalf("timed out waiting for the workers: %s", co.status(c.ctx))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // inside sends requests to a cluster's coordinator as savepoint.Live does, but without a
@@ -76,7 +77,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 			if root := c.root(); root != nil && ok(root) {
 				return
 			}
-			if !co.running() || time.Since(began) > 30*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 			}
 		}

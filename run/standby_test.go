@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -88,7 +89,7 @@ func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f coordi
 func (w *watcher) says(text string) {
 	w.t.Helper()
 	for began := time.Now(); w.out.count(text) == 0; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
+		if time.Since(began) > tier.Timeout {
 			w.t.Fatalf("timed out waiting for the output %q:\n%s", text, w.out.String())
 		}
 	}
@@ -121,6 +122,7 @@ const leads = "Coordinating at"
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the
 // leader dies, it takes over.
 func TestStandbyAsksTheLeader(t *testing.T) {
+	t.Parallel()
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {
@@ -132,7 +134,7 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 	first.says(leads)
 	// The second write of the lease adds the leader's address.
 	for began := time.Now(); made(all, 0, fault.PutIf, "/LEASE") < 2; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
+		if time.Since(began) > tier.Timeout {
 			t.Fatal("the leader has not published its address")
 		}
 	}
@@ -153,6 +155,7 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 // A standby without the right token cannot ask the leader. It reports this once and watches the
 // lease in the bucket instead.
 func TestStandbyWithoutTheToken(t *testing.T) {
+	t.Parallel()
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {
@@ -166,7 +169,7 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 	second.says("the token is missing")
 	renewed := made(all, 0, fault.PutIf, "/LEASE")
 	for began := time.Now(); made(all, 0, fault.PutIf, "/LEASE") < renewed+10; time.Sleep(10 * time.Millisecond) {
-		if second.out.count(leads) > 0 || time.Since(began) > time.Minute {
+		if second.out.count(leads) > 0 || time.Since(began) > tier.Timeout {
 			t.Fatal("the leader does not renew its lease, or the standby took over from a live leader")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A cluster looks rows up in a table whose file gets a column and a row while the job runs. Neither is a change of
@@ -39,7 +40,7 @@ func TestTableGrowsWhileClusterRuns(t *testing.T) {
 	c.worker("first")
 	co := c.coordinator()
 	for began := time.Now(); c.root() == nil || c.root().Epoch < 3; time.Sleep(5 * time.Millisecond) {
-		if !co.running() || time.Since(began) > 30*time.Second {
+		if !co.running() || time.Since(began) > tier.Timeout {
 			t.Fatalf("there is no checkpoint: %v", co.err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // opened is a metering source that counts the readers it opens.
@@ -31,6 +32,7 @@ func (o opened) Open(
 
 // If the coordinator dies, the workers keep their shares and their open readers.
 func TestTakeoverKeepsReaders(t *testing.T) {
+	t.Parallel()
 	defer goleak.VerifyNone(t)
 	l, opens := newLedger(t), new(atomic.Int64)
 	c := newCluster(t, func() *sabot.Job { return rawMeterJob(l, opened{n: opens}) })
@@ -45,7 +47,7 @@ func TestTakeoverKeepsReaders(t *testing.T) {
 			if root := c.root(); root != nil && ok(root) {
 				return
 			}
-			if !co.running() || time.Since(began) > 30*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 			}
 		}

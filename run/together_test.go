@@ -15,6 +15,7 @@ import (
 
 // If one worker must have the whole job, the others stand by, and one of them takes over when it is lost.
 func TestWorkersStandBy(t *testing.T) {
+	t.Parallel()
 	type highest struct{ Value, Meters int64 }
 	var mu sync.Mutex
 	published := map[string][]highest{}

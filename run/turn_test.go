@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/internal/cost"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -34,7 +35,7 @@ func TestRequestsOfTurns(t *testing.T) {
 			t.Fatalf("the turn ended with %+v, %v, want %s and %d rows", res, err, want, rows)
 		}
 		for began := time.Now(); runtime.NumGoroutine() > running; time.Sleep(time.Millisecond) {
-			if time.Since(began) > time.Second {
+			if time.Since(began) > tier.Timeout {
 				buf := make([]byte, 1<<16)
 				t.Fatalf("%d goroutines have survived the turn:\n%s", runtime.NumGoroutine()-running, buf[:runtime.Stack(buf, true)])
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -231,7 +232,7 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 			if root != nil && ok(root) {
 				return
 			}
-			if !co.running() || time.Since(began) > 60*time.Second {
+			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
 			}
 		}

@@ -16,6 +16,7 @@ import (
 // wake up again, the bucket fails for a while, and the number of partitions changes twice.
 func TestClusterOnMinIO(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	flights := mustFlights(t, slice)
 	for _, ex := range examples {
 		t.Run(ex, func(t *testing.T) {

@@ -35,6 +35,7 @@ const (
 // published once, and neither the memory of the processes nor the root grows with the files.
 func TestFolder(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	for _, order := range []string{"time", "name"} {
 		t.Run(order, func(t *testing.T) {
 			t.Parallel()

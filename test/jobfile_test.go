@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // A job file produces the same output as the equivalent Go program, both with cmd/coordinator and
 // cmd/worker and with sabot run. A worker with another job is refused.
 func TestJobFile(t *testing.T) {
+	t.Parallel()
 	flights := mustFlights(t, slice)
 	pattern, written, err := deal.Deal(t.TempDir(), flights,
 		deal.How{Seed: 3, Files: 4, Displace: 50e9, Format: "parquet"})
@@ -57,7 +59,7 @@ func TestJobFile(t *testing.T) {
 		if s, ok := j.inspect(); ok && s.Epoch > 0 {
 			break
 		}
-		if time.Since(began) > time.Minute {
+		if time.Since(began) > tier.Timeout {
 			t.Fatalf("no checkpoint within a minute: %s", &logs[0])
 		}
 	}

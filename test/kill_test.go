@@ -4,14 +4,19 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -20,6 +25,48 @@ var kills = flag.Int("kills", 0, "how often TestKilled kills each job; 0 means 3
 // killable returns the number of rows per second for a job that is killed this often, low enough
 // that the input does not end before the last kill.
 func killable(kills int) int { return min(15_000, 15_000*30/kills) }
+
+// The flights job resumes after a kill and publishes exactly the output of an undisturbed run.
+func TestResumesAfterKill(t *testing.T) { resumeAfterKills(t, "flights", 2) }
+
+func TestResumesAfterManyKills(t *testing.T) {
+	tier.Integration(t)
+	for _, example := range examples {
+		t.Run(example, func(t *testing.T) { resumeAfterKills(t, example, 20) })
+	}
+}
+
+func resumeAfterKills(t *testing.T, example string, kills int) {
+	t.Parallel()
+	j := newJob(t, example, slice)
+	for range kills {
+		cmd := j.command(t.Context(), "--rate", "2000", "--checkpoint", "50ms")
+		startUntilCommit(t, cmd, j.bucket())
+		_ = cmd.Process.Kill() // the exit code is checked below
+		if err := cmd.Wait(); cmd.ProcessState.Exited() {
+			t.Fatalf("the job exited before the kill: %v", err)
+		}
+	}
+	mustContain(t, j.finish(), "Resuming job")
+	j.exact(mustFlights(t, slice))
+	j.clean()
+}
+
+// startUntilCommit starts a job and waits until it has committed further rows.
+func startUntilCommit(t *testing.T, cmd *exec.Cmd, bucket string) {
+	t.Helper()
+	before, _ := inspect(t, bucket)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	tier.Wait(t, "a checkpoint with new rows", func() bool {
+		s, ok := inspect(t, bucket)
+		if ok && s.RowsRead < before.RowsRead {
+			t.Fatalf("the committed state went back from %+v to %+v", before, s)
+		}
+		return s.RowsRead > before.RowsRead
+	})
+}
 
 // A job that is killed again and again publishes exactly the output of an undisturbed run. It never
 // loses a committed row, and after each kill it reads at most two checkpoint intervals of rows
@@ -105,7 +152,7 @@ func (j *job) kill(after time.Duration, rate int, flags ...string) int64 {
 // killCommitted runs a job until it has some checkpoints, and kills it.
 func (j *job) killCommitted() {
 	j.t.Helper()
-	cmd := j.command(context.Background(), "--rate", "50000", "--checkpoint", "50ms")
+	cmd := j.command(context.Background(), "--rate", "5000", "--checkpoint", "50ms")
 	if err := cmd.Start(); err != nil {
 		j.t.Fatal(err)
 	}
@@ -113,24 +160,27 @@ func (j *job) killCommitted() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // returns the kill as an error
 	}()
+	tier.Wait(j.t, "committed rows", func() bool { s, _ := j.inspect(); return s.RowsRead >= 2000 })
 	j.reaches(3, j.inspect)
 }
 
 // On a signal, a job takes a final checkpoint, prints how to resume, and exits with the signal's
 // exit code. It does not fire open windows.
 func TestSignals(t *testing.T) {
+	t.Parallel()
 	flights := mustFlights(t, slice)
 	for sig, code := range map[syscall.Signal]int{syscall.SIGINT: 130, syscall.SIGTERM: 143} {
 		for _, ex := range examples {
 			t.Run(ex+"/"+sig.String(), func(t *testing.T) {
 				j := newJob(t, ex, slice)
 				var out strings.Builder
-				cmd := j.command(context.Background(), "--rate", "50000", "--checkpoint", "10s")
+				address := freeport.Must(t)
+				cmd := j.command(t.Context(), "--rate", "5000", "--checkpoint", "1h", "--http", address)
 				cmd.Stdout = &out
 				if err := cmd.Start(); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(400 * time.Millisecond)
+				tier.Wait(t, "the job to read rows", func() bool { return hasRead(address) })
 				if err := cmd.Process.Signal(sig); err != nil {
 					t.Fatal(err)
 				}
@@ -149,6 +199,19 @@ func TestSignals(t *testing.T) {
 			})
 		}
 	}
+}
+
+var rowsReadMetric = regexp.MustCompile(`(?m)^\w*worker_rows_total(\{.*\})? [1-9]`)
+
+// hasRead reports whether the metrics at an address show rows, which need not be committed.
+func hasRead(address string) bool {
+	response, err := http.Get("http://" + address + "/metrics")
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	metrics, err := io.ReadAll(response.Body)
+	return err == nil && rowsReadMetric.Match(metrics)
 }
 
 // Both fsck and the next run detect a missing or damaged pack, and name it.

@@ -1,14 +1,12 @@
 package test
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // If a finished job is run again, it reports its result and changes nothing. With --fresh it starts
@@ -131,14 +129,12 @@ func copyFile(t *testing.T, from, to string) {
 // suspended for longer than its lease, the second takes over. When the first one wakes up, it
 // detects this and exits, and the output is exact.
 func TestTwoProcesses(t *testing.T) {
+	t.Parallel()
 	j := newJob(t, "routes", slice)
-	first := j.command(context.Background(), "--rate", "50000", "--checkpoint", "50ms")
+	first := j.command(t.Context(), "--rate", "2000", "--checkpoint", "50ms")
 	var log strings.Builder
 	first.Stderr = &log
-	if err := first.Start(); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(700 * time.Millisecond)
+	startUntilCommit(t, first, j.bucket())
 	_, stderr, code := j.run("--lease", "2s")
 	if code != 1 {
 		t.Errorf("the second process exited with %d, want 1\n%s", code, stderr)

@@ -18,6 +18,7 @@ import (
 // some of its files, each row is published once, in the right folder.
 func TestPartitionedOutputKilled(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	const rows, minutes, kills = 20_000, 10, 8
 	dir := t.TempDir()
 	text := "id,minute\n"
@@ -35,26 +36,24 @@ func TestPartitionedOutputKilled(t *testing.T) {
 sources: {in: {file: {url: in.csv, columns: {id: int64, minute: string}}}}
 sinks: {out: {from: in, file: {url: out, format: jsonl, partition_by: [minute], roll_age: 200ms}}}
 `)
-	start := func(rate int) *exec.Cmd {
+	command := func(rate int) *exec.Cmd {
 		t.Helper()
 		cmd := exec.Command(filepath.Join(bin, "sabot"), "run", "job.yaml", "--bucket", "bucket", "--checkpoint", "50ms",
 			"--rate", fmt.Sprint(rate))
 		cmd.Dir, cmd.Stderr = dir, os.Stderr
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
 		return cmd
 	}
 	rng := rand.New(rand.NewPCG(5, 5))
 	for range kills {
-		cmd := start(10_000)
+		cmd := command(500)
+		startUntilCommit(t, cmd, filepath.Join(dir, "bucket"))
 		time.Sleep(200*time.Millisecond + time.Duration(rng.IntN(200))*time.Millisecond)
 		if err := cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
 		_ = cmd.Wait() // returns the kill as an error
 	}
-	if err := start(1_000_000).Wait(); err != nil {
+	if err := command(1_000_000).Run(); err != nil {
 		t.Fatal(err)
 	}
 	seen := make([]int, rows)

@@ -14,6 +14,7 @@ import (
 // clone of it both produce the exact output.
 func TestClusterSavepoints(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	flights := mustFlights(t, slice)
 	pattern, written, err := deal.Deal(t.TempDir(), flights,
 		deal.How{Seed: 9, Files: 6, Displace: 50e9, Format: "parquet"})

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	jobs "github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/web"
 )
@@ -59,7 +60,7 @@ func TestUI(t *testing.T) {
 		if code != 0 {
 			t.Errorf("exit code %d after an interrupt, want 0", code)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(tier.Timeout):
 		t.Error("the command does not end when it is interrupted")
 	}
 }

@@ -8,15 +8,16 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 	sabothttp "github.com/sabot-stream/sabot/connectors/http"
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -49,6 +50,7 @@ func TestInboxSurvives(t *testing.T) {
 	v.Freezes = 0 // a frozen process keeps the port
 	done := make(chan struct{})
 	var clients sync.WaitGroup
+	var answered atomic.Int64
 	sent := make([]int, 4)
 	for c := range sent {
 		clients.Go(func() {
@@ -74,12 +76,13 @@ func TestInboxSurvives(t *testing.T) {
 					answer.Body.Close()
 					accepted = answer.StatusCode == http.StatusNoContent
 				}
+				answered.Add(1)
 			}
 		})
 	}
 	v.Torment(nil)
-	last := v.Start()
-	time.Sleep(time.Second)
+	before, last := answered.Load(), v.Start()
+	tier.Wait(t, "the last process to accept requests", func() bool { return answered.Load() > before+20 })
 	close(done)
 	clients.Wait()
 	if err := last.Process.Signal(os.Interrupt); err != nil {

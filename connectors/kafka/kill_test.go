@@ -14,12 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/connectors/servertest"
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -157,7 +157,7 @@ func awaitRows(t *testing.T, admin *kadm.Client, topic string) {
 		return n
 	}
 	before := count()
-	for end := time.Now().Add(30 * time.Second); count() <= before; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(tier.Timeout); count() <= before; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the job has published nothing for 30 seconds")
 		}
@@ -265,7 +265,7 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 	if err := errors.Join(client.Flush(t.Context()), failed.get()); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(60 * time.Second); int64(len(got)) < total(sent) && time.Now().Before(end); {
+	for end := time.Now().Add(tier.Timeout); int64(len(got)) < total(sent) && time.Now().Before(end); {
 		got = records(t, brokers, "out")
 	}
 	if int64(len(got)) < total(sent) {

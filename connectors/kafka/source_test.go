@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var orders = arrow.NewSchema([]arrow.Field{
@@ -112,7 +113,7 @@ var env = connector.Env{Job: "job", Run: "run", Now: time.Now}
 // ids reads n rows, and returns the values of their first column and the position after them.
 func ids(t *testing.T, r connector.Reader, n int) (ids []int64, at connector.Position) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); len(ids) < n; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(tier.Timeout); len(ids) < n; time.Sleep(time.Millisecond) {
 		c, err := r.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -93,7 +94,7 @@ func TestThen(t *testing.T) {
 	produce(sent + 100)
 
 	var got []*kgo.Record
-	for end := time.Now().Add(60 * time.Second); len(got) < writers*sent && time.Now().Before(end); {
+	for end := time.Now().Add(tier.Timeout); len(got) < writers*sent && time.Now().Before(end); {
 		got = records(t, c.ListenAddrs(), "out")
 	}
 	seen, last := map[numbered]bool{}, [writers]int64{}

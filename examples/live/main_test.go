@@ -5,9 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"strings"
+	"strconv"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -29,26 +28,33 @@ var counted = regexp.MustCompile(`(\d+) orders in (\d+) windows?, each counted e
 func TestKilledLive(t *testing.T) {
 	tier.Integration(t)
 	folder := t.TempDir()
-	before := ""
+	orders := 0
 	for run := range 2 {
-		var out bytes.Buffer
-		cmd := exec.Command(os.Args[0], "-folder", folder, "-every", "500ms")
+		log, err := os.CreateTemp(t.TempDir(), "log")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-folder", folder, "-every", "500ms")
 		cmd.Env = append(os.Environ(), asProgram+"=1")
-		cmd.Stdout, cmd.Stderr = &out, &out
+		cmd.Stdout, cmd.Stderr = log, log
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(7 * time.Second)
-		_ = cmd.Process.Kill() // it may have ended, and then the output shows why
-		_ = cmd.Wait()         // returns that it was killed
-		found := counted.FindAllString(out.String(), -1)
-		if len(found) == 0 || strings.Contains(out.String(), "error") {
-			t.Fatalf("run %d: no orders were counted, or not each of them once:\n%s", run, out.String())
-		}
-		if last := found[len(found)-1]; strings.HasPrefix(last, "0 ") || last == before {
-			t.Errorf("run %d: no new orders were counted: %s", run, last)
-		} else {
-			before = last
-		}
+		before := orders
+		tier.Wait(t, "new orders to be counted", func() bool {
+			out, err := os.ReadFile(log.Name())
+			if err != nil || bytes.Contains(out, []byte("error")) {
+				t.Fatalf("run %d: %v\n%s", run, err, out)
+			}
+			for i, m := range counted.FindAllSubmatch(out, -1) {
+				if orders, _ = strconv.Atoi(string(m[1])); i == 0 { // may still be the earlier run's count
+					before = max(before, orders)
+				}
+			}
+			return orders > before
+		})
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // returns that it was killed
 	}
 }

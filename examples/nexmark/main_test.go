@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/connectors/file"
 	source "github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
 	oracle "github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var kills = flag.Int("kills", 2, "how often each query is killed")

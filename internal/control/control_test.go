@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -271,7 +272,7 @@ func TestConnectAmongStandbys(t *testing.T) {
 	if sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "about to take over") {
 		t.Errorf("without a leader: %v, want the answer of the standby", err)
 	}
-	if took := time.Since(began); took > 2*time.Second {
+	if took := time.Since(began); tier.IsFull() && took > 2*time.Second {
 		t.Errorf("it took %s to find out that no coordinator leads", took)
 	}
 	r := serve(t, control.Security{})

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -88,7 +89,7 @@ type hand struct {
 
 // begin starts a driver on the bucket and registers a worker.
 func begin(t *testing.T, b *recording, body *pb.Root, v objstore.Version) *hand {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), tier.Timeout)
 	t.Cleanup(cancel)
 	there, here := NewPipe()
 	h := &hand{t: t, ctx: ctx, conn: here, bucket: b, paths: checkpoint.NewPaths("job"), done: make(chan struct{})}

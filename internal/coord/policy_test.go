@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // plan returns the compactions for a group.
@@ -79,7 +80,7 @@ func TestPolicyAfterManyFailures(t *testing.T) {
 	if tasks := (Policy{}).withDefaults().plan(root, 0, 7, nil); len(tasks) == 0 {
 		t.Error("nothing is compacted")
 	}
-	if took := time.Since(began); took > time.Second {
+	if took := time.Since(began); tier.IsFull() && took > time.Second {
 		t.Errorf("a plan for 1000 references took %s", took)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fault"
@@ -79,7 +80,7 @@ func fetcher(t *testing.T, b objstore.Bucket, o Options) *Fetcher {
 // settled waits until the queue to the disk is empty.
 func settled(t *testing.T, f *Fetcher) {
 	t.Helper()
-	for until := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
+	for until := time.Now().Add(tier.Timeout); ; time.Sleep(time.Millisecond) {
 		f.mu.Lock()
 		n := len(f.flights)
 		f.mu.Unlock()
@@ -223,20 +224,11 @@ func TestConcurrentMissesShareAGet(t *testing.T) {
 				s.check(t, ranges, got)
 			})
 		}
-		waitFor(t, func() bool { return f.Stats().Shared >= 9 })
+		tier.Wait(t, "the fetcher", func() bool { return f.Stats().Shared >= 9 })
 		close(hold)
 		wg.Wait()
 		if n := len(s.Calls()); n != 1 {
 			t.Errorf("cache=%v: %d GETs", withCache, n)
-		}
-	}
-}
-
-func waitFor(t *testing.T, done func() bool) {
-	t.Helper()
-	for until := time.Now().Add(30 * time.Second); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal("the condition did not become true in time")
 		}
 	}
 }
@@ -250,7 +242,7 @@ func TestCanceled(t *testing.T) {
 	shared, alone := Range{"packs/0", 0, 10, 20 * page}, Range{"packs/0", 9 * page, 10, 20 * page}
 	first, second := make(chan error, 1), make(chan error, 1)
 	go func() { _, err := f.Fetch(ctx, []Range{shared, alone}); first <- err }()
-	waitFor(t, func() bool { return f.Stats().InFlight == 2 })
+	tier.Wait(t, "the fetcher", func() bool { return f.Stats().InFlight == 2 })
 	go func() {
 		got, err := f.Fetch(t.Context(), []Range{shared})
 		if err == nil {
@@ -258,12 +250,12 @@ func TestCanceled(t *testing.T) {
 		}
 		second <- err
 	}()
-	waitFor(t, func() bool { return f.Stats().Shared == 1 })
+	tier.Wait(t, "the fetcher", func() bool { return f.Stats().Shared == 1 })
 	cancel()
 	if err := <-first; !errors.Is(err, context.Canceled) {
 		t.Errorf("the first caller got %v", err)
 	}
-	waitFor(t, func() bool { return f.Stats().InFlight == 1 })
+	tier.Wait(t, "the fetcher", func() bool { return f.Stats().InFlight == 1 })
 	close(hold)
 	if err := <-second; err != nil {
 		t.Errorf("the second caller got %v", err)
@@ -465,7 +457,7 @@ func TestSlowDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, func() bool { return f.Stats().InFlight == 0 })
+	tier.Wait(t, "the fetcher", func() bool { return f.Stats().InFlight == 0 })
 	f.mu.Lock()
 	queued := f.queued
 	f.mu.Unlock()
