@@ -60,7 +60,7 @@ var allowed = map[string][]string{
 	"objstore/storetest":  {"objstore"},
 	"objstore/bucketurl":  {"objstore"},
 	"checkpoint/pb":       {},
-	"checkpoint":          {"checkpoint/pb", "objstore", "internal/clock"},
+	"checkpoint":          {"checkpoint/pb", "objstore", "timers", "internal/clock"},
 	"internal/coord":      {"checkpoint", "objstore", "internal/clock"}, // never internal/worker or objstate
 	"objstate/segment":    {"arrow/uncleared"},
 	"objstate":            {"objstate/segment", "timers", "objstore", "arrow"},

@@ -3,6 +3,8 @@ package sim
 import (
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // mutation switches off a rule, or a set of rules that cover each other. The named scenario must
@@ -93,7 +95,7 @@ func TestMutations(t *testing.T) {
 // package documentation. If one of them begins to matter, this test fails.
 func TestRulesThatOthersCover(t *testing.T) {
 	rules, n := without(NoSince, NoAskedUnder, NoCutID, NoRun), int64(300)
-	if testing.Short() {
+	if !tier.IsFull() {
 		n = 30
 	}
 	for seed := range n {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
@@ -42,7 +44,7 @@ var wanted = []string{
 
 func TestSeeds(t *testing.T) {
 	n := 1200
-	if testing.Short() {
+	if !tier.IsFull() {
 		n = 250
 	}
 	runSeeds(t, n, Steady, wanted)
