@@ -149,7 +149,8 @@ func InWindow(w Window) JoinOption {
 	}
 }
 
-// KeepFor drops rows of a join that are older than d, by event time. They find no matches any more.
+// KeepFor drops the rows of a join after d, by event time. Rows that are more than d apart never match.
+// Unlike with Within, an outer join emits an unmatched row at once, and retracts it if a match arrives.
 func KeepFor(d time.Duration) JoinOption {
 	return func(j *Job, n *plan.Node) { n.Join.Keep = j.positive(n, "KeepFor", d) }
 }

@@ -218,7 +218,7 @@ func (f *Frozen) period(p *part, k int, dead event.Time, fr *Frame, i int) (b Pe
 	if p.Earliest != nil {
 		reference = dead
 	}
-	if reference == event.NoTime {
+	if reference == event.NoTime || reference == event.EndOfTime {
 		reference = event.Time(slices.Min(fr.times))
 	}
 	b = periodOf(t, reference, p.Base, p.live[k])

@@ -49,6 +49,19 @@ func (k *Keys) TimedEntries(spec Spec, width, lateness event.Time) *TimedEntries
 	return t
 }
 
+// OutliveInput keeps the stored rows at the end of the input, for a later run that finds more input.
+// The caller must not advance the table to event.EndOfTime. If that run resumes at a lower watermark,
+// rows that had expired may reappear.
+func (t *TimedEntries) OutliveInput() {
+	before := t.h.p.Before
+	t.h.p.Before = func(low event.Time) event.Time {
+		if low == event.EndOfTime {
+			return event.NoTime
+		}
+		return before(low)
+	}
+}
+
 // begin is called at the first use of the keys. If they are complete, all rows are in memory.
 func (t *TimedEntries) begin() {
 	if t.reached = event.EndOfTime; t.k.partial {

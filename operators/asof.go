@@ -22,6 +22,9 @@ type asOf struct {
 	order  *rowOrder  // of rows of equal time
 	age    event.Time // -1: no limit
 	key    []int      // columns of the key in the second input
+	// reached is the time up to which results are final or matches may have expired. closed is its
+	// value when earlier input ended, or event.NoTime.
+	reached, closed event.Time
 
 	due     dueRows
 	columns pairColumns
@@ -61,6 +64,7 @@ func newAsOf(n *Node, lane Lane) (Operator, error) {
 	}
 	a := &asOf{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), age: p.age(),
 		key: columnsAt(n.In[1].Columns, n.In[1].Key)}
+	a.reached, a.closed = event.NoTime+1, lane.closed() // an end counts even if the first input was empty
 	t := p.asOfTables(n)
 	for i, table := range []joinTable{t.left, t.right} {
 		if a.inputs[i], err = a.open(table, true, 0); err != nil {
@@ -72,6 +76,9 @@ func newAsOf(n *Node, lane Lane) (Operator, error) {
 	}
 	if a.latest, err = a.open(t.latest, a.age >= 0, a.age); err != nil {
 		return nil, err
+	}
+	if a.latest.timed != nil {
+		a.latest.timed.OutliveInput()
 	}
 	a.order = newRowOrder(nil, t.right.rows, -1, false)
 	a.due.columns = batch.NewBuilder(arrow.NewSchema(p.sides[0].fields, nil))
@@ -120,9 +127,12 @@ func (a *asOf) Batch(in int, b *batch.Batch, out Collector) error {
 			continue // nothing is equal to null
 		}
 		at := event.Time(b.Times[row]) + 1 // when the watermark has passed the row
-		if at <= objstate.GoneAt(a.low, 0) {
+		if at <= objstate.GoneAt(a.low, 0) || a.closed != event.NoTime && a.behindEnd(in, slot, at-1) {
 			late = append(late, row)
 			continue
+		}
+		if in == 0 {
+			a.reached = max(a.reached, at-1)
 		}
 		rows, entries = append(rows, row), append(entries, to.timed.Add(slot, at))
 	}
@@ -138,6 +148,23 @@ func (a *asOf) Batch(in int, b *batch.Batch, out Collector) error {
 	b.Retain()
 	return out.Late(batch.Select(b, late))
 }
+
+// behindEnd reports whether a row is late because earlier input has ended. That end emitted all rows
+// of the first input, and discarded all rows of the second one except the latest of each key.
+func (a *asOf) behindEnd(in int, slot uint32, at event.Time) bool {
+	kept := event.NoTime
+	if e := a.latest.entries.First(slot); e != objstate.NoSlot {
+		kept = a.timeOfLatest(e)
+	}
+	if in == 1 {
+		return at <= max(a.closed, kept)
+	}
+	mayHaveExpired := a.age >= 0 && at <= a.closed && shifted(kept, a.age) <= a.closed
+	return at < kept || mayHaveExpired
+}
+
+// Latest implements Closer.
+func (a *asOf) Latest() event.Time { return a.reached }
 
 // Watermark implements Operator. The order matters: rows of the first input need the earlier ones of the
 // second, of which only the latest remains afterwards.
@@ -163,7 +190,8 @@ func (a *asOf) Watermark(low event.Time, out Collector) error {
 			return nil
 		})
 	}
-	if err == nil && a.latest.timed != nil {
+	if err == nil && a.latest.timed != nil && low != event.EndOfTime {
+		a.reached = max(a.reached, low-1)
 		err = a.latest.timed.Advance(low, func(uint32, uint32) error { return nil })
 	}
 	return err

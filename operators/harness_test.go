@@ -161,14 +161,14 @@ func plainValue(c arrow.Array, i int) any {
 
 // recorder is a Collector that keeps the output of an operator.
 type recorder struct {
-	t        testing.TB
-	rows     []plainRow
-	late     []plainRow
-	dead     []plainRow
-	reasons  []string
-	deadKeys []string // key bytes, time and reason
-	dropped  int
-	lateSums int64
+	t           testing.TB
+	rows        []plainRow
+	late        []plainRow
+	dead        []plainRow
+	reasons     []string
+	deadKeys    []string // key bytes, time and reason
+	dropped     int
+	countedLate int64
 }
 
 func (r *recorder) read(b *batch.Batch) (out []plainRow) {
@@ -222,7 +222,7 @@ func (r *recorder) DeadKey(key []byte, at event.Time, reason string) error {
 	return nil
 }
 
-func (r *recorder) LateSums(rows int64) { r.lateSums += rows }
+func (r *recorder) CountLate(rows int64) { r.countedLate += rows }
 
 func (r *recorder) Dropped(timers int) { r.dropped += timers }
 

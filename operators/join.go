@@ -25,20 +25,23 @@ type join struct {
 	condition *kernel.Program // nil: equal keys are enough
 	tests     *pairTests      // the same condition, if it only compares numbers
 	emitter   *pairEmitter
+	closed    event.Time // see Lane.Closed
+	latest    event.Time // see Closer
 
 	// The current batch.
-	in     int
-	b      *batch.Batch
-	slots  []uint32
-	visits []visit
-	tries  []pair   // to be tested with the condition
-	ready  []pair   // to be emitted
-	gone   []uint32 // stored rows of the other input that no later row needs
-	late   []int32
-	logs   bool     // its rows go to the log
-	logged []int32  // these rows
-	serial uint32   // number of the batch
-	seen   []uint32 // by slot of a unique key: the last batch with a row of it
+	in      int
+	b       *batch.Batch
+	slots   []uint32
+	visits  []visit
+	tries   []pair   // to be tested with the condition
+	ready   []pair   // to be emitted
+	gone    []uint32 // stored rows of the other input that no later row needs
+	late    []int32
+	retried bool     // its rows come from the log, so they have been checked for lateness
+	logs    bool     // its rows go to the log
+	logged  []int32  // these rows
+	serial  uint32   // number of the batch
+	seen    []uint32 // by slot of a unique key: the last batch with a row of it
 
 	rows, passed []int32 // scratch
 	stored       []uint32
@@ -85,6 +88,7 @@ func newJoin(n *Node, lane Lane) (Operator, error) {
 		return nil, err
 	}
 	j := &join{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), timed: n.Out.Timed}
+	j.closed, j.latest = lane.closed(), event.NoTime
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
 			return nil, err
@@ -148,7 +152,7 @@ func (j *join) take(in int, b *batch.Batch, out Collector) error {
 	if err := j.visit(out); err != nil {
 		return err
 	}
-	bounded := j.spec.Window != nil || j.spec.Within != nil
+	bounded := j.spec.Window != nil || j.bounded
 	for v := range j.visits {
 		x := &j.visits[v]
 		if x.null {
@@ -175,6 +179,7 @@ func (j *join) take(in int, b *batch.Batch, out Collector) error {
 	if err := j.meet(out); err != nil {
 		return err
 	}
+	j.countMissed(out)
 	if err := j.settle(out); err != nil || len(j.late) == 0 {
 		return err
 	}
@@ -207,7 +212,7 @@ func (j *join) sign(row int32) int8 {
 }
 
 // visit lists the selected rows of the batch with their keys and the time until which they are kept. It
-// leaves out late rows: the rows that they should meet may have been dropped.
+// drops the rows that have already expired. For other late rows, see countMissed.
 func (j *join) visit(out Collector) error {
 	j.visits, j.late = j.visits[:0], nil
 	me, b := j.state[j.in], j.b
@@ -216,6 +221,7 @@ func (j *join) visit(out Collector) error {
 		until = batch.Int64s(b.Cols[me.until])
 	}
 	isNull, gone, e := nullKeys(b, me.key), objstate.GoneAt(j.low, 0), &me.expiry
+	horizon := j.horizon()
 	for k, slot := range j.slots {
 		row := int32(k)
 		if b.Sel != nil {
@@ -231,7 +237,7 @@ func (j *join) visit(out Collector) error {
 		at := event.Time(0)
 		switch {
 		case e.window:
-			j.visitWindows(row, slot, null)
+			j.visitWindows(row, slot, null, horizon, out)
 			continue
 		case e.timed:
 			at = event.Time(b.Times[row]) + e.after + 1
@@ -256,18 +262,20 @@ func (j *join) see(row int32, slot uint32, at event.Time, null bool) {
 	x.row, x.slot, x.at, x.null = row, slot, at, null
 }
 
-// visitWindows lists a row once for each of its windows that are still open.
-func (j *join) visitWindows(row int32, slot uint32, null bool) {
+// visitWindows lists a row once for each of its windows that end after the horizon.
+func (j *join) visitWindows(row int32, slot uint32, null bool, horizon event.Time, out Collector) {
 	size, slide := j.spec.Window.Size.Microseconds(), j.spec.Window.Slide.Microseconds()
 	n, t := len(j.visits), j.b.Times[row]
 	start := t - (t%slide+slide)%slide // of the last window
 	for end := start + slide; end <= start+size; end += slide {
-		if event.Time(end) > objstate.GoneAt(j.low, 0) {
+		if event.Time(end) > horizon {
 			j.see(row, slot, event.Time(end), null)
 		}
 	}
 	if len(j.visits) == n {
 		j.late = append(j.late, row)
+	} else if event.Time(start+slide) <= horizon {
+		out.CountLate(1)
 	}
 }
 
@@ -287,12 +295,12 @@ func (j *join) inReach(x *visit, e uint32) bool {
 	switch {
 	case j.spec.Window != nil:
 		return other.expires.Time(e) == x.at
-	case j.spec.Within != nil:
+	case j.bounded:
 		after := other.timeOf(e) - event.Time(j.b.Times[x.row]) // from this row to the other
 		if j.in == 1 {
 			after = -after
 		}
-		return after >= -j.state[1].expiry.after && after <= j.state[0].expiry.after
+		return after >= -j.reach[1] && after <= j.reach[0]
 	}
 	return true
 }

@@ -142,11 +142,9 @@ func (g *joinRig) batch(in int) {
 		at := &g.present[in]
 		if g.node.In[in].Changelog && len(*at) > 0 && g.r.IntN(3) == 0 {
 			i := g.r.IntN(len(*at))
-			if event.Time((*at)[i].t) >= g.water {
-				rows, signs = append(rows, (*at)[i]), append(signs, -1)
-				*at = slices.Delete(*at, i, i+1)
-				continue
-			}
+			rows, signs = append(rows, (*at)[i]), append(signs, -1) // however old it is
+			*at = slices.Delete(*at, i, i+1)
+			continue
 		}
 		x := joinRow{k: g.r.Int64N(4), v: g.r.Int64N(3), t: max(0, int64(g.water)) + g.r.Int64N(12)*joinUnit}
 		if g.node.In[in].Unique != nil {
@@ -215,7 +213,7 @@ func (g *joinRig) want(yield func(row string)) {
 		for k, b := range g.present[1] {
 			d := b.t - a.t
 			if a.k != b.k || a.k == nullKey || s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds()) ||
-				s.Where != nil && !meet(*s.Where, a, b) {
+				s.Keep > 0 && max(d, -d) > s.Keep.Microseconds() || s.Where != nil && !meet(*s.Where, a, b) {
 				continue
 			}
 			for _, end := range ends(a) {
@@ -340,7 +338,11 @@ func (g *joinRig) DeadKey([]byte, event.Time, string) error { return nil }
 // Dropped implements Collector.
 func (g *joinRig) Dropped(int) {}
 
-func (g *joinRig) LateSums(int64) {}
+func (g *joinRig) CountLate(rows int64) {
+	if rows > 0 {
+		g.t.Errorf("%d rows count as late, but none is behind the watermark", rows)
+	}
+}
 
 // randomJoin returns a random join of two inputs, each with random traits.
 func randomJoin(r *rand.Rand) (*plan.Node, [2]RowType) {
@@ -349,7 +351,11 @@ func randomJoin(r *rand.Rand) (*plan.Node, [2]RowType) {
 	in := RowType{Columns: joinSchema([]arrow.DataType{int64Type, arrow.BinaryTypes.String, arrow.BinaryTypes.Binary}[r.IntN(3)]), Timed: true, Key: []string{"k"}}
 	in.All, in.Time = in.Names(), []string{"t"}
 	both := [2]RowType{in, in}
-	switch r.IntN(4) {
+	switch r.IntN(6) {
+	case 2:
+		s.Keep = time.Duration(1+r.IntN(6)) * time.Second
+	case 3:
+		s.Within = &plan.Bounds{Before: -2 * time.Second, After: 6 * time.Second}
 	case 0:
 		s.Within = &plan.Bounds{Before: time.Duration(r.IntN(5)) * time.Second, After: time.Duration(r.IntN(9)) * time.Second}
 	case 1:
@@ -372,7 +378,7 @@ func randomJoin(r *rand.Rand) (*plan.Node, [2]RowType) {
 	for i := range both {
 		switch r.IntN(4) {
 		case 0:
-			both[i].Changelog = true
+			both[i].Changelog = s.Window == nil && s.Keep == 0
 		case 1:
 			if s.Window == nil {
 				both[i].Unique = [][]string{{"k"}}

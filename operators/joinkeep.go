@@ -25,6 +25,10 @@ type joinPlan struct {
 	// waits reports that a row without a match is emitted when no match can come any more. Otherwise it is
 	// emitted at once, and retracted when a match comes.
 	waits bool
+	// bounded reports that the event times of a pair must be close. reach then holds, by input, how
+	// much later than a row its partner may be.
+	bounded bool
+	reach   [2]event.Time
 }
 
 // joinSide says which rows of an input are kept, and for how long.
@@ -69,6 +73,9 @@ func planJoin(n *plan.Node, in []RowType) (*joinPlan, error) {
 	if (s.Within != nil || s.Window != nil || s.Keep > 0) && !timed {
 		return nil, errors.New("a join by time needs inputs with an event time: " + nameEventTime)
 	}
+	if err := j.bound(); err != nil {
+		return nil, err
+	}
 	alone := map[plan.JoinKind][2]bool{
 		plan.LeftJoin: {true, false}, plan.RightJoin: {false, true}, plan.FullJoin: {true, true}, plan.AntiJoin: {true, false},
 	}[s.How]
@@ -101,6 +108,25 @@ func planJoin(n *plan.Node, in []RowType) (*joinPlan, error) {
 		j.waits = j.waits && (!alone[i] || j.sides[i].expiry.ends())
 	}
 	return j, nil
+}
+
+// bound sets the limits on the event times of a pair. It refuses the options that need rows to expire
+// if an input is a changelog.
+func (j *joinPlan) bound() error {
+	s := j.spec
+	for i, in := range j.names.in {
+		if in.Changelog && (s.Window != nil || s.Keep > 0) {
+			return fmt.Errorf("rows of %q can be updated or deleted at any time, but window and keep discard old rows: "+
+				"use within (Within in Go), which keeps all rows of such an input, or remove the option", s.Names[i])
+		}
+	}
+	after, before := s.Keep, s.Keep
+	if s.Within != nil {
+		after, before = s.Within.After, s.Within.Before
+	}
+	j.bounded = s.Within != nil || s.Keep > 0
+	j.reach = [2]event.Time{event.Time(after.Microseconds()), event.Time(before.Microseconds())}
+	return nil
 }
 
 // side decides which rows of input i are kept, and for how long.
@@ -136,12 +162,14 @@ func (j *joinPlan) side(i int, alone bool) {
 // passed that time.
 func (j *joinPlan) expiry(i int) expiry {
 	switch s := j.spec; {
+	case j.names.in[0].Changelog || j.names.in[1].Changelog:
+		// A retraction carries the time of the old row, however far the watermark has advanced. It must
+		// find that row and all of its partners.
+		return expiry{}
 	case s.Window != nil:
 		return expiry{window: true}
-	case s.Within != nil:
-		return expiry{timed: true, after: event.Time([]time.Duration{s.Within.After, s.Within.Before}[i].Microseconds())}
-	case s.Keep > 0:
-		return expiry{timed: true, after: event.Time(s.Keep.Microseconds())}
+	case j.bounded: // with a negative reach, a row would expire before it arrives
+		return expiry{timed: true, after: max(0, j.reach[i])}
 	case s.Where == nil || !j.names.in[0].Timed || !j.names.in[1].Timed:
 		return expiry{}
 	}

@@ -125,6 +125,8 @@ func (l *joinLog) ask(keys *objstate.Keys, b *batch.Batch) {
 // retry takes all rows again, after a batch of the other input has been stored.
 func (l *joinLog) retry(j *join, out Collector) error {
 	in := slices.Index(j.state[:], l.s)
+	j.retried = true
+	defer func() { j.retried = false }()
 	for _, x := range l.batches {
 		x.Retain()
 		b := batch.Select(x.Batch, l.live(x, l.low))

@@ -24,6 +24,7 @@ type keepFirst struct {
 	order  *rowOrder
 	wait   *objstate.TimedEntries // rows that the watermark has not passed
 	low    event.Time
+	swept  event.Time // the highest watermark by which keys were forgotten, even before the input ended
 	out    *signedRows
 	sel    []int32
 	now    []int32 // rows of the batch that are emitted at once
@@ -65,6 +66,7 @@ func newKeepFirst(n *Node, lane Lane) *keepFirst {
 		timed:  n.In[0].Timed,
 		keys:   lane.Store.Keys(),
 		low:    lane.Store.Watermark(),
+		swept:  lane.closed(),
 		out:    newSignedRows(n.Out),
 	}
 	values := objstate.Spec{Name: n.Spec.Name, Schema: firstColumns(f.within)}
@@ -104,16 +106,19 @@ func (f *keepFirst) Batch(_ int, b *batch.Batch, out Collector) error {
 		}
 		switch {
 		case f.repeats(slot, at):
+			if at < f.keys.Cols[0].Ints[slot] { // in time, it might have been emitted instead
+				f.late = append(f.late, row)
+			}
 		case !f.timed:
 			f.emitted(slot, at)
 			f.now = append(f.now, row)
+		case f.within > 0 && shifted(event.Time(at), f.within) < max(f.low, f.swept):
+			f.late = append(f.late, row)
 		case event.Time(at) >= f.low:
 			f.hold(slot, row, at)
-		case f.within == 0 || event.Time(at) >= f.low-f.within:
+		default:
 			f.emitted(slot, at)
 			f.now = append(f.now, row)
-		default:
-			f.late = append(f.late, row)
 		}
 	}
 	if len(f.late) > 0 {
@@ -187,9 +192,13 @@ func (f *keepFirst) Watermark(low event.Time, out Collector) error {
 		return err
 	}
 	if f.within > 0 && low != event.EndOfTime {
+		f.swept = max(f.swept, low)
 		f.keys.Sweep(0, sweepSlots, func(slot uint32) bool {
 			return low-event.Time(f.keys.Cols[0].Ints[slot]) >= f.memory()
 		})
 	}
 	return f.out.flush(out)
 }
+
+// Latest implements Closer.
+func (f *keepFirst) Latest() event.Time { return f.swept }

@@ -18,6 +18,8 @@ type keepLast struct {
 	rows   *storedRows
 	order  *rowOrder
 	low    event.Time
+	closed event.Time // rows up to this time may belong to a run that the end of earlier input closed
+	latest event.Time // see Closer
 	out    *signedRows
 
 	held   rounds[*runsRound]
@@ -57,6 +59,7 @@ func newKeepLast(n *Node, lane Lane) *keepLast {
 		low:    lane.Store.Watermark(),
 		out:    newSignedRows(n.Out),
 	}
+	l.closed, l.latest = shifted(lane.closed(), l.within), event.NoTime
 	table := l.rows.spec(n.Spec.Name, runColumn, timeColumn)
 	l.runs = l.keys.TimedEntries(table, max(1, l.within/8), 0)
 	l.order = newRowOrder(nil, l.rows, lastOfRun, true)
@@ -84,7 +87,7 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out Collector) error {
 		if int(slot) >= len(l.places) {
 			l.places = resized(l.places, int(slot)+1+int(slot)/2)
 		}
-		l.add(slot, l.sel[k], b.Times[l.sel[k]])
+		l.add(slot, l.sel[k], b.Times[l.sel[k]], out)
 	}
 	if len(l.late) > 0 {
 		b.Retain()
@@ -100,14 +103,20 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out Collector) error {
 }
 
 // add adds a row to its run, which may unite two.
-func (l *keepLast) add(slot uint32, row int32, at int64) {
+func (l *keepLast) add(slot uint32, row int32, at int64, out Collector) {
 	run, before := l.near(slot, at)
 	due := min(event.Time(at), lastDue-1-l.within) + l.within + 1
+	if run == objstate.NoSlot && due <= objstate.GoneAt(l.low, 0) {
+		l.late = append(l.late, row)
+		return
+	}
+	// A late row that starts a run, or moves its start, might have continued an expired run.
+	if t := event.Time(at); (t < l.low || t <= l.closed) && before == objstate.NoSlot &&
+		(run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
+		out.CountLate(1)
+	}
+	l.latest = max(l.latest, event.Time(at))
 	if run == objstate.NoSlot {
-		if due <= objstate.GoneAt(l.low, 0) {
-			l.late = append(l.late, row)
-			return
-		}
 		l.note(slot)
 		run = l.runs.Put(slot, due, nil)
 		l.runs.Cols[firstOfRun].Ints[run] = at
@@ -130,6 +139,9 @@ func (l *keepLast) add(slot uint32, row int32, at int64) {
 		l.runs.Cols[firstOfRun].Ints[run] = first
 	}
 }
+
+// Latest implements Closer.
+func (l *keepLast) Latest() event.Time { return l.latest }
 
 // set stores the last row of a run.
 func (l *keepLast) set(run uint32, row int32, at int64) {

@@ -23,7 +23,8 @@ func (windowKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 		return RowType{}, errors.New("windows need an event time: " + nameEventTime)
 	}
 	if err := rows.appendOnly(); err != nil {
-		return RowType{}, err
+		return RowType{}, fmt.Errorf("%w. To group changing rows by time, remove the window and add a column such as "+
+			"date_trunc('hour', COLUMN) to the key", err)
 	}
 	results, reads, err := aggregateFields(n.Window.Aggs, rows)
 	for _, a := range n.Window.Aggs {

@@ -24,3 +24,19 @@ type Lane struct {
 	// rows are looked up. The context ends when the lane has to stop.
 	Outside func(f func(context.Context, connector.Env) error) error
 }
+
+// closed returns Closed, or event.NoTime if the input has never ended.
+func (l Lane) closed() event.Time {
+	if l.Closed == nil {
+		return event.NoTime
+	}
+	return *l.Closed
+}
+
+// shifted returns t + d for d >= 0. It saturates at event.EndOfTime, and event.NoTime stays unchanged.
+func shifted(t, d event.Time) event.Time {
+	if t == event.NoTime {
+		return t
+	}
+	return min(t, event.EndOfTime-d) + d
+}

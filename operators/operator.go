@@ -47,8 +47,8 @@ type EmitsBareRows interface {
 
 // Closer is implemented by operators whose state the end of input closes for good, such as windows.
 type Closer interface {
-	// Latest returns a time in the latest window that has had a row since the operator was opened, or
-	// event.NoTime. When the input goes on, it becomes Lane.Closed.
+	// Latest returns the latest event time that the state has covered since the operator was opened,
+	// or event.NoTime. If the input continues after its end, that time becomes Lane.Closed.
 	Latest() event.Time
 }
 
@@ -61,8 +61,9 @@ type Collector interface {
 	// one reference of b. The rows go to the node's late output if it has one; otherwise they are
 	// only counted.
 	Late(b *batch.Batch) error
-	// LateSums counts late rows that a PreAggregator has added up. There is none before a node with a late output.
-	LateSums(rows int64)
+	// CountLate counts late rows without sending them to the late output. They were either processed
+	// but may be missing from some results, or they arrived as partial aggregates.
+	CountLate(rows int64)
 	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the
 	// selection. The caller keeps its reference of b.
 	Dead(b *batch.Batch, i int, reason string) error

@@ -77,10 +77,10 @@ func TestSumsForRows(t *testing.T) {
 				}
 				at := fmt.Sprintf("%s, seed %d, step %d, %v", kind, seed, step, aggs)
 				same(t, at, lines(got.rows, true), lines(want.rows, true))
-				if int64(len(want.late)) != got.lateSums+int64(len(got.late)) {
-					t.Fatalf("%s: %d and %d late rows, want %d", at, got.lateSums, len(got.late), len(want.late))
+				if want.countedLate+int64(len(want.late)) != got.countedLate+int64(len(got.late)) {
+					t.Fatalf("%s: %d and %d late rows, want %d", at, got.countedLate, len(got.late), len(want.late))
 				}
-				late += got.lateSums
+				late += got.countedLate
 			}
 			if w.feed.open != 0 {
 				t.Fatalf("%s, seed %d: %d batches were not released", kind, seed, w.feed.open)

@@ -125,6 +125,9 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out Collector) error {
 	s.slots = s.keys.Slots(b.Hashes, b.Keys, b.Sel, s.slots)
 	for k := s.extend(b, 0); k < len(s.slots); k = s.extend(b, k+1) {
 		row, slot := rowOf(b, k), s.slots[k]
+		if s.mayMissSession(slot, b.Times[row]) {
+			out.CountLate(1)
+		}
 		if s.join(row, slot, b.Times[row]) {
 			continue
 		}
@@ -144,6 +147,20 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out Collector) error {
 	}
 	b.Retain()
 	return out.Late(batch.Select(b, s.late))
+}
+
+// mayMissSession reports whether a row is accepted although it might have continued a session that
+// has expired. That requires it to start a session, or to move the start of one.
+func (s *sessions) mayMissSession(slot uint32, t int64) bool {
+	at := event.Time(t)
+	if t > s.farthest() || at <= s.closed || at+s.lateness >= s.low && at > shifted(s.closed, s.gap) {
+		return false
+	}
+	near, n := s.near(slot, t)
+	if n == 0 {
+		return at+s.gap+s.lateness >= s.low // otherwise place drops it
+	}
+	return t < s.open.Cols[s.first].Ints[near[n-1]]
 }
 
 // rowOf returns selected row k of a batch.

@@ -113,6 +113,7 @@ func (w *window) Batch(_ int, b *batch.Batch, out Collector) error {
 	w.refired = nil
 	w.panes.begin()
 	w.divide(b)
+	w.countPartlyLate(nil, out)
 	if err := w.add(b, out); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func (d *discard) Emit(b *batch.Batch) error {
 func (d *discard) Late(b *batch.Batch) error                { return d.Emit(b) }
 func (d *discard) Dead(*batch.Batch, int, string) error     { panic("a row was given up") }
 func (d *discard) DeadKey([]byte, event.Time, string) error { panic("unexpected dead timer") }
-func (d *discard) LateSums(int64)                           {}
+func (d *discard) CountLate(int64)                          {}
 func (d *discard) Dropped(int)                              {}
 
 const (

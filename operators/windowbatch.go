@@ -22,6 +22,7 @@ type windowBatch struct {
 	in      []int32 // by row: its cell
 	late    []int32
 	cells   timeNumbers
+	partial []int32   // cells with both open and closed windows, in ascending order
 	windows [][]int32 // by cell: its open windows, as numbers of targets
 	ends    timeNumbers
 	targets []target // by number of an end
@@ -49,7 +50,7 @@ func (w *window) divide(b *batch.Batch) {
 	w.cells.reset()
 	w.ends.reset()
 	w.rows, w.in, w.late, w.targets = w.rows[:0], w.in[:0], w.late[:0], w.targets[:0]
-	w.single = true
+	w.single, w.partial = true, w.partial[:0]
 	last := math.MaxInt64 - w.size - w.slide // the end of a later row's window would overflow
 	rows := w.all.of(b)
 	if w.near = w.divideNear(b.Times, rows, last); w.near {
@@ -100,8 +101,29 @@ func (w *window) open(cell int, from int64) {
 	w.windows[cell] = of
 	if len(of) > 0 {
 		w.latest = max(w.latest, event.Time(from))
+		if w.targets[of[0]].end > event.Time(from+w.slide) {
+			w.partial = append(w.partial, int32(cell))
+		}
 	}
 	w.single = w.single && len(of) < 2
+}
+
+// countPartlyLate counts the rows that missed some of their windows. For partial aggregates, weights
+// holds the number of rows in each; otherwise it is nil.
+func (w *window) countPartlyLate(weights []int64, out Collector) {
+	if len(w.partial) == 0 {
+		return
+	}
+	late := int64(0)
+	for k, row := range w.rows {
+		switch _, partial := slices.BinarySearch(w.partial, w.in[k]); {
+		case partial && weights != nil:
+			late += weights[row]
+		case partial:
+			late++
+		}
+	}
+	out.CountLate(late)
 }
 
 // lastEnd returns the end of the last window that contains a cell.

@@ -11,8 +11,9 @@ func (w *window) merge(b *batch.Batch, out Collector) error {
 	w.refired = nil
 	w.panes.beginSums()
 	w.divide(b)
-	w.deal(b)
 	from := columnsOfSums(b)
+	w.countPartlyLate(from[len(from)-1].Ints, out)
+	w.deal(b)
 	if err := w.mergeChecked(b, from, out); err != nil {
 		return err
 	}
@@ -26,7 +27,7 @@ func (w *window) merge(b *batch.Batch, out Collector) error {
 	for _, row := range w.late {
 		late += from[len(from)-1].Ints[row]
 	}
-	out.LateSums(late)
+	out.CountLate(late)
 	return w.refire(out)
 }
 

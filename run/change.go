@@ -57,6 +57,23 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 	return graph, root, nil
 }
 
+// joinsKeepLonger reports whether an earlier version expired rows of a join that this version keeps,
+// such as those of a changelog. The plan is unchanged then, but the join's state cannot be used.
+func joinsKeepLonger(old *pb.Root, graph *bind.Graph) bool {
+	tables, err := graph.Tables()
+	if err != nil || old.FinishedUs != 0 { // resumed reports the error
+		return false
+	}
+	for _, now := range tables {
+		i := slices.IndexFunc(old.Tables, func(t *pb.Table) bool { return t.Name == now.Name })
+		if i >= 0 && graph.Plan.Node(now.Operator).Join != nil &&
+			!slices.EqualFunc(old.Tables[i].Terms, now.Terms, func(a, b *pb.Term) bool { return a.Value == b.Value }) {
+			return true
+		}
+	}
+	return false
+}
+
 // mayChange returns an error if another process changed the graph while this one was a standby.
 // Otherwise the takeover would revert that change.
 func (r *localRun) mayChange(old *pb.Root) error {

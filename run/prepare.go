@@ -138,7 +138,7 @@ func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, 
 			return nil, nil, err
 		}
 	}
-	if unbound != nil || !graph.Matches(old) {
+	if unbound != nil || !graph.Matches(old) || joinsKeepLonger(old, graph) {
 		return r.changed(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {

@@ -79,8 +79,21 @@ func (d *daily) add(rows []measure) {
 			d.late++
 			continue
 		}
+		if d.partlyLate(m) {
+			d.late++
+		}
 		d.open = append(d.open, m)
 	}
+}
+
+// partlyLate reports whether an accepted row misses a closed window, or might have continued a closed
+// session.
+func (d *daily) partlyLate(m measure) bool {
+	if d.slide > 0 {
+		return m.At.Before(d.last(d.closed))
+	}
+	follows := slices.ContainsFunc(d.open, func(x measure) bool { return x.Meter == m.Meter && !x.At.After(m.At) })
+	return !follows && !m.At.After(d.closed.Add(d.size))
 }
 
 // last returns the end of the last window that contains t.

@@ -175,3 +175,118 @@ func TestShortRunsEndSingleFile(t *testing.T) {
 	j.untilIdle()
 	j.has(0, "1,50", "2,50")
 }
+
+// A row whose partner has expired is counted, and is not published as unmatched.
+func TestJoinCountsMissedMatches(t *testing.T) {
+	for _, how := range []string{"inner", "left", "right", "full", "semi", "anti"} {
+		for name, bound := range map[string]string{
+			"within": "within: 1h",
+			"keep":   "keep: 1h",
+			"where":  "where: a.at <= b.at",
+			"window": "window: {tumbling: 1h}",
+		} {
+			t.Run(how+"/"+name, func(t *testing.T) {
+				j := newCSVJob(t, fmt.Sprintf("p: {join: [a, b], type: %s, on: k, %s, select: {x: a.v}}", how, bound),
+					"r: {from: p, filter: x = 1}").timed("a", "b")
+				j.add("a", "11:10,y,0")
+				j.add("b", "10:05,x,2", "11:10,y,0")
+				j.untilIdle()
+				j.add("a", "10:30,x,1", "15:00,y,0")
+				j.add("b", "15:00,y,0")
+				j.untilIdle()
+				j.has(1)
+			})
+		}
+	}
+}
+
+// The second run brings one row that may have belonged to state which has expired.
+func TestRowsBehindExpiredStateAreLate(t *testing.T) {
+	const count = "key_by: k, aggregate: {n: count()}, "
+	for name, operator := range map[string]string{
+		"hopping":    count + "window: {hopping: 2h, every: 1h}",
+		"cumulating": count + "window: {cumulating: 24h, every: 1h}",
+		"session":    count + "window: {session: 1h}",
+		"keep last":  "dedupe: {by: [k], keep: last, within: 1h}",
+		"keep first": "dedupe: {by: [v]}",
+	} {
+		for _, first := range []string{"--until-idle", "--until-idle=false"} {
+			t.Run(name+first, func(t *testing.T) {
+				j := newCSVJob(t, "r: {from: a, "+operator+"}").timed("a")
+				j.add("a", "10:00,x,0", "11:00,y,1", "11:10,y,1")
+				j.exits(exitDone, first)
+				j.add("a", "10:30,x,1")
+				j.untilIdle()
+				j.says("1 row came too late")
+			})
+		}
+	}
+}
+
+func TestJoinAfterEndOfInput(t *testing.T) {
+	for _, bound := range []string{"within: 1h", "keep: 1h", "window: {tumbling: 1h}"} {
+		t.Run(bound[:4], func(t *testing.T) {
+			j := newCSVJob(t, "r: {join: [a, b], on: k, "+bound+", "+selectPair+"}").timed("a", "b")
+			j.add("a", "10:00,x,1")
+			j.add("b", "10:00,other,0")
+			j.exits(exitDone)
+			j.add("a", "12:00,x,3")
+			j.add("b", "10:10,x,2", "12:10,x,4")
+			j.exits(exitDone)
+			j.has(1, "3,4")
+		})
+	}
+}
+
+func TestAsOfJoinAfterEndOfInput(t *testing.T) {
+	for name, bound := range map[string]string{"within": "within: 1h, ", "unbounded": ""} {
+		t.Run(name, func(t *testing.T) {
+			j := newCSVJob(t, "r: {join: [a, b], type: left asof, on: k, "+bound+selectPair+"}").timed("a", "b")
+			j.add("a", "10:01,x,1")
+			j.add("b", "10:00,x,50", "10:00,y,60", "10:30,y,70")
+			j.exits(exitDone)
+			j.add("a", "10:10,x,2")
+			j.exits(exitDone)
+			j.has(0, "1,50", "2,50")
+			j.add("a", "10:20,y,3", "10:40,y,4") // the first one needs a price that has been replaced
+			j.exits(exitDone)
+			j.has(1, "1,50", "2,50", "4,70")
+		})
+	}
+}
+
+// The retractions of an outer join carry event times far behind the watermark.
+func TestOperatorsOverOldRetractions(t *testing.T) {
+	const join = "join: [o, c], on: k, select: {x: x, y: y}, "
+	for i, c := range []struct{ operator, want string }{ // without a result, the job must be refused
+		{join + "within: 1h", "1,2"},
+		{join + "type: semi, within: 1h", "1,2"},
+		{join + "where: o.at <= c.at", "1,2"},
+		{"from: o, key_by: k, aggregate: {n: count(), y: last(y)}", "x,1,2"},
+		{join + "keep: 1h", ""},
+		{join + "window: {tumbling: 1h}", ""},
+		{join + "type: asof", ""},
+		{"from: o, key_by: k, window: {tumbling: 1h}, aggregate: {n: count()}", ""},
+		{"from: o, key_by: k, window: {session: 1h}, aggregate: {n: count()}", ""},
+		{"from: o, dedupe: {by: [k], within: 1h}", ""},
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			j := newCSVJob(t, "all: {join: [a, b], type: left, on: k, select: {k: a.k, at: a.at, x: a.v, y: b.v}}",
+				"o: {from: all, filter: x > 0}", "r: {"+c.operator+"}").timed("a", "b")
+			if strings.HasPrefix(c.operator, join) {
+				j.timed("c").add("c", "10:00,x,3", "13:00,r,0")
+			}
+			j.add("a", "10:00,x,1", "13:00,p,0")
+			j.add("b", "13:00,q,0")
+			if c.want == "" {
+				j.exits(exitUsage)
+				j.says(`"r": `)
+				return
+			}
+			j.untilIdle()
+			j.add("b", "10:30,x,2")
+			j.untilIdle()
+			j.has(0, c.want)
+		})
+	}
+}

@@ -107,4 +107,4 @@ func (c *collector) DeadKey(key []byte, _ event.Time, reason string) error {
 // Dropped implements operators.Collector.
 func (c *collector) Dropped(int) {}
 
-func (c *collector) LateSums(int64) {}
+func (c *collector) CountLate(int64) {}

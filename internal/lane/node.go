@@ -106,8 +106,8 @@ func (n *node) Late(b *batch.Batch) error {
 	return send(n.late, b)
 }
 
-// LateSums implements operators.Collector.
-func (n *node) LateSums(rows int64) { n.counts.late += rows }
+// CountLate implements operators.Collector.
+func (n *node) CountLate(rows int64) { n.counts.late += rows }
 
 // Dead implements operators.Collector.
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
