@@ -10,9 +10,11 @@ import (
 const allRows = "_all"
 
 // Aggregate computes the aggregates of all rows of the stream so far, such as their number. The result is a
-// single row, which changes while rows arrive: see Keyed.Aggregate.
+// single row, which changes while rows arrive: see Keyed.Aggregate. As in SQL, the row also exists if the
+// stream is empty: counts are then 0, and sums null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
 	out := s.whole(aggs).Aggregate(name, aggs...)
+	out.node.Aggregate.Global = true
 	return out.Select(resultsOf(out.node.Aggregate.Aggs)...)
 }
 

@@ -177,6 +177,16 @@ func (s *Store) register(spec Spec, p Part) handle {
 // InUse reports whether an operator has added any state to the store.
 func (s *Store) InUse() bool { return len(s.parts)+len(s.keys) > 0 }
 
+// Owns reports whether the key with this hash belongs to one of the store's partitions.
+func (s *Store) Owns(hash uint64) bool {
+	return slices.ContainsFunc(s.o.Ranges, func(r rowkey.Range) bool { return r.Contains(rowkey.Hash32(hash)) })
+}
+
+// HasSegments reports whether any table has committed segments. It reads nothing from the bucket.
+func (s *Store) HasSegments() bool {
+	return slices.ContainsFunc(s.parts, func(p *part) bool { return len(s.o.Refs().Of(p.Name)) > 0 })
+}
+
 // Specs returns the specs of all parts.
 func (s *Store) Specs() []Spec {
 	out := make([]Spec, len(s.parts))

@@ -40,6 +40,9 @@ func newRunning(n *Node, lane Lane) (Operator, error) {
 		}
 	}
 	r.changed, err = newChangedGroups(n, r)
+	if err == nil && n.Spec.Aggregate.Global {
+		return newGlobalAggregate(r, lane.Store), nil
+	}
 	return r, err
 }
 

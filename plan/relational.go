@@ -70,6 +70,9 @@ type TopSpec struct {
 // AggregateSpec describes a grouped aggregation without windows.
 type AggregateSpec struct {
 	Aggs []Agg `json:"aggs"`
+	// Global states that the key is the int64 constant 0, and that its result exists even without rows.
+	// It does not affect the format of the state, so checkpoints and fingerprints leave it out.
+	Global bool `json:"-"`
 }
 
 // OverSpec adds aggregates over the rows of the same key up to each row.
