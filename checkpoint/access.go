@@ -69,6 +69,24 @@ func References(root *pb.Root) iter.Seq2[*pb.Partition, *pb.Reference] {
 	}
 }
 
+// segments iterates over the references of all partitions and outputs.
+func segments(root *pb.Root) iter.Seq[*pb.Reference] {
+	return func(yield func(*pb.Reference) bool) {
+		for _, r := range References(root) {
+			if !yield(r) {
+				return
+			}
+		}
+		for _, o := range root.Outputs {
+			for _, r := range o.Result {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Sections iterates over the sections of all outputs, dead letters and archives.
 func Sections(root *pb.Root) iter.Seq[*pb.Section] {
 	return func(yield func(*pb.Section) bool) {

@@ -266,7 +266,7 @@ func eachObject(root *pb.Root, f func(*uint32)) {
 
 // eachLive calls f with a pointer to every index into root.Objects, except for those in pins.
 func eachLive(root *pb.Root, f func(*uint32)) {
-	for _, r := range References(root) {
+	for r := range segments(root) {
 		f(&r.Object)
 	}
 	for s := range Sections(root) {

@@ -232,7 +232,7 @@ func spansOf(root *pb.Root) []span {
 	add := func(object uint32, off, length int64, crc uint32) {
 		all = append(all, span{root.Objects[object].Key, off, length, crc})
 	}
-	for _, r := range References(root) {
+	for r := range segments(root) {
 		add(r.Object, r.Offset, r.Length, r.Crc)
 	}
 	for s := range Sections(root) {

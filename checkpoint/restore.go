@@ -56,6 +56,10 @@ func Restored(current, copied *pb.Root, pin *pb.Pin) (*pb.Root, Repeated, error)
 	root.Epoch = current.Epoch + 1
 	root.Floor = current.Floor
 	root.OldRuns, root.Swept = slices.Clone(current.OldRuns), current.Swept
+	root.Rewound = rewound(current, copied)
+	for _, t := range root.Tables { // the user may have chosen to keep other rows since
+		t.Exclusive = t.Exclusive && ResultOf(current, t.Name).GetExclusive()
+	}
 	rep := Repeated{Run: current.Run, Above: copied.Epoch, Cuts: slices.Clone(pin.Unfolded)}
 	for _, o := range root.Outputs {
 		if o.Closed {
@@ -111,6 +115,7 @@ func Cloned(copied *pb.Root, job, run string, now time.Time) (*pb.Root, error) {
 	root := withoutCommit(copied)
 	root.Job, root.Run, root.Plan, root.Term, root.StartedUs = job, run, b, 1, now.UnixMicro()
 	root.OldRuns, root.Swept, root.Cloned = nil, false, true
+	disown(root)
 	startGroups(root, 1)
 	return root, nil
 }

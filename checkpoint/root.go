@@ -21,11 +21,16 @@ import (
 //	3  a source has an archive, whose splits readers of format 2 would read again
 //	4  rows between groups have been added up, which readers of format 3 would take for rows
 //	5  the inputs of a stage have different watermarks, so readers of format 4 would repeat results;
-//	   or an archive has versions, or a split is set aside, which they would take for read
+//	   or an archive has versions, or a split is set aside, which they would take for read;
+//	   or a sink has a result table or a truncate, which they would ignore
 const Format = 5
 
 // formatOf returns the lowest format that suffices for a root.
 func formatOf(root *pb.Root) uint32 {
+	if slices.ContainsFunc(root.Outputs, Reconciles) ||
+		slices.ContainsFunc(root.Tables, func(t *pb.Table) bool { return t.Kind == ResultKind }) {
+		return 5
+	}
 	for _, src := range root.Sources {
 		if src.Archive.GetVersions() || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
 			return 5

@@ -204,7 +204,12 @@ func (s *sharer) sections() {
 			continue
 		}
 		c := shallow(o)
-		c.Sections = nil
+		c.Sections, c.Result = nil, nil
+		for _, r := range o.Result {
+			r = CopyReference(r)
+			r.Object = s.object(r.Object)
+			c.Result = append(c.Result, r)
+		}
 		for _, x := range o.Sections {
 			c.Sections = append(c.Sections, section(x))
 		}

@@ -142,6 +142,11 @@ func (v *validator) outputs() error {
 			return fmt.Errorf("output %v is listed twice", id)
 		}
 		seen[id] = true
+		for i, r := range o.Result {
+			if err := checkReference(v.root.Objects, 0, HashSpace, r); err != nil {
+				return fmt.Errorf("output %v: reference %d: %w", id, i, err)
+			}
+		}
 		for i, s := range o.Sections {
 			if err := checkSection(v.root.Objects, s); err != nil {
 				return fmt.Errorf("output %v: section %d: %w", id, i, err)

@@ -135,6 +135,14 @@ func CanTruncate(sink any) bool {
 	return ok && s.CanTruncate()
 }
 
+// Inspector is an UpsertSink that can tell whether its destination has rows. The engine asks at the
+// first start of a run, after Check. Unless the destination was empty then, the engine needs the
+// user's consent to truncate it.
+type Inspector interface {
+	// Empty reports whether the destination is certain to have no rows.
+	Empty(context.Context) (bool, error)
+}
+
 // Roller is a Sink that determines when an output is closed. The default is after 128 MiB, after
 // one minute, or at the end of input.
 type Roller interface {

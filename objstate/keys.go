@@ -23,6 +23,7 @@ type Keys struct {
 	beside  []Beside
 	content []int // columns of values that are not times of last use
 	cursors []int // by column: the slot swept last
+	blind   bool  // see WriteOnly
 	begun   bool
 	loose   []uint32 // slots that may have no state; tidy frees them
 	leaving []uint32 // slots without state whose deletion is not committed; may contain duplicates
@@ -61,6 +62,18 @@ func (k *Keys) Values(spec Spec) {
 	k.parts = append(k.parts, k.s.register(spec, (*valueRows)(k)))
 }
 
+// WriteOnly declares that the operator overwrites or deletes the values of every key that it passes
+// to Slots, and reads none. Stored rows are then never loaded, and committed ones leave memory.
+func (k *Keys) WriteOnly() {
+	k.blind = true
+	k.fill = func() {
+		for _, slot := range k.missing {
+			k.flags[slot] |= flagStored // it may be, so a delete needs a tombstone
+		}
+		k.filled()
+	}
+}
+
 // nullable returns the schema with only nullable columns.
 func nullable(s segment.Schema) segment.Schema {
 	s = slices.Clone(s)
@@ -85,7 +98,7 @@ func (k *Keys) begin() {
 		stored += h.stored(Period{})
 		rows += h.storedRows()
 	}
-	if stored > k.s.whole() || rows > wholeRows || k.s.bounded() && len(k.parts) > 0 {
+	if k.blind || stored > k.s.whole() || rows > wholeRows || k.s.bounded() && len(k.parts) > 0 {
 		k.partial = true
 	} else {
 		for _, h := range k.parts {
@@ -246,6 +259,9 @@ func (k *Keys) settle(committed uint64) {
 		k.drop(slot)
 		return true
 	})
+	if k.blind {
+		k.evict(k.index.size(), k.evictKey)
+	}
 }
 
 // memory implements managed.

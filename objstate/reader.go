@@ -38,6 +38,14 @@ func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) 
 	})
 }
 
+// Slice returns the newest rows, without deletes, whose hashes lie in [lo,end). It chooses end, at
+// most hi, so that the rows fit into memory.
+func (r *Reader) Slice(lo, hi uint64) (rows *segment.Rows, end uint64, err error) {
+	defer recoverStorage(&err)
+	end, rows = r.h.slice(lo, hi, event.NoTime)
+	return rows, end, nil
+}
+
 // recoverStorage turns the panic of a read that has failed into an error.
 func recoverStorage(err *error) {
 	switch v := recover().(type) {

@@ -134,16 +134,16 @@ func (r *localRun) claimant(old, root *pb.Root) claimant {
 
 // claim makes the run of root an owner of all its destinations, before its first commit. It shows
 // the user a list of all outputs that this start deletes, including those that --fresh deletes
-// after that commit, and asks for consent.
-func (r *localRun) claim(ctx context.Context, old, root *pb.Root) error {
+// after that commit, and those in doomed, and asks for consent.
+func (r *localRun) claim(ctx context.Context, old, root *pb.Root, doomed ...removal) error {
 	c := r.claimant(old, root)
 	var refused []error
-	var doomed []removal
 	if r.opt.Fresh && old != nil {
-		var err error
-		if doomed, err = r.published(ctx, old); err != nil {
+		files, err := r.published(ctx, old)
+		if err != nil {
 			return err
 		}
+		doomed = append(files, doomed...)
 	}
 	// Examine all destinations before changing any of them, so that nothing is deleted if one of them
 	// refuses the run or the user says no.

@@ -239,7 +239,11 @@ func (r *localRun) beginOnce(ctx context.Context) (*bind.Graph, *pb.Root, objsto
 		}
 	}
 	// Claim the destinations before the first commit, so that a refused run leaves nothing behind.
-	if err := r.claim(ctx, old, root); err != nil {
+	doomed, err := r.reconcile(ctx, graph, old, root)
+	if err == nil {
+		err = r.claim(ctx, old, root, doomed...)
+	}
+	if err != nil {
 		return nil, nil, "", r.result(old), err
 	}
 	if r.initial == nil {

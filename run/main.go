@@ -61,8 +61,8 @@ type flags struct {
 	Bucket         string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
 	As             string          `help:"Run the job under this name instead of its own. A clone needs it." placeholder:"JOB"`
 	Fresh          bool            `help:"Start a new run with empty state. This deletes the published output of earlier runs, after listing it and asking."`
-	Yes            bool            `help:"Do not ask before --fresh or --existing-output=replace deletes published output."`
-	ExistingOutput string          `help:"How to treat an output folder that belongs to another run or job: refuse to start, adopt it and publish beside its files, or replace its files." enum:"refuse,adopt,replace" default:"refuse"`
+	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output."`
+	ExistingOutput string          `help:"How to treat an output folder that belongs to another run or job: refuse to start, adopt it and publish beside its files, or replace its files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. Without this flag, they are listed and the job does not start."`
 	UntilIdle      bool            `help:"Read the input that there is, publish all final results, then stop. Windows that may get more rows stay open for the next run."`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`

@@ -58,7 +58,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		known, env.Notice = nil, r.opt.Notice
 	}
 	now, err := r.describe(ctx, env, known)
-	if err != nil && !(resume && old.FinishedUs != 0) {
+	if err != nil && (!resume || old.FinishedUs == 0 || r.mustReconcile(old)) {
 		return nil, nil, err
 	}
 	if resume && old.FinishedUs != 0 && err != nil {
@@ -303,11 +303,12 @@ func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]descr
 	if len(differs) > 0 {
 		return nil, r.cannotResume(differs, undoHelp)
 	}
-	if old.FinishedUs != 0 {
+	if old.FinishedUs != 0 && !r.mustReconcile(old) {
 		return nil, nil
 	}
 	// The new term in this root fences the process that ran the job before.
 	root := checkpoint.TakeOver(old)
+	root.FinishedUs = 0
 	plan, err := r.plan.Encode()
 	if err != nil {
 		return nil, err

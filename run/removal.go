@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
 )
@@ -15,14 +16,19 @@ import (
 // removal lists the outputs that a start deletes from one destination.
 type removal struct {
 	place   string
-	outputs []connector.Published
+	outputs []connector.Published // nil: all rows of a table or topic
 }
 
 // shownNames is the number of outputs that a message names.
 const shownNames = 3
 
 // String returns the place, number, size and first names of the outputs.
-func (r removal) String() string { return r.place + ": " + outputsText(r.outputs) }
+func (r removal) String() string {
+	if r.outputs == nil {
+		return r.place + ": all rows, whoever wrote them (--existing-output=adopt keeps them)"
+	}
+	return r.place + ": " + outputsText(r.outputs)
+}
 
 func outputsText(outputs []connector.Published) string {
 	var names []string
@@ -90,6 +96,11 @@ func (r *localRun) published(ctx context.Context, root *pb.Root) ([]removal, err
 // that this would delete. It is empty if there are none.
 func (r *localRun) freshDeletes(ctx context.Context, root *pb.Root) string {
 	doomed, err := r.published(ctx, root)
+	for _, n := range r.plan.Nodes {
+		if hasKey(n) && connector.CanTruncate(n.Impl) && checkpoint.RowsInto(root, n.Name) > 0 {
+			doomed = append(doomed, removal{place: placeOf(n)})
+		}
+	}
 	switch {
 	case err != nil:
 		return fmt.Sprintf(", which deletes the job's published output (it could not be listed: %v)", err)

@@ -225,9 +225,11 @@ type Root struct {
 	ListedUs int64  `protobuf:"varint,39,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"` // when the packs were last listed to find garbage
 	// Rows that may be retracted pass between stages, so all of the job belongs to one group. Commits would
 	// otherwise contain some changes without those that belong to them.
-	Together      bool         `protobuf:"varint,40,opt,name=together,proto3" json:"together,omitempty"`
-	Described     []*Described `protobuf:"bytes,41,rep,name=described,proto3" json:"described,omitempty"` // the plan's nodes, for people
-	History       *History     `protobuf:"bytes,42,opt,name=history,proto3" json:"history,omitempty"`
+	Together  bool         `protobuf:"varint,40,opt,name=together,proto3" json:"together,omitempty"`
+	Described []*Described `protobuf:"bytes,41,rep,name=described,proto3" json:"described,omitempty"` // the plan's nodes, for people
+	History   *History     `protobuf:"bytes,42,opt,name=history,proto3" json:"history,omitempty"`
+	// Sinks that have received rows which a restore has undone. The next start reconciles them.
+	Rewound       []string `protobuf:"bytes,60,rep,name=rewound,proto3" json:"rewound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -503,6 +505,13 @@ func (x *Root) GetDescribed() []*Described {
 func (x *Root) GetHistory() *History {
 	if x != nil {
 		return x.History
+	}
+	return nil
+}
+
+func (x *Root) GetRewound() []string {
+	if x != nil {
+		return x.Rewound
 	}
 	return nil
 }
@@ -948,6 +957,8 @@ type Table struct {
 	Needs     string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table, without which the rows mean nothing
 	// The inputs of the stage whose lowest watermark applies to the table. Empty: all of them.
 	Inputs        []uint32 `protobuf:"varint,50,rep,packed,name=inputs,proto3" json:"inputs,omitempty"`
+	Complete      bool     `protobuf:"varint,60,opt,name=complete,proto3" json:"complete,omitempty"`   // result tables only: it reflects every row that the sink has received
+	Exclusive     bool     `protobuf:"varint,61,opt,name=exclusive,proto3" json:"exclusive,omitempty"` // result tables only: the destination was empty when the table was
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1078,6 +1089,20 @@ func (x *Table) GetInputs() []uint32 {
 		return x.Inputs
 	}
 	return nil
+}
+
+func (x *Table) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *Table) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
 }
 
 // Term is an option that determines how the rows of a table must be interpreted.
@@ -2682,16 +2707,19 @@ func (x *Group) GetPastRows() int64 {
 // Output is an output of a committed sink. It is open while cuts add rows to it, and then closed
 // until it has been published.
 type Output struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
-	Range         string                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`    // the hash range of the lane that writes it
-	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // the committed cut that opened it
-	Schema        []byte                 `protobuf:"bytes,4,opt,name=schema,proto3" json:"schema,omitempty"`  // Arrow IPC schema message
-	Sections      []*Section             `protobuf:"bytes,5,rep,name=sections,proto3" json:"sections,omitempty"`
-	Closed        bool                   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`
-	OpenedUs      int64                  `protobuf:"varint,7,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
-	Group         uint32                 `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"`   // the group that publishes it
-	Layout        uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"` // of the root when it was opened
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sink     string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
+	Range    string                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`    // the hash range of the lane that writes it
+	Number   uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // the committed cut that opened it
+	Schema   []byte                 `protobuf:"bytes,4,opt,name=schema,proto3" json:"schema,omitempty"`  // Arrow IPC schema message
+	Sections []*Section             `protobuf:"bytes,5,rep,name=sections,proto3" json:"sections,omitempty"`
+	Closed   bool                   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`
+	OpenedUs int64                  `protobuf:"varint,7,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
+	Group    uint32                 `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"`   // the group that publishes it
+	Layout   uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"` // of the root when it was opened
+	// An output that reconciles a destination has these instead of sections.
+	Truncate      bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"` // it first deletes all rows
+	Result        []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`      // segments of the sink's result table, whose rows it writes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2787,6 +2815,20 @@ func (x *Output) GetLayout() uint64 {
 		return x.Layout
 	}
 	return 0
+}
+
+func (x *Output) GetTruncate() bool {
+	if x != nil {
+		return x.Truncate
+	}
+	return false
+}
+
+func (x *Output) GetResult() []*Reference {
+	if x != nil {
+		return x.Result
+	}
+	return nil
 }
 
 // Section is a byte range of a pack that holds an Arrow IPC stream of rows.
@@ -5572,7 +5614,8 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xf0\t\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x8a\n" +
+	"\n" +
 	"\x04Root\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -5611,7 +5654,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tlisted_us\x18' \x01(\x03R\blistedUs\x12\x1a\n" +
 	"\btogether\x18( \x01(\bR\btogether\x12<\n" +
 	"\tdescribed\x18) \x03(\v2\x1e.sabot.checkpoint.v1.DescribedR\tdescribed\x126\n" +
-	"\ahistory\x18* \x01(\v2\x1c.sabot.checkpoint.v1.HistoryR\ahistory\"\x95\x01\n" +
+	"\ahistory\x18* \x01(\v2\x1c.sabot.checkpoint.v1.HistoryR\ahistory\x12\x18\n" +
+	"\arewound\x18< \x03(\tR\arewound\"\x95\x01\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
@@ -5652,7 +5696,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tupload_us\x18\x06 \x01(\x03R\buploadUs\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x03R\x05bytes\x12\x1f\n" +
 	"\vuploaded_us\x18\b \x01(\x03R\n" +
-	"uploadedUs\"\xdc\x03\n" +
+	"uploadedUs\"\x96\x04\n" +
 	"\x05Table\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12\x12\n" +
@@ -5668,7 +5712,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tevolution\x18\v \x01(\x0e2\x1e.sabot.checkpoint.v1.EvolutionR\tevolution\x12\x14\n" +
 	"\x05label\x18\f \x01(\tR\x05label\x12\x14\n" +
 	"\x05needs\x18\r \x01(\tR\x05needs\x12\x16\n" +
-	"\x06inputs\x182 \x03(\rR\x06inputs\"0\n" +
+	"\x06inputs\x182 \x03(\rR\x06inputs\x12\x1a\n" +
+	"\bcomplete\x18< \x01(\bR\bcomplete\x12\x1c\n" +
+	"\texclusive\x18= \x01(\bR\texclusive\"0\n" +
 	"\x04Term\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"D\n" +
@@ -5820,7 +5866,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05since\x18\x06 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05ended\x18\a \x01(\bR\x05ended\x12\x16\n" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
-	"\tpast_rows\x18\t \x01(\x03R\bpastRows\"\xff\x01\n" +
+	"\tpast_rows\x18\t \x01(\x03R\bpastRows\"\xd3\x02\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -5830,7 +5876,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06closed\x18\x06 \x01(\bR\x06closed\x12\x1b\n" +
 	"\topened_us\x18\a \x01(\x03R\bopenedUs\x12\x14\n" +
 	"\x05group\x18\b \x01(\rR\x05group\x12\x16\n" +
-	"\x06layout\x18\t \x01(\x04R\x06layout\"\x8d\x01\n" +
+	"\x06layout\x18\t \x01(\x04R\x06layout\x12\x1a\n" +
+	"\btruncate\x18< \x01(\bR\btruncate\x126\n" +
+	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\"\x8d\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -6197,54 +6245,55 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	23, // 27: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
 	16, // 28: sabot.checkpoint.v1.Partition.inputs:type_name -> sabot.checkpoint.v1.Input
 	26, // 29: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	26, // 30: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	29, // 31: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	17, // 32: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	31, // 33: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	32, // 34: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	37, // 35: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	34, // 36: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	35, // 37: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	28, // 38: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	27, // 39: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	36, // 40: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	14, // 41: sabot.checkpoint.v1.Report.exchanges:type_name -> sabot.checkpoint.v1.Exchange
-	7,  // 42: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.CutTimes
-	23, // 43: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	33, // 44: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	16, // 45: sabot.checkpoint.v1.ReportPartition.inputs:type_name -> sabot.checkpoint.v1.Input
-	35, // 46: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	26, // 47: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	23, // 48: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	23, // 49: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	39, // 50: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	40, // 51: sabot.checkpoint.v1.ToWorker.cut:type_name -> sabot.checkpoint.v1.Cut
-	41, // 52: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	42, // 53: sabot.checkpoint.v1.ToWorker.refused:type_name -> sabot.checkpoint.v1.Refused
-	43, // 54: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	44, // 55: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	3,  // 56: sabot.checkpoint.v1.Assignment.root:type_name -> sabot.checkpoint.v1.Root
-	3,  // 57: sabot.checkpoint.v1.Committed.root:type_name -> sabot.checkpoint.v1.Root
-	3,  // 58: sabot.checkpoint.v1.Refused.root:type_name -> sabot.checkpoint.v1.Root
-	37, // 59: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	17, // 60: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	48, // 61: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	50, // 62: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	30, // 63: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	56, // 64: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	47, // 65: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	46, // 66: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	49, // 67: sabot.checkpoint.v1.Register.claim:type_name -> sabot.checkpoint.v1.Claim
-	51, // 68: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	53, // 69: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	54, // 70: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	52, // 71: sabot.checkpoint.v1.Load.troubles:type_name -> sabot.checkpoint.v1.Trouble
-	55, // 72: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	73, // [73:73] is the sub-list for method output_type
-	73, // [73:73] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	23, // 30: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	26, // 31: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	29, // 32: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	17, // 33: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	31, // 34: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	32, // 35: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	37, // 36: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	34, // 37: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	35, // 38: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	28, // 39: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	27, // 40: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	36, // 41: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	14, // 42: sabot.checkpoint.v1.Report.exchanges:type_name -> sabot.checkpoint.v1.Exchange
+	7,  // 43: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.CutTimes
+	23, // 44: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	33, // 45: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	16, // 46: sabot.checkpoint.v1.ReportPartition.inputs:type_name -> sabot.checkpoint.v1.Input
+	35, // 47: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	26, // 48: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	23, // 49: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	23, // 50: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	39, // 51: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	40, // 52: sabot.checkpoint.v1.ToWorker.cut:type_name -> sabot.checkpoint.v1.Cut
+	41, // 53: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	42, // 54: sabot.checkpoint.v1.ToWorker.refused:type_name -> sabot.checkpoint.v1.Refused
+	43, // 55: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	44, // 56: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	3,  // 57: sabot.checkpoint.v1.Assignment.root:type_name -> sabot.checkpoint.v1.Root
+	3,  // 58: sabot.checkpoint.v1.Committed.root:type_name -> sabot.checkpoint.v1.Root
+	3,  // 59: sabot.checkpoint.v1.Refused.root:type_name -> sabot.checkpoint.v1.Root
+	37, // 60: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	17, // 61: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	48, // 62: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	50, // 63: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	30, // 64: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	56, // 65: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	47, // 66: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	46, // 67: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	49, // 68: sabot.checkpoint.v1.Register.claim:type_name -> sabot.checkpoint.v1.Claim
+	51, // 69: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	53, // 70: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	54, // 71: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	52, // 72: sabot.checkpoint.v1.Load.troubles:type_name -> sabot.checkpoint.v1.Trouble
+	55, // 73: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }

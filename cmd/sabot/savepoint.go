@@ -191,6 +191,12 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 		fmt.Fprintf(w, ", and number %d of %s %s", o.Number, o.Sink, o.Range)
 	}
 	fmt.Fprintln(w, ".")
+	for _, sink := range root.Rewound {
+		if checkpoint.ResultOf(root, sink).GetComplete() {
+			fmt.Fprintf(w, "The next start replaces all rows in the destination of sink %q with the restored result. "+
+				"To keep other rows there, start with --existing-output=adopt.\n", sink)
+		}
+	}
 	return nil
 }
 

@@ -54,6 +54,11 @@ func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]
 		}
 		id.Number = s.number
 		publish(t, sink, id, rows)
+		if in, ok := sink.(connector.Inspector); ok && len(s.want) > 0 {
+			if empty, err := in.Empty(t.Context()); empty || err != nil {
+				t.Fatalf("after output %d: Empty returns %t, error %v", s.number, empty, err)
+			}
+		}
 		if diff := cmp.Diff(s.want, content(), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("after output %d (%s): content (-want +got):\n%s", s.number, s.changes, diff)
 		}

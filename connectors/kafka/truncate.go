@@ -19,6 +19,27 @@ func (s *Sink) CanTruncate() bool { return s.Compacted }
 // transaction per lane, in parallel.
 func (s *Sink) Transactional() bool { return s.Compacted }
 
+// Empty implements connector.Inspector.
+func (s *Sink) Empty(ctx context.Context) (bool, error) {
+	client, err := s.connection().dial(s.log.Load())
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	var starts, ends map[int32]kadm.ListedOffset
+	err = retry(ctx, func() (err error) { // the topic may just have been created
+		client.PurgeTopicsFromClient(s.Topic)
+		starts, ends, err = offsetRange(ctx, client, s.Topic)
+		return err
+	}, kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable, kerr.NotLeaderForPartition)
+	for number, end := range ends {
+		if starts[number].Offset < end.Offset {
+			return false, nil
+		}
+	}
+	return err == nil, explain(err, rightTopic, s.Topic)
+}
+
 // maxSeenBytes bounds the set of keys that a truncation has deleted. A key that is evicted from
 // the set may get a second tombstone, which is harmless.
 const maxSeenBytes = 8 << 20

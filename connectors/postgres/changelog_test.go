@@ -95,7 +95,7 @@ func TestRowsOfEarlierRun(t *testing.T) {
 		if _, err := run.Run(t.Context(), job, opt); err != nil {
 			t.Fatal(err)
 		}
-		said := slices.ContainsFunc(notices, func(n string) bool { return strings.Contains(n, "truncate public.sizes;") })
+		said := slices.ContainsFunc(notices, func(n string) bool { return strings.Contains(n, "To delete them, start with --fresh") })
 		if said != (i > 0) {
 			t.Errorf("run %d has the notices %q", i, notices)
 		}

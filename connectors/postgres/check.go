@@ -118,7 +118,7 @@ func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema)
 		}
 	}
 	if outputs != nil {
-		return s.noteEarlier(ctx, db, env, outputs, op >= 0)
+		return s.noteEarlier(ctx, db, env, outputs)
 	}
 	return nil
 }
@@ -218,11 +218,24 @@ func needs(ctx context.Context, db *pgx.Conn, f *findings, t *table, rights ...s
 	return nil
 }
 
-// noteEarlier shows a notice at the first start of a run if the table may have rows of another run of the
-// job that stay there: without a key all of them, and those of results that change if this run never
-// has their keys.
-func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connector.Env, outputs *table, changes bool) error {
-	if len(s.Key) > 0 && !changes || env.Notice == nil {
+// Empty implements connector.Inspector.
+func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
+	db, err := s.database().connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer db.Close(ctx)
+	d, err := s.describe(ctx, db)
+	if err == nil {
+		err = db.QueryRow(ctx, "select not exists (select from "+d.sql()+")").Scan(&empty)
+	}
+	return empty, err
+}
+
+// noteEarlier shows a notice at the first start of a run if a table without a key may have rows of
+// another run of the job.
+func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connector.Env, outputs *table) error {
+	if len(s.Key) > 0 || env.Notice == nil {
 		return nil
 	}
 	var earlier, started bool
@@ -234,12 +247,9 @@ func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connector.Env,
 	if !earlier || started {
 		return nil
 	}
-	which := "has no key and may have rows of earlier runs of this job, which stay there"
-	if len(s.Key) > 0 {
-		which = "may have rows of earlier runs of this job, and those whose keys do not come again stay there"
-	}
 	_, name := splitName(s.Table)
-	env.Notice(fmt.Sprintf("Table %s %s. To start over without them, empty it first: truncate %s;", s.Table, which,
+	env.Notice(fmt.Sprintf("Table %s has no key and may have rows of earlier runs of this job, which stay there. "+
+		"To start over without them, empty it first: truncate %s;", s.Table,
 		plain(outputs.schema, name)))
 	return nil
 }

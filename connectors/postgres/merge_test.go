@@ -158,3 +158,30 @@ func TestSinkEncoding(t *testing.T) {
 		t.Errorf("Köln has %d characters, error %v", n, err)
 	}
 }
+
+// A process of an earlier run cannot bring back rows after a truncate, nor block the truncate.
+func TestTruncateFences(t *testing.T) {
+	tier.Integration(t)
+	db := server.Get(t).Database(t)
+	s := &Sink{URL: db.URL, Table: "t", Key: []string{"shop"}, Create: true}
+	defer s.Close()
+	rec := rows(t, `[{"shop":"a"}]`, shopField)
+	check(t, s, rec)
+	publish(t, s, 1, rec)
+	frozen, err := s.acquire(t.Context())
+	if err == nil {
+		defer closeNow(frozen.Conn)
+		_, err = frozen.claim(t.Context(), output(2), 0)
+	}
+	if err == nil {
+		id := connector.OutputID{Job: "job", Run: "run2", Sink: "out", Range: "g0", Number: 3}
+		err = s.Publish(t.Context(), id, rows(t, `[{"_op":"truncate"}]`, shopField, shopAs(connector.OpColumn)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	publish(t, s, 2, rec)
+	if got := db.Rows("table t"); len(got) > 0 {
+		t.Errorf("the table has %v", got)
+	}
+}

@@ -134,7 +134,7 @@ func (s *Sink) publish(ctx context.Context, w *writer, id connector.OutputID, ro
 		return err
 	}
 	defer tx.Rollback(ctx) // no effect after a commit
-	if err := s.write(ctx, w, tx, rows); err != nil {
+	if err := s.write(ctx, w, tx, id, rows); err != nil {
 		return err
 	}
 	return tx.Commit(ctx)
@@ -203,7 +203,7 @@ func (w *writer) claim(ctx context.Context, id connector.OutputID, patience time
 }
 
 // write writes rows to the table: directly if all are new, or else through a temporary table.
-func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, rows array.RecordReader) error {
+func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connector.OutputID, rows array.RecordReader) error {
 	columns, op := s.bind(w.table, rows.Schema())
 	text := &copyText{rows: rows, columns: columns, op: op}
 	if len(s.Key) == 0 {
@@ -217,7 +217,31 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, rows array.Recor
 	if err := copyRows(ctx, tx, m.staged(), text); err != nil {
 		return err
 	}
+	if m.from > 0 {
+		if err := w.fence(ctx, tx, id); err != nil {
+			return fmt.Errorf("fence earlier publishers: %w", err)
+		}
+	}
 	return m.apply(ctx, tx)
+}
+
+// fence marks all earlier outputs of a sink as published, in every run and range that has published
+// before. Otherwise a frozen process could bring back rows after a truncate.
+func (w *writer) fence(ctx context.Context, tx pgx.Tx, id connector.OutputID) error {
+	const earlier = " where job = $1 and sink = $2 and number < $3"
+	table, args := identifier(w.table.schema, outputsTable), []any{id.Job, id.Sink, int64(id.Number)}
+	rows, _ := tx.Query(ctx, "select concat_ws(chr(31), job, run, sink, range) from "+table+earlier, args...)
+	locks, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return err
+	}
+	for _, lock := range locks {
+		if _, err := tx.Exec(ctx, endPublisher, lock); err != nil {
+			return err
+		}
+	}
+	_, err = tx.Exec(ctx, "update "+table+" set number = $3"+earlier, args...)
+	return err
 }
 
 func quoted(names []string) []string {

@@ -209,7 +209,7 @@ func TestFrozenPublisher(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Release()
-	if err := frozen.write(t.Context(), w, tx, r); err == nil {
+	if err := frozen.write(t.Context(), w, tx, output(1), r); err == nil {
 		t.Error("the frozen publisher still writes")
 	}
 	frozen.release(w, context.Canceled)

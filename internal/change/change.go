@@ -123,6 +123,7 @@ func Decide(root *pb.Root, now Job) (Decision, error) {
 			d.removed(n)
 		}
 	}
+	d.results()
 	d.stages()
 	d.outputs()
 	d.edit.Tables = d.tables

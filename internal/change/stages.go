@@ -132,7 +132,8 @@ func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator str
 	old := map[*pb.Table]event.Time{}
 	for _, t := range d.tables {
 		was := d.kept[t.Name]
-		if was == nil || t.Stage != st.ID || checkpoint.StageOf(d.root, was.Stage) == nil {
+		if was == nil || t.Kind == checkpoint.ResultKind || t.Stage != st.ID ||
+			checkpoint.StageOf(d.root, was.Stage) == nil {
 			continue
 		}
 		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.root, was.Stage).Partitions[i], was.Inputs...)

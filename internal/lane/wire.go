@@ -76,8 +76,10 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 		if connector.IsTransactional(spec.Impl) {
 			s.place.Range = checkpoint.GroupRange(b.set.group)
 		}
-		l.sinks = append(l.sinks, s)
-		return s, nil
+		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
+			return s, nil
+		}
+		to[spec.ID] = []target{s} // the rows first pass the operator that maintains the result table
 	case spec.Sink != nil:
 		s := newImmediate(ctx, &l.scope, spec.Name, spec.Impl.(connector.ImmediateSink))
 		l.times = append(l.times, operatorTime{s.name, &s.time})

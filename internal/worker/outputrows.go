@@ -2,25 +2,28 @@ package worker
 
 import (
 	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
+
+// readPart returns the next part of an output, such as a section, and whether more may follow. The
+// caller releases the records.
+type readPart func() (recs []arrow.RecordBatch, more bool, err error)
 
 // outputRows reads an output section by section, so that a sink needs memory for one section and
 // not for the whole output. It implements array.RecordReader for the duration of one publication.
 type outputRows struct {
-	sections []*pb.Section // not read yet
-	read     func(*pb.Section) ([]arrow.RecordBatch, error)
-	recs     []arrow.RecordBatch // of the current section, not returned yet
-	cur      arrow.RecordBatch
-	err      error
+	read readPart
+	done bool                // the last part has been read
+	recs []arrow.RecordBatch // of the current section, not returned yet
+	cur  arrow.RecordBatch
+	err  error
 }
 
 // fill reads sections until there is a record to return. It reports whether there is one.
 func (r *outputRows) fill() bool {
-	for r.err == nil && len(r.recs) == 0 && len(r.sections) > 0 {
-		r.recs, r.err = r.read(r.sections[0])
-		r.sections = r.sections[1:]
+	for r.err == nil && len(r.recs) == 0 && !r.done {
+		var more bool
+		r.recs, more, r.err = r.read()
+		r.done = !more
 	}
 	return r.err == nil && len(r.recs) > 0
 }
@@ -71,5 +74,5 @@ func (r *outputRows) close() {
 	for _, rec := range r.recs {
 		rec.Release()
 	}
-	r.recs, r.sections = nil, nil
+	r.recs, r.done = nil, true
 }

@@ -230,17 +230,21 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 		return refused, sabot.Permanent(err)
 	}
 	sift := newSieve(p, sink, id)
-	read := func(s *pb.Section) ([]arrow.RecordBatch, error) {
-		recs, err := p.section(ctx, root, s)
+	next, err := p.parts(ctx, root, o)
+	if err != nil {
+		return refused, fmt.Errorf("publish %s: %w", id, err)
+	}
+	read := func() ([]arrow.RecordBatch, bool, error) {
+		recs, more, err := next()
 		if err == nil && !connector.TakesDictionaries(sink) { // it may have replaced one that does
 			recs, err = pack.WithoutDictionaries(recs)
 		}
 		if err == nil && sift != nil {
 			recs, err = sift.section(ctx, recs)
 		}
-		return recs, err
+		return recs, more, err
 	}
-	rows := &outputRows{sections: o.Sections, read: read}
+	rows := &outputRows{read: read}
 	defer rows.close()
 	if rows.fill() {
 		if err := publishTo(ctx, sink, id, rows); err != nil && rows.err == nil {
@@ -264,6 +268,21 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 		refused = sift.refused
 	}
 	return refused, nil
+}
+
+// parts returns the reader of an output.
+func (p *publisher) parts(ctx context.Context, root *pb.Root, o *pb.Output) (readPart, error) {
+	if checkpoint.Reconciles(o) {
+		return p.reconciliation(ctx, root, o)
+	}
+	left := o.Sections
+	return func() (recs []arrow.RecordBatch, more bool, err error) {
+		if len(left) > 0 {
+			recs, err = p.section(ctx, root, left[0])
+			left = left[1:]
+		}
+		return recs, len(left) > 0, err
+	}, nil
 }
 
 // publishTo passes the rows of an output to its sink: one by one to a StreamSink, and to others as
@@ -354,6 +373,9 @@ func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, s
 		return nil
 	}
 	s, ok := sink.(connector.Sweeper)
+	if connector.CanTruncate(sink) && !ok {
+		return nil // the start of the run has decided about its rows
+	}
 	if !ok {
 		p.log.Info("sink cannot remove the outputs of earlier runs; remove them by hand",
 			"sink", name, "runs", root.OldRuns)

@@ -1,0 +1,102 @@
+package checkpoint
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// ResultKind is the kind of the table in which a sink with a key keeps the current rows of a
+// changing result. The table has the name of the sink.
+const ResultKind = "result"
+
+// ResultOf returns the result table of a sink, or nil if it has none.
+func ResultOf(root *pb.Root, sink string) *pb.Table {
+	for _, t := range root.Tables {
+		if t.Kind == ResultKind && t.Name == sink {
+			return t
+		}
+	}
+	return nil
+}
+
+// RowsInto returns the number of rows that an operator or sink has received in the run.
+func RowsInto(root *pb.Root, name string) int64 {
+	for _, o := range root.Operators {
+		if o.Name == name {
+			return o.RowsIn
+		}
+	}
+	return 0
+}
+
+// Reconciles reports whether Reconcile has added an output.
+func Reconciles(o *pb.Output) bool { return o.Truncate || len(o.Result) > 0 }
+
+// Reconcile adds an output to root, which is being prepared, that writes all rows of a sink's result
+// table again, if it has one. With truncate, the output first deletes all rows in the destination,
+// and supersedes the sink's unpublished outputs. Schema is that of the sink's rows.
+//
+// The output has a layout of its own. An ordered sink therefore gets it after all existing outputs
+// and before all future ones, whichever groups publish them.
+func Reconcile(root *pb.Root, sink string, schema []byte, truncate bool) {
+	group := root.Groups[0].Id
+	if owners := Owners(root); len(owners) > 0 {
+		group = owners[0]
+	}
+	out := &pb.Output{
+		Sink:     sink,
+		Range:    GroupRange(group),
+		Number:   root.Epoch + 1,
+		Schema:   schema,
+		Closed:   true,
+		OpenedUs: max(root.StartedUs, root.CommittedUs),
+		Group:    group,
+		Layout:   root.Layout + 1,
+		Truncate: truncate,
+	}
+	table := ResultOf(root, sink)
+	for _, r := range References(root) {
+		if table != nil && r.Table == table.Name {
+			out.Result = append(out.Result, CopyReference(r))
+		}
+	}
+	if !Reconciles(out) {
+		return
+	}
+	if table != nil {
+		table.Exclusive, table.Complete = truncate, table.Complete || truncate
+	}
+	root.Outputs = slices.DeleteFunc(root.Outputs, func(o *pb.Output) bool { return truncate && o.Sink == sink })
+	root.Outputs = append(root.Outputs, out)
+	root.Epoch, root.Layout = out.Number, out.Layout+1
+	dropUnnamed(root)
+}
+
+// rewound returns the sinks whose destinations may differ from copied, an earlier root of current.
+func rewound(current, copied *pb.Root) []string {
+	sinks := slices.Concat(current.Rewound, copied.Rewound)
+	for _, n := range slices.Concat(current.Described, copied.Described) {
+		changed := current.Fingerprint != copied.Fingerprint && ResultOf(copied, n.Name) != nil
+		if n.Publishes && (changed || RowsInto(current, n.Name) != RowsInto(copied, n.Name)) {
+			sinks = append(sinks, n.Name)
+		}
+	}
+	for _, o := range current.Outputs {
+		if Reconciles(o) {
+			sinks = append(sinks, o.Sink)
+		}
+	}
+	slices.Sort(sinks)
+	return slices.Compact(sinks)
+}
+
+// disown removes a clone's permission to delete rows, since it may publish to other destinations.
+func disown(root *pb.Root) {
+	root.Rewound = nil
+	root.Outputs = slices.DeleteFunc(root.Outputs, Reconciles)
+	for _, t := range root.Tables {
+		t.Exclusive = false
+	}
+	dropUnnamed(root)
+}

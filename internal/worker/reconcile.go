@@ -1,0 +1,73 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/compaction"
+	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate, if
+// the output has one, and then the rows of the result table.
+func (p *publisher) reconciliation(ctx context.Context, root *pb.Root, o *pb.Output) (readPart, error) {
+	schema, err := pack.DecodeSchema(o.Schema)
+	if err != nil {
+		return nil, err
+	}
+	refs := make([]objstate.Ref, len(o.Result))
+	for i, r := range o.Result {
+		refs[i] = compaction.Ref(r, root.Objects)
+	}
+	// Without Open and Memory, the store holds nothing that must be closed.
+	store, err := objstate.NewStore(objstate.Options{
+		Ranges: []rowkey.Range{{Hi: checkpoint.HashSpace}},
+		Fetch:  p.storage.scan(ctx),
+		Refs: func() objstate.Snapshot {
+			return objstate.Snapshot{Version: o, Of: func(string) []objstate.Ref { return refs }}
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	var result *operators.ResultReader
+	if len(refs) > 0 {
+		result = operators.NewResultReader(store, o.Sink, schema)
+	}
+	truncate := o.Truncate
+	return func() (recs []arrow.RecordBatch, more bool, err error) {
+		if truncate {
+			truncate = false
+			return []arrow.RecordBatch{truncateRow(schema)}, result != nil, nil
+		}
+		recs, err = result.Next()
+		return recs, len(recs) > 0, err
+	}, nil
+}
+
+// truncateRow returns a row with connector.OpTruncate. The caller releases it.
+func truncateRow(schema *arrow.Schema) arrow.RecordBatch {
+	fields, op := schema.Fields(), arrow.Field{Name: connector.OpColumn, Type: arrow.BinaryTypes.String}
+	if !schema.HasField(op.Name) { // the stream is append-only
+		fields = append(fields, op)
+	}
+	b := array.NewRecordBuilder(memory.DefaultAllocator, arrow.NewSchema(fields, nil))
+	defer b.Release()
+	for i, column := range b.Fields() {
+		if ops, ok := column.(*array.StringBuilder); ok && fields[i].Name == op.Name {
+			ops.Append(connector.OpTruncate)
+		} else {
+			column.AppendNull()
+		}
+	}
+	return b.NewRecordBatch()
+}

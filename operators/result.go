@@ -1,0 +1,122 @@
+package operators
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// resultTable is checkpoint.ResultKind.
+const resultTable = "result"
+
+// presentColumn keeps a row whose values are all null from counting as deleted.
+var presentColumn = arrow.Field{Name: "present", Type: int64Type}
+
+// resultFields returns the columns of a sink's rows without the last one, connector.OpColumn.
+func resultFields(rows *arrow.Schema) []arrow.Field { return rows.Fields()[:rows.NumFields()-1] }
+
+// Tables implements Kind. A sink that gets the upserts of a changing result materializes it, so that
+// the destination can be reconciled with any checkpoint.
+func (sinkKind) Tables(n *Node) ([]*pb.Table, error) {
+	if !n.In[0].Upserts {
+		return nil, nil
+	}
+	t := tableOf(n, resultTable, "", "rows")
+	rows := newStoredRows(resultFields(n.In[0].Columns), 1)
+	t.Columns = append(columnsOf([]arrow.Field{presentColumn}), rows.columns()...)
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind. The operator precedes the sink, and exists only if the sink has a table.
+func (k sinkKind) Open(n *Node, lane Lane) (Operator, error) {
+	if !n.In[0].Upserts {
+		return k.boundary.Open(n, lane)
+	}
+	r := &resultWriter{keys: lane.Store.Keys(), rows: newPackedRows(resultFields(n.In[0].Columns), 1)}
+	r.keys.Values(r.rows.spec(n.Spec.Name, presentColumn))
+	r.keys.WriteOnly()
+	return r, nil
+}
+
+// View implements Kind.
+func (sinkKind) View(n *plan.Node, t *pb.Table) (*View, error) {
+	if t.Kind != resultTable {
+		return nil, unknownTable(n, t)
+	}
+	return viewRows(t, 1, false)
+}
+
+// resultWriter applies upserts to the result table of a sink, and passes them on.
+type resultWriter struct {
+	forward
+	keys  *objstate.Keys
+	rows  *storedRows
+	sel   []int32
+	slots []uint32
+}
+
+// Batch implements Operator.
+func (r *resultWriter) Batch(_ int, b *batch.Batch, out Collector) error {
+	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	r.sel = selected(b, r.sel)
+	r.slots = r.keys.Slots(b.Hashes, b.Keys, b.Sel, r.slots)
+	r.rows.bind(b.Cols)
+	for k, slot := range r.slots {
+		if ops.Value(int(r.sel[k])) == connector.OpDelete {
+			r.keys.Delete(slot)
+			continue
+		}
+		r.keys.TouchOne(slot)
+		r.rows.put(r.keys.Cols, r.sel[k:k+1], r.slots[k:k+1])
+	}
+	return out.Emit(b)
+}
+
+// ResultReader reads the result table of a sink as inserts, in bounded steps.
+type ResultReader struct {
+	schema *arrow.Schema
+	rows   *storedRows
+	table  *objstate.Reader
+	from   uint64 // the lowest hash that has not been read
+}
+
+// NewResultReader returns a reader of the table in store. Schema is that of the sink's rows.
+func NewResultReader(store *objstate.Store, sink string, schema *arrow.Schema) *ResultReader {
+	rows := newStoredRows(resultFields(schema), 1)
+	spec := rows.spec(sink, presentColumn)
+	spec.Schema = slices.Clone(spec.Schema)
+	for i := range spec.Schema {
+		spec.Schema[i].Nullable = true // as Keys.Values stores them
+	}
+	return &ResultReader{schema: schema, rows: rows, table: store.Reader(spec)}
+}
+
+// Next returns the next rows, or none at the end. The caller releases them.
+func (r *ResultReader) Next() (recs []arrow.RecordBatch, err error) {
+	const hashSpace = 1 << 32
+	for len(recs) == 0 && r.from < hashSpace {
+		rows, end, err := r.table.Slice(r.from, hashSpace)
+		if err != nil {
+			return nil, err
+		}
+		r.from = end
+		out, n := batch.NewBuilder(r.schema), 0
+		for i := range rows.Len() {
+			r.rows.show(out, 0, rows, i)
+			out.AppendString(len(r.rows.fields), connector.OpInsert)
+			if n++; full(n, out.Text()) || i == rows.Len()-1 {
+				b := batch.New(r.schema, out.Build(), n, nil)
+				recs, n = append(recs, batch.ToRecord(b)), 0
+				b.Release()
+			}
+		}
+	}
+	return recs, nil
+}

@@ -1,0 +1,162 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// hasKey reports whether a node is a committed sink whose rows replace one another.
+func hasKey(n *plan.Node) bool {
+	s, ok := n.Impl.(connector.UpsertSink)
+	return ok && n.Publishes() && len(s.UpsertKey()) > 0
+}
+
+// mustReconcile reports whether a restore has left a sink with a key ahead of root.
+func (r *localRun) mustReconcile(root *pb.Root) bool {
+	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
+		return hasKey(n) && slices.Contains(root.Rewound, n.Name)
+	})
+}
+
+// reconciler brings the destinations of sinks with a key in line with the state of a run that starts
+// over or has been restored. It only edits the run's first manifest. Workers do the rest when they
+// publish its outputs, so the work survives any crash.
+type reconciler struct {
+	*localRun
+	graph     *bind.Graph
+	old, root *pb.Root
+	doomed    []removal // deletions that need the user's consent
+}
+
+// reconcile edits root, which follows old, and returns the deletions that need consent.
+func (r *localRun) reconcile(ctx context.Context, graph *bind.Graph, old, root *pb.Root) ([]removal, error) {
+	tables, err := graph.Tables()
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		if t.Kind == checkpoint.ResultKind && checkpoint.ResultOf(root, t.Name) == nil {
+			root.Tables = append(root.Tables, t) // an earlier version has started the run
+		}
+	}
+	c := &reconciler{localRun: r, graph: graph, old: old, root: root}
+	var refused []error
+	for _, n := range graph.Nodes {
+		switch {
+		case !hasKey(n.Spec):
+		case old.GetRun() != root.Run:
+			refused = append(refused, c.newRun(ctx, n))
+		case slices.Contains(root.Rewound, n.Spec.Name):
+			refused = append(refused, c.restored(n))
+		}
+	}
+	root.Rewound = nil
+	return c.doomed, errors.Join(refused...)
+}
+
+// newRun empties the destination of a sink if the run replaces earlier output.
+func (c *reconciler) newRun(ctx context.Context, n *bind.Node) error {
+	// A run that has read nothing may be replaced before it has published its truncate.
+	inherited := c.inheritsTruncate(n.Spec)
+	replace := inherited || c.opt.Existing == replaceExisting || c.opt.Fresh && c.opt.Existing != adoptExisting
+	result := checkpoint.ResultOf(c.root, n.Spec.Name)
+	if !replace && result == nil {
+		return nil
+	}
+	empty := false
+	if s, ok := n.Spec.Impl.(connector.Inspector); ok {
+		var err error
+		if empty, err = s.Empty(ctx); err != nil {
+			return fmt.Errorf("sink %q: find out whether its destination is empty: %w", n.Spec.Name, err)
+		}
+	}
+	if result != nil {
+		result.Complete, result.Exclusive = true, empty
+	}
+	switch obstacle := c.obstacle(n); {
+	case replace && obstacle == "" && (!empty || c.old != nil): // old workers may still be publishing
+		c.replace(n, !empty && !inherited)
+	case empty:
+	case replace && connector.CanTruncate(n.Spec.Impl):
+		return sabot.Permanent(fmt.Errorf("sink %q cannot delete the rows in %s, because %s: delete them yourself, "+
+			"or keep them with --existing-output=adopt", n.Spec.Name, placeOf(n.Spec), obstacle))
+	case obstacle == "":
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys come again. To delete them, "+
+			"start with --fresh.", n.Spec.Name, placeOf(n.Spec)))
+	default:
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys come again.", n.Spec.Name, placeOf(n.Spec)))
+	}
+	return nil
+}
+
+func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
+	if !slices.ContainsFunc(c.old.GetOutputs(), func(o *pb.Output) bool { return o.Truncate && o.Sink == n.Name }) {
+		return false
+	}
+	was, err := committedPlan(c.old)
+	return err == nil && !c.opt.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
+}
+
+// restored replaces the rows in a sink's destination with those of the restored checkpoint.
+func (c *reconciler) restored(n *bind.Node) error {
+	name := n.Spec.Name
+	result, obstacle := checkpoint.ResultOf(c.root, name), c.obstacle(n)
+	switch {
+	case c.opt.Existing == adoptExisting:
+		checkpoint.Reconcile(c.root, name, pack.EncodeSchema(n.In[0].Columns), false)
+		return nil
+	case obstacle != "":
+	case result.GetComplete() || checkpoint.RowsInto(c.root, name) == 0:
+		c.replace(n, !result.GetExclusive())
+		return nil
+	case result == nil:
+		obstacle = "the job keeps no copy of an append-only stream"
+	case checkpoint.ResultOf(c.old, name).GetComplete():
+		return sabot.Permanent(fmt.Errorf("sink %q has other columns than in the restored checkpoint: run the job as "+
+			"it was then with --drain, which restores the rows in %s, and then start this one", name, placeOf(n.Spec)))
+	default:
+		obstacle = "the checkpoint lacks the rows from before the job was changed or upgraded"
+	}
+	return sabot.Permanent(fmt.Errorf("sink %q has written to %s since the restored checkpoint, and cannot undo that, "+
+		"because %s.\nStart the job with --existing-output=adopt to continue: rows that come again replace those with "+
+		"the same key. If the input or the job has changed, first correct the rows that will not come again",
+		name, placeOf(n.Spec), obstacle))
+}
+
+// obstacle returns why the destination of a sink cannot be truncated, or "".
+func (c *reconciler) obstacle(n *bind.Node) string {
+	if !connector.CanTruncate(n.Spec.Impl) {
+		return "the destination cannot be truncated"
+	}
+	for _, other := range c.graph.Nodes {
+		if s := other.Spec.Sink; other != n && s != nil && s.Identity != "" && s.Identity == n.Spec.Sink.Identity {
+			return fmt.Sprintf("sink %q writes there too", other.Spec.Name)
+		}
+	}
+	return ""
+}
+
+// replace schedules the replacement of all rows in a sink's destination.
+func (c *reconciler) replace(n *bind.Node, ask bool) {
+	checkpoint.Reconcile(c.root, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
+	if ask {
+		c.doomed = append(c.doomed, removal{place: placeOf(n.Spec)})
+	} else if c.old.GetRun() == c.root.Run {
+		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with those of the restored checkpoint.", placeOf(n.Spec)))
+	}
+}
+
+func placeOf(sink *plan.Node) string {
+	return cmp.Or(sink.Sink.Identity, fmt.Sprintf("the destination of %q", sink.Name))
+}
