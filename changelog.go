@@ -35,6 +35,8 @@ func (s *Stream) changes() bool {
 	var change func(n *plan.Node) bool
 	change = func(n *plan.Node) bool {
 		switch n.Kind {
+		case plan.KindSource:
+			return connector.IsChangelog(n.Impl)
 		case plan.KindAggregate, plan.KindTop, plan.KindOver:
 			return true
 		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal:

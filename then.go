@@ -103,6 +103,10 @@ func (s sequence) clips() bool {
 
 // Describe implements connector.Source.
 func (s sequence) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+	if connector.IsChangelog(s.first) || connector.IsChangelog(s.next) {
+		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, because its "+
+			"rows can be retracted: read only its inserts (inserts_only: true in a job file, InsertsOnly in Go)"))
+	}
 	var known []connector.Split
 	if env.Known != nil {
 		known = env.Known.Splits

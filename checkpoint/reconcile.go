@@ -73,6 +73,14 @@ func Reconcile(root *pb.Root, sink string, schema []byte, truncate bool) {
 	dropUnnamed(root)
 }
 
+// Replace adds an open output to root that begins with a truncate, for a sink whose result starts
+// over. The first rows of the new result join it, so that readers never see the destination empty.
+func Replace(root *pb.Root, sink string, schema []byte) {
+	Reconcile(root, sink, schema, true)
+	root.Outputs[len(root.Outputs)-1].Closed = false
+	root.Rewound = slices.DeleteFunc(root.Rewound, func(name string) bool { return name == sink })
+}
+
 // rewound returns the sinks whose destinations may differ from copied, an earlier root of current.
 func rewound(current, copied *pb.Root) []string {
 	sinks := slices.Concat(current.Rewound, copied.Rewound)

@@ -98,6 +98,9 @@ type Chunk struct {
 	// Env.Columns. The job's closing message lists these fields.
 	Unknown map[string]int64
 	Done    float64 // share of the split read, 0 to 1
+	// Unordered means that rows of any event time may follow, as in the snapshot of a table. The
+	// watermark of the split does not rise until a chunk with a new position lacks the flag.
+	Unordered bool
 }
 
 // BadRecord is a record that could not be decoded. It becomes a dead letter.

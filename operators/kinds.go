@@ -32,6 +32,8 @@ var kinds = map[plan.NodeKind]Kind{
 	plan.KindTop:       topKind{},
 	plan.KindAsOf:      asOfKind{},
 	plan.KindLookup:    lookupKind{},
+	plan.KindNormalize: normalizeKind{},
+	plan.KindInserts:   insertsKind{},
 }
 
 // KindOf returns the kind of a node. The error is Invalid if this version does not know it.
@@ -43,12 +45,12 @@ func KindOf(n *plan.Node) (Kind, error) {
 		fmt.Errorf("this version of sabot does not know the kind %q of operator %q", n.Kind, n.Name))
 }
 
-// StatefulKinds returns the kinds of operator that keep state, in alphabetical order. Tests run over
-// this list.
+// StatefulKinds returns the kinds of operator that keep state and that a job can add to a stream, in
+// alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
-			if _, ok := kind.(interface{ isStateless() }); !ok && !yield(name) {
+			if _, ok := kind.(interface{ isStateless() }); !ok && name != plan.KindNormalize && !yield(name) {
 				return
 			}
 		}

@@ -87,7 +87,7 @@ func (t RowType) appendOnly() error {
 		return nil
 	}
 	return fmt.Errorf("the result %q changes while rows arrive, and this operator can only add rows: put it before %q, "+
-		"or use a running aggregate, a join or a top-N", t.From, t.From)
+		"or use a running aggregate, a join or a top-N; a database table of events can be read with inserts_only", t.From, t.From)
 }
 
 // placed returns the trait Placed of rows that have the columns of their stage's key under these names.

@@ -31,6 +31,16 @@ func (p *Plan) Node(name string) *Node {
 	return p.Nodes[i]
 }
 
+// SharesDestination returns another sink that writes to the same place as sink, or nil.
+func (p *Plan) SharesDestination(sink *Node) *Node {
+	for _, n := range p.Nodes {
+		if n.Name != sink.Name && n.Sink != nil && n.Sink.Identity != "" && n.Sink.Identity == sink.Sink.Identity {
+			return n
+		}
+	}
+	return nil
+}
+
 // Encode returns the plan as JSON, including the layouts of all declared state.
 func (p *Plan) Encode() ([]byte, error) {
 	full := *p
@@ -116,6 +126,7 @@ type Node struct {
 	Top       *TopSpec       `json:"top,omitempty"`
 	Over      *OverSpec      `json:"over,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
+	Normalize *NormalizeSpec `json:"normalize,omitempty"`
 
 	At   string `json:"-"` // file:line of the user's call, for messages
 	Impl any    `json:"-"` // connector or function; nil if the plan was read from a checkpoint
@@ -136,6 +147,7 @@ type SourceSpec struct {
 	MaxFuture time.Duration `json:"max_future,omitempty"`
 	Idle      time.Duration `json:"idle,omitempty"`      // idle timeout; 0: never idle
 	SkipLost  bool          `json:"skip_lost,omitempty"` // go on without rows that no longer exist
+	Capture   *CaptureSpec  `json:"capture,omitempty"`   // nil: the source is append-only
 }
 
 // EventTime returns the expression of the event time; ok is false if the rows have none.

@@ -13,6 +13,10 @@ const (
 	KindOver      NodeKind = "over"      // Over: rows with aggregates over those before them
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
+
+	// The planner adds these for captured tables.
+	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
+	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 )
 
 // JoinKind determines which rows a join returns.
@@ -117,4 +121,17 @@ type Column struct {
 type On struct {
 	Column string `json:"column"`
 	Table  string `json:"table"`
+}
+
+// CaptureSpec describes how a job reads a captured table. The planner sets it.
+type CaptureSpec struct {
+	Key         []string `json:"key,omitempty"`          // columns that identify a row; nil: the table has no key
+	Normalized  bool     `json:"normalized,omitempty"`   // the upserts go to a normalize operator, not to sinks
+	ChangesOnly bool     `json:"changes_only,omitempty"` // the source takes no snapshot
+}
+
+// NormalizeSpec describes the operator that stores the current rows of a captured table.
+type NormalizeSpec struct {
+	Source     string `json:"source"`
+	Duplicates bool   `json:"duplicates,omitempty"` // the table has no key, so equal rows are counted
 }

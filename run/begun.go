@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/typename"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/change"
 )
@@ -24,6 +25,9 @@ func otherColumns(root *pb.Root, now map[string]*arrow.Schema) (differ []string,
 	for _, source := range slices.Sorted(maps.Keys(now)) {
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
+		}
+		if _, captured := connector.ChangeKey(now[source]); captured && checkpoint.Begun(root) {
+			continue // its reader stops the job if it reads such a column
 		}
 		for _, f := range was[source].Fields() {
 			fields, ok := now[source].FieldsByName(f.Name)
@@ -52,7 +56,12 @@ func (r *localRun) addedColumns(root *pb.Root, now map[string]*arrow.Schema) (ad
 			continue
 		}
 		for _, f := range n.Out.Columns.Fields() {
-			if !was[n.Spec.Name].HasField(f.Name) {
+			switch {
+			case was[n.Spec.Name].HasField(f.Name):
+			case n.Spec.Source.Capture != nil:
+				r.opt.Notice(fmt.Sprintf("The table of source %q has a new column %q. To read it, start the job with --resnapshot %[1]s.",
+					n.Spec.Name, f.Name))
+			default:
 				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.Name))
 			}
 		}

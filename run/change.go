@@ -44,7 +44,7 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 	if err := r.checkSinks(ctx, env, graph, fresh); err != nil {
 		return nil, nil, err
 	}
-	plan, err := r.plan.Encode()
+	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -103,12 +103,14 @@ func (r *localRun) decide(old *pb.Root, now map[string]described) (*bind.Graph, 
 		return nil, change.Decision{}, err
 	}
 	job := change.Job{
-		Plan:       r.plan,
+		Plan:       graph.Plan,
 		Tables:     tables,
 		Sources:    r.sources(now),
 		Discovers:  map[string]bool{},
 		Sinks:      map[string][]byte{},
 		Partitions: r.partitions(),
+		Described:  graph.Described(),
+		Resnapshot: r.opt.Resnapshot,
 		Changelogs: map[string]bool{},
 	}
 	for _, src := range job.Sources {

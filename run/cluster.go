@@ -216,6 +216,10 @@ func (r *localRun) beginOnce(ctx context.Context) (*bind.Graph, *pb.Root, objsto
 			"so this one continues it.")
 		r.opt.Fresh = false
 	}
+	if r.stoodBy != "" && r.opt.role == coordinates && len(r.opt.Resnapshot) > 0 {
+		r.opt.Notice("Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
+		r.opt.Resnapshot = nil
+	}
 	graph, root, err := r.prepare(ctx, old)
 	if err != nil {
 		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})

@@ -64,6 +64,7 @@ type flags struct {
 	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output."`
 	ExistingOutput string          `help:"How to treat an output folder that belongs to another run or job: refuse to start, adopt it and publish beside its files, or replace its files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. Without this flag, they are listed and the job does not start."`
+	Resnapshot     []string        `help:"Read the table of a Postgres source again and correct the results, as after a schema change or a lost slot. May be repeated." placeholder:"SOURCE"`
 	UntilIdle      bool            `help:"Read the input that there is, publish all final results, then stop. Windows that may get more rows stay open for the next run."`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
 	Checkpoint     time.Duration   `help:"Time between checkpoints (default ${default})." default:"1s" placeholder:"DURATION"`
@@ -248,6 +249,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		Fresh:           f.Fresh,
 		Existing:        f.ExistingOutput,
 		Confirm:         f.consent(stdout).confirm,
+		Resnapshot:      f.Resnapshot,
 		AllowStateLoss:  f.AllowStateLoss,
 		Drain:           f.Drain,
 		UntilIdle:       f.UntilIdle,

@@ -41,6 +41,9 @@ func schemasOf(now map[string]described) map[string]*arrow.Schema {
 // prepare binds the job and returns the first root to commit, either of a new run or of one that
 // is resumed. The root is nil if the job has already finished.
 func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.Root, error) {
+	if err := r.checkResnapshot(); err != nil {
+		return nil, nil, err
+	}
 	run := r.opt.Clock.Random(4)
 	resume := old != nil && !r.opt.Fresh
 	if resume {
@@ -91,6 +94,9 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		if schemas, err = committedSchemas(old); err != nil {
 			return nil, nil, err
 		}
+		for _, name := range r.opt.Resnapshot {
+			schemas[name] = now[name].schema
+		}
 	}
 	graph, err := bind.Bind(r.plan, schemas)
 	if resume {
@@ -103,6 +109,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		}
 		setComponents(root, r.plan) // a version that did not record them may have written the root
 		setSequential(root, r.plan)
+		r.resnapshot(root, now)
 		r.noteSilence(root)
 		err = r.discover(ctx, root, now)
 		lane.FlowOf(graph).Reopen(root)
@@ -210,7 +217,11 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 			bad = append(bad, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		out[n.Name] = described{batch.NormalizeSchema(schema), splits}
+		normal := batch.NormalizeSchema(schema)
+		if key, ok := connector.ChangeKey(schema); ok {
+			normal = connector.ChangeSchema(normal.Fields(), key)
+		}
+		out[n.Name] = described{normal, splits}
 	}
 	env.Known = nil
 	bad = append(bad, r.describeTables(ctx, env, was)...)
@@ -241,7 +252,7 @@ func knownOf(root *pb.Root, source string) *connector.Known {
 
 // fresh returns the root of a new run.
 func (r *localRun) fresh(old *pb.Root, graph *bind.Graph, now map[string]described, run string) (*pb.Root, error) {
-	plan, err := r.plan.Encode()
+	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +320,7 @@ func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]descr
 	// The new term in this root fences the process that ran the job before.
 	root := checkpoint.TakeOver(old)
 	root.FinishedUs = 0
-	plan, err := r.plan.Encode()
+	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
 	}
@@ -364,7 +375,7 @@ func (r *localRun) moved(old *pb.Root, graph *bind.Graph, schemas map[string]*ar
 	if !before.Matches(old) {
 		return old, nil // the caller reports the differences
 	}
-	plan, err := r.plan.Encode()
+	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
 	}

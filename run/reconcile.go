@@ -71,7 +71,7 @@ func (c *reconciler) newRun(ctx context.Context, n *bind.Node) error {
 	inherited := c.inheritsTruncate(n.Spec)
 	replace := inherited || c.opt.Existing == replaceExisting || c.opt.Fresh && c.opt.Existing != adoptExisting
 	result := checkpoint.ResultOf(c.root, n.Spec.Name)
-	if !replace && result == nil {
+	if !replace && result == nil && !c.copiesTable(n) {
 		return nil
 	}
 	empty := false
@@ -113,6 +113,8 @@ func (c *reconciler) restored(n *bind.Node) error {
 	name := n.Spec.Name
 	result, obstacle := checkpoint.ResultOf(c.root, name), c.obstacle(n)
 	switch {
+	case c.copiesTable(n): // its source replays the log, or demands a new snapshot if that is gone
+		return nil
 	case c.opt.Existing == adoptExisting:
 		checkpoint.Reconcile(c.root, name, pack.EncodeSchema(n.In[0].Columns), false)
 		return nil
@@ -134,15 +136,22 @@ func (c *reconciler) restored(n *bind.Node) error {
 		name, placeOf(n.Spec), obstacle))
 }
 
+// copiesTable reports whether a sink gets the upserts of a whole captured table.
+func (c *reconciler) copiesTable(n *bind.Node) bool {
+	for len(n.Spec.Inputs) > 0 {
+		n = c.graph.Nodes[n.Spec.Inputs[0]]
+	}
+	capture := n.Spec.Source.Capture
+	return capture != nil && !capture.Normalized && !capture.ChangesOnly
+}
+
 // obstacle returns why the destination of a sink cannot be truncated, or "".
 func (c *reconciler) obstacle(n *bind.Node) string {
 	if !connector.CanTruncate(n.Spec.Impl) {
 		return "the destination cannot be truncated"
 	}
-	for _, other := range c.graph.Nodes {
-		if s := other.Spec.Sink; other != n && s != nil && s.Identity != "" && s.Identity == n.Spec.Sink.Identity {
-			return fmt.Sprintf("sink %q writes there too", other.Spec.Name)
-		}
+	if other := c.graph.Plan.SharesDestination(n.Spec); other != nil {
+		return fmt.Sprintf("sink %q writes there too", other.Name)
 	}
 	return ""
 }

@@ -53,6 +53,8 @@ type Options struct {
 	Existing       string // for outputs of other runs and jobs: refuse (the default), adopt or replace
 	AllowStateLoss bool   // resume a changed job even if that drops state or positions
 	Drain          bool   // read no new input: process and publish everything committed, then stop
+	// Resnapshot names sources that capture a table. Each reads its table again, and the results are corrected.
+	Resnapshot []string
 	// UntilIdle ends the run once it has read the present input and published the results that are final.
 	// Nothing else is closed: the next run finds windows and sessions open.
 	UntilIdle   bool

@@ -18,6 +18,10 @@ type Batch struct {
 	Sel    []int32 // selected rows, ascending; nil selects all
 	Rows           // of the N rows
 
+	// Truncate is set on an empty batch that asks a normalize operator to retract some of its stored rows.
+	// The operator replies once, with whether any may be left. The channel has room for the reply.
+	Truncate chan<- bool
+
 	refs    atomic.Int32
 	release func()
 	shared  bool         // see Shared

@@ -2717,7 +2717,7 @@ type Output struct {
 	OpenedUs int64                  `protobuf:"varint,7,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
 	Group    uint32                 `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"`   // the group that publishes it
 	Layout   uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"` // of the root when it was opened
-	// An output that reconciles a destination has these instead of sections.
+	// An output that reconciles a destination has these before any sections.
 	Truncate      bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"` // it first deletes all rows
 	Result        []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`      // segments of the sink's result table, whose rows it writes
 	unknownFields protoimpl.UnknownFields

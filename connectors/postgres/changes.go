@@ -1,151 +1,199 @@
 package postgres
 
 import (
+	"bytes"
+	"context"
 	"fmt"
-	"strings"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/connector"
 )
 
-// message decodes a message of the log. It returns false if the message has another row.
-func (r *reader) message(m []byte) (whole bool, err error) {
+// message decodes a message of pgoutput.
+func (s *logStream) message(ctx context.Context, m []byte) error {
 	w := wire{b: m[1:]}
 	switch m[0] {
 	case beginMessage:
-		r.commit = lsn(w.uint64())
-		r.progress.since.Store(w.time().UnixMicro())
-		r.xid = w.uint32()
+		commit, time, xid := lsn(w.uint64()), w.time(), w.uint32()
+		if w.err() != nil {
+			return errMessage
+		}
+		if err := s.reach(ctx, commit); err != nil {
+			return err
+		}
+		s.open, s.xid, s.since, s.until = true, xid, time, max(s.until, commit+1)
+		for _, t := range s.tables {
+			t.step = 0
+		}
 	case commitMessage:
-		w.bytes(9) // flags, and the place of the commit
-		r.reached(lsn(w.uint64()))
-		r.at.Step, r.skip, r.commit = 0, 0, 0
+		w.bytes(9) // flags, and the LSN of the commit record
+		end := lsn(w.uint64())
+		if s.open = false; w.err() == nil {
+			return s.reach(ctx, end)
+		}
 	case relationMessage:
-		t, err := parseRelation(m[1:])
-		if err == nil && t.schema == r.table.schema && t.name == r.table.name {
-			r.tableID, r.from = t.id, r.layout(t.columns)
+		r, err := parseRelation(m[1:])
+		if err != nil {
+			return err
 		}
-		return true, err
+		return s.describe(ctx, r)
 	case insertMessage, updateMessage, deleteMessage:
-		if err := r.change.parse(m); err != nil {
-			return false, err
+		if err := s.change.parse(m); err != nil {
+			return err
 		}
-		return r.changed(m[0])
+		return s.rowChanged(ctx, m[0])
 	case truncateMessage:
-		r.at.Step += 2
-		if r.at.Step > r.skip {
-			r.bad = append(r.bad, connector.BadRecord{
-				Position: r.place(),
-				Reason: fmt.Sprintf("table %s was truncated: its rows are gone without a change for each of them",
-					r.source.Table),
-				Remedy: "delete the rows instead",
-			})
-		}
-	}
-	return true, w.err()
-}
-
-// place describes where the current change is, for people.
-func (r *reader) place() string {
-	return fmt.Sprintf("change %d of transaction %d at %s", (r.at.Step+1)/2, r.xid, r.commit)
-}
-
-// changed decodes a change. A change of the key removes the row with the old key in a first step,
-// and adds one with the new key in a second.
-func (r *reader) changed(kind byte) (whole bool, err error) {
-	c := &r.change
-	if c.relation != r.tableID {
-		return true, nil // the publication has other tables
-	}
-	for _, k := range r.from.key {
-		if k < 0 || c.hasNew && k >= len(c.new.kinds) || c.hasOld && k >= len(c.old.kinds) {
-			return false, invalid("the log of table %s lacks its key: has the key changed? "+
-				"Start over with --fresh", r.source.Table)
-		}
-	}
-	moved := kind == updateMessage && c.hasOld && r.moved()
-	r.at.Step++
-	if r.at.Step%2 == 1 { // first step
-		if (kind == deleteMessage || moved) && r.at.Step > r.skip && !r.known(&c.old) {
-			r.row(Delete, &c.old, r.from, r.place())
-			if moved {
-				return false, nil
+		s.relation, s.leaf = 0, 0
+		for w.bytes(5); len(w.b) > 0; { // the number of relations, and options
+			oid := w.uint32()
+			for _, t := range s.tables {
+				if !t.takes(oid) || t.source.InsertsOnly {
+					continue
+				}
+				if err := s.truncate(ctx, t, func() { t.at.Step = t.step }); err != nil {
+					return err
+				}
 			}
 		}
-		r.at.Step++
 	}
-	if kind == deleteMessage || r.at.Step <= r.skip || r.known(&c.new) {
-		return true, nil
-	}
-	op := Insert
-	if kind == updateMessage && !moved {
-		op = Update
-	}
-	r.row(op, &c.new, r.from, r.place())
-	return true, nil
+	return w.err()
 }
 
-// moved reports whether an update has changed the key. Without a key, nothing else says which row has
-// changed.
-func (r *reader) moved() bool {
-	if len(r.from.key) == 0 {
-		return true
-	}
-	for _, k := range r.from.key {
-		if string(r.change.old.values[k]) != string(r.change.new.values[k]) {
-			return true
-		}
-	}
-	return false
-}
+// is reports whether the table follows the log and has the given id.
+func (t *capture) is(oid uint32) bool { return t.at.follows() && t.at.Table.OID == oid }
 
-// known reports whether the copied rows already show the current change to a row.
-func (r *reader) known(row *tuple) bool {
-	if len(r.at.Copied) == 0 {
+// takes counts a change of a relation. It reports whether the change belongs to this table and was not
+// returned before the position.
+func (t *capture) takes(oid uint32) bool {
+	if !t.is(oid) {
 		return false
 	}
-	key := make([][]byte, len(r.from.key))
-	for i, k := range r.from.key {
-		key[i] = row.values[k]
-	}
-	return r.at.contains(r.order, key, r.commit, r.xid)
+	t.step++
+	return t.step > t.at.Step
 }
 
-// row appends a row. If a value does not fit into its column, the row becomes a bad record.
-func (r *reader) row(op string, row *tuple, l layout, place string) {
-	rows := r.build.Len()
-	for i, f := range r.schema.Fields() {
-		at := l.columns[i]
-		switch {
-		case at < 0 && f.Name == OpColumn:
-			r.build.AppendString(i, op)
-		case at < 0 || at >= len(row.kinds) || row.kinds[at] != textValue:
-			r.build.AppendNull(i)
-		case !appendParsed(r.build, i, f.Type, row.values[at]):
-			r.build.Truncate(rows)
-			r.bad = append(r.bad, badRow(row, f, row.values[at], place))
-			return
+// describe handles a relation message, which precedes the first change of a table and the first after
+// any DDL. For a partitioned table, a second one names the partition.
+func (s *logStream) describe(ctx context.Context, r relation) error {
+	for _, t := range s.tables {
+		if t.is(s.relation) && t.catalog.Partitioned && r.id != s.relation {
+			s.leaf = r.id
 		}
+		if !t.is(r.id) {
+			continue
+		}
+		if s.lsn >= s.verified {
+			if err := s.verifyVisible(ctx); err != nil {
+				return err
+			}
+		}
+		t.setLayout(r.columns)
+		t.mismatch = t.differs(r)
 	}
+	s.relation = r.id
+	return nil
 }
 
-func badRow(row *tuple, f arrow.Field, value []byte, place string) connector.BadRecord {
-	var raw strings.Builder
-	for i, v := range row.values {
-		if i > 0 {
-			raw.WriteByte('\t')
+// verifyVisible verifies the tables against a catalog that includes the current transaction.
+func (s *logStream) verifyVisible(ctx context.Context) error {
+	if err := s.awaitVisible(ctx); err != nil {
+		return err
+	}
+	return s.verifyAll(ctx)
+}
+
+// differs describes how the table as of a change differs from its definition, or returns "". The catalog
+// cannot show this if the DDL has been undone since.
+func (t *capture) differs(r relation) string {
+	for _, c := range t.at.Table.Columns {
+		i := slices.Index(r.columns, c.Name)
+		if i < 0 {
+			return fmt.Sprintf("the log lacks column %s of table %s", c.Name, t.source.Table)
 		}
-		raw.Write(v)
+		if logged := r.types[i]; !t.at.Resync && logged.id != c.Type &&
+			!arrow.TypeEqual(arrowType(logged.id, logged.modifier), c.arrowType()) {
+			return fmt.Sprintf("the log has another type for column %s of table %s", c.Name, t.source.Table)
+		}
 	}
-	if place == "" {
-		place = "copy of the table"
+	if key := t.at.Table.Key; !t.source.InsertsOnly && !r.full && (len(key) == 0 || !containsAll(r.identity, key)) {
+		return fmt.Sprintf("the log has another key or replica identity for table %s", t.source.Table)
 	}
-	return connector.BadRecord{
-		Raw:      []byte(raw.String()[:min(raw.Len(), 64<<10)]),
-		Position: place,
-		Reason:   fmt.Sprintf("column %q: %.60q is not a value of type %s", f.Name, value, f.Type),
-		Column:   f.Name,
-		Remedy:   "start over with --fresh if the table has other types now",
+	return ""
+}
+
+// rowChanged passes an insert, update or delete to the sources that capture its table.
+func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
+	leaf := s.leaf
+	s.relation, s.leaf = 0, 0
+	for _, t := range s.tables {
+		if !t.takes(s.change.relation) || t.source.InsertsOnly && kind != insertMessage {
+			continue
+		}
+		if leaf != 0 && !t.source.InsertsOnly && t.catalog.Partitioned && t.at.Table.partition(leaf) == nil {
+			if err := s.verifyVisible(ctx); err != nil {
+				return err
+			}
+			if t.at.Table.partition(leaf) == nil && (t.source.mirrors() || !t.at.Resync) {
+				return s.resnapshot(ctx, t, "a partition was created and removed again")
+			}
+		}
+		if err := s.appendChange(ctx, t, kind); err != nil {
+			return err
+		}
+		t.at.Step = t.step
 	}
+	if s.full() {
+		return s.flush(ctx)
+	}
+	return nil
+}
+
+// appendChange appends the rows of the current change. Rows that the snapshot has yet to copy are skipped.
+func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) error {
+	c := &s.change
+	switch {
+	case c.hasOld && len(c.old.kinds) != len(t.layout) || c.hasNew && len(c.new.kinds) != len(t.layout):
+		return errMessage
+	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
+		return t.diverged("%s", t.mismatch)
+	case t.mismatch != "" && c.hasNew: // no snapshot will replace the change, so it is kept as a dead letter
+		s.reject(t, &c.new, "", t.mismatch)
+		return nil
+	case t.mismatch != "":
+		s.reject(t, &c.old, "", t.mismatch)
+		return nil
+	}
+	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 ||
+		slices.ContainsFunc(t.keyAt, func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }))
+	if (kind == deleteMessage || moved) && t.copied(&c.old) {
+		s.appendRow(t, connector.OpDelete, &c.old)
+	}
+	if kind == deleteMessage || !t.copied(&c.new) {
+		return nil
+	}
+	op := connector.OpInsert
+	if kind == updateMessage && !moved {
+		op = connector.OpUpdate
+	}
+	row, err := s.complete(ctx, t, op)
+	if row != nil {
+		s.appendRow(t, op, row)
+	}
+	return err
+}
+
+// truncate delivers the truncation of a table by itself. The engine may take checkpoints while it
+// retracts the rows, so the position before it is delivered first. Advance moves the position past it.
+func (f *feed) truncate(ctx context.Context, t *capture, advance func()) error {
+	if err := f.flush(ctx); err != nil {
+		return err
+	}
+	for _, i := range t.fields {
+		t.build.AppendNull(i)
+	}
+	t.appendOp(connector.OpTruncate)
+	advance()
+	return f.flush(ctx)
 }

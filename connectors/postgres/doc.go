@@ -4,6 +4,16 @@
 //	job.Source("customers", &postgres.Source{URL: url, Table: "customers"})
 //	totals.Sink("totals", &postgres.Sink{URL: url, Table: "totals", Key: []string{"shop", "window_start"}})
 //
+// A Source is change data capture through logical replication with the pgoutput plugin. One feed reads all
+// tables of a replication slot. Its invariant is that the rows delivered so far are the tables as of one
+// LSN, restricted to the keys that the snapshot has reached:
+//
+//	check that the slot still has the log after the position          slot.go
+//	if rows are left to copy: take a snapshot, replay the log up to
+//	its LSN for the rows copied before, and copy the rest             snapshot.go
+//	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
+//	compare the catalog with the position, because the log has no DDL verify.go
+//
 // A Sink publishes an output in one transaction, which also stores the number of the output in the
 // table sabot_outputs:
 //

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -32,14 +33,26 @@ func FuzzMessages(f *testing.F) {
 }
 
 func FuzzPosition(f *testing.F) {
-	f.Add(`{"lsn":"1/A0","step":3,"copied":[{"to":["1"],"snapshot":"1:3:2","until":"0/1"}]}`)
+	f.Add(`{"lsn":"1/A0","step":3,"v":2,"after":["1"],"until":"0/1"}`)
 	f.Fuzz(func(t *testing.T, at string) {
-		p, err := decodePosition(connector.Position(at), true)
+		p, err := decodePosition(connector.Position(at))
 		if err != nil {
 			return
 		}
-		if _, err := decodePosition(p.encode(), true); err != nil {
+		if _, err := decodePosition(p.encode()); err != nil {
 			t.Errorf("%q becomes %q, which is refused: %v", at, p.encode(), err)
 		}
 	})
+}
+
+// append appends the tuple in the form that read takes.
+func (t *tuple) append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint16(b, uint16(len(t.kinds)))
+	for i, kind := range t.kinds {
+		if b = append(b, kind); kind == textValue {
+			b = binary.BigEndian.AppendUint32(b, uint32(len(t.values[i])))
+			b = append(b, t.values[i]...)
+		}
+	}
+	return b
 }

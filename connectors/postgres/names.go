@@ -1,28 +1,20 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"strings"
 )
 
-// names are those of the publication and of the replication slot of a source.
-type names struct{ publication, slot string }
-
 // longestName is the length of a name that the server does not truncate.
 const longestName = 63
 
-// names returns the names that the user has chosen, or those that follow from the job and the
-// table.
-func (s Source) names(job string) names {
-	n := names{s.Publication, s.Slot}
-	if n.publication == "" {
-		n.publication = slotName("sabot_" + s.Table)
-	}
-	if n.slot == "" {
-		n.slot = slotName("sabot_" + job + "_" + s.Table)
-	}
-	return n
+func (s Source) publication() string { return cmp.Or(s.Publication, slotName("sabot_"+s.Table)) }
+
+// slot returns the name of the replication slot. Slots of all databases of a server share one namespace.
+func (s Source) slot(job string) string {
+	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
 }
 
 // slotName returns a name with the characters and the length that the server allows for slots.
@@ -41,12 +33,10 @@ func slotName(s string) string {
 	return fmt.Sprintf("%s_%08x", out[:longestName-9], h.Sum32())
 }
 
-func (n names) createPublication(t *table) string {
-	return fmt.Sprintf("create publication %s for table %s with (publish_via_partition_root = true)",
-		plain(n.publication),
-		plain(t.schema, t.name))
+func createSlot(name string) string {
+	return fmt.Sprintf("select pg_create_logical_replication_slot(%s, 'pgoutput')", literal(name))
 }
 
-func (n names) createSlot() string {
-	return fmt.Sprintf("select pg_create_logical_replication_slot(%s, 'pgoutput')", literal(n.slot))
+func dropSlot(name string) string {
+	return fmt.Sprintf("select pg_drop_replication_slot(%s)", literal(name))
 }

@@ -91,22 +91,32 @@ func (w *wire) time() time.Time {
 	return epoch.Add(time.Duration(int64(w.uint64())) * time.Microsecond)
 }
 
-// relation is a table as the log names it.
+// relation is a table as of a change in the log.
 type relation struct {
-	id           uint32
-	schema, name string
-	columns      []string
+	id       uint32
+	columns  []string
+	types    []loggedType // by column
+	full     bool         // the replica identity is the whole row
+	identity []string     // the columns of the replica identity
+}
+
+type loggedType struct {
+	id       uint32
+	modifier int32
 }
 
 func parseRelation(data []byte) (relation, error) {
 	w := wire{b: data}
-	r := relation{id: w.uint32(), schema: w.text(), name: w.text()}
-	w.uint8() // replica identity
+	r := relation{id: w.uint32()}
+	w.text() // schema
+	w.text() // name
+	r.full = w.uint8() == fullIdentity[0]
 	for range w.uint16() {
-		w.uint8() // whether the column is part of the replica identity
-		r.columns = append(r.columns, w.text())
-		w.uint32() // type
-		w.uint32() // type modifier
+		flags, name := w.uint8(), w.text()
+		r.columns, r.types = append(r.columns, name), append(r.types, loggedType{w.uint32(), int32(w.uint32())})
+		if flags&1 != 0 {
+			r.identity = append(r.identity, name)
+		}
 	}
 	return r, w.err()
 }
@@ -146,16 +156,13 @@ func (t *tuple) read(w *wire) {
 	}
 }
 
-// append appends the tuple in the form that read takes.
-func (t *tuple) append(b []byte) []byte {
-	b = binary.BigEndian.AppendUint16(b, uint16(len(t.kinds)))
-	for i, kind := range t.kinds {
-		if b = append(b, kind); kind == textValue {
-			b = binary.BigEndian.AppendUint32(b, uint32(len(t.values[i])))
-			b = append(b, t.values[i]...)
-		}
+// addNullable adds a value of a query result, in which nil is null.
+func (t *tuple) addNullable(value []byte) {
+	if value == nil {
+		t.add(nullValue, nil)
+	} else {
+		t.add(textValue, value)
 	}
-	return b
 }
 
 // change is an insert, an update or a delete.

@@ -44,7 +44,7 @@ func (s Source) checkIdentity(f *findings, t *table) {
 	index, _ := t.uniqueRows()
 	switch {
 	case len(t.rowKey()) > 0:
-	case t.replica == fullIdentity && !s.ChangesOnly:
+	case t.replica == fullIdentity && s.InsertsOnly && !s.ChangesOnly:
 		f.add("", "table %s has neither a primary key nor a unique index on columns without nulls, so it cannot be copied "+
 			"in parts: add one, or read only its changes (changes_only: true in a job file, ChangesOnly in Go)", s.Table)
 	case t.replica == fullIdentity:

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -136,20 +135,14 @@ func TestChanges(t *testing.T) {
 	want := []string{"1|new|update", "2|(null)|delete", "6|c6|insert", "3|(null)|delete", "30|c3|insert"}
 	before := f.at
 	f.want(want...)
-	// Every position leads to the rest, also the one between the two rows of a changed key.
-	f.close()
+	// Every position leads to the rest, also one inside a transaction.
 	f.at, f.most = before, 1
-	for i := range want {
-		f.want(want[i:]...)
+	for _, change := range [][]string{want[:1], want[1:2], want[2:3], want[3:]} {
 		f.close()
-		f.at = before
-		for range i + 1 {
-			f.rows(1)
-		}
-		f.close()
+		f.want(change...)
 	}
 	db.Exec("truncate customers")
-	f.want("bad: table customers was truncated: its rows are gone without a change for each of them")
+	f.want("(null)|(null)|truncate")
 }
 
 // A table needs no primary key if something else identifies its rows.
@@ -180,13 +173,14 @@ func TestReplicaIdentities(t *testing.T) {
 
 	db.Exec("create table events (a int, b text)", "alter table events alter b set storage external")
 	s := source("events")
+	s.InsertsOnly = true
 	for _, step := range []string{"alter table public.events replica identity full", "changes_only: true"} {
 		if _, _, err = s.Describe(t.Context(), connector.Env{Job: "test"}); err == nil || !strings.Contains(err.Error(), step) {
 			t.Fatalf("a table without a key: error is %v, want one with %q", err, step)
 		}
 		db.Exec("alter table events replica identity full")
 	}
-	s.ChangesOnly = true
+	s.ChangesOnly, s.InsertsOnly = true, false
 	db.Exec("create publication sabot_events for table events",
 		"select pg_create_logical_replication_slot('"+s.Slot+"', 'pgoutput')")
 	f = follow(t, s)
@@ -348,26 +342,26 @@ func TestLostChanges(t *testing.T) {
 	free()
 	db.Exec(fmt.Sprintf("select pg_replication_slot_advance('%s', pg_current_wal_lsn())", s.Slot),
 		"insert into customers values (8, 'c')")
-	lost := func() *connector.Lost {
+	lost := func(why string) {
 		t.Helper()
-		_, err := f.next(10 * time.Second)
-		var l *connector.Lost
-		if !errors.As(err, &l) {
-			t.Fatalf("error %v, want a Lost", err)
+		var err error
+		for c := (connector.Chunk{After: f.at}); err == nil && c.After != ""; {
+			c, err = f.next(10 * time.Second)
 		}
-		return l
+		if err == nil || !strings.Contains(err.Error(), why) || !strings.Contains(err.Error(), "--resnapshot") {
+			t.Fatalf("error %v, want one with %q and the way out", err, why)
+		}
+		f.close()
+		f.at = s.Resnapshot(f.at)
+		if rows := f.rows(9); rows[0] != "(null)|(null)|truncate" || rows[8] != "8|c|insert" {
+			t.Errorf("a resnapshot returns %q, want a truncation and all rows", rows)
+		}
+		f.close()
 	}
 	f.at = early
-	l := lost()
-	f.close()
-	f.at = l.Next
-	f.want("8|c|insert")
-	f.close()
-	free()
-	db.Exec("select pg_drop_replication_slot('" + s.Slot + "')")
-	if l := lost(); l.Next != "" {
-		t.Errorf("without the slot, the next position is %q, want the beginning", l.Next)
-	}
+	lost("is ahead of the job")
+	db.DropSlots()
+	lost("no longer exists")
 }
 
 func TestSourceNamesTheRemedy(t *testing.T) {
@@ -381,4 +375,24 @@ func TestSourceNamesTheRemedy(t *testing.T) {
 	db.Exec(strings.Split(strings.TrimSuffix(sql, ";\n"), ";")...)
 	f := follow(t, s)
 	f.rows(5)
+}
+
+func TestCaptureConformance(t *testing.T) {
+	db := server.Get(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	db.Exec("create table t0 (id text primary key, v text); create table t1 (like t0 including all)")
+	statements := map[string]string{
+		connector.OpInsert:   "insert into t%d values ('%s', '%s');",
+		connector.OpUpdate:   "update t%d set v = '%[3]s' where id = '%[2]s';",
+		connector.OpDelete:   "delete from t%[1]d where id = '%[2]s';",
+		connector.OpTruncate: "truncate t%[1]d;",
+	}
+	sources := [2]connector.CaptureSource{Source{URL: db.URL, Table: "t0", Create: true}, Source{URL: db.URL, Table: "t1", Create: true}}
+	conntest.Capture(t, sources, func(changes []conntest.TableChange) {
+		var sql strings.Builder
+		for _, c := range changes {
+			fmt.Fprintf(&sql, statements[c.Op], c.Table, c.ID, c.Value)
+		}
+		db.Exec(sql.String())
+	})
 }

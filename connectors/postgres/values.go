@@ -7,44 +7,48 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
-// arrowType returns the type of a column's values. Types without a counterpart are text, as psql
-// shows it.
-func (c *column) arrowType() arrow.DataType {
-	switch name, _, _ := strings.Cut(c.sqlType, "("); strings.TrimSpace(name) {
-	case "boolean":
+// arrowType returns the type of a column's values. Types without a counterpart, arrays among them, are
+// strings as psql shows them.
+func arrowType(oid uint32, modifier int32) arrow.DataType {
+	switch oid {
+	case pgtype.BoolOID:
 		return arrow.FixedWidthTypes.Boolean
-	case "smallint":
+	case pgtype.Int2OID:
 		return arrow.PrimitiveTypes.Int16
-	case "integer":
+	case pgtype.Int4OID:
 		return arrow.PrimitiveTypes.Int32
-	case "bigint":
+	case pgtype.Int8OID:
 		return arrow.PrimitiveTypes.Int64
-	case "real":
+	case pgtype.Float4OID:
 		return arrow.PrimitiveTypes.Float32
-	case "double precision":
+	case pgtype.Float8OID:
 		return arrow.PrimitiveTypes.Float64
-	case "bytea":
+	case pgtype.ByteaOID:
 		return arrow.BinaryTypes.Binary
-	case "date":
+	case pgtype.DateOID:
 		return arrow.FixedWidthTypes.Date32
-	case "timestamp", "timestamp with time zone", "timestamp without time zone":
-		return &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
-	case "numeric":
+	case pgtype.TimestampOID, pgtype.TimestamptzOID:
+		return batch.Canonical(arrow.FixedWidthTypes.Timestamp_us)
+	case pgtype.NumericOID:
 		// The modifier has precision and scale. Without them, the digits are not limited.
-		precision, scale := (c.modifier-4)>>16&0xffff, (c.modifier-4)&0x7ff
-		if c.modifier >= 4 && precision <= 38 && scale <= precision {
+		precision, scale := (modifier-4)>>16&0xffff, (modifier-4)&0x7ff
+		if modifier >= 4 && precision <= 38 && scale <= precision {
 			return &arrow.Decimal128Type{Precision: precision, Scale: scale}
 		}
 	}
 	return arrow.BinaryTypes.String
 }
+
+func isText(oid uint32) bool { return oid == pgtype.TextOID || oid == pgtype.VarcharOID }
 
 // infinity and its negative stand for the times infinity and -infinity.
 const infinity = math.MaxInt64
@@ -52,7 +56,7 @@ const infinity = math.MaxInt64
 // appendParsed appends a value in the text form of the server. It returns false, and appends
 // nothing, if the column's type cannot hold the value.
 func appendParsed(to *batch.Builder, col int, t arrow.DataType, text []byte) bool {
-	s := string(text)
+	s := unsafe.String(unsafe.SliceData(text), len(text)) // no parser keeps it
 	switch id := t.ID(); id {
 	case arrow.STRING:
 		to.AppendBytes(col, text)
@@ -132,5 +136,5 @@ func parseTime(s string, date bool) (int64, bool) {
 	if date {
 		return t.Unix() / 86400, true
 	}
-	return t.UnixMicro(), true
+	return t.UnixMicro(), t.Unix() < infinity/1_000_000 // the server's range ends 30 years later
 }

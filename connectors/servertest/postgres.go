@@ -144,7 +144,7 @@ func (p *Postgres) initialize() error {
 		"port":                    freeport.Port(p.addr),
 		"unix_socket_directories": "''",
 		"wal_level":               "logical",
-		"max_wal_senders":         "16",
+		"max_wal_senders":         "32",
 		"max_replication_slots":   "32",
 		"fsync":                   "off", // the machine does not crash, only the server
 		"shared_buffers":          "'16MB'",
@@ -167,8 +167,11 @@ func (p *Postgres) append(file, text string) error {
 	return errors.Join(err, f.Close())
 }
 
+// Program returns the path of one of the server's programs.
+func (p *Postgres) Program(name string) string { return filepath.Join(p.programs, name) }
+
 func (p *Postgres) command(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(filepath.Join(p.programs, program), args...)
+	cmd := exec.Command(p.Program(program), args...)
 	cmd.Dir = p.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.as}
 	return cmd
@@ -295,4 +298,35 @@ func (d *Database) Int(query string) int64 {
 		d.t.Fatalf("%s: %v", query, err)
 	}
 	return n
+}
+
+// For returns the same database with a connection of its own, which reports to t and ends with it.
+func (d *Database) For(t testing.TB) *Database {
+	other := &Database{t: t, URL: d.URL, Name: d.Name}
+	t.Cleanup(other.close)
+	return other
+}
+
+// Transact executes a transaction, and repeats it if the server aborts it to resolve a deadlock.
+func (d *Database) Transact(sql string) {
+	d.t.Helper()
+	for {
+		_, err := d.connection().Exec(context.Background(), sql)
+		if err == nil {
+			return
+		}
+		if !strings.Contains(err.Error(), "SQLSTATE 40P01") {
+			d.t.Fatalf("%s: %v", sql, err)
+		}
+		d.close()
+	}
+}
+
+// DropSlots drops the replication slots of the database, and ends the connections that read them.
+func (d *Database) DropSlots() {
+	d.t.Helper()
+	d.Exec(`do $$ begin loop begin
+		perform pg_terminate_backend(active_pid), pg_drop_replication_slot(slot_name) from pg_replication_slots
+			where database = current_database();
+		exit; exception when object_in_use or undefined_object then perform pg_sleep(0.01); end; end loop; end $$`)
 }

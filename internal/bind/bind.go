@@ -80,6 +80,9 @@ func (b *binder) bind(n *Node) bool {
 		}
 		n.In = []operators.RowType{in}
 	}
+	if spec.Kind == plan.KindKeyBy && spec.Key == nil { // before a union, any column will do
+		spec.Key = n.In[0].Names()[:1]
+	}
 	if spec.Lookup != nil {
 		table, err := operators.TableOf(spec.Lookup)
 		if err != nil {
@@ -95,7 +98,9 @@ func (b *binder) bind(n *Node) bool {
 		b.problems(spec, err)
 		return false
 	}
-	n.Out.From = spec.Name
+	if n.Out.From = spec.Name; spec.Normalize != nil {
+		n.Out.From = spec.Normalize.Source // messages use the name that the user knows
+	}
 	if n.Out.Columns != nil {
 		n.Out.All = n.Out.Names()
 		if b.before != nil {
@@ -106,8 +111,13 @@ func (b *binder) bind(n *Node) bool {
 }
 
 // Bind binds a plan. schemas holds all columns of each source, by the source's name. The plan holds those
-// of tables. An error of kind Invalid lists all mistakes.
+// of tables. An error of kind Invalid lists all mistakes. The plan of the result also has the operators
+// that captured tables need.
 func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
+	plan, err := planCaptures(plan, schemas)
+	if err != nil {
+		return nil, sabot.WithKind(sabot.Invalid, err)
+	}
 	first := &binder{plan: plan, schemas: schemas}
 	first.run()
 	if len(first.bad) > 0 {
@@ -118,6 +128,7 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
 	if len(first.bad) > 0 {
 		return nil, sabot.WithKind(sabot.Invalid, errors.Join(first.bad...))
 	}
+	keyByWholeRows(plan, schemas, projected)
 	again := &binder{plan: plan, schemas: projected, before: first.nodes}
 	again.run()
 	if len(again.bad) > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -49,9 +50,20 @@ type Input struct {
 
 // Together reports whether one group must run the whole job, because rows that may be retracted pass
 // between stages. Several groups commit independently, so a commit could have the retraction of a row
-// without the row that replaces it.
+// without the row that replaces it. Captured tables that share a change log need one group too.
 func (g *Graph) Together() bool {
-	return slices.ContainsFunc(g.Nodes, func(n *Node) bool { return n.Shuffles() && n.In[0].Changelog })
+	logs := map[string]bool{}
+	for _, n := range g.Stages[0].Sources {
+		if s, ok := n.Spec.Impl.(connector.CaptureSource); ok {
+			if logs[s.Capture().Log] {
+				return true
+			}
+			logs[s.Capture().Log] = true
+		}
+	}
+	return slices.ContainsFunc(g.Nodes, func(n *Node) bool {
+		return n.Shuffles() && n.In[0].Changelog || n.Spec.Normalize != nil
+	})
 }
 
 // Tables returns the tables of keyed state of all operators.

@@ -65,6 +65,8 @@ type Job struct {
 	Sinks      map[string][]byte // columns of each committed sink, encoded as in pb.Output
 	Partitions int               // partitions per stage, for a job without keyed stages so far
 	Changelogs map[string]bool   // operators that may take back rows that they have returned
+	Described  []*pb.Described   // the columns of each node
+	Resnapshot []string          // captured tables that the user wants read again
 }
 
 // Stage is a keyed stage with its inputs.
@@ -77,8 +79,9 @@ type Stage struct {
 
 // Decision is the result of Decide.
 type Decision struct {
-	Items []Item // in the order of the new plan; removed operators come last
-	edit  checkpoint.Change
+	Items    []Item // in the order of the new plan; removed operators come last
+	edit     checkpoint.Change
+	replaced []replacement
 }
 
 // Verdict returns the most severe outcome, or Kept if there are no items.
@@ -104,7 +107,11 @@ func (d Decision) Of(o Outcome) (items []Item) {
 func (d Decision) Root(root *pb.Root, plan []byte, fingerprint string) *pb.Root {
 	edit := d.edit
 	edit.Plan, edit.Fingerprint = plan, fingerprint
-	return checkpoint.Changed(root, edit)
+	root = checkpoint.Changed(root, edit)
+	for _, r := range d.replaced {
+		checkpoint.Replace(root, r.sink, r.schema)
+	}
+	return root
 }
 
 // Decide compares a committed root with the new plan. It modifies neither. It returns an error only
@@ -115,6 +122,7 @@ func Decide(root *pb.Root, now Job) (Decision, error) {
 		return Decision{}, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
 	d.job()
+	d.planRebuild()
 	for _, n := range now.Plan.Nodes {
 		d.node(n)
 	}
@@ -132,7 +140,7 @@ func Decide(root *pb.Root, now Job) (Decision, error) {
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	return Decision{d.items, d.edit}, nil
+	return Decision{d.items, d.edit, d.replaced}, nil
 }
 
 // decider collects the items of one decision and the edit of the root.
@@ -146,7 +154,9 @@ type decider struct {
 	kept   map[string]*pb.Table // old tables whose references are kept, by name
 	stored map[string]int64     // stored rows by table
 	// emptied has the operators of the new plan that have lost rows.
-	emptied map[string]bool
+	emptied  map[string]bool
+	rebuilt  map[string]bool // captured tables whose results are computed again
+	replaced []replacement   // sinks whose rows the rebuilt results replace
 }
 
 func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
@@ -189,6 +199,8 @@ func (d *decider) node(n *plan.Node) {
 	}
 	hasState := func(t *pb.Table) bool { return t.Operator == n.Name }
 	switch {
+	case d.rebuilds(n):
+		d.rebuild(was, n)
 	case n.Source != nil:
 		d.source(was, n)
 	case n.Publishes():
@@ -261,7 +273,7 @@ func (d *decider) release(n *plan.Node) {
 		d.sourceRemoved(n)
 	case n.Publishes():
 		d.sinkRemoved(n)
-	default:
+	case !d.onlyRebuilt(&d.was, n):
 		d.tablesRemoved(n)
 	}
 }

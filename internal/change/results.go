@@ -17,6 +17,10 @@ func (d *decider) results() {
 		t = proto.Clone(t).(*pb.Table)
 		d.tables = append(d.tables, t)
 		was := checkpoint.ResultOf(d.root, t.Name)
+		if d.rebuilds(d.now.Plan.Node(t.Name)) {
+			t.Complete = true
+			continue
+		}
 		if was == nil || !sameColumns(was.Key, t.Key) || !sameColumns(was.Columns, t.Columns) {
 			continue
 		}

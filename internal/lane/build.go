@@ -357,7 +357,7 @@ func (b *builder) splits(st *bind.Stage, l *sourceLane, heads map[int][]target) 
 				continue
 			}
 			owner := k % b.stages[st.ID].n
-			if in.sequential {
+			if _, captures := impl.(connector.CaptureSource); in.sequential || captures { // tables may share a reader
 				owner = sequentialLane
 			}
 			if !s.Ended {

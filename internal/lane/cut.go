@@ -48,6 +48,7 @@ type part struct {
 	causes       causes
 	dropped      int64
 	ended        bool
+	partial      bool // the barrier fell inside a source transaction
 	remote       []*remoteRows
 	inputs       []position // read positions, for a reader
 }

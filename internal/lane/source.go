@@ -24,6 +24,9 @@ import (
 
 // read reads one chunk of a split and passes its rows to the operators.
 func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
+	if s.log != nil {
+		return l.readLog(ctx, s.log)
+	}
 	if err := l.turns.admit(s, l.splits); err != nil {
 		return err
 	}
@@ -44,6 +47,11 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 	if err != nil {
 		return l.lost(s, fmt.Errorf("read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
 	}
+	return l.consume(s, chunk)
+}
+
+// consume passes the rows of a chunk to the operators and moves the split's position. It releases the chunk.
+func (l *sourceLane) consume(s *splitRun, chunk connector.Chunk) error {
 	for _, bad := range chunk.Bad {
 		if err := l.dead.record(s.in.name, string(s.id), bad); err != nil {
 			return err
@@ -79,6 +87,7 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 		l.touched.Store(true)
 	}
 	s.retry = time.Time{}
+	before := s.low
 	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
 		if err := l.take(s, chunk, now); err != nil {
 			return err
@@ -86,12 +95,16 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 	} else if chunk.Rows != nil {
 		chunk.Rows.Release()
 	}
+	if s.low = max(s.low, s.deferred); chunk.Unordered {
+		s.low, s.deferred = before, s.low
+	}
 	// The position moves after the rows have passed the operators. After a failure in between, the
 	// group restarts and reads them again.
 	s.position, s.done = chunk.After, chunk.Done
 	s.rows += n
 	s.dead += int64(len(chunk.Bad))
 	l.progress.read(n)
+	l.limit.spent(n)
 	return nil
 }
 
@@ -237,7 +250,7 @@ func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (event.Ti
 	// b.Times is unset while there is none to show.
 	top = int64(event.NoTime)
 	sel := make([]int32, 0, b.N)
-	times := b.Times
+	times := slices.Clone(b.Times)
 	for i, t := range times {
 		reason, remedy := "", ""
 		b.Times = times
@@ -262,6 +275,14 @@ func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (event.Ti
 			top = max(top, t)
 			sel = append(sel, int32(i))
 			continue
+		}
+		// The change of a captured row must retract its previous version even without a usable time. A delete
+		// needs none, because the retraction has the stored time.
+		if s.in.normalized() {
+			sel, times[i], b.Times = append(sel, int32(i)), int64(event.NoTime), nil
+			if opOf(b.Cols, i) == connector.OpDelete {
+				continue
+			}
 		}
 		s.in.counts.dead++
 		s.dead++

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -24,6 +25,7 @@ type sourceLane struct {
 	lane
 	inputs   []*sourceInput
 	splits   []*splitRun
+	logs     []*changeLog
 	shown    atomic.Pointer[[]*splitRun] // splits, for other goroutines
 	news     atomic.Pointer[splitNews]   // from the latest committed root; nil: adopted
 	env      connector.Env
@@ -50,8 +52,14 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.name, e)
 			}
 		}
+		for _, c := range l.logs {
+			err = cmp.Or(err, c.reader.Close())
+		}
 	}()
 	defer l.recovered(&err)
+	if err := l.openLogs(); err != nil {
+		return err
+	}
 	var last exchange.Cut
 	l.queueSplits()
 	if err := l.advance(); err != nil { // announce the committed watermarks
@@ -69,6 +77,11 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// A barrier comes before anything else, because all other lanes wait for it.
 		if c := l.cuts.asked(); c > last {
 			last = c
+			if err := l.finishTransactions(ctx); err != nil && ctx.Err() == nil {
+				return err
+			} else if ctx.Err() != nil {
+				return nil
+			}
 			if err := l.cut(c); err != nil {
 				return err
 			}
@@ -124,7 +137,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		}
 		l.reads++
 		s.lastRead = l.reads
-		before, rows := s.low, s.rows
+		before := s.low
 		if err := l.read(ctx, s); err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -137,7 +150,6 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		l.turns.extend(l.clock.Now())
 		l.turns.done(s)
 		s.publishStatus()
-		l.limit.spent(s.rows - rows)
 		if before != event.NoTime {
 			l.align.advanced(l.index, s.low-before)
 		}
@@ -268,6 +280,7 @@ func (l *sourceLane) cut(n exchange.Cut) error {
 		st := s.splitState
 		p.splits = append(p.splits, st)
 	}
+	p.partial = l.openTransaction() != nil
 	l.cuts.add(n, p)
 	return nil
 }

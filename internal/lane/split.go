@@ -71,9 +71,11 @@ func (in *sourceInput) takesDictionaries() bool {
 
 // splitRun is a split that a lane is reading.
 type splitRun struct {
-	in     *sourceInput
-	split  connector.Split
-	reader connector.Reader
+	in       *sourceInput
+	split    connector.Split
+	reader   connector.Reader
+	log      *changeLog // reads a captured table in place of reader
+	deferred event.Time // watermark of unordered rows, which applies once they end
 	splitState
 	dictionaries bool           // its chunks may have dictionaries of text
 	waits        bool           // for the end of other splits
@@ -135,6 +137,12 @@ func (s *splitRun) open(ctx context.Context, env connector.Env, wake chan<- stru
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
 	s.reader = r
+	s.attach(r, wake)
+	return nil
+}
+
+// attach connects the split to the optional interfaces of its reader.
+func (s *splitRun) attach(r any, wake chan<- struct{}) {
 	if c, ok := r.(connector.CommitListener); ok {
 		s.listener.Store(&c)
 		c.Committed(s.position)
@@ -152,7 +160,6 @@ func (s *splitRun) open(ctx context.Context, env connector.Env, wake chan<- stru
 			}
 		})
 	}
-	return nil
 }
 
 // close closes the split's reader, if any.
@@ -190,10 +197,11 @@ func (s *splitRun) parkable() bool {
 // resumed returns a split with its committed position and watermark.
 func resumed(in *sourceInput, s *pb.Split) *splitRun {
 	r := &splitRun{
-		in:      in,
-		waits:   len(s.After) > 0,
-		settled: s.Settled,
-		split:   connector.Split{ID: connector.SplitID(s.Id), Version: s.Version, Bytes: s.Bytes, Bounded: s.Bounded},
+		in:       in,
+		deferred: event.NoTime,
+		waits:    len(s.After) > 0,
+		settled:  s.Settled,
+		split:    connector.Split{ID: connector.SplitID(s.Id), Version: s.Version, Bytes: s.Bytes, Bounded: s.Bounded},
 	}
 	r.from, r.until = clip(in.impl, r.split.ID)
 	r.splitState = splitState{

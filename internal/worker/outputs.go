@@ -23,6 +23,7 @@ const (
 type outputs struct {
 	open  map[lane.Place]*openOutput
 	rolls map[string]roll // by sink
+	sinks map[string]connector.Sink
 	cache *sectionCache
 
 	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
@@ -54,6 +55,7 @@ func newOutputs(
 	o := &outputs{
 		open:    map[lane.Place]*openOutput{},
 		rolls:   map[string]roll{},
+		sinks:   sinks,
 		cache:   cache,
 		ordered: orderedOf(sinks),
 	}
@@ -112,6 +114,9 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 	for at, x := range o.open {
 		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Places, at) {
 			continue
+		}
+		if c.Partial() && connector.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Places, at) {
+			continue // its readers must not see a part of a source transaction
 		}
 		if said[at] == nil {
 			said[at] = &pb.ReportOutput{

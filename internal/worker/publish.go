@@ -272,16 +272,24 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 
 // parts returns the reader of an output.
 func (p *publisher) parts(ctx context.Context, root *pb.Root, o *pb.Output) (readPart, error) {
+	var first readPart // precedes the sections
 	if checkpoint.Reconciles(o) {
-		return p.reconciliation(ctx, root, o)
+		var err error
+		if first, err = p.reconciliation(ctx, root, o); err != nil {
+			return nil, err
+		}
 	}
 	left := o.Sections
 	return func() (recs []arrow.RecordBatch, more bool, err error) {
-		if len(left) > 0 {
+		if first != nil {
+			if recs, more, err = first(); !more {
+				first = nil
+			}
+		} else if len(left) > 0 {
 			recs, err = p.section(ctx, root, left[0])
 			left = left[1:]
 		}
-		return recs, len(left) > 0, err
+		return recs, more || len(left) > 0, err
 	}, nil
 }
 

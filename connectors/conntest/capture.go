@@ -1,0 +1,129 @@
+package conntest
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// TableChange is a statement that Capture asks the database to execute.
+type TableChange struct {
+	Table     int    // 0 or 1
+	Op        string // a value of connector.OpColumn
+	ID, Value string
+}
+
+// Capture checks two sources that share a change log. Their tables must be empty, and have two string
+// columns, of which the first is the key. Commit applies changes in one transaction.
+//
+// Whenever the reader is not inside a transaction, the rows so far must add up to a state that the
+// database had. That must also hold for a reader that is reopened at each position, and through a
+// resnapshot.
+func Capture(t *testing.T, sources [2]connector.CaptureSource, commit func([]TableChange)) {
+	const insert, update, remove = connector.OpInsert, connector.OpUpdate, connector.OpDelete
+	c := &captureTrial{t: t, env: connector.Env{Job: "conntest", MaxRows: 1}, got: tableRows{}, want: tableRows{}}
+	if sources[0].Capture().Log != sources[1].Capture().Log {
+		t.Fatal("the sources do not share a change log")
+	}
+	for _, source := range sources {
+		schema, splits, err := source.Describe(t.Context(), c.env)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, ok := connector.ChangeKey(schema)
+		if !ok || len(key) != 1 || len(splits) != 1 {
+			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key, len(splits))
+		}
+		c.tables = append(c.tables, connector.CapturedTable{Source: source, Schema: schema, Key: key})
+	}
+	for i, changes := range [][]TableChange{
+		{{0, insert, "a", "1"}, {0, insert, "b", "2"}, {1, insert, "a", "3"}}, // before the snapshot
+		{{0, update, "a", "0"}, {1, update, "a", "4"}, {0, remove, "b", ""}},
+		{{1, insert, "c", "5"}, {1, connector.OpTruncate, "", ""}, {1, insert, "d", "6"}, {0, insert, "e", "7"}},
+		{{0, remove, "a", ""}, {1, update, "d", "8"}}, // before a resnapshot
+	} {
+		before := maps.Clone(c.want)
+		commit(changes)
+		for _, change := range changes {
+			c.want.apply(change)
+		}
+		if i == 3 {
+			c.tables[0].Position = sources[0].Resnapshot(c.tables[0].Position)
+		}
+		for inside := true; inside || c.snapshot || !maps.Equal(c.got, c.want); {
+			if inside = c.step(); i > 0 && !inside && !maps.Equal(c.got, before) && !maps.Equal(c.got, c.want) {
+				t.Fatalf("between transactions, the rows are %v, want %v or %v", c.got, before, c.want)
+			}
+		}
+	}
+}
+
+// tableRows maps a change with only Table and ID to the row's value.
+type tableRows map[TableChange]string
+
+func (rows tableRows) apply(c TableChange) {
+	switch key := (TableChange{Table: c.Table, ID: c.ID}); c.Op {
+	case connector.OpTruncate:
+		maps.DeleteFunc(rows, func(key TableChange, _ string) bool { return key.Table == c.Table })
+	case connector.OpDelete:
+		delete(rows, key)
+	default:
+		rows[key] = c.Value
+	}
+}
+
+type captureTrial struct {
+	t         *testing.T
+	env       connector.Env
+	tables    []connector.CapturedTable
+	got, want tableRows
+	inside    bool // the previous reader ended inside a transaction
+	snapshot  bool // or inside a snapshot
+}
+
+// step opens a reader, reads until it returns rows or completes a transaction, and reports whether it is
+// inside one then.
+func (c *captureTrial) step() bool {
+	r, err := c.tables[0].Source.OpenLog(c.env, c.tables)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer r.Close()
+	if c.inside && !r.InTransaction() {
+		c.t.Fatal("a reader that is opened inside a transaction does not report it")
+	}
+	tier.Wait(c.t, "the next change", func() (progress bool) {
+		chunks, err := r.Read(c.t.Context())
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		if chunks[0].After != "" {
+			was := c.snapshot
+			c.snapshot = chunks[0].Unordered || chunks[1].Unordered
+			progress = was && !c.snapshot
+		}
+		for i, chunk := range chunks {
+			if chunk.After != "" {
+				c.tables[i].Position = chunk.After
+			}
+			if chunk.Rows != nil {
+				progress = true
+				c.add(i, chunk.Rows)
+			}
+		}
+		return progress || c.inside && !r.InTransaction()
+	})
+	c.inside = r.InTransaction()
+	return c.inside
+}
+
+func (c *captureTrial) add(table int, rows arrow.RecordBatch) {
+	defer rows.Release()
+	for i := range int(rows.NumRows()) {
+		c.got.apply(TableChange{table, connector.OpAt(rows, 2, i), rows.Column(0).ValueStr(i), rows.Column(1).ValueStr(i)})
+	}
+}

@@ -1,0 +1,136 @@
+package postgres
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// capture is one table of a feed. Its Position is the one delivered last.
+type capture struct {
+	connector.CapturedTable
+	source  Source
+	anyKey  bool             // the job does not depend on the table's key
+	columns []string         // of the table that the job reads
+	fields  []int            // by column: its index in the schema
+	types   []arrow.DataType // by column
+	op      int              // index of connector.OpColumn in the schema, or -1
+
+	at      position // after the rows decoded so far
+	step    int64    // changes of the table in the current transaction, including skipped ones
+	catalog *catalog
+	order   keyOrder
+
+	layout   []string // the columns of incoming tuples
+	columnAt []int    // by column: its index in a tuple
+	keyAt    []int    // by key column
+	mismatch string   // why the log's tuples cannot be decoded; empty: they can
+
+	build *batch.Builder
+	bad   []connector.BadRecord
+}
+
+func newCapture(table connector.CapturedTable) *capture {
+	source := table.Source.(interface{ options() Source }).options()
+	t := &capture{CapturedTable: table, source: source, anyKey: source.InsertsOnly, op: -1, build: batch.NewBuilder(table.Schema)}
+	for i, f := range table.Schema.Fields() {
+		if f.Name == connector.OpColumn && !source.InsertsOnly {
+			t.op = i
+			continue
+		}
+		t.columns, t.fields, t.types = append(t.columns, f.Name), append(t.fields, i), append(t.types, f.Type)
+	}
+	return t
+}
+
+// setLayout sets the columns of the tuples that follow.
+func (t *capture) setLayout(layout []string) {
+	find := func(names []string) (at []int) {
+		for _, name := range names {
+			at = append(at, slices.Index(layout, name))
+		}
+		return at
+	}
+	t.layout, t.columnAt, t.keyAt = layout, find(t.columns), find(t.at.Table.Key)
+}
+
+// keyOf returns the key of a row, or nil if the table has none.
+func (t *capture) keyOf(row *tuple) (key []string) {
+	for _, k := range t.keyAt {
+		key = append(key, string(row.values[k]))
+	}
+	return key
+}
+
+// copied reports whether the snapshot has passed a row's key.
+func (t *capture) copied(row *tuple) bool {
+	return !t.at.Copying || t.order.compare(t.keyOf(row), t.at.After) <= 0
+}
+
+func (t *capture) appendOp(op string) {
+	if t.op >= 0 {
+		t.build.AppendString(t.op, op)
+	}
+}
+
+// appendRow appends a row. One with a value that its column's type cannot hold, such as NaN in a decimal,
+// becomes a dead letter and is absent from the results, so an update to it deletes the previous version.
+func (f *feed) appendRow(t *capture, op string, row *tuple) {
+	rows := t.build.Len()
+	for c, at := range t.columnAt {
+		value := row.values[at]
+		f.bytes += len(value)
+		switch {
+		case row.kinds[at] == textValue && appendParsed(t.build, t.fields[c], t.types[c], value):
+		case row.kinds[at] == unchangedValue && op == connector.OpUpdate:
+			t.build.AppendString(t.fields[c], connector.Unchanged)
+		case row.kinds[at] != textValue, op == connector.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
+			t.build.AppendNull(t.fields[c])
+		default:
+			if t.build.Truncate(rows); op != connector.OpDelete {
+				f.reject(t, row, t.columns[c],
+					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, typename.Of(t.types[c])))
+			}
+			if op == connector.OpUpdate {
+				f.appendRow(t, connector.OpDelete, row)
+			}
+			return
+		}
+	}
+	t.appendOp(op)
+	f.rows++
+}
+
+// reject makes a row a bad record.
+func (f *feed) reject(t *capture, row *tuple, column, reason string) {
+	raw := bytes.Join(row.values, []byte{'\t'})
+	t.bad = append(t.bad, connector.BadRecord{
+		Raw:      raw[:min(len(raw), 64<<10)],
+		Position: "LSN " + f.lsn.String(),
+		Reason:   reason,
+		Column:   column,
+		Remedy:   "correct the row in the table",
+	})
+	f.rows, f.bytes = f.rows+1, f.bytes+len(raw)
+}
+
+// chunk removes the decoded rows and returns them with the position.
+func (t *capture) chunk() connector.Chunk {
+	c := connector.Chunk{Bad: t.bad, After: t.at.encode(), Unordered: t.at.Copying}
+	t.bad = nil
+	if rows := t.build.Len(); rows > 0 {
+		columns := t.build.Build()
+		c.Rows = array.NewRecordBatch(t.Schema, columns, int64(rows))
+		for _, column := range columns {
+			column.Release()
+		}
+	}
+	return c
+}

@@ -1,0 +1,171 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+)
+
+// definition is the part of the system catalog on which a snapshot and the log after it depend. The log
+// has no DDL, so each position stores a definition, and the reader compares it with the current one.
+//
+// A version is the xmin of a catalog row. Versions and object ids reveal a change even if it was undone
+// while the job was down.
+type definition struct {
+	OID         uint32          `json:"oid"`
+	File        uint32          `json:"file"` // relfilenode, which a rewrite or TRUNCATE changes
+	Key         []string        `json:"key,omitempty"`
+	Columns     []sourceColumn  `json:"columns"`
+	Partitions  []partition     `json:"partitions,omitempty"`
+	Publication publicationLink `json:"publication"`
+}
+
+type sourceColumn struct {
+	Name     string   `json:"name"`
+	Number   int      `json:"n"`
+	Version  string   `json:"v"`
+	Type     uint32   `json:"type"`
+	Base     uint32   `json:"base"`             // Type, or the underlying type of a domain
+	Modifier int32    `json:"mod"`              // of Base
+	Labels   []string `json:"labels,omitempty"` // of an enum or composite type, which determine the text of its values
+}
+
+func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
+
+// partition is a partition at any depth.
+type partition struct {
+	OID     uint32 `json:"oid"`
+	File    uint32 `json:"file"`
+	Version string `json:"v"` // of its attachment
+}
+
+// publicationLink identifies the way in which a publication includes a table.
+type publicationLink struct {
+	Version string   `json:"v"`                 // empty: the publication does not exist
+	Members []uint32 `json:"members,omitempty"` // its entries for the table, its ancestors or its schema
+}
+
+func (d *definition) column(name string) *sourceColumn {
+	if i := slices.IndexFunc(d.Columns, func(c sourceColumn) bool { return c.Name == name }); i >= 0 {
+		return &d.Columns[i]
+	}
+	return nil
+}
+
+func (d *definition) partition(oid uint32) *partition {
+	if i := slices.IndexFunc(d.Partitions, func(p partition) bool { return p.OID == oid }); i >= 0 {
+		return &d.Partitions[i]
+	}
+	return nil
+}
+
+// catalog is the current definition of a table, with the facts that decide whether it can be captured.
+type catalog struct {
+	definition
+	table *table
+
+	Partitioned bool
+	Logged      bool // an ordinary or partitioned table that is neither unlogged nor temporary
+	RowSecurity bool // policies apply to this user
+	Children    []child
+	Shadowed    string // a publication of the reader that reports the table's changes as an ancestor's
+
+	Operations bool // the publication has all of insert, update, delete and truncate
+	Inserts    bool
+	ViaRoot    bool
+	Published  *struct { // nil: the publication does not include the table
+		Attnames  []string // nil before PostgreSQL 15
+		Rowfilter string
+	}
+}
+
+// child is a partition at any depth, or a table that inherits from the captured one.
+type child struct {
+	OID      uint32
+	Name     string
+	Leaf     bool
+	Logged   bool
+	Full     bool     // its replica identity is the whole row
+	Identity []string // otherwise these columns
+	Attached bool     // it was a table of its own first, so it may have brought rows along
+}
+
+// catalogQuery returns a catalog as JSON, given the table, its publication and all publications of the reader.
+//
+// CREATE TABLE ... PARTITION OF writes user and system columns to pg_attribute in one command, whereas
+// ATTACH PARTITION updates every user column later. That tells the two apart.
+const catalogQuery = `
+with recursive children as (
+	select inhrelid as oid, xmin::text as version from pg_inherits where inhparent = $1::bigint::oid
+	union all
+	select i.inhrelid, i.xmin::text from pg_inherits i join children c on i.inhparent = c.oid
+), types as (
+	select attnum, atttypid as oid, atttypmod as modifier from pg_attribute where attrelid = $1::bigint::oid and attnum > 0
+	union all
+	select attnum, t.typbasetype, t.typtypmod from types join pg_type t using (oid) where t.typtype = 'd'
+), ancestors as (select relid::oid as oid from pg_partition_ancestors($1::bigint::oid) where relid <> $1::bigint::oid)
+select json_build_object(
+	'oid', c.oid::bigint, 'file', c.relfilenode::bigint, 'partitioned', c.relkind = 'p',
+	'logged', c.relkind in ('r', 'p') and c.relpersistence = 'p', 'rowsecurity', row_security_active(c.oid),
+	'columns', (select json_agg(json_build_object(
+			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
+			'base', t.oid::bigint, 'mod', b.modifier, 'labels', array(
+				select e.oid || ' ' || e.enumlabel from pg_enum e where e.enumtypid in (t.oid, t.typelem)
+				union all
+				select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f
+				where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0)) order by a.attnum)
+		from pg_attribute a join types b using (attnum) join pg_type t on t.oid = b.oid and t.typtype <> 'd'
+		where a.attrelid = c.oid and not a.attisdropped and a.attgenerated = ''),
+	'partitions', (select json_agg(json_build_object('oid', oid::bigint, 'file', k.relfilenode::bigint, 'v', version)
+			order by oid) from children join pg_class k using (oid)),
+	'children', (select json_agg(json_build_object(
+			'oid', k.oid::bigint, 'name', k.oid::regclass::text, 'leaf', k.relkind <> 'p',
+			'logged', k.relkind = 'r' and k.relpersistence = 'p', 'full', k.relreplident = 'f',
+			'identity', array(select a.attname from pg_index i
+				join pg_attribute a on a.attrelid = i.indrelid and a.attnum = any (i.indkey)
+				where i.indrelid = k.oid and (i.indisreplident or k.relreplident = 'd' and i.indisprimary)),
+			'attached', not exists (select from pg_attribute a join pg_attribute s using (attrelid)
+				where attrelid = k.oid and a.attnum > 0 and s.attnum = -1 and a.xmin = s.xmin and a.cmin = s.cmin)))
+		from children join pg_class k using (oid)),
+	'shadowed', (select min(t.pubname::text) from ancestors join pg_class k using (oid)
+		join pg_namespace s on s.oid = k.relnamespace
+		join pg_publication_tables t on t.tablename = k.relname and t.schemaname = s.nspname
+		where c.relispartition and t.pubname = any ($3::text[])),
+	'publication', json_build_object('v', p.oid || '.' || p.xmin::text, 'members', array(
+		select objid::bigint from pg_depend d join pg_depend e using (classid, objid)
+		where d.refclassid = 'pg_publication'::regclass and d.refobjid = p.oid
+			and (e.refobjid in (c.oid, n.oid) or e.refobjid in (select oid from ancestors)) group by 1 order by 1)),
+	'operations', p.pubinsert and p.pubupdate and p.pubdelete and p.pubtruncate, 'inserts', p.pubinsert,
+	'viaroot', p.pubviaroot,
+	'published', (select to_json(t) from pg_publication_tables t
+		where t.pubname = $2 and t.schemaname = n.nspname and t.tablename = c.relname limit 1))::text
+from pg_class c join pg_namespace n on n.oid = c.relnamespace left join pg_publication p on p.pubname = $2
+where c.oid = $1::bigint::oid`
+
+// readCatalog returns the catalog of the source's table. Publications lists all that its reader uses.
+func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []string) (*catalog, error) {
+	t, err := describe(ctx, db, s.Table)
+	if err != nil {
+		return nil, err
+	}
+	if t == nil {
+		return nil, invalid("table %s does not exist in %s, or user %s may not see its schema. If it was renamed, rename it "+
+			"back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(), db.Config().User)
+	}
+	c, encoded := &catalog{table: t}, ""
+	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(), append([]string{s.publication()}, publications...)).
+		Scan(&encoded)
+	if err == nil {
+		err = json.Unmarshal([]byte(encoded), c)
+	}
+	if err != nil {
+		// Concurrent DDL can fail the query with any code, so the cause is not wrapped: it is retried.
+		return nil, fmt.Errorf("read the definition of table %s: %v", s.Table, err)
+	}
+	c.Key = t.rowKey()
+	return c, nil
+}

@@ -1,0 +1,119 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// checkSetup returns an error that lists everything the server lacks to capture a table, with the SQL
+// that repairs it. Objects that Create will make are not missed.
+func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
+	var f findings
+	if err := needs(ctx, db, &f, c.table, "select"); err != nil {
+		return err
+	}
+	var level string
+	var replicates, exists, usable bool
+	err := db.QueryRow(ctx, `select current_setting('wal_level'),
+		(select rolreplication or rolsuper from pg_roles where rolname = current_user)
+			or exists (select from pg_roles where rolname = 'rds_replication' and pg_has_role(oid, 'member')),
+		exists (select from pg_replication_slots where slot_name = $1),
+		exists (select from pg_replication_slots where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
+		slot).Scan(&level, &replicates, &exists, &usable)
+	if err != nil {
+		return fmt.Errorf("read the settings for replication: %w", err)
+	}
+	user := db.Config().User
+	if level != "logical" {
+		f.add("alter system set wal_level = logical",
+			"the server's wal_level is %s, not logical: restart it after the change", level)
+	}
+	if !replicates {
+		f.add("alter role "+plain(user)+" replication", "user %s may not replicate", user)
+	}
+	s.checkTable(&f, c, user)
+	if sql := s.publishTable(c); sql != "" && !s.Create {
+		f.add(sql, "publication %s does not exist, or does not include table %s", s.publication(), s.Table)
+	}
+	hint := ""
+	switch {
+	case exists && !usable:
+		f.add("", "replication slot %s belongs to another database or plugin: choose another name for the slot", slot)
+	case !exists && !s.Create:
+		f.add(createSlot(slot), "replication slot %s does not exist", slot)
+		hint = ", or set create: true (Create in Go) to have the publication and the slot created"
+	}
+	return f.err(hint)
+}
+
+// publishTable returns the statement that adds the table to its publication, or "" if none is needed.
+func (s Source) publishTable(c *catalog) string {
+	name := plain(c.table.schema, c.table.name)
+	switch {
+	case c.Publication.Version == "":
+		return fmt.Sprintf("create publication %s for table %s with (publish_via_partition_root = true)",
+			plain(s.publication()), name)
+	case c.Published == nil && c.Logged && (!c.Partitioned || c.ViaRoot):
+		return fmt.Sprintf("alter publication %s add table %s", plain(s.publication()), name)
+	}
+	return ""
+}
+
+// checkTable adds the reasons for which a snapshot and the log would cover different rows, or for which
+// publishing the table would make the application's own updates fail.
+func (s Source) checkTable(f *findings, c *catalog, user string) {
+	if !c.Logged {
+		f.add("", "%s is a view, a foreign table or an unlogged table, so the log does not have its changes", s.Table)
+		return
+	}
+	s.checkIdentity(f, c.table)
+	if c.RowSecurity {
+		f.add("alter role "+plain(user)+" bypassrls",
+			"row-level security hides rows of table %s from user %s, but does not apply to the log", s.Table, user)
+	}
+	for _, k := range c.Key {
+		if c.column(k) == nil {
+			f.add("", "the key of table %s has the generated column %s, which the log lacks", s.Table, k)
+		}
+	}
+	for _, child := range c.Children {
+		switch {
+		case !c.Partitioned:
+			f.add("", "table %s inherits from table %s, and inheritance is not supported: use declarative partitioning, "+
+				"or capture the child tables and combine them with a union", child.Name, s.Table)
+		case !child.Leaf:
+		case !child.Logged:
+			f.add("", "partition %s of table %s is foreign or unlogged, so the log does not have its changes", child.Name, s.Table)
+		case !child.Full && (len(c.Key) == 0 || !containsAll(child.Identity, c.Key)):
+			f.add("alter table "+child.Name+" replica identity full",
+				"the log does not identify the changed rows of partition %s of table %s", child.Name, s.Table)
+		}
+	}
+	if c.Shadowed != "" {
+		f.add("", "publication %s reports the changes of partition %s under its parent table: capture the parent, or give "+
+			"this source its own publication and slot", c.Shadowed, s.Table)
+	}
+	if c.Publication.Version == "" {
+		return
+	}
+	alter := "alter publication " + plain(s.publication())
+	if !c.Operations && !(s.InsertsOnly && c.Inserts) {
+		f.add(alter+" set (publish = 'insert, update, delete, truncate')",
+			"publication %s omits some kinds of change", s.publication())
+	}
+	if c.Partitioned && !c.ViaRoot {
+		f.add(alter+" set (publish_via_partition_root = true)",
+			"publication %s reports the changes of table %s by partition", s.publication(), s.Table)
+	}
+	if c.Published != nil && c.Published.Rowfilter != "" {
+		f.add("", "publication %s has a row filter for table %s: use a publication without one, and filter in the job",
+			s.publication(), s.Table)
+	}
+}
+
+func containsAll[T comparable](all, some []T) bool {
+	return !slices.ContainsFunc(some, func(x T) bool { return !slices.Contains(all, x) })
+}

@@ -1,0 +1,223 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's LSN.
+//
+// A snapshot does not survive its connection, so an interrupted copy continues under a newer one. The rows
+// that were copied before are first brought up to that snapshot from the log. The job therefore always
+// holds a subset of one state of the database, which satisfies the same unique constraints.
+func (f *feed) snapshot(ctx context.Context) error {
+	slot, err := f.prepare(ctx)
+	if err != nil {
+		return err
+	}
+	db, err := f.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer closeNow(db)
+	at := slot.confirmed // if no rows are wanted, a slot that the user has made marks the beginning
+	if at == 0 || slices.ContainsFunc(f.tables, func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }) {
+		if at, err = f.beginSnapshot(ctx, db, slot.exists); err != nil {
+			return err
+		}
+	}
+	if f.lsn != 0 {
+		if err := f.follow(ctx, at); err != nil {
+			return err
+		}
+	}
+	f.lsn = at
+	for _, t := range f.tables {
+		if t.at.Copying {
+			if err := f.copyTable(ctx, db, t); err != nil {
+				return err
+			}
+		}
+	}
+	return f.flush(ctx)
+}
+
+// prepare checks the tables that have not been read yet and publishes them. It returns the state of the slot.
+func (f *feed) prepare(ctx context.Context) (slotState, error) {
+	slot, err := f.readSlot(ctx, f.slot)
+	if err != nil {
+		return slot, err
+	}
+	if slot.invalidated {
+		slot = slotState{}
+		if !f.tables[0].source.Create {
+			return slot, invalid("replication slot %s has lost its log. Run this SQL:\n\n%s;\n%s;\n", f.slot,
+				dropSlot(f.slot), createSlot(f.slot))
+		}
+		if _, err := f.side.Exec(ctx, dropSlot(f.slot)); err != nil {
+			return slot, fmt.Errorf("drop replication slot %s: %w", f.slot, err)
+		}
+	}
+	for _, t := range f.tables {
+		if t.at.follows() {
+			continue
+		}
+		c, err := t.source.readCatalog(ctx, f.side, nil)
+		if err == nil {
+			err = t.source.checkSetup(ctx, f.side, c, f.slot)
+		}
+		if err != nil {
+			return slot, fmt.Errorf("source %q: %w", t.Name, err)
+		}
+		if sql := t.source.publishTable(c); sql != "" {
+			if _, err := f.side.Exec(ctx, sql); code(err) == uniqueViolation || code(err) == duplicateObject {
+				return slot, errRestart // another job was faster
+			} else if err != nil {
+				return slot, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)
+			}
+			slot.confirmed = 0 // the log before this point cannot be decoded with the publication
+		}
+		if legacy := slotName("sabot_" + f.job + "_" + t.source.Table); legacy != f.slot {
+			if s, err := f.readSlot(ctx, legacy); err == nil && s.exists {
+				f.log.Warn("a slot of an earlier version retains the server's log: drop it", "sql", dropSlot(legacy))
+			}
+		}
+	}
+	return slot, nil
+}
+
+// SQLSTATE codes of the source.
+const (
+	duplicateObject = "42710"
+	limitExceeded   = "53400"
+)
+
+// beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the returned
+// LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used if the job has its own.
+func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (at lsn, err error) {
+	conn, err := f.replication(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close(ctx)
+	name := identifier(f.slot)
+	if temporary {
+		name = identifier(slotName("sabot_snapshot_"+wall.Random(8))) + " TEMPORARY"
+	}
+	slow := time.AfterFunc(10*time.Second, func() {
+		f.log.Warn("the snapshot waits for open transactions on the server to end", "slot", f.slot)
+	})
+	results, err := conn.Exec(ctx, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput").ReadAll()
+	slow.Stop()
+	switch {
+	case code(err) == limitExceeded:
+		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise max_replication_slots")
+	case code(err) == duplicateObject:
+		return 0, errRestart
+	case err != nil:
+		return 0, fmt.Errorf("create replication slot %s: %w", name, err)
+	case len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < 3:
+		return 0, errMessage
+	}
+	row := results[0].Rows[0]
+	if err := at.UnmarshalText(row[1]); err != nil {
+		return 0, errMessage
+	}
+	_, err = db.PgConn().Exec(ctx, "begin isolation level repeatable read read only; set transaction snapshot "+
+		literal(string(row[2]))).ReadAll()
+	return at, err
+}
+
+// copyTable copies the rest of a table in the order of its key, as the transaction of db sees it.
+func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
+	if !t.at.follows() {
+		t.at.Table = nil
+	}
+	wanted := t.source.mirrors() || !t.source.ChangesOnly && (!t.at.Resync || t.at.follows())
+	if wanted {
+		if err := lockTable(ctx, db, t.source.Table); err != nil {
+			return err
+		}
+	}
+	if err := f.verify(ctx, db, t); err != nil {
+		return err
+	}
+	if t.at.Truncate {
+		if err := f.truncate(ctx, t, func() { t.at.Truncate = false }); err != nil {
+			return err
+		}
+	}
+	if wanted {
+		if err := f.copyRows(ctx, db, t); err != nil {
+			return fmt.Errorf("copy table %s: %w", t.source.Table, err)
+		}
+	}
+	t.at = position{Table: t.at.Table}
+	return nil
+}
+
+// lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that was
+// rewritten or replaced between the snapshot and the lock looks empty, and the copy must start over.
+func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
+	schema, name := splitName(table)
+	sql := identifier(name)
+	if schema != "" {
+		sql = identifier(schema, name)
+	}
+	var stale bool
+	_, err := db.Exec(ctx, "lock table "+sql+" in access share mode")
+	if err == nil {
+		err = db.QueryRow(ctx, `select bool_or(c.relfilenode is distinct from coalesce(pg_relation_filenode(t.relid), 0))
+			from (select relid from pg_partition_tree($1::regclass) union select $1::regclass) t
+			left join pg_class c on c.oid = t.relid`, sql).Scan(&stale)
+	}
+	if err == nil && stale {
+		err = errors.New("it was rewritten after the snapshot began")
+	}
+	if err != nil {
+		return fmt.Errorf("lock table %s: %w", table, err)
+	}
+	return nil
+}
+
+func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
+	var columns []string
+	for _, c := range t.at.Table.Columns {
+		columns = append(columns, c.Name)
+	}
+	t.setLayout(columns)
+	query := fmt.Sprintf("select %s from %s", strings.Join(quoted(columns), ", "), t.catalog.table.sql())
+	if t.at.After != nil {
+		query += " where " + t.order.after(t.at.After)
+	}
+	if len(t.order) > 0 {
+		query += " order by " + t.order.columns()
+	}
+	// On an error, closing the connection ends the query. Closing the result would read all its rows.
+	rows := db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)
+	var row tuple
+	for rows.NextRow() {
+		row.reset()
+		for _, v := range rows.Values() {
+			row.addNullable(v)
+		}
+		if f.appendRow(t, connector.OpInsert, &row); !f.full() {
+			continue
+		}
+		// Without a key there is no way to resume, so an interrupted copy starts over.
+		t.at.After, t.at.Truncate = t.keyOf(&row), len(t.order) == 0
+		if err := f.flush(ctx); err != nil {
+			return err
+		}
+	}
+	_, err := rows.Close()
+	return err
+}

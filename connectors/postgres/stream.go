@@ -1,0 +1,213 @@
+package postgres
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+)
+
+const (
+	linger         = 10 * time.Millisecond // how long committed rows wait for others to fill their chunk
+	statusInterval = time.Second           // between confirmations of the committed position
+	verifyInterval = 3 * time.Second       // between comparisons of the catalog with the positions
+	serverTimeout  = time.Minute           // of silence, after which the connection counts as broken
+	// quietInterval is how often the position moves while no captured table changes. The server can then
+	// remove the log that other tables fill.
+	quietInterval = 10 * time.Second
+)
+
+// errCaughtUp ends a stream at the LSN of a snapshot.
+var errCaughtUp = errors.New("the log has reached the snapshot")
+
+// logStream is the state of one replication connection.
+type logStream struct {
+	*feed
+	stopAt lsn // 0: never
+
+	open     bool   // between the begin and the commit of a transaction, which commits at feed.lsn
+	xid      uint32 // of that transaction
+	change   change
+	relation uint32 // of the previous message, if it described one
+	leaf     uint32 // the partition that was described for the next change
+
+	verified           lsn  // the catalog was read after all transactions before this LSN
+	announced          lsn  // the last LSN that the reader has heard of
+	visible            lsn  // the commit that awaitVisible has seen last
+	due                bool // the decoded rows have lingered long enough
+	verifyAt, statusAt time.Time
+}
+
+// follow reads the log, up to stopAt unless that is 0.
+func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
+	s := &logStream{feed: f, stopAt: stopAt}
+	if err := s.verifyAll(ctx); err != nil {
+		return err
+	}
+	conn, err := f.acquireSlot(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		f.stream = nil
+		_ = conn.Close(ctx) // nothing is pending
+	}()
+	// A context for each message would cost more than decoding it, so deadlines and a close take its place.
+	defer context.AfterFunc(ctx, func() { _ = conn.Conn().Close() })()
+	f.stream = conn
+	if err := f.checkSlot(ctx); err != nil { // again, now that nobody else can move it
+		return err
+	}
+	var refusal *pgconn.PgError
+	switch err = s.receive(ctx); {
+	case errors.Is(err, errCaughtUp):
+		return nil
+	case errors.As(err, &refusal) && permanent(err):
+		if err := s.verifyAll(ctx); err != nil { // it explains most refusals
+			return err
+		}
+		return f.tables[0].diverged("the server cannot decode its log: %v. Fix the cause, and drop replication slot %s", err, f.slot)
+	}
+	return err
+}
+
+// receive decodes messages until an error. A read deadline interrupts it for periodic work: soon after a
+// message, and otherwise for the next status.
+func (s *logStream) receive(ctx context.Context) error {
+	for silent := time.Duration(0); silent < serverTimeout; silent += statusInterval {
+		if err := s.tick(ctx); err != nil {
+			return err
+		}
+		for n := 0; ; n++ {
+			if n < 2 {
+				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add([]time.Duration{statusInterval, linger}[n])); err != nil {
+					return err
+				}
+			}
+			message, err := s.stream.ReceiveMessage(context.Background())
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				break
+			}
+			switch m := message.(type) {
+			case *pgproto3.ErrorResponse:
+				err = pgconn.ErrorResponseToPgError(m)
+			case *pgproto3.CopyData:
+				err = s.decode(ctx, m.Data)
+			}
+			if silent = 0; err != nil {
+				return err
+			}
+		}
+	}
+	return fmt.Errorf("the server has sent nothing for %s", serverTimeout)
+}
+
+// tick does the periodic work.
+func (s *logStream) tick(ctx context.Context) error {
+	now := wall.Now()
+	if !now.Before(s.verifyAt) {
+		if err := s.verifyAll(ctx); err != nil {
+			return err
+		}
+	}
+	if !now.Before(s.statusAt) {
+		if err := s.sendStatus(); err != nil {
+			return err
+		}
+		s.statusAt = now.Add(statusInterval)
+	}
+	if s.due = s.open; s.open || s.lsn == s.announced && s.rows == 0 {
+		return nil
+	}
+	s.announced = s.lsn
+	// The first position is sent only at the end of the log, so that a short run releases all of it.
+	if s.rows > 0 || now.Sub(s.flushed) >= quietInterval && (s.lsn >= s.verified || !s.flushed.IsZero()) {
+		return s.flush(ctx)
+	}
+	return s.deliver(ctx, nil)
+}
+
+// verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so that
+// a job which has caught up has also noticed all DDL before that point.
+func (s *logStream) verifyAll(ctx context.Context) error {
+	end, err := s.endOfLog(ctx)
+	if err != nil {
+		return err
+	}
+	for _, t := range s.tables {
+		if t.at.follows() {
+			if err := s.verify(ctx, s.side, t); err != nil {
+				return err
+			}
+		}
+	}
+	s.verified, s.verifyAt, s.statusAt = end, wall.Now().Add(verifyInterval), time.Time{}
+	s.end.Store(uint64(end))
+	return nil
+}
+
+// sendStatus confirms the committed position, and asks for a keepalive with the server's position.
+func (f *feed) sendStatus() error {
+	at := min(f.confirmed.Load(), uint64(f.lsn))
+	b := append(make([]byte, 0, 34), 'r')
+	for range 3 { // written, flushed, applied
+		b = binary.BigEndian.AppendUint64(b, at)
+	}
+	b = binary.BigEndian.AppendUint64(b, uint64(wall.Now().Sub(epoch).Microseconds()))
+	f.stream.Frontend().Send(&pgproto3.CopyData{Data: append(b, 1)})
+	return f.stream.Frontend().Flush()
+}
+
+// decode handles one message of the streaming replication protocol.
+func (s *logStream) decode(ctx context.Context, data []byte) error {
+	w := wire{b: data}
+	switch w.uint8() {
+	case 'w':
+		if w.bytes(24); len(w.b) == 0 { // two LSNs and a time, which pgoutput repeats
+			return errMessage
+		}
+		return s.message(ctx, w.b)
+	case 'k':
+		sent, _, reply := lsn(w.uint64()), w.time(), w.uint8() == 1
+		if reply {
+			s.statusAt = time.Time{}
+		}
+		if s.open || w.err() != nil {
+			return w.err()
+		}
+		if sent >= s.verified {
+			s.since = wall.Now()
+		}
+		return s.reach(ctx, sent)
+	}
+	return nil
+}
+
+// reach moves the position to an LSN between two transactions.
+func (s *logStream) reach(ctx context.Context, at lsn) error {
+	if s.stopAt != 0 {
+		at = min(at, s.stopAt)
+	}
+	for _, t := range s.tables {
+		if at > s.lsn {
+			t.at.Step = 0
+		}
+		if at >= s.verified && !t.at.Copying {
+			t.at.Resync = false
+		}
+	}
+	if s.lsn = max(s.lsn, at); s.stopAt != 0 && s.lsn >= s.stopAt {
+		return errCaughtUp
+	}
+	// Chunks end between transactions where they can, because only there can a checkpoint follow.
+	if s.torn && !s.inTransaction() || s.due && s.rows > 0 || 2*s.rows >= s.maxRows {
+		s.due = false
+		return s.flush(ctx)
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// complete returns the new row of the current change, or nil if it can be skipped.
+//
+// Unless the replica identity is full, the log omits large (TOASTed) values that an update did not
+// modify. A job that stores the previous row fills them in itself. Otherwise they are read from the
+// table. If the row has changed again by then, the values come from the future, and the current
+// transaction is extended until the log has caught up with them.
+func (s *logStream) complete(ctx context.Context, t *capture, op string) (*tuple, error) {
+	logged := &s.change.new
+	var missing []int
+	for c, at := range t.columnAt {
+		if logged.kinds[at] == unchangedValue && (op != connector.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
+			missing = append(missing, at)
+		}
+	}
+	if missing == nil {
+		return logged, nil
+	}
+	current, err := s.readCurrent(ctx, t, missing)
+	if err != nil {
+		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
+	}
+	if current == nil || string(current[0]) != strconv.FormatUint(uint64(s.xid), 10) {
+		end, err := s.endOfLog(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.until = max(s.until, end)
+	}
+	if current == nil { // the log will remove the row
+		if len(t.Stored) == 0 {
+			return nil, nil
+		}
+		current = make([][]byte, 1+len(missing)) // updates before that expect a stored row
+	}
+	row := &tuple{} // another source may capture the same table, so the logged row must not change
+	for at, kind := range logged.kinds {
+		if i := slices.Index(missing, at); i >= 0 {
+			row.addNullable(current[1+i])
+		} else {
+			row.add(kind, logged.values[at])
+		}
+	}
+	return row, nil
+}
+
+// readCurrent returns the xmin and some columns of the row with the key of the current change, or nil if
+// there is no such row any more.
+func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) ([][]byte, error) {
+	if err := s.awaitVisible(ctx); err != nil {
+		return nil, err
+	}
+	selected := []string{"xmin"}
+	for _, at := range columns {
+		selected = append(selected, identifier(t.layout[at]))
+	}
+	var predicates []string
+	var key [][]byte
+	for i, at := range t.keyAt {
+		predicates = append(predicates, fmt.Sprintf("%s = $%d", identifier(t.layout[at]), i+1))
+		key = append(key, s.change.new.values[at])
+	}
+	result := s.side.PgConn().ExecParams(ctx, fmt.Sprintf("select %s from %s where %s", strings.Join(selected, ", "),
+		t.catalog.table.sql(), strings.Join(predicates, " and ")), key, nil, nil, nil).Read()
+	if result.Err != nil || len(result.Rows) == 0 {
+		return nil, result.Err
+	}
+	return result.Rows[0], nil
+}
+
+// awaitVisible waits until queries see the current transaction. The server streams a commit as soon as
+// it is flushed, which is earlier, especially with synchronous replication. A transaction holds the
+// lock on its own id until it is visible.
+func (s *logStream) awaitVisible(ctx context.Context) error {
+	for s.visible != s.lsn {
+		var running bool
+		err := s.side.QueryRow(ctx, `select exists (select from pg_locks
+			where transactionid = $1::text::xid and mode = 'ExclusiveLock')`, strconv.FormatUint(uint64(s.xid), 10)).Scan(&running)
+		if err == nil && running {
+			err = wall.Sleep(ctx, time.Millisecond)
+		}
+		if err != nil {
+			return err
+		}
+		if !running {
+			s.visible = s.lsn
+		}
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/arrow/typename"
+)
+
+// diverged returns the error that stops a job whose rows may no longer match the table.
+func (t *capture) diverged(format string, args ...any) error {
+	effect := "reads the table again and corrects the results"
+	if !t.source.mirrors() {
+		effect = "accepts the table as it is now and continues without the changes that the log lacks"
+	}
+	return invalid("source %q: %s. Start the job with --resnapshot %s, which %s", t.Name, fmt.Sprintf(format, args...),
+		t.Name, effect)
+}
+
+// verify compares the catalog with the definition in the table's position, and adopts harmless changes.
+// If the position has no definition yet, it records one.
+func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
+	c, err := t.source.readCatalog(ctx, db, f.publications(false))
+	if err != nil {
+		return fmt.Errorf("source %q: %w", t.Name, err)
+	}
+	was := t.at.Table
+	if was != nil {
+		if err := t.compare(was, c); err != nil {
+			return err
+		}
+	}
+	if err := t.fits(c, db.Config().User); err != nil {
+		return err
+	}
+	if was != nil {
+		why, err := t.repartitioned(ctx, db, was, c)
+		if err != nil {
+			return err
+		}
+		if why != "" {
+			return f.resnapshot(ctx, t, why)
+		}
+	}
+	now := c.definition
+	now.Columns = slices.DeleteFunc(now.Columns, func(c sourceColumn) bool {
+		return !slices.Contains(t.columns, c.Name) && !slices.Contains(now.Key, c.Name)
+	})
+	t.at.Table, t.catalog, t.order = &now, c, orderOf(&now)
+	return nil
+}
+
+// compare returns an error if DDL has changed rows without the log, or has kept changes out of it.
+func (t *capture) compare(was *definition, c *catalog) error {
+	table, members := t.source.Table, was.Publication.Members
+	switch {
+	case c.OID != was.OID:
+		return t.diverged("table %s was replaced by another table of that name", table)
+	case c.Published == nil || c.Publication.Version != was.Publication.Version || len(members) > 0 &&
+		!slices.ContainsFunc(members, func(m uint32) bool { return slices.Contains(c.Publication.Members, m) }):
+		return t.diverged("publication %s was altered or dropped, so changes of table %s may be missing",
+			t.source.publication(), table)
+	}
+	rewritten := c.File != was.File
+	for _, old := range was.Columns {
+		now := c.column(old.Name)
+		switch {
+		case !slices.Contains(t.columns, old.Name) && !slices.Contains(was.Key, old.Name):
+		case now == nil || now.Number != old.Number:
+			return t.diverged("column %s of table %s was renamed or dropped; update the job if it names the column", old.Name, table)
+		case !arrow.TypeEqual(now.arrowType(), old.arrowType()) || now.Base != old.Base && !(isText(now.Base) && isText(old.Base)):
+			return t.diverged("the type of column %s of table %s has changed", old.Name, table)
+		case rewritten && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
+			return t.diverged("column %s was altered and table %s rewritten, which may have changed its values", old.Name, table)
+		case !containsAll(now.Labels, old.Labels):
+			return t.diverged("the enum or composite type of column %s of table %s was altered", old.Name, table)
+		}
+	}
+	if !slices.Equal(c.Key, was.Key) {
+		return t.diverged("the key or replica identity of table %s has changed", table)
+	}
+	return nil
+}
+
+// fits returns an error if the table cannot provide the columns and the key that the job was planned with.
+func (t *capture) fits(c *catalog, user string) error {
+	var f findings
+	t.source.checkTable(&f, c, user)
+	for i, name := range t.columns {
+		want := t.Schema.Field(t.fields[i]).Type
+		if column := c.column(name); column == nil || !arrow.TypeEqual(column.arrowType(), want) {
+			return t.diverged("table %s no longer has a column %s of type %s", t.source.Table, name, typename.Of(want))
+		}
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.columns, c.Key)))) {
+		if p := c.Published; p != nil && p.Attnames != nil && !slices.Contains(p.Attnames, name) {
+			f.add("", "publication %s omits column %s of table %s: publish the column, or select only published columns "+
+				"in the job", t.source.publication(), name, t.source.Table)
+		}
+	}
+	if err := f.err(""); err != nil {
+		return fmt.Errorf("source %q: %w", t.Name, err)
+	}
+	if !t.anyKey && !slices.Equal(c.Key, t.Key) {
+		return t.diverged("the key of table %s is no longer (%s)", t.source.Table, strings.Join(t.Key, ", "))
+	}
+	return nil
+}
+
+// repartitioned describes a change to the table's partitions that added or removed rows without the log,
+// or returns "" if there is none.
+func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definition, c *catalog) (string, error) {
+	for _, old := range was.Partitions {
+		if now := c.partition(old.OID); !t.source.InsertsOnly && (now == nil || *now != old) {
+			return "a partition was detached, dropped, truncated or rewritten", nil
+		}
+	}
+	// Attaching a partitioned table brings its partitions along, however they were created.
+	var added []int64
+	attached := ""
+	for _, child := range c.Children {
+		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
+			if added = append(added, int64(child.OID)); child.Attached {
+				attached = child.Name
+			}
+		}
+	}
+	if attached == "" {
+		return "", nil
+	}
+	var filled bool
+	err := db.QueryRow(ctx, "select coalesce(bool_or(pg_relation_size(p::oid) > 0), false) from unnest($1::bigint[]) p", added).
+		Scan(&filled)
+	if err != nil || !filled {
+		return "", err
+	}
+	return fmt.Sprintf("partition %s was attached with rows", attached), nil
+}
+
+// resnapshot schedules a new snapshot after partition maintenance, which is too routine to stop a job
+// for. It always returns an error, which is errRestart on success.
+func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
+	if !t.source.mirrors() {
+		return t.diverged("table %s has changed outside the log: %s", t.source.Table, why)
+	}
+	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
+	t.at = position{Copying: true, Truncate: true, Resync: true}
+	if err := f.flush(ctx); err != nil {
+		return err
+	}
+	return errRestart
+}

@@ -1,0 +1,176 @@
+package operators
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// normalize is changelog normalization, as Flink calls it. A change log identifies the old row of an
+// update or delete only by its key, so the operator stores the last row of each key, and retracts
+// it with its original values and event time. A table without a key is keyed by the whole row, and
+// its duplicates are counted.
+type normalize struct {
+	forward
+	duplicates bool
+	keys       *objstate.Keys
+	rows       *storedRows
+	out        *signedRows
+	scan       *objstate.KeyScan // of a truncation in progress
+
+	sel   []int32
+	slots []uint32
+	row   [1]int32
+	slot  [1]uint32
+}
+
+// The columns of the operator's table.
+const normalizedTime, normalizedCopies, normalizedRow = 0, 1, 2
+
+// truncateStep is the number of rows that a truncation retracts between two chances for a checkpoint.
+const truncateStep = 4096
+
+func newNormalize(n *Node, lane Lane) *normalize {
+	x := &normalize{
+		duplicates: n.Spec.Normalize.Duplicates,
+		keys:       lane.Store.Keys(),
+		rows:       newPackedRows(n.Out.Columns.Fields(), normalizedRow),
+		out:        newSignedRows(n.Out),
+	}
+	x.keys.Values(x.rows.spec(n.Spec.Name, timeColumn, copiesColumn))
+	return x
+}
+
+// Batch implements Operator.
+func (x *normalize) Batch(_ int, b *batch.Batch, out Collector) error {
+	defer b.Release()
+	if b.Truncate != nil {
+		return x.truncate(b.Truncate, out)
+	}
+	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	x.sel = selected(b, x.sel)
+	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
+	x.rows.bind(b.Cols)
+	for k, row := range x.sel {
+		slot, op, time := x.slots[k], ops.Value(int(row)), int64(0)
+		if b.Times != nil {
+			time = b.Times[row]
+		}
+		var err error
+		switch {
+		case op == connector.OpDelete:
+			err = x.retract(slot, out)
+		case event.Time(time) == event.NoTime: // the source has made the new row a dead letter
+			if !x.duplicates {
+				err = x.retract(slot, out)
+			}
+		case op == connector.OpUpdate && slices.ContainsFunc(x.rows.textIn, func(c int) bool { return x.unchanged(c, row) }):
+			err = x.patch(slot, b, row, time, out)
+		default:
+			err = x.upsert(slot, row, time, out)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return x.out.flush(out)
+}
+
+func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[normalizedCopies].Ints[slot] }
+
+// upsert stores and emits a row of the bound columns.
+func (x *normalize) upsert(slot uint32, row int32, time int64, out Collector) error {
+	copies := x.copies(slot)
+	if *copies > 0 && !x.duplicates {
+		if x.rows.same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
+			return nil
+		}
+		if err := x.emit(slot, -1, out); err != nil {
+			return err
+		}
+		*copies = 0
+	}
+	x.keys.TouchOne(slot)
+	if *copies++; *copies == 1 {
+		x.row[0], x.slot[0] = row, slot
+		x.rows.put(x.keys.Cols, x.row[:], x.slot[:])
+		x.keys.Cols[normalizedTime].Ints[slot] = time
+	}
+	return x.emit(slot, 1, out)
+}
+
+func (x *normalize) unchanged(column int, row int32) bool {
+	return x.rows.in[column].text(int(row)) == connector.Unchanged
+}
+
+// patch is upsert for an update that lacks some values. It takes them from the stored row.
+func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out Collector) error {
+	if *x.copies(slot) == 0 {
+		return out.Dead(b, int(row), "the update does not repeat a large value, and the previous version of the row "+
+			"was a dead letter: write the value again, or take a new snapshot with --resnapshot")
+	}
+	builder := batch.NewBuilder(x.out.schema)
+	x.rows.appendTo(builder, 0, x.keys.Cols, []uint32{slot})
+	stored := builder.Build()
+	patched := make([]arrow.Array, len(stored))
+	for c := range stored {
+		defer stored[c].Release()
+		if patched[c] = stored[c]; !x.rows.in[c].isText || !x.unchanged(c, row) {
+			patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)
+			defer patched[c].Release()
+		}
+	}
+	batchColumns := x.rows.in
+	defer func() { x.rows.in = batchColumns }()
+	x.rows.in = nil
+	x.rows.bind(patched)
+	return x.upsert(slot, 0, time, out)
+}
+
+// retract removes one copy of a key's row. There is none if the row was a dead letter.
+func (x *normalize) retract(slot uint32, out Collector) error {
+	copies := x.copies(slot)
+	if *copies == 0 {
+		return nil
+	}
+	err := x.emit(slot, -1, out)
+	if *copies--; *copies == 0 {
+		x.keys.Delete(slot)
+	} else {
+		x.keys.TouchOne(slot)
+	}
+	return err
+}
+
+// truncate retracts some of the rows, and tells the source whether any may be left. The scan is not
+// part of the state: after a restart, the source repeats the truncation from the beginning.
+func (x *normalize) truncate(more chan<- bool, out Collector) error {
+	if x.scan == nil {
+		x.scan = x.keys.Scan()
+	}
+	slots := x.scan.Next(truncateStep)
+	if len(slots) == 0 {
+		x.scan = nil
+	}
+	for _, slot := range slots {
+		for *x.copies(slot) > 0 {
+			if err := x.retract(slot, out); err != nil {
+				return err
+			}
+		}
+	}
+	more <- x.scan != nil
+	return x.out.flush(out)
+}
+
+func (x *normalize) emit(slot uint32, sign int8, out Collector) error {
+	x.slot[0] = slot
+	x.rows.appendTo(x.out.Builder, 0, x.keys.Cols, x.slot[:])
+	return x.out.add(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot), out)
+}

@@ -1,0 +1,52 @@
+package run
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/pack"
+)
+
+// checkResnapshot returns an error unless all sources in Options.Resnapshot are captured tables.
+func (r *localRun) checkResnapshot() error {
+	captured, names := map[string]bool{}, []string{}
+	for _, n := range r.plan.Nodes {
+		if _, ok := n.Impl.(connector.CaptureSource); ok && n.Source != nil {
+			captured[n.Name], names = true, append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		names = []string{"none"}
+	}
+	for _, name := range r.opt.Resnapshot {
+		if !captured[name] {
+			return sabot.WithKind(sabot.Invalid, fmt.Errorf("--resnapshot %s: the job has no source of this name that "+
+				"captures a database table; it has %s", name, strings.Join(names, ", ")))
+		}
+	}
+	return nil
+}
+
+// resnapshot moves the sources in Options.Resnapshot to the position of a new snapshot, and adopts the
+// current columns of their tables. The request is part of the manifest, so it survives a crash.
+func (r *localRun) resnapshot(root *pb.Root, now map[string]described) {
+	for _, name := range r.opt.Resnapshot {
+		source, impl := checkpoint.SourceOf(root, name), r.plan.Node(name).Impl.(connector.CaptureSource)
+		source.Schema = pack.EncodeSchema(now[name].schema)
+		split := source.Splits[0]
+		if split.Position == "" { // the first snapshot has yet to begin
+			continue
+		}
+		split.Position = string(impl.Resnapshot(connector.Position(split.Position)))
+		checkpoint.Raise(root, split.Group) // a worker that is still running must not continue at its own position
+		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
+			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
+		} else {
+			r.opt.Notice(fmt.Sprintf("Taking a new snapshot of source %q.", name))
+		}
+	}
+}
