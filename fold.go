@@ -38,7 +38,7 @@ func (r *Reducing[T]) Get() (v T, ok bool) { return r.value.Get() }
 func (r *Reducing[T]) Clear() { r.value.Clear() }
 
 // Aggregator defines an aggregate: Add accumulates values, and Result computes the result from
-// the accumulator.
+// the accumulator. Lanes call the functions concurrently, each with its own accumulators.
 type Aggregator[In, Acc, Out any] struct {
 	New    func() Acc // returns an empty accumulator; nil: the zero value
 	Add    func(Acc, In) Acc

@@ -47,6 +47,9 @@ func InTimeOrder() ProcessOption { return func(s *plan.ProcessSpec) { s.InTimeOr
 // Process runs a process function: setup is called once for each lane, and the handler that it
 // registers gets the rows of each key in the order of their arrival, or in that of their event times
 // with InTimeOrder. The function's state is stored under name.
+//
+// Lanes run concurrently. Variables declared inside setup belong to one lane and need no lock;
+// variables declared outside it are shared.
 func Process[K, In, Out any](k *Keyed, name string, setup func(*Proc[K, In, Out]), opts ...ProcessOption) *Stream {
 	out, n := k.stream.then(plan.KindProcess, name, processFunc[K, In, Out]{setup})
 	n.Process = &plan.ProcessSpec{}

@@ -13,6 +13,9 @@ import (
 
 // Map converts each row into another one. A row for which f returns an error becomes a dead
 // letter.
+//
+// All lanes call f concurrently, and a row may be processed again after a restart, so f should not
+// modify shared variables. Use [Process] to keep state.
 func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 	if f == nil {
 		return FlatMap[In, Out](s, name, nil)
@@ -28,6 +31,8 @@ func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 
 // FlatMap converts each row into any number of rows. If f returns an error, the rows that it
 // emitted are dropped and the input row becomes a dead letter.
+//
+// As with [Map], f must be safe for concurrent use.
 func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) error) *Stream {
 	out, n := s.then(plan.KindFunc, name, rowFunc[In, Out]{f})
 	n.Func = &plan.FuncSpec{}
@@ -37,6 +42,8 @@ func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) 
 
 // FilterFunc keeps the rows for which f returns true. A row for which f returns an error becomes
 // a dead letter.
+//
+// As with [Map], f must be safe for concurrent use.
 func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Stream {
 	out, n := s.then(plan.KindFunc, name, filterFunc[In]{f})
 	n.Func = &plan.FuncSpec{}
@@ -48,6 +55,8 @@ func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Strea
 // the result must have one row for each input row. The input is valid only until f returns, and
 // the engine releases the result. If f returns an error, all rows of the batch become dead
 // letters.
+//
+// As with [Map], f must be safe for concurrent use.
 func MapBatch(s *Stream, name string, out *arrow.Schema, f func(arrow.RecordBatch) (arrow.RecordBatch, error)) *Stream {
 	st, n := s.then(plan.KindFunc, name, batchFunc{out, f})
 	n.Func = &plan.FuncSpec{}

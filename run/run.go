@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -75,7 +76,7 @@ type Options struct {
 	Abort  <-chan struct{}   // if closed, Run returns at once without a last checkpoint, as after a crash; may be nil
 	Log    *slog.Logger      // nil: no log
 	Clock  clock.Clock       // nil: the wall clock
-	Notice func(text string) // receives messages for the user who starts the job; may be nil
+	Notice func(text string) // receives messages for the user who starts the job, one at a time; may be nil
 
 	HTTP      string // address of the job's page, /metrics, /livez, /readyz and, in a coordinator, /v1/scaling; empty: none
 	HTTPToken string // file with the token for all but /livez and /readyz; empty: $SABOT_HTTP_TOKEN, or none
@@ -177,10 +178,20 @@ func (o *Options) defaults() error {
 	if o.Clock == nil {
 		o.Clock = clock.Real()
 	}
-	if o.Notice == nil {
-		o.Notice = func(string) {}
-	}
+	o.Notice = serialized(o.Notice)
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
+}
+
+// serialized returns a function that calls notice, which may be nil, from one goroutine at a time.
+func serialized(notice func(string)) func(string) {
+	var mu sync.Mutex
+	return func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if notice != nil {
+			notice(text)
+		}
+	}
 }
 
 // Run runs a job until its input has ended and all its output is published. If ctx ends earlier,

@@ -1,5 +1,8 @@
 // Package callback passes the rows of a job to a Go function: immediately when they are produced,
 // or exactly once after they have been committed.
+//
+// A sink calls its function from one goroutine at a time, so the function needs no lock unless it
+// shares data with another sink or with the rest of the program. [Concurrent] lifts this limit.
 package callback
 
 import (
@@ -13,51 +16,90 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 )
 
-// Immediate returns an immediate sink that calls f with rows as they are produced, milliseconds
-// after their input. After a failure, f may see rows again, including rows that no checkpoint
-// commits. Several lanes may call f concurrently. If f returns an error of kind sabot.Retry, the
-// job restarts from its last checkpoint; any other error ends it.
-func Immediate[T any](f func(ctx context.Context, rows []T) error) connector.ImmediateSink {
-	return immediate[T](f)
+// Option configures a sink.
+type Option func(*gate)
+
+// Concurrent lets the sink call its function from several goroutines at once, which helps if the
+// function waits for I/O. The function must then be safe for concurrent use.
+func Concurrent() Option { return func(g *gate) { g.busy = nil } }
+
+// gate serializes calls. It uses a channel rather than a mutex, so that a job can stop while calls wait.
+type gate struct {
+	busy chan struct{} // nil: calls may overlap
 }
 
-type immediate[T any] func(context.Context, []T) error
+func newGate(opts []Option) gate {
+	g := gate{make(chan struct{}, 1)}
+	for _, o := range opts {
+		o(&g)
+	}
+	return g
+}
+
+func (g gate) call(ctx context.Context, f func() error) error {
+	if g.busy != nil {
+		select {
+		case g.busy <- struct{}{}:
+			defer func() { <-g.busy }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return f()
+}
+
+// Immediate returns an immediate sink that calls f with rows as they are produced, milliseconds
+// after their input. After a failure, f may see rows again, including rows that no checkpoint
+// commits. If f returns an error of kind sabot.Retry, the job restarts from its last checkpoint;
+// any other error ends it.
+func Immediate[T any](f func(ctx context.Context, rows []T) error, opts ...Option) connector.ImmediateSink {
+	return immediate[T]{newGate(opts), f}
+}
+
+type immediate[T any] struct {
+	gate
+	f func(context.Context, []T) error
+}
 
 // Write implements connector.ImmediateSink.
-func (f immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
+func (s immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](b)
 	if err != nil {
 		return err
 	}
-	return f(ctx, rows)
+	return s.call(ctx, func() error { return s.f(ctx, rows) })
 }
 
 // Committed returns a committed sink that calls f for each output. F sees only rows of committed
 // checkpoints, and a repeated call has the same id and the same rows. If f is idempotent by id,
 // every row therefore takes effect exactly once. Errors are retried with backoff, unless they are
 // marked with sabot.Permanent.
-func Committed[T any](f func(ctx context.Context, id connector.OutputID, rows []T) error) connector.Sink {
-	return committed[T](f)
+func Committed[T any](f func(ctx context.Context, id connector.OutputID, rows []T) error,
+	opts ...Option) connector.Sink {
+	return committed[T]{newGate(opts), f}
 }
 
-type committed[T any] func(context.Context, connector.OutputID, []T) error
+type committed[T any] struct {
+	gate
+	f func(context.Context, connector.OutputID, []T) error
+}
 
 // Publish implements connector.Sink.
-func (f committed[T]) Publish(ctx context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+func (s committed[T]) Publish(ctx context.Context, id connector.OutputID, b arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](b)
 	if err != nil {
 		return sabot.Permanent(err)
 	}
-	return f(ctx, id, rows)
+	return s.call(ctx, func() error { return s.f(ctx, id, rows) })
 }
 
 // Check implements connector.Checker.
-func (f immediate[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
+func (s immediate[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
 	return check[T](schema)
 }
 
 // Check implements connector.Checker.
-func (f committed[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
+func (s committed[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
 	return check[T](schema)
 }
 

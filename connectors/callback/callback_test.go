@@ -7,8 +7,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
@@ -132,5 +138,35 @@ func TestErrorsOfFunctions(t *testing.T) {
 	if err := runJob(t, job); err == nil || !strings.Contains(err.Error(), `sink "now"`) ||
 		!strings.Contains(err.Error(), "broken") {
 		t.Errorf("the job ended with %v, want the name of the sink and its error", err)
+	}
+}
+
+func TestCallsOverlapOnlyOnRequest(t *testing.T) {
+	type number struct{ N int64 }
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	rows := array.NewRecordBuilder(memory.DefaultAllocator, schema).NewRecordBatch()
+	for want, opts := range map[int32][]callback.Option{2: nil, 6: {callback.Concurrent()}} {
+		synctest.Test(t, func(t *testing.T) {
+			var active atomic.Int32
+			release := make(chan struct{})
+			block := func() error { active.Add(1); <-release; return nil }
+			now := callback.Immediate(func(context.Context, []number) error { return block() }, opts...)
+			later := callback.Committed(func(context.Context, connector.OutputID, []number) error { return block() }, opts...)
+			errs := make(chan error)
+			for range 3 {
+				go func() { errs <- now.Write(t.Context(), rows) }()
+				go func() { errs <- later.Publish(t.Context(), connector.OutputID{}, rows) }()
+			}
+			synctest.Wait()
+			if got := active.Load(); got != want {
+				t.Errorf("two sinks make %d calls at once, want %d", got, want)
+			}
+			close(release)
+			for range 6 {
+				if err := <-errs; err != nil {
+					t.Error(err)
+				}
+			}
+		})
 	}
 }
