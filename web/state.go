@@ -38,17 +38,18 @@ func (s *Server) view(ctx context.Context, job, at string) (*view.View, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := s.opt.Clock.Now()
-	var err error
-	switch {
-	case v.view == nil:
-		v.view, err = view.Open(context.WithoutCancel(ctx), s.opt.Bucket, job, view.Follow())
-	case now.Sub(v.at) >= fresh:
-		err = v.view.Refresh(ctx)
+	if v.view == nil || now.Sub(v.at) >= fresh {
+		var err error
+		if v.view == nil {
+			v.view, err = view.Open(context.WithoutCancel(ctx), s.opt.Bucket, job, view.Follow())
+		} else {
+			err = v.view.Refresh(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		v.at = now
 	}
-	if err != nil {
-		return nil, err
-	}
-	v.at = now
 	if at != "" {
 		return v.view.Named(ctx, at)
 	}
