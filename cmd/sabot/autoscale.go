@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/fleet"
+	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/internal/secret"
 )
 
@@ -52,7 +53,7 @@ func (c autoscaleCmd) Run(ctx context.Context, w io.Writer) error {
 	s := scaler{
 		autoscaleCmd: c,
 		fleet:        fleet.New(c.Command, log, w),
-		client:       &http.Client{Timeout: 5 * time.Second},
+		client:       &http.Client{Timeout: 5 * time.Second, CheckRedirect: redirect.Check},
 		token:        token,
 		log:          log,
 	}

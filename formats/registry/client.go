@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/redirect"
 	"golang.org/x/sync/singleflight"
 )
 
@@ -130,15 +132,22 @@ func (c *Client) Register(ctx context.Context, subject string, s Schema) (id int
 
 func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) + "/versions" }
 
+func (c *Client) cached(path string) (Schema, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, ok := c.byPath[path]
+	return s, ok
+}
+
 // schema returns a schema that never changes.
 func (c *Client) schema(ctx context.Context, path string) (Schema, error) {
-	c.mu.Lock()
-	s, ok := c.byPath[path]
-	c.mu.Unlock()
-	if ok {
+	if s, ok := c.cached(path); ok {
 		return s, nil
 	}
 	answer := c.asking.DoChan(path, func() (any, error) {
+		if s, ok := c.cached(path); ok { // another request has just finished
+			return s, nil
+		}
 		s, err := c.get(context.WithoutCancel(ctx), path) // others may be waiting for it
 		if err == nil {
 			c.mu.Lock()
@@ -195,11 +204,14 @@ func (c *Client) do(ctx context.Context, method, path string, body, answer any) 
 	if err := c.authorize(r); err != nil {
 		return err
 	}
-	client := c.HTTP
-	if client == nil {
-		client = http.DefaultClient
+	client := *cmp.Or(c.HTTP, http.DefaultClient)
+	if client.CheckRedirect == nil {
+		client.CheckRedirect = redirect.Check
 	}
 	a, err := client.Do(r)
+	if errors.Is(err, redirect.ErrRefused) {
+		return sabot.WithKind(sabot.Invalid, fmt.Errorf("ask the schema registry: %w", err))
+	}
 	if err != nil {
 		return sabot.WithKind(sabot.Retry, fmt.Errorf("ask the schema registry: %w", err))
 	}

@@ -95,3 +95,16 @@ func TestPassword(t *testing.T) {
 		t.Errorf("without a server the error is %v, want one of kind Retry", err)
 	}
 }
+
+func TestRedirectKeepsThePassword(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the request reached another server")
+	}))
+	defer other.Close()
+	moved := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusTemporaryRedirect))
+	defer moved.Close()
+	c := &registry.Client{URL: moved.URL, Password: "s3cret"}
+	if _, err := c.ByID(t.Context(), 1); sabot.KindOf(err) != sabot.Invalid {
+		t.Errorf("got %v, want a permanent error", err)
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"time"
 
@@ -33,6 +34,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
@@ -60,7 +62,7 @@ func New(ctx context.Context, address, job, process string, log *slog.Logger) (*
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		log.Warn("traces were not sent", "to", address, "error", err)
 	}))
-	to, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()))
+	to, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithProxy(checkedProxy))
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("send traces to %s: %w", address, err))
 	}
@@ -169,4 +171,15 @@ func random(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails
 	return b
+}
+
+// checkedProxy applies the redirect policy before it chooses a proxy. The exporter has no hook for
+// redirects, and with an HTTP client of our own it would ignore the standard variables for TLS.
+func checkedProxy(r *http.Request) (*url.URL, error) {
+	if r.Response != nil {
+		if err := redirect.Check(r, []*http.Request{r.Response.Request}); err != nil {
+			return nil, err
+		}
+	}
+	return http.ProxyFromEnvironment(r)
 }

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/api/option"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
 )
@@ -77,6 +78,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return failed(err)
 	}
+	client.CheckRedirect = redirect.Check // the transport adds the token to every request, whatever its host
 	blobs, err := gcsblob.OpenBucket(ctx, client, o.Bucket, &gcsblob.Options{ClientOptions: options})
 	if err != nil {
 		return failed(err)
