@@ -66,6 +66,15 @@ type UnknownFields interface {
 	UnknownFields() map[string]int64
 }
 
+// TakeUnknown returns and resets the decoder's counts of unknown fields, for connector.Chunk.Unknown.
+// It returns nil if the decoder is nil or does not implement [UnknownFields].
+func TakeUnknown(d Decoder) map[string]int64 {
+	if u, ok := d.(UnknownFields); ok {
+		return u.UnknownFields()
+	}
+	return nil
+}
+
 // Encoder encodes rows. It is used by one goroutine.
 type Encoder interface {
 	// Encode appends one message for each row. Equal rows give equal messages. The rows are not

@@ -16,13 +16,14 @@ import (
 // members in the same order, mostly, so the decoder remembers which member followed which, and
 // first compares the name there with the one that it expects.
 type jsonDecoder struct {
-	columns []Column
-	members []member        // members seen so far; the first one stands for the beginning of the object
-	index   map[string]int  // members by name
-	message uint64          // number of the present message
-	filled  []uint64        // by column: number of the last message that had it
-	known   map[string]bool // columns of the source; nil: unknown fields are not counted
-	text    []byte          // a string without its escapes
+	columns  []Column
+	declared *arrow.Schema   // all columns that the user has declared; may be nil
+	members  []member        // members seen so far; the first one stands for the beginning of the object
+	index    map[string]int  // members by name
+	message  uint64          // number of the present message
+	filled   []uint64        // by column: number of the last message that had it
+	known    map[string]bool // columns of the source; nil: unknown fields are not counted
+	text     []byte          // a string without its escapes
 }
 
 // member is a member of the objects.
@@ -49,16 +50,20 @@ const (
 // are data.
 const maxMembers = 4096
 
+// maxName is the length in bytes to which the names of unknown members are cut, to bound their memory.
+const maxName = 256
+
 // schemaHeader is the size of the header that producers with a schema registry put before the
 // object: a byte 0 and the id of a schema, which is not needed. No JSON begins with 0.
 const schemaHeader = 5
 
 func newJSONDecoder(t Topic, columns []Column) *jsonDecoder {
 	d := &jsonDecoder{
-		columns: columns,
-		members: []member{{column: -1}},
-		index:   map[string]int{},
-		filled:  make([]uint64, len(columns)),
+		columns:  columns,
+		declared: t.Columns,
+		members:  []member{{column: -1}},
+		index:    map[string]int{},
+		filled:   make([]uint64, len(columns)),
 	}
 	for i, c := range columns {
 		f := member{column: i, at: c.At}
@@ -108,6 +113,9 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 	}
 	d.message++
 	found, err := d.object(to, m)
+	if found == 0 && err == nil && d.declared != nil && len(d.columns) > 0 {
+		found, err = d.envelope(to, m)
+	}
 	if err != nil {
 		return err
 	}
@@ -193,6 +201,11 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 		name = d.text
 	}
 	k, ok := d.index[string(name)]
+	if !ok && len(name) > maxName && !d.known[string(name)] {
+		name = append(bytes.ToValidUTF8(name[:maxName], nil), "..."...)
+		quoted = jsonl.AppendString(nil, string(name))
+		k, ok = d.index[string(name)]
+	}
 	if !ok {
 		if len(d.members) >= maxMembers+len(d.columns) {
 			return 0, end + 1

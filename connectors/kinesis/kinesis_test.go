@@ -23,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/servertest"
@@ -425,4 +426,18 @@ func TestStart(t *testing.T) {
 	if _, err := (Source{Start: "noon"}).start(time.Hour); err == nil {
 		t.Error(`start "noon": no error`)
 	}
+}
+
+func TestUnknownFieldsAreNamed(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	r := &reader{schema: schema, build: batch.NewBuilder(schema), most: 1, record: &types.Record{}}
+	r.messages = []message{{data: []byte(`{"n":1,"coupon":2}`)}}
+	if err := r.prepare(t.Context(), Source{Like: click{}}, []string{"n"}); err != nil {
+		t.Fatal(err)
+	}
+	c, err := r.Read(t.Context())
+	if err != nil || len(c.Unknown) != 1 || c.Unknown["coupon"] != 1 {
+		t.Fatalf("unknown fields: %v, %v", c.Unknown, err)
+	}
+	c.Rows.Release()
 }

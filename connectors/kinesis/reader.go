@@ -111,6 +111,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 // chunk completes a chunk with the rows in the builder and the position after them.
 func (r *reader) chunk(c connector.Chunk, rows int) connector.Chunk {
 	r.told, c.After = wall.Now(), r.at.encode()
+	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {
 		columns := r.build.Build()
 		c.Rows = array.NewRecordBatch(r.schema, columns, int64(rows))

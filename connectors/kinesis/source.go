@@ -273,7 +273,7 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 		at:      from,
 		told:    wall.Now(),
 	}
-	if err := r.prepare(ctx, s); err != nil {
+	if err := r.prepare(ctx, s, env.Columns); err != nil {
 		return nil, err
 	}
 	f.start(from)
@@ -281,7 +281,7 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 }
 
 // prepare makes the decoder, and finds the columns that the source fills itself.
-func (r *reader) prepare(ctx context.Context, s Source) error {
+func (r *reader) prepare(ctx context.Context, s Source, known []string) error {
 	topic, err := s.topic()
 	if err != nil {
 		return err
@@ -298,6 +298,7 @@ func (r *reader) prepare(ctx context.Context, s Source) error {
 			r.added = append(r.added, c)
 		}
 	}
+	topic.Known = known
 	r.decoder, err = s.format().NewDecoder(ctx, topic, columns)
 	return err
 }

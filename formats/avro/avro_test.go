@@ -326,3 +326,16 @@ func ExampleFormat() {
 	fmt.Println(f.Validate())
 	// Output: <nil>
 }
+
+func TestUnionNamesAmbiguousBranch(t *testing.T) {
+	const cents = `"type":"record","fields":[{"name":"cents","type":"long"}]`
+	const events = `["null",{"name":"Paid",` + cents + `},{"name":"shop.Refunded",` + cents + `},"long"]`
+	want(t, rowsOf(t, avro.Format{Schema: events}, formats.Topic{}, []byte{0}, []byte{2, 10}, []byte{4, 10}, []byte{6, 10}),
+		"value=(null)", `value={"Paid":{"cents":5}}`, `value={"shop.Refunded":{"cents":5}}`, "value=5")
+	nested := avro.Format{Schema: `{"type":"array","items":` + events + `}`}
+	want(t, rowsOf(t, nested, formats.Topic{}, []byte{4, 2, 10, 0, 0}), `value=[{"Paid":{"cents":5}},null]`)
+	optional := avro.Format{Schema: `["null",{"name":"Paid",` + cents + `}]`}
+	want(t, rowsOf(t, optional, formats.Topic{}, []byte{2, 10}), `value={"cents":5}`)
+	enums := avro.Format{Schema: `[{"type":"enum","name":"A","symbols":["X"]},{"type":"enum","name":"B","symbols":["X"]}]`}
+	want(t, rowsOf(t, enums, formats.Topic{}, []byte{2, 0}), `value={"B":"X"}`)
+}

@@ -130,6 +130,13 @@ func unionReader(s *schema, c formats.Column) (read, error) {
 		if branches[i], err = reader(b, c); err != nil {
 			return nil, err
 		}
+		if s.ambiguous(b) { // only a string column can hold such a branch
+			var scratch []byte
+			branches[i] = func(to *batch.Builder, in *input) {
+				scratch = in.appendBranch(scratch[:0], s, b)
+				to.AppendBytes(c.At, scratch)
+			}
+		}
 	}
 	return func(to *batch.Builder, in *input) {
 		if k := in.branch(s); in.err == nil {

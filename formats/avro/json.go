@@ -1,8 +1,10 @@
 package avro
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"time"
 
@@ -46,7 +48,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	case octets, fixed:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), in.blob(s)), '"')
 	case union:
-		return in.appendJSON(dst, s.branches[in.branch(s)])
+		return in.appendBranch(dst, s, s.branches[in.branch(s)])
 	case list, mapping:
 		return in.appendItems(dst, s)
 	case record:
@@ -61,6 +63,25 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 		return append(dst, '}')
 	}
 	return append(dst, "null"...)
+}
+
+// appendBranch reads a value of one branch of a union and appends it as JSON. An ambiguous branch is
+// wrapped in an object that names its type, as in Avro's own JSON encoding.
+func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
+	if !union.ambiguous(branch) {
+		return in.appendJSON(dst, branch)
+	}
+	dst = jsonl.AppendString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
+	return append(in.appendJSON(append(dst, ':'), branch), '}')
+}
+
+// ambiguous reports whether a branch of a union is one of several records, maps or enums whose values
+// look alike in JSON.
+func (s *schema) ambiguous(branch *schema) bool {
+	object := func(t *schema) bool { return t.kind == record || t.kind == mapping }
+	return slices.ContainsFunc(s.branches, func(other *schema) bool {
+		return other != branch && (object(other) && object(branch) || other.kind == enum && branch.kind == enum)
+	})
 }
 
 func (in *input) appendItems(dst []byte, s *schema) []byte {
