@@ -129,6 +129,9 @@ type Lag struct {
 	Rows   int64         // rows and bad records; for a bounded split, everything up to its end
 	Bytes  int64         // size of the data as the source stores it
 	Behind time.Duration // how long the oldest unread row has been waiting
+	// Uncommitted means that an open transaction hides further rows, which the other fields do not count.
+	// A run may end without them, but the split does not become idle, because they would then be late.
+	Uncommitted bool
 }
 
 // Empty reports whether the reader knows that nothing is left to read.

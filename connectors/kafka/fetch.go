@@ -153,7 +153,7 @@ func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in asked
 			}
 			switch err := kerr.ErrorForCode(rp.ErrorCode); {
 			case err == nil:
-				p.accept(rp, f.now())
+				p.accept(rp, f.committed, f.now())
 			case errors.Is(err, kerr.OffsetOutOfRange):
 				losses = append(losses, loss{p, p.next})
 			case refused(err):
@@ -171,8 +171,12 @@ func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in asked
 }
 
 // accept queues the data of a partition and moves its position to the end of the last whole batch.
-func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, now time.Time) {
+func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool, now time.Time) {
 	p.end, p.answered = rp.HighWatermark, now
+	if committed && rp.LastStableOffset >= 0 {
+		p.end = rp.LastStableOffset
+	}
+	p.uncommitted = p.end < rp.HighWatermark
 	data := fetched{from: p.next, epoch: p.epoch, aborted: rp.AbortedTransactions}
 	rest := rp.RecordBatches
 	for {

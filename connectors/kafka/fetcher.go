@@ -71,14 +71,15 @@ type partition struct {
 	leader      int32 // broker, or -1 while it is not known
 	leaderEpoch int32
 
-	next     int64     // offset to fetch next
-	epoch    int32     // leader epoch of the record before next; -1: unknown
-	queue    []fetched // data that the reader has not taken yet
-	queued   int
-	end      int64     // offset after the last record, committed or not; -1: unknown
-	answered time.Time // when end was known last; at first, when the reader was opened
-	err      error     // for the reader, after everything in the queue
-	wake     func()
+	next        int64     // offset to fetch next
+	epoch       int32     // leader epoch of the record before next; -1: unknown
+	queue       []fetched // data that the reader has not taken yet
+	queued      int
+	end         int64     // offset after the last record, committed or not; -1: unknown
+	uncommitted bool      // an open transaction hides the records from end on
+	answered    time.Time // when end was known last; at first, when the reader was opened
+	err         error     // for the reader, after everything in the queue
+	wake        func()
 }
 
 // fetched is data from one response.
@@ -197,12 +198,12 @@ func (f *fetcher) take(p *partition) (fetched, bool, error) {
 
 // end returns the offset after the last record of a partition, committed or not. It is not known
 // while the partition cannot be reached.
-func (f *fetcher) end(p *partition) (offset int64, known bool) {
+func (f *fetcher) end(p *partition) (offset int64, uncommitted, known bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// While the queue is full, brokers are not asked, but then there is more to read in any case.
 	known = p.end >= 0 && (len(p.queue) > 0 || p.leader >= 0 && f.now().Sub(p.answered) < answerExpiry)
-	return p.end, known
+	return p.end, p.uncommitted, known
 }
 
 // locate finds the leaders of partitions that have none. A partition loses its leader when a broker

@@ -53,3 +53,36 @@ func TestIdleTopic(t *testing.T) {
 		t.Errorf("the job ended with %v before its window fired", err)
 	}
 }
+
+// A run ends at the last stable offset, and the next run reads the transaction once it is committed.
+func TestUntilIdleWithOpenTransaction(t *testing.T) {
+	c := cluster(t, 1)
+	write(t, c, 0, 1)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.TransactionalID("open"),
+		kgo.TransactionTimeout(2*tier.Timeout))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	ctx, stop := context.WithTimeout(t.Context(), tier.Timeout)
+	defer stop()
+	record := &kgo.Record{Topic: "orders", Value: []byte(`{"id": 1}`)}
+	if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(ctx, record).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	options := run.Options{Bucket: t.TempDir(), UntilIdle: true}
+	wantRows := func(want int64) {
+		t.Helper()
+		job := sabot.NewJob("open")
+		job.Source("orders", kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: numbers}).
+			Immediate("out", callback.Immediate(func(context.Context, []struct{ ID int64 }) error { return nil }))
+		if result, err := run.Run(ctx, job, options); err != nil || result.RowsRead != want {
+			t.Fatalf("the job has read %d rows, want %d: %v", result.RowsRead, want, err)
+		}
+	}
+	wantRows(1)
+	if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	wantRows(2)
+}

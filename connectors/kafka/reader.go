@@ -109,9 +109,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 		rows++
 	}
 	chunk.After = position(r.offset.Load(), r.epoch)
-	if d, ok := r.decode.value.(formats.UnknownFields); ok {
-		chunk.Unknown = d.UnknownFields()
-	}
+	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
 		cols := r.build.Build()
 		chunk.Rows = array.NewRecordBatch(r.schema, cols, int64(rows))
@@ -155,15 +153,15 @@ func (r *reader) place(err error) error {
 
 // Lag implements connector.Lagger.
 func (r *reader) Lag() connector.Lag {
-	end, known := r.fetcher.end(r.partition)
+	end, uncommitted, known := r.fetcher.end(r.partition)
 	rows := max(0, end-r.offset.Load())
 	switch {
 	case !known:
 		return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	case rows == 0:
-		return connector.Lag{}
+		return connector.Lag{Uncommitted: uncommitted}
 	}
-	lag := connector.Lag{Rows: rows, Bytes: -1, Behind: -1}
+	lag := connector.Lag{Rows: rows, Bytes: -1, Behind: -1, Uncommitted: uncommitted}
 	if ms := r.ms.Load(); ms > 0 { // the next record is hardly older than the last one
 		lag.Behind = max(0, r.now().Sub(time.UnixMilli(ms)))
 	}

@@ -103,8 +103,11 @@ func (s *splitRun) key() splitKey { return splitKey{s.source, string(s.id), s.ad
 // whether the reader knows that nothing is left.
 func (s *splitRun) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.spec.Idle
-	l := s.lagger.Load()
-	if nothing = l == nil || (*l).Lag().Empty(); nothing {
+	var lag connector.Lag
+	if l := s.lagger.Load(); l != nil {
+		lag = (*l).Lag()
+	}
+	if nothing = lag.Empty(); nothing && !lag.Uncommitted {
 		s.silence.Nothing(now, idle)
 	} else {
 		s.silence.Unsure(now)
