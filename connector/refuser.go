@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 )
 
 // Refuser is a Sink or ImmediateSink whose destination cannot store every row, such as a topic that
@@ -18,6 +19,20 @@ type Refuser interface {
 	// handled like those of Publish.
 	Refused(context.Context, arrow.RecordBatch) ([]Refusal, error)
 }
+
+// RejectingSink is a Sink that learns only by sending a row that the destination refuses it for good.
+// A sink that can tell beforehand implements Refuser instead.
+type RejectingSink interface {
+	Sink
+	// PublishOrReject is called in place of Publish and PublishAll, under the same contract. It passes
+	// each refused row to reject, from its own goroutine, and returns any error that reject returns.
+	PublishOrReject(ctx context.Context, id OutputID, rows array.RecordReader, reject RejectFunc) error
+}
+
+// RejectFunc stores one row of a batch as a dead letter. Offset is the number of rows in the output's
+// earlier batches. If a later attempt rejects the row again, there is still one dead letter. The batch
+// is not retained.
+type RejectFunc func(ctx context.Context, batch arrow.RecordBatch, offset int, r Refusal) error
 
 // Refusal is a row that a destination refuses for good.
 type Refusal struct {

@@ -143,6 +143,12 @@ type Inspector interface {
 	Empty(context.Context) (bool, error)
 }
 
+// Relocatable is a Sink whose unpublished outputs follow it if its identity changes. Any other sink
+// must be drained before it moves.
+type Relocatable interface {
+	Relocatable()
+}
+
 // Roller is a Sink that determines when an output is closed. The default is after 128 MiB, after
 // one minute, or at the end of input.
 type Roller interface {

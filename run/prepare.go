@@ -136,7 +136,8 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, graph *bind.Graph, unbound error,
 	now map[string]described) (*bind.Graph, *pb.Root, error) {
 	moved := unbound == nil && old.Cloned && old.FinishedUs == 0
-	if moved {
+	// After the end of input the graph can no longer change, but waiting rows may still need a new address.
+	if moved || unbound == nil && old.Ended && old.FinishedUs == 0 && r.stoodBy == "" && !graph.Matches(old) {
 		schemas, err := committedSchemas(old)
 		if err == nil {
 			old, err = r.moved(old, graph, schemas)
@@ -345,8 +346,8 @@ func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]descr
 	return root, nil
 }
 
-// moved returns the root of a clone with the outputs of this job. If the job differs from the
-// cloned one in more than its outputs, moved returns old unchanged.
+// moved returns old with the destinations of this job. Any sink of a clone may move, and otherwise
+// only a relocatable sink. If the job differs in anything else, moved returns old unchanged.
 func (r *localRun) moved(old *pb.Root, graph *bind.Graph, schemas map[string]*arrow.Schema) (*pb.Root, error) {
 	was, err := committedPlan(old)
 	if err != nil {
@@ -361,7 +362,7 @@ func (r *localRun) moved(old *pb.Root, graph *bind.Graph, schemas map[string]*ar
 	there := *r.plan
 	there.Nodes = nil
 	for _, n := range r.plan.Nodes {
-		if n.Sink != nil {
+		if _, relocatable := n.Impl.(connector.Relocatable); n.Sink != nil && (old.Cloned || relocatable) {
 			node, sink := *n, *n.Sink
 			sink.Identity = place[n.Name]
 			node.Sink, n = &sink, &node

@@ -21,11 +21,15 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
 // Sink sends the rows of each output by POST requests, one after another, until the receiver has
 // accepted all of them. A request is sent at least once, and always with the same header
 // Idempotency-Key, by which the receiver can recognize it.
+//
+// After status 400, 413 or 422, the rows are sent again in halves, and a single row that is still
+// rejected becomes a dead letter. Only redirects with status 307 or 308 to the same server are followed.
 type Sink struct {
 	URL    string
 	Format formats.Format // nil: JSON
@@ -79,6 +83,9 @@ func (s Sink) GoString() string { return s.Identity() }
 // Ordered implements connector.Ordered, so that rows arrive in order.
 func (s Sink) Ordered() {}
 
+// Relocatable implements connector.Relocatable, so that waiting rows can follow a receiver that has moved.
+func (s Sink) Relocatable() {}
+
 // Roll implements connector.Roller. An output is closed at every checkpoint, so that its rows
 // arrive soon.
 func (s Sink) Roll() (int64, time.Duration) { return 1, 0 }
@@ -130,9 +137,15 @@ func (s Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Reco
 	return s.PublishAll(ctx, id, r)
 }
 
-// PublishAll implements connector.StreamSink. The division into requests depends on the number of
-// rows alone, so that each of them is the same at every attempt.
+// PublishAll implements connector.StreamSink. A row that the receiver rejects is a permanent error.
 func (s Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+	return s.PublishOrReject(ctx, id, rows, nil)
+}
+
+// PublishOrReject implements connector.RejectingSink. The division into requests depends only on the
+// rows, so that each request is the same at every attempt.
+func (s Sink) PublishOrReject(ctx context.Context, id connector.OutputID, rows array.RecordReader,
+	reject connector.RejectFunc) error {
 	token, err := s.token()
 	if err != nil {
 		return sabot.Permanent(err)
@@ -141,48 +154,21 @@ func (s Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.
 	if err != nil {
 		return err
 	}
-	var messages formats.Messages
-	body, n, part := new(bytes.Buffer), 0, 0
-	flush := func() error {
-		if n == 0 {
-			return nil
-		}
-		if s.isJSON() && s.rows() > 1 {
-			body.WriteByte(']')
-		}
-		key := fmt.Sprintf("%s-%d", id, part)
-		if err := s.send(ctx, key, token, body.Bytes()); err != nil {
-			return err
-		}
-		n, part = 0, part+1
-		body.Reset()
-		return nil
-	}
+	d := &delivery{sink: s, id: id, token: token, encoder: encoder, reject: reject}
+	defer d.reset()
 	for rows.Next() {
-		messages.Reset()
-		if err := encoder.Encode(ctx, &messages, rows.RecordBatch()); err != nil {
-			return fmt.Errorf("encode the rows: %w", err)
-		}
-		for i := range messages.Len() {
-			if s.isJSON() && s.rows() > 1 {
-				body.WriteByte("[,"[min(n, 1)])
-			}
-			body.Write(messages.At(i))
-			if n++; n == s.rows() {
-				if err := flush(); err != nil {
-					return err
-				}
-			}
+		if err := d.add(ctx, rows.RecordBatch()); err != nil {
+			return err
 		}
 	}
 	if err := rows.Err(); err != nil {
 		return err
 	}
-	return flush()
+	return d.flush(ctx)
 }
 
-// send sends one request. Answers that ask for patience or tell of a fault of the receiver are
-// errors to retry. Any other refusal would come again, and stops the job.
+// send sends one request. Throttling and server faults are errors to retry. Any other failure is
+// permanent, and wraps errRejected if the status blames the body.
 func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.Timeout, 30*time.Second))
 	defer cancel()
@@ -201,10 +187,13 @@ func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	r.Header.Set("Idempotency-Key", key)
-	answer, err := http.DefaultClient.Do(r)
+	answer, err := (&http.Client{CheckRedirect: redirect.Check}).Do(r)
 	if err != nil {
 		if u := (*url.Error)(nil); errors.As(err, &u) {
 			err = u.Err // without the URL, which may have a secret
+		}
+		if errors.Is(err, redirect.ErrRefused) {
+			err = sabot.Permanent(fmt.Errorf("%w; the rows are kept", err))
 		}
 		return fmt.Errorf("send rows to %s: %w", s.Identity(), err)
 	}
@@ -213,6 +202,8 @@ func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 	switch code := answer.StatusCode; {
 	case code >= 200 && code < 300:
 		return nil // whatever becomes of the rest of the answer
+	case code == http.StatusBadRequest, code == http.StatusRequestEntityTooLarge, code == http.StatusUnprocessableEntity:
+		return sabot.Permanent(fmt.Errorf("%w: %s: %.200q", errRejected, answer.Status, bytes.TrimSpace(text)))
 	case code >= 500, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout,
 		code == http.StatusConflict,
 		code == http.StatusTooEarly:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -131,18 +132,19 @@ func sourceOf(sources []*pb.Source, name string) *pb.Source {
 // program if the new one would publish them elsewhere or with other columns.
 func (d *decider) sink(was, n *plan.Node) {
 	waiting := d.waiting(n.Name)
+	_, relocatable := n.Impl.(connector.Relocatable)
 	switch moved := was != nil && was.Sink.Identity != n.Sink.Identity && !d.root.Cloned; {
 	case was == nil && len(waiting) > 0:
 		d.report(n.Name, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case was == nil:
 		d.report(n.Name, "", New, "")
-	case moved && (len(waiting) > 0 || checkpoint.Unswept(d.root)):
+	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.root)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
 			n.Sink.Identity)
-	case moved:
-		d.report(n.Name, "", Changed, "it published to %s and publishes to %s", was.Sink.Identity, n.Sink.Identity)
 	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !sameSchema(o.Schema, d.now.Sinks[n.Name]) }):
 		d.report(n.Name, "", Drain, "%s with the old columns", pending(waiting, ""))
+	case moved:
+		d.report(n.Name, "", Changed, "it published to %s and publishes to %s", was.Sink.Identity, n.Sink.Identity)
 	default:
 		if changed := d.published(n); changed != "" {
 			d.report(n.Name, "", Changed, "rows that %q returned before may stay where they are published: it has changed, "+

@@ -247,7 +247,12 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 	rows := &outputRows{read: read}
 	defer rows.close()
 	if rows.fill() {
-		if err := publishTo(ctx, sink, id, rows); err != nil && rows.err == nil {
+		if s, ok := sink.(connector.RejectingSink); ok {
+			err = s.PublishOrReject(ctx, id, rows, sift.reject)
+		} else {
+			err = publishTo(ctx, sink, id, rows)
+		}
+		if err != nil && rows.err == nil {
 			return refused, &sinkError{o.Sink, fmt.Errorf("publish %s: %w", id, err)}
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // lost between the two.
 type sieve struct {
 	*publisher
-	sink     connector.Refuser
+	sink     connector.Refuser // nil if the sink only rejects rows while it publishes
 	id       connector.OutputID
 	sections int // that have been read
 	rows     int // before the present batch
@@ -31,7 +31,8 @@ type sieve struct {
 // newSieve returns the sieve for one attempt to publish an output, or nil if the sink takes every
 // row.
 func newSieve(p *publisher, sink connector.Sink, id connector.OutputID) *sieve {
-	if r, ok := sink.(connector.Refuser); ok {
+	_, rejects := sink.(connector.RejectingSink)
+	if r, ok := sink.(connector.Refuser); ok || rejects {
 		return &sieve{publisher: p, sink: r, id: id}
 	}
 	return nil
@@ -40,6 +41,9 @@ func newSieve(p *publisher, sink connector.Sink, id connector.OutputID) *sieve {
 // section returns the rows of the next section that the sink accepts. It takes over the references
 // to the records.
 func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
+	if s.sink == nil {
+		return recs, nil
+	}
 	// The sink may ask its server about each batch, so small batches are combined.
 	if len(recs) > 1 && rowsIn(recs) < smallBatch*len(recs) && !connector.TakesDictionaries(s.sink) {
 		one, err := concatenate(recs)
@@ -56,7 +60,7 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 		if err != nil {
 			err = &sinkError{s.id.Sink, fmt.Errorf("find the rows that sink %q refuses: %w", s.id.Sink, err)}
 		} else {
-			letters, err = s.letters(letters, rec, refused)
+			letters, err = s.letters(letters, rec, s.rows, refused)
 		}
 		if err != nil {
 			releaseAll(accepted)
@@ -70,14 +74,27 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 	if len(letters) == 0 {
 		return accepted, nil
 	}
-	id := s.id
-	id.Sink, id.Range = deadSink, fmt.Sprintf("%s/%s.%d", s.id.Sink, s.id.Range, index)
-	key := s.storage.paths.Refused(s.run, s.id.Sink, s.id.Range, s.id.Number, index)
-	if err := s.writeLetters(ctx, id, key, letters); err != nil {
+	if err := s.write(ctx, s.id.Range, index, letters); err != nil {
 		releaseAll(accepted)
 		return nil, err
 	}
 	return accepted, nil
+}
+
+// reject implements connector.RejectFunc. Attempts may reject different rows, so each letter is named
+// after its row.
+func (s *sieve) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connector.Refusal) error {
+	letter, err := s.letters(nil, batch, offset, []connector.Refusal{r})
+	if err != nil {
+		return err
+	}
+	return s.write(ctx, s.id.Range+"-row", offset+r.Row, letter)
+}
+
+func (s *sieve) write(ctx context.Context, rng string, index int, letters []byte) error {
+	id := s.id
+	id.Sink, id.Range = deadSink, fmt.Sprintf("%s/%s.%d", s.id.Sink, rng, index)
+	return s.writeLetters(ctx, id, s.storage.paths.Refused(s.run, s.id.Sink, rng, s.id.Number, index), letters)
 }
 
 const smallBatch = 512 // rows
@@ -96,9 +113,9 @@ func releaseAll(recs []arrow.RecordBatch) {
 }
 
 // letters appends the dead letters of the refused rows of a batch.
-func (s *sieve) letters(to []byte, rows arrow.RecordBatch, refused []connector.Refusal) ([]byte, error) {
+func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connector.Refusal) ([]byte, error) {
 	for _, r := range refused {
-		where := fmt.Sprintf("row %d of output %s", s.rows+r.Row, s.id)
+		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
 		letter := lane.RefusedRow(s.id.Sink, rows, r.Row, r.Reason, where)
 		if s.failBad {
 			return nil, sabot.WithKind(sabot.Invalid, &lane.BadRecordError{Letter: letter})
