@@ -128,6 +128,9 @@ type Env struct {
 	Lookup bool
 	// Columns is for Open: all columns of the source, even if the job does not read them; nil if unknown.
 	Columns []string
+	// BufferBytes is for Open: the memory that this source may use for input that is pushed to it, such
+	// as HTTP requests; 0: no limit.
+	BufferBytes int64
 	// Needed is for Open: the rows that have an effect; nil: all.
 	Needed *Needed
 	// Dictionaries is for Open: columns of text may be Arrow dictionaries with indexes of 32 bits, in some chunks or all.

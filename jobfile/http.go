@@ -12,7 +12,7 @@ import (
 func (r *reader) httpSource(n *yaml.Node) connector.Source {
 	var s http.Source
 	for _, e := range r.entries(n, "http", "listen", "path", "format", "columns", "token_file", "cert_file", "key_file",
-		"id_header", "max_body") {
+		"id_header", "id_retention", "max_body") {
 		switch e.key {
 		case "listen":
 			s.Listen = r.scalar(e.value, "listen")
@@ -30,6 +30,8 @@ func (r *reader) httpSource(n *yaml.Node) connector.Source {
 			s.KeyFile = r.scalar(e.value, "key_file")
 		case "id_header":
 			s.IDHeader = r.scalar(e.value, "id_header")
+		case "id_retention":
+			s.IDRetention = r.duration(e.value)
 		case "max_body":
 			s.MaxBody = int64(r.positive(e.value, "max_body"))
 		}

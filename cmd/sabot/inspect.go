@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 )
@@ -60,7 +61,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 	t.AppendHeader(table.Row{"source", "split", "rows", "dead", "done", "watermark", "position"})
 	for _, sp := range s.Splits {
 		t.AppendRow(table.Row{sp.Source, sp.ID, sp.Rows, sp.Dead, fmt.Sprintf("%.0f %%", 100*sp.Done),
-			orDash(sp.Watermark), sp.Position})
+			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
 	t.Render()
 	for _, warning := range s.Warnings {

@@ -1,18 +1,14 @@
 package http
 
 import (
-	"bytes"
-	"context"
-	"crypto/tls"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"time"
+	"net/url"
 
-	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/secret"
 )
@@ -20,167 +16,103 @@ import (
 var (
 	errFull   = errors.New("the job is behind and takes no more requests at the moment")
 	errClosed = errors.New("the job is stopping or moves to another process")
+	errIDs    = errors.New("the job cannot remember more request ids until some expire (id_retention)")
 )
+
+// statusError is the reason why a request is refused, with the status code of the response.
+type statusError struct {
+	status int
+	reason string
+}
+
+func (e *statusError) Error() string { return e.reason }
+
+func refusal(status int, format string, args ...any) error {
+	return &statusError{status, fmt.Sprintf(format, args...)}
+}
 
 // handler answers requests.
 type handler struct {
 	inbox     *inbox
-	json      bool // bodies may have several objects
+	budget    *budget
 	path      string
 	idHeaders []string
 	token     secret.Token
-	most      int64 // bytes of a body
+	maxBody   int64 // in bytes, after decompression
 }
 
-// ServeHTTP implements http.Handler.
+// ServeHTTP implements http.Handler. Every path must write a status: the default is 200, which would
+// tell the sender that its rows are safe.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	err := h.authorize(w, r)
+	if err == nil {
+		err = h.ingest(w, r)
+	}
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	var refused *statusError
+	switch {
+	case errors.As(err, &refused):
+	case formats.AsBad(err) != nil:
+		refused = &statusError{http.StatusBadRequest, err.Error()}
+	default:
+		w.Header().Set("Retry-After", "1")
+		refused = &statusError{http.StatusServiceUnavailable, err.Error() + ": send the request again"}
+	}
+	// Many clients send the whole body before they read the response. Unless we drain the body, they
+	// see a connection reset instead of the reason.
+	if refused.status != http.StatusRequestTimeout && r.Header.Get("Expect") == "" {
+		_, _ = io.Copy(io.Discard, &upload{r.Body, http.NewResponseController(w), wall.Now().Add(drainTimeout)})
+	}
+	http.Error(w, refused.reason, refused.status)
+}
+
+func (h *handler) authorize(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case r.URL.Path != h.path:
-		refuse(w, http.StatusNotFound, "send requests to "+h.path)
-		return
+		return refusal(http.StatusNotFound, "send requests to %s", h.path)
 	case h.token.Set() && !h.token.In(r.Header.Values("Authorization")):
-		refuse(w, http.StatusUnauthorized, "the request needs the header Authorization: Bearer TOKEN")
-		return
+		return refusal(http.StatusUnauthorized, "the request needs the header Authorization: Bearer TOKEN")
 	case r.Method != http.MethodPost:
 		w.Header().Set("Allow", http.MethodPost)
-		refuse(w, http.StatusMethodNotAllowed, "send rows with the method POST")
-		return
+		return refusal(http.StatusMethodNotAllowed, "send rows with the method POST")
+	case !h.token.Set() && crossSite(r):
+		return refusal(http.StatusForbidden, "requests from web pages need a token: set token_file on the source")
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.most))
-	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
-		refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body has more than %d bytes", h.most))
-		return
+	return nil
+}
+
+// crossSite reports whether a browser may have sent the request on behalf of another site.
+func crossSite(r *http.Request) bool {
+	if new(http.CrossOriginProtection).Check(r) != nil {
+		return true
 	}
-	if err != nil {
-		return // the client has gone
-	}
-	messages, err := h.split(body)
-	if err != nil {
-		refuse(w, http.StatusBadRequest, err.Error())
-		return
-	}
-	if len(messages) > h.inbox.most {
-		refuse(w, http.StatusRequestEntityTooLarge,
-			fmt.Sprintf("the body has %d objects, and a request may have %d", len(messages), h.inbox.most))
-		return
-	}
+	// With DNS rebinding, a site points its own name at this machine, and its requests look same-origin.
+	host := (&url.URL{Host: r.Host}).Hostname()
+	return r.Header.Get("Origin") != "" && host != "localhost" && net.ParseIP(host) == nil
+}
+
+// ingest passes the rows of a request to the job, and returns nil once they are committed.
+func (h *handler) ingest(w http.ResponseWriter, r *http.Request) error {
 	id := ""
 	for _, name := range h.idHeaders {
-		if id == "" {
-			id = r.Header.Get(name)
-		}
+		id = cmp.Or(id, r.Header.Get(name))
 	}
-	accepted, err := h.inbox.accept(r.Context(), id, messages)
+	memory := &reservation{budget: h.budget}
+	defer memory.resize(0)
+	body, err := h.readBody(w, r, memory)
 	if err != nil {
-		h.refused(w, err)
-		return
+		return err
 	}
-	if accepted != nil {
-		select {
-		case <-accepted.done:
-		case <-r.Context().Done():
-			return
-		}
-		if !accepted.ok {
-			h.refused(w, errClosed)
-			return
-		}
+	accepted, err := h.inbox.accept(r.Context(), id, body, memory)
+	if accepted == nil {
+		return err
 	}
-	w.WriteHeader(http.StatusNoContent)
-}
-
-// refused answers a request whose rows are not committed.
-func (h *handler) refused(w http.ResponseWriter, err error) {
-	if formats.AsBad(err) != nil {
-		refuse(w, http.StatusBadRequest, err.Error())
-		return
+	// We wait even if the client hangs up, because the rows occupy their memory until the commit.
+	if <-accepted.done; !accepted.ok {
+		return errClosed
 	}
-	w.Header().Set("Retry-After", "1")
-	refuse(w, http.StatusServiceUnavailable, err.Error()+": send the request again")
-}
-
-func refuse(w http.ResponseWriter, status int, reason string) { http.Error(w, reason, status) }
-
-// split returns the messages of a body. One in JSON may have several objects, in a list or one
-// after another.
-func (h *handler) split(body []byte) ([][]byte, error) {
-	if !h.json {
-		return [][]byte{body}, nil
-	}
-	var out [][]byte
-	for d := json.NewDecoder(bytes.NewReader(body)); ; {
-		var value json.RawMessage
-		if err := d.Decode(&value); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, fmt.Errorf("the body is not valid JSON: %w", err)
-		}
-		if value[0] != '[' {
-			out = append(out, value)
-			continue
-		}
-		var list []json.RawMessage
-		if err := json.Unmarshal(value, &list); err != nil {
-			return nil, fmt.Errorf("the body is not valid JSON: %w", err)
-		}
-		for _, v := range list {
-			out = append(out, v)
-		}
-	}
-	if len(out) == 0 {
-		return nil, errors.New("the body is empty: send a JSON object, or several")
-	}
-	return out, nil
-}
-
-// server is the reader of a source: an inbox with the HTTP server that fills it.
-type server struct {
-	*inbox
-	http   *http.Server
-	served chan error
-}
-
-// farewell is how long a closing server waits for its last answers to be sent.
-const farewell = 5 * time.Second
-
-// serve starts to listen.
-func serve(ctx context.Context, s Source, h *handler) (connector.Reader, error) {
-	var config tls.Config
-	if s.CertFile != "" {
-		cert, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
-		if err != nil {
-			return nil, invalid("read the certificate: %w", err)
-		}
-		config.Certificates = []tls.Certificate{cert}
-	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.Listen)
-	if err != nil {
-		return nil, invalid("listen on %s: %w", s.Listen, err)
-	}
-	if s.CertFile != "" {
-		l = tls.NewListener(l, &config)
-	}
-	out := &server{inbox: h.inbox, served: make(chan error, 1)}
-	out.http = &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute}
-	go func() { out.served <- out.http.Serve(l) }()
-	return out, nil
-}
-
-// Close implements connector.Reader. Requests that have no answer yet must be sent again.
-func (s *server) Close() error {
-	if s.http == nil {
-		return nil
-	}
-	s.inbox.close()
-	ctx, cancel := context.WithTimeout(context.Background(), farewell)
-	defer cancel()
-	if err := s.http.Shutdown(ctx); err != nil {
-		_ = s.http.Close() // the clients do not take their answers
-	}
-	err := <-s.served
-	s.http = nil
-	if errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return err
+	return nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	sabothttp "github.com/sabot-stream/sabot/connectors/http"
 	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 type order struct {
@@ -30,13 +31,16 @@ type order struct {
 	Cents int64
 }
 
+const bufferBytes = 64 << 10
+
 // inbox is a source with its reader in a test.
 type inbox struct {
-	t      *testing.T
-	source sabothttp.Source
-	reader connector.Reader
-	schema *arrow.Schema
-	at     connector.Position
+	t       *testing.T
+	source  sabothttp.Source
+	reader  connector.Reader
+	schema  *arrow.Schema
+	at      connector.Position
+	unknown map[string]int64 // of the last chunk
 }
 
 func open(t *testing.T, s sabothttp.Source) *inbox {
@@ -55,7 +59,8 @@ func open(t *testing.T, s sabothttp.Source) *inbox {
 func (i *inbox) start() {
 	i.t.Helper()
 	var err error
-	if i.reader, err = i.source.Open(i.t.Context(), connector.Env{MaxRows: 10}, i.schema, connector.Split{ID: "inbox"}, i.at); err != nil {
+	env := connector.Env{MaxRows: 10, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
+	if i.reader, err = i.source.Open(i.t.Context(), env, i.schema, connector.Split{ID: "inbox"}, i.at); err != nil {
 		i.t.Fatal(err)
 	}
 }
@@ -69,7 +74,7 @@ func (i *inbox) close() {
 // read returns the next n rows.
 func (i *inbox) read(n int) (rows []string) {
 	i.t.Helper()
-	for end := time.Now().Add(10 * time.Second); len(rows) < n; {
+	for end := time.Now().Add(tier.Timeout); len(rows) < n; {
 		c, err := i.reader.Read(i.t.Context())
 		if err != nil || time.Now().After(end) {
 			i.t.Fatalf("%d rows, want %d; error %v", len(rows), n, err)
@@ -85,7 +90,7 @@ func (i *inbox) read(n int) (rows []string) {
 			rows = append(rows, c.Rows.Column(0).ValueStr(r)+" "+c.Rows.Column(1).ValueStr(r)+" "+c.Rows.Column(2).ValueStr(r))
 		}
 		c.Rows.Release()
-		i.at = c.After
+		i.at, i.unknown = c.After, c.Unknown
 	}
 	return rows
 }
@@ -122,7 +127,7 @@ func (i *inbox) want(answer <-chan string, status string) {
 		if !strings.HasPrefix(got, status) {
 			i.t.Errorf("answer %q, want %s", got, status)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(tier.Timeout):
 		i.t.Errorf("no answer, want %s", status)
 	}
 }

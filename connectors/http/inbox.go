@@ -2,10 +2,9 @@ package http
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"fmt"
-	"hash/fnv"
+	"log/slog"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,19 +14,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
-)
-
-const (
-	// remembered is the number of requests whose ids a position contains.
-	remembered = 1000
-	// mostWaiting is the size of the rows that may wait for the job. Requests beyond it are
-	// refused.
-	mostWaiting = 64 << 20
 )
 
 var wall = clock.Real()
@@ -36,8 +26,10 @@ var wall = clock.Real()
 // implements all of connector.Reader but Close.
 type inbox struct {
 	schema       *arrow.Schema
-	most         int // rows of a chunk, and of a request
-	id, received int // columns for the id and the time of a request, or -1
+	most         int  // rows of a chunk, and of a request
+	id, received int  // columns for the id and the time of a request, or -1
+	json         bool // a body may have several objects
+	log          *slog.Logger
 
 	mu      sync.Mutex
 	wake    func()
@@ -46,16 +38,20 @@ type inbox struct {
 	build   *batch.Builder // rows of the requests that have not been cut into chunks
 	count   int            // of these rows
 	uncut   []*request
-	chunks  []chunk    // not yet read
-	open    []*request // accepted and not yet committed, in order
-	last    int64      // number of the last request
-	read    int64      // number of the last one that was read
-	ids     []mark     // of the last requests that have an id
+	chunks  []chunk             // not yet read
+	open    []*request          // accepted and not yet committed, in order
+	last    int64               // number of the last request
+	read    int64               // number of the last one that was read
+	ids     *idLog              // of the requests that were read
+	pending map[digest]*request // the open requests that have an id
+	unknown map[string]int64    // unknown fields of the uncut requests
+	warned  bool                // errIDs has been logged
 }
 
 // request is a request that waits for its rows to be committed.
 type request struct {
 	number int64
+	id     digest // zero if the request has none
 	rows   int
 	bad    []connector.BadRecord // instead of rows
 	since  time.Time
@@ -65,57 +61,17 @@ type request struct {
 
 // chunk has the rows of whole requests, up to the one with the number last.
 type chunk struct {
-	rows arrow.RecordBatch // nil if all of the requests are bad
-	bad  []connector.BadRecord
-	last int64
+	rows    arrow.RecordBatch // nil if all of the requests are bad
+	bad     []connector.BadRecord
+	ids     []digest
+	unknown map[string]int64
+	last    int64
 }
 
-// mark is the hash of an id, with the number of its request.
-type mark struct {
-	hash   uint64
-	number int64
-}
-
-func hashOf(id string) uint64 {
-	h := fnv.New64a()
-	h.Write([]byte(id)) // never fails
-	return h.Sum64()
-}
-
-// resume begins after a position: the number of the last request, a colon, and the ids that a
-// client may send again.
-func (b *inbox) resume(at connector.Position) error {
-	if at == "" {
-		return nil
-	}
-	number, ids, _ := strings.Cut(string(at), ":")
-	last, err := strconv.ParseInt(number, 10, 64)
-	hashes, err2 := base64.RawStdEncoding.DecodeString(ids)
-	if err != nil || err2 != nil || len(hashes)%8 != 0 {
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %.60q of an HTTP source", at))
-	}
-	b.last, b.read = last, last
-	for ; len(hashes) > 0; hashes = hashes[8:] {
-		b.ids = append(b.ids, mark{hash: binary.BigEndian.Uint64(hashes), number: last})
-	}
-	return nil
-}
-
-// after returns the position after a request.
-func (b *inbox) after(number int64) connector.Position {
-	var hashes []byte
-	for _, m := range b.ids {
-		if m.number <= number {
-			hashes = binary.BigEndian.AppendUint64(hashes, m.hash)
-		}
-	}
-	hashes = hashes[max(0, len(hashes)-8*remembered):]
-	return connector.Position(fmt.Sprintf("%d:%s", number, base64.RawStdEncoding.EncodeToString(hashes)))
-}
-
-// accept adds the rows of a request, all or none. If a request with the same id has been accepted
-// before, it returns that one, and a nil request if it has been committed.
-func (b *inbox) accept(ctx context.Context, id string, messages [][]byte) (*request, error) {
+// accept adds the rows of a request, all or none, and resizes the reservation to their size. If a
+// request with the same id has been accepted before, accept returns that request, or nil if it has been
+// committed. The reservation is nil for mail, which is already in memory and gets no backpressure.
+func (b *inbox) accept(ctx context.Context, id string, body []byte, memory *reservation) (*request, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -124,15 +80,44 @@ func (b *inbox) accept(ctx context.Context, id string, messages [][]byte) (*requ
 	if r, ok := b.before(id); ok {
 		return r, nil
 	}
-	if b.build.Text() > mostWaiting || len(b.open) > 1<<16 {
-		return nil, errFull
-	}
 	now := wall.Now()
+	b.ids.expire(now)
+	// Forgetting an id early would count its retry twice, so we slow the senders down instead.
+	if id != "" && memory != nil && len(b.ids.index) >= maxIDs {
+		if !b.warned {
+			b.log.Warn("refusing HTTP requests until older ids expire; lower id_retention, or send more rows per request",
+				"ids", maxIDs)
+		}
+		b.warned = true
+		return nil, errIDs
+	}
+	rows, err := b.decode(ctx, id, body, now, memory)
+	unknown := formats.TakeUnknown(b.decoder)
+	if err != nil {
+		b.build.Truncate(b.count)
+		return nil, err
+	}
+	for name, n := range unknown {
+		b.unknown[name] += n
+	}
+	b.count += rows
+	return b.add(id, &request{rows: rows, since: now}), nil
+}
+
+// decode appends the rows of a body to the builder and returns their number. The caller holds the
+// lock, and truncates the builder after an error.
+func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Time, memory *reservation) (int, error) {
+	messages := [][]byte{body}
+	if b.json {
+		var err error
+		if messages, err = splitJSON(body, b.most); err != nil {
+			return 0, err
+		}
+	}
+	before, size := b.build.Text(), int64(0)
 	for i, m := range messages {
-		err := b.decoder.Decode(ctx, b.build, m)
-		if err != nil {
-			b.build.Truncate(b.count)
-			return nil, fmt.Errorf("object %d: %w", i+1, err)
+		if err := b.decoder.Decode(ctx, b.build, m); err != nil {
+			return 0, fmt.Errorf("object %d: %w", i+1, err)
 		}
 		if b.received >= 0 {
 			b.build.AppendInt(b.received, now.UnixMicro())
@@ -143,25 +128,28 @@ func (b *inbox) accept(ctx context.Context, id string, messages [][]byte) (*requ
 		case b.id >= 0:
 			b.build.AppendNull(b.id)
 		}
+		// Rows can be far larger than the body: even {} fills every column and repeats the id.
+		size = int64(b.build.Text() - before + 8*(i+1)*b.schema.NumFields())
+		if memory != nil && size > memory.budget.limit {
+			return 0, refusal(http.StatusRequestEntityTooLarge,
+				"the rows need more than %d bytes: send smaller requests, or raise --memory", memory.budget.limit)
+		}
 	}
-	b.count += len(messages)
-	return b.add(id, &request{rows: len(messages), since: now}), nil
+	if memory != nil && !memory.resize(size) {
+		return 0, errFull
+	}
+	return len(messages), nil
 }
 
 // before returns the request that has been accepted with an id, or nil if it has been committed. ok is
 // false if there is none. The caller holds the lock.
 func (b *inbox) before(id string) (r *request, ok bool) {
-	hash := hashOf(id)
-	i := slices.IndexFunc(b.ids, func(m mark) bool { return m.hash == hash })
-	if id == "" || i < 0 {
+	if id == "" {
 		return nil, false
 	}
-	for _, r := range b.open {
-		if r.number == b.ids[i].number {
-			return r, true
-		}
-	}
-	return nil, true
+	d := digestOf(id)
+	r, ok = b.pending[d]
+	return r, ok || b.ids.index[d]
 }
 
 // reject adds a record that cannot be read, for the dead letters, unless it has been added before.
@@ -180,8 +168,8 @@ func (b *inbox) add(id string, r *request) *request {
 	r.number, r.done = b.last, make(chan struct{})
 	b.open, b.uncut = append(b.open, r), append(b.uncut, r)
 	if id != "" {
-		b.ids = append(b.ids, mark{hashOf(id), b.last})
-		b.forget()
+		r.id = digestOf(id)
+		b.pending[r.id] = r
 	}
 	if b.wake != nil {
 		b.wake()
@@ -194,17 +182,6 @@ func (b *inbox) empty() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.open) == 0
-}
-
-// forget drops the oldest ids. Those of uncommitted requests stay.
-func (b *inbox) forget() {
-	first := b.last
-	if len(b.open) > 0 {
-		first = b.open[0].number
-	}
-	for len(b.ids) > remembered && b.ids[0].number < first {
-		b.ids = b.ids[1:]
-	}
 }
 
 // Notify implements connector.Notifier.
@@ -228,8 +205,12 @@ func (b *inbox) Read(ctx context.Context) (connector.Chunk, error) {
 		return connector.Chunk{}, nil
 	}
 	c := b.chunks[0]
-	b.chunks, b.read = b.chunks[1:], c.last
-	return connector.Chunk{Rows: c.rows, Bad: c.bad, After: b.after(c.last)}, nil
+	b.chunks, b.read = slices.Delete(b.chunks, 0, 1), c.last
+	b.ids.expire(wall.Now())
+	for _, id := range c.ids {
+		b.ids.add(id)
+	}
+	return connector.Chunk{Rows: c.rows, Bad: c.bad, Unknown: c.unknown, After: b.ids.position(c.last)}, nil
 }
 
 // cut makes chunks of the rows in the builder.
@@ -244,20 +225,22 @@ func (b *inbox) cut() {
 		c.Release()
 	}
 	from, to := 0, 0
-	var bad []connector.BadRecord
+	c := chunk{unknown: b.unknown}
 	for i, r := range b.uncut {
 		to += r.rows
-		bad = append(bad, r.bad...)
+		c.bad, c.last = append(c.bad, r.bad...), r.number
+		if r.id != (digest{}) {
+			c.ids = append(c.ids, r.id)
+		}
 		if i+1 == len(b.uncut) || to+b.uncut[i+1].rows-from > b.most {
-			c := chunk{bad: bad, last: r.number}
 			if to > from {
 				c.rows = all.NewSlice(int64(from), int64(to))
 			}
 			b.chunks = append(b.chunks, c)
-			from, bad = to, nil
+			from, c = to, chunk{}
 		}
 	}
-	b.uncut, b.count = nil, 0
+	b.uncut, b.count, b.unknown = nil, 0, map[string]int64{}
 }
 
 // Committed implements connector.CommitListener. It answers the requests up to the position.
@@ -272,9 +255,9 @@ func (b *inbox) Committed(at connector.Position) {
 	for len(b.open) > 0 && b.open[0].number <= number {
 		b.open[0].ok = true
 		close(b.open[0].done)
+		delete(b.pending, b.open[0].id)
 		b.open = b.open[1:]
 	}
-	b.forget()
 }
 
 // Lag implements connector.Lagger.

@@ -2,6 +2,7 @@ package http
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/connector"
@@ -17,24 +18,17 @@ type mailReader struct {
 
 // openMail puts the mail into the inbox. Messages that have been committed before are left out.
 func openMail(ctx context.Context, h *handler, mail *connector.Mail) (connector.Reader, error) {
-	if len(mail.Messages) > remembered {
-		return nil, invalid("the process was called with %d messages at once, and a job remembers the ids of %d: "+
-			"set a smaller batch size", len(mail.Messages), remembered)
-	}
 	for _, m := range mail.Messages {
-		rows, err := h.split(m.Body)
-		if err == nil && len(rows) > h.inbox.most {
-			err = fmt.Errorf("it has %d objects, and a message may have %d", len(rows), h.inbox.most)
-		}
-		if err == nil {
-			_, err = h.inbox.accept(ctx, m.ID, rows)
-		}
+		_, err := h.inbox.accept(ctx, m.ID, m.Body, nil)
 		if err == nil {
 			continue
 		}
 		bad := formats.AsBad(err)
-		if bad == nil {
-			bad = &formats.Bad{Reason: err.Error()}
+		if refused := (*statusError)(nil); errors.As(err, &refused) {
+			bad = &formats.Bad{Reason: refused.reason}
+		}
+		if bad == nil { // the message may be fine, as when the schema registry is down
+			return nil, fmt.Errorf("decode message %s: %w", m.ID, err)
 		}
 		h.inbox.reject(m.ID, bad.Record(m.Body, "message "+m.ID))
 	}

@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"math"
 	"net"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -37,7 +40,10 @@ type Source struct {
 	KeyFile   string         // the certificate's key
 	// IDHeader is the header with the id of a request. Empty: Idempotency-Key or Webhook-Id.
 	IDHeader string
-	MaxBody  int64 // size of the largest body that is accepted; 0: 16 MiB
+	// IDRetention is the minimum time for which a retry with the same id is recognized; 0: 15 minutes.
+	// The source accepts at most 250,000 ids in that time.
+	IDRetention time.Duration
+	MaxBody     int64 // bytes of the largest body that is accepted, after decompression; 0: 16 MiB
 }
 
 const defaultBody = 16 << 20
@@ -86,6 +92,9 @@ func (s Source) Describe(ctx context.Context, _ connector.Env) (*arrow.Schema, [
 	if !strings.HasPrefix(s.path(), "/") {
 		bad = append(bad, invalid("the path %q does not begin with /", s.Path))
 	}
+	if s.IDRetention < 0 || s.MaxBody < 0 {
+		bad = append(bad, invalid("the id retention and the maximum body size must not be negative"))
+	}
 	if (s.CertFile == "") != (s.KeyFile == "") {
 		bad = append(bad, invalid("TLS needs both a certificate and its key"))
 	}
@@ -125,7 +134,8 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 	if err != nil {
 		return nil, err
 	}
-	b := &inbox{most: cmp.Or(env.MaxRows, 8192), schema: schema, build: batch.NewBuilder(schema), id: -1, received: -1}
+	topic.Known = env.Columns
+	b := s.newInbox(env, schema)
 	var columns []formats.Column
 	declared, err := s.format().Describe(ctx, topic)
 	if err != nil {
@@ -144,16 +154,16 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 	if b.decoder, err = s.format().NewDecoder(ctx, topic, columns); err != nil {
 		return nil, err
 	}
-	if err := b.resume(at); err != nil {
+	if b.last, err = b.ids.restore(at); err != nil {
 		return nil, err
 	}
-	_, isJSON := s.format().(formats.JSON)
+	b.read = b.last
 	h := &handler{
 		inbox:     b,
-		json:      isJSON,
+		budget:    &budget{limit: min(cmp.Or(env.BufferBytes, math.MaxInt64), max(maxBudget, s.MaxBody))},
 		path:      s.path(),
 		idHeaders: []string{"Idempotency-Key", "Webhook-Id"},
-		most:      cmp.Or(s.MaxBody, defaultBody),
+		maxBody:   cmp.Or(s.MaxBody, defaultBody),
 	}
 	if s.IDHeader != "" {
 		h.idHeaders = []string{s.IDHeader}
@@ -165,4 +175,20 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 		return nil, err
 	}
 	return serve(ctx, s, h)
+}
+
+func (s Source) newInbox(env connector.Env, schema *arrow.Schema) *inbox {
+	_, isJSON := s.format().(formats.JSON)
+	return &inbox{
+		schema:   schema,
+		most:     cmp.Or(env.MaxRows, 8192),
+		id:       -1,
+		received: -1,
+		json:     isJSON,
+		log:      cmp.Or(env.Log, slog.New(slog.DiscardHandler)),
+		build:    batch.NewBuilder(schema),
+		ids:      newIDLog(cmp.Or(s.IDRetention, defaultRetention), wall.Now()),
+		pending:  map[digest]*request{},
+		unknown:  map[string]int64{},
+	}
 }

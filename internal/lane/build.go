@@ -254,7 +254,11 @@ func sourcesOf(g *bind.Graph, n *bind.Node) (names []string) {
 
 // env returns the environment of connectors.
 func (b *builder) env() connector.Env {
-	return connector.Env{Job: b.root.Job, Run: b.root.Run, Log: b.opt.Log, Now: b.opt.Clock.Now}
+	env := connector.Env{Job: b.root.Job, Run: b.root.Run, Log: b.opt.Log, Now: b.opt.Clock.Now}
+	if b.opt.Memory != nil {
+		env.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.root.Sources))))
+	}
+	return env
 }
 
 // lane creates lane i of a stage with its operators.

@@ -1,0 +1,146 @@
+package http
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/syntax"
+)
+
+const (
+	headBytes    = 4 << 10          // part of a body that is read before memory is reserved
+	bodyTimeout  = time.Minute      // for the rest of a body, once it has memory
+	stallTimeout = 10 * time.Second // for each read of a body
+	drainTimeout = 2 * time.Second  // for discarding the body of a refused request
+)
+
+// readBody returns the decompressed body of a request, and leaves its size reserved.
+func (h *handler) readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, error) {
+	encoding := strings.ToLower(r.Header.Get("Content-Encoding"))
+	compressed := encoding == "gzip" || encoding == "x-gzip"
+	if !compressed && encoding != "" && encoding != "identity" {
+		return nil, refusal(http.StatusUnsupportedMediaType, "Content-Encoding %.40q is not supported: use gzip", encoding)
+	}
+	limit := min(h.maxBody, h.budget.limit)
+	if r.ContentLength > limit {
+		return nil, h.tooLarge()
+	}
+
+	// Reading the head first reveals the size of a small chunked body, and keeps a client that sends
+	// nothing from holding memory.
+	in := &upload{r.Body, http.NewResponseController(w), wall.Now().Add(bodyTimeout)}
+	head, err := io.ReadAll(io.LimitReader(in, headBytes))
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	size := r.ContentLength
+	if len(head) < headBytes {
+		size = int64(len(head))
+	}
+	known := !compressed && size >= 0 && size <= limit
+	if !known {
+		size = limit
+	}
+
+	// We reserve the worst case at once. Half-read bodies that wait for more memory would deadlock.
+	if err := memory.acquire(r.Context(), size); err != nil {
+		return nil, err
+	}
+	in.deadline = wall.Now().Add(bodyTimeout)
+	content := io.MultiReader(bytes.NewReader(head), in)
+	if compressed {
+		if content, err = gzip.NewReader(content); err != nil {
+			return nil, unreadable(err)
+		}
+	}
+	var body []byte
+	if known {
+		body = make([]byte, size)
+		_, err = io.ReadFull(content, body)
+	} else {
+		body, err = io.ReadAll(io.LimitReader(content, limit+1))
+	}
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	if int64(len(body)) > limit {
+		return nil, h.tooLarge()
+	}
+	memory.resize(int64(len(body)))
+	return body, nil
+}
+
+func (h *handler) tooLarge() error {
+	setting := "max_body"
+	if h.budget.limit < h.maxBody {
+		setting = "--memory"
+	}
+	return refusal(http.StatusRequestEntityTooLarge, "the body has more than %d bytes: send smaller requests, or raise %s",
+		min(h.maxBody, h.budget.limit), setting)
+}
+
+func unreadable(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return refusal(http.StatusRequestTimeout, "the body arrived too slowly: send the request again")
+	}
+	return refusal(http.StatusBadRequest, "read the body: %v", err)
+}
+
+// upload reads a body with timeouts, so that a stalled client releases its memory.
+type upload struct {
+	body     io.Reader
+	control  *http.ResponseController
+	deadline time.Time
+}
+
+func (u *upload) Read(p []byte) (int, error) {
+	now := wall.Now()
+	if err := u.control.SetReadDeadline(now.Add(min(stallTimeout, u.deadline.Sub(now)))); err != nil {
+		return 0, err
+	}
+	n, err := u.body.Read(p)
+	if errors.Is(err, io.EOF) { // a deadline that expires later would cancel the request's context
+		_ = u.control.SetReadDeadline(time.Time{})
+	}
+	return n, err
+}
+
+// splitJSON returns the values of a body, which are in arrays or follow one another, as slices of
+// the body. Values beyond the limit are only counted.
+func splitJSON(body []byte, limit int) (values [][]byte, err error) {
+	count := 0
+	add := func(value []byte) {
+		if count++; count <= limit {
+			values = append(values, value)
+		}
+	}
+	for at := syntax.SkipSpace(body, 0); at < len(body); {
+		end := syntax.SkipValue(body, at, 0)
+		if end < 0 {
+			return nil, refusal(http.StatusBadRequest, "the body is not valid JSON at byte %d", ^end)
+		}
+		if body[at] != '[' {
+			add(body[at:end])
+		} else {
+			for at = syntax.SkipSpace(body, at+1); at < end-1; {
+				next := syntax.SkipValue(body, at, 1)
+				add(body[at:next])
+				at = syntax.SkipSpace(body, syntax.SkipSpace(body, next)+1) // past the comma or bracket
+			}
+		}
+		at = syntax.SkipSpace(body, end)
+	}
+	switch {
+	case count == 0:
+		return nil, refusal(http.StatusBadRequest, "the body is empty: send a JSON object, or several")
+	case count > limit:
+		return nil, refusal(http.StatusRequestEntityTooLarge, "the body has %d objects, and the limit is %d", count, limit)
+	}
+	return values, nil
+}

@@ -1,0 +1,61 @@
+package http
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connector"
+)
+
+func fill(l *idLog, n int) {
+	for i := range n {
+		l.add(digestOf(fmt.Sprint(i)))
+	}
+}
+
+func TestIDsExpireByAge(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	first := newIDLog(defaultRetention, now)
+	fill(first, 2*minIDs)
+
+	now = now.Add(24 * time.Hour) // downtime
+	l := newIDLog(defaultRetention, now)
+	if n, err := l.restore(first.position(7)); n != 7 || err != nil {
+		t.Fatalf("restore returned %d, %v", n, err)
+	}
+	for age := time.Duration(0); age < defaultRetention; age += time.Second {
+		if l.expire(now.Add(age)); len(l.index) != 2*minIDs {
+			t.Fatalf("after %s, only %d ids are left", age, len(l.index))
+		}
+	}
+	l.expire(now.Add(2 * defaultRetention))
+	if len(l.index) != minIDs || !l.index[digestOf(fmt.Sprint(minIDs))] {
+		t.Errorf("%d ids are left, want the newest %d", len(l.index), minIDs)
+	}
+}
+
+func TestRestoreOlderAndInvalidPositions(t *testing.T) {
+	l := newIDLog(defaultRetention, time.Now())
+	if n, err := l.restore("3:r2PcTIYB7IyvY99MhgHxpQ"); n != 3 || err != nil || !l.index[digestOf("b")] {
+		t.Errorf("restore returned %d, %v, with the ids %s", n, err, l.digests)
+	}
+	for _, at := range []connector.Position{"x:", "1", "1:abc", "1:2:[:", "1:2:[]:short"} {
+		if _, err := l.restore(at); err == nil {
+			t.Errorf("position %q is accepted", at)
+		}
+	}
+}
+
+func TestTooManyIDsCauseBackpressure(t *testing.T) {
+	b := Source{}.newInbox(connector.Env{}, arrow.NewSchema(nil, nil))
+	fill(b.ids, maxIDs)
+	for id, want := range map[string]error{"0": nil, "new": errIDs} {
+		if r, err := b.accept(t.Context(), id, []byte("{}"), &reservation{}); r != nil || !errors.Is(err, want) {
+			t.Errorf("id %q: got %v, %v, want no request and the error %v", id, r, err, want)
+		}
+	}
+}
