@@ -53,11 +53,18 @@ func AppendText(to *batch.Builder, c *Column, text []byte) error {
 	case *arrow.TimestampType:
 		v, ok := syntax.ParseMicros(s)
 		if !ok {
+			v, ok = syntax.ParseInfinity(s, syntax.InfiniteTime)
+		}
+		if !ok {
 			return mismatch(c.Field, s)
 		}
 		to.AppendInt(c.At, v)
 		return nil
 	case *arrow.Date32Type:
+		if v, ok := syntax.ParseInfinity(s, syntax.InfiniteDate); ok {
+			to.AppendInt(c.At, v)
+			return nil
+		}
 		v, err := time.Parse(time.DateOnly, s)
 		if err != nil {
 			return mismatch(c.Field, s)

@@ -3,7 +3,6 @@ package view
 import (
 	"encoding/hex"
 	"strconv"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -27,7 +26,7 @@ func Text(c arrow.Array, i int) string {
 	case *array.Decimal128:
 		return decimal.Text(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)
 	case *array.Date32:
-		return c.Value(i).ToTime().Format(time.DateOnly)
+		return jsonl.Date(c.Value(i))
 	case *array.String: // these would be read as null, and as JSON
 		if v := c.Value(i); v == "null" || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
 			return strconv.Quote(v)

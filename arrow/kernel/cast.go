@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/internal/syntax"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -85,6 +85,9 @@ func (o *scaled) eval(f *frame) *vec {
 	out := &vec{ints: f.newInts(), null: a.null}
 	for i, x := range a.ints {
 		out.ints[i] = x * o.by
+		if x == syntax.InfiniteDate || x == -syntax.InfiniteDate {
+			out.ints[i] = x / syntax.InfiniteDate * syntax.InfiniteTime
+		}
 	}
 	return out
 }
@@ -97,11 +100,19 @@ func floorDiv(x, by int64) int64 {
 	return q
 }
 
+// dateOf returns the date of a timestamp. Infinity stays infinite.
+func dateOf(us int64) int64 {
+	if us >= syntax.InfiniteTime || us <= -syntax.InfiniteTime {
+		return max(-syntax.InfiniteDate, min(us, syntax.InfiniteDate))
+	}
+	return floorDiv(us, dayMicros)
+}
+
 func (o *timeToDate) eval(f *frame) *vec {
 	a := o.a.eval(f)
 	out := &vec{ints: f.newInts(), null: a.null}
 	for i, x := range a.ints {
-		out.ints[i] = floorDiv(x, dayMicros)
+		out.ints[i] = dateOf(x)
 	}
 	return out
 }
@@ -239,9 +250,9 @@ func formatter(t arrow.DataType) func(*vec, int) string {
 	case isBool(t):
 		return func(v *vec, i int) string { return strconv.FormatBool(v.bools[i]) }
 	case t.ID() == arrow.TIMESTAMP:
-		return func(v *vec, i int) string { return time.UnixMicro(v.ints[i]).UTC().Format(time.RFC3339Nano) }
+		return func(v *vec, i int) string { return string(syntax.AppendTime(nil, v.ints[i])) }
 	case t.ID() == arrow.DATE32:
-		return func(v *vec, i int) string { return time.Unix(v.ints[i]*86400, 0).UTC().Format(time.DateOnly) }
+		return func(v *vec, i int) string { return string(syntax.AppendDate(nil, v.ints[i])) }
 	}
 	return func(v *vec, i int) string { return strconv.FormatInt(v.ints[i], 10) }
 }

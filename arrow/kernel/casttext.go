@@ -61,8 +61,11 @@ func timeIn(text string, t arrow.DataType) (int64, bool) {
 		text += " 00:00:00"
 	}
 	us, ok := syntax.ParseMicros(text)
+	if !ok {
+		us, ok = syntax.ParseInfinity(text, syntax.InfiniteTime)
+	}
 	if t.ID() == arrow.DATE32 {
-		return floorDiv(us, dayMicros), ok
+		return dateOf(us), ok
 	}
 	return us, ok
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -26,7 +25,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 		}
 		return append(dst, decimal.Text(v, s.scale)...)
 	case s.logical == "date":
-		return append(time.Unix(in.long()*86400, 0).UTC().AppendFormat(append(dst, '"'), time.DateOnly), '"')
+		return append(syntax.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":
 		return append(jsonl.AppendTime(append(dst, '"'), arrow.Timestamp(in.micros(s))), '"')
 	case s.logical == "uuid" && s.kind == fixed:

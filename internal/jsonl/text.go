@@ -2,19 +2,23 @@ package jsonl
 
 import (
 	"encoding/binary"
-	"time"
 	"unicode/utf8"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // Time returns a timestamp[us] as text.
 func Time(us arrow.Timestamp) string { return string(AppendTime(nil, us)) }
 
+// Date returns a date as text.
+func Date(days arrow.Date32) string { return string(syntax.AppendDate(nil, int64(days))) }
+
 // AppendTime appends a timestamp[us] as text.
 func AppendTime(dst []byte, us arrow.Timestamp) []byte {
-	return time.UnixMicro(int64(us)).UTC().AppendFormat(dst, "2006-01-02T15:04:05.999999Z07:00")
+	return syntax.AppendTime(dst, int64(us))
 }
 
 // AppendString appends a string in quotes. Bytes that are not valid UTF-8 become U+FFFD.

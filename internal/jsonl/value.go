@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // Values appends the value at an index of a column.
@@ -69,7 +69,7 @@ func TextsOf(c arrow.Array) Values {
 		return func(dst []byte, i int) ([]byte, error) { return AppendTime(dst, c.Value(i)), nil }
 	case *array.Date32:
 		return func(dst []byte, i int) ([]byte, error) {
-			return c.Value(i).ToTime().AppendFormat(dst, time.DateOnly), nil
+			return syntax.AppendDate(dst, int64(c.Value(i))), nil
 		}
 	case *array.Decimal128:
 		scale := c.DataType().(*arrow.Decimal128Type).Scale

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // DeadLetter describes a row or record that the job has given up. It is stored as a line of JSON.
@@ -139,6 +140,9 @@ func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 		if d, ok := cols[c].(*array.Decimal128); ok && d.IsValid(i) {
 			v = json.Number(decimal.Text(d.Value(i), d.DataType().(*arrow.Decimal128Type).Scale))
 		}
+		if word := infinityAt(cols[c], i); word != "" && v != nil {
+			v = word
+		}
 		switch x := v.(type) {
 		case string:
 			if !utf8.ValidString(x) {
@@ -150,6 +154,17 @@ func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 		values[f.Name] = v
 	}
 	return values
+}
+
+// infinityAt returns the name of an infinite time or date, and "" for any other value.
+func infinityAt(c arrow.Array, i int) string {
+	switch c := c.(type) {
+	case *array.Timestamp:
+		return syntax.Infinity(int64(c.Value(i)), syntax.InfiniteTime)
+	case *array.Date32:
+		return syntax.Infinity(int64(c.Value(i)), syntax.InfiniteDate)
+	}
+	return ""
 }
 
 // jsonFloat returns v, or its text if JSON cannot represent it.

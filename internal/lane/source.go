@@ -137,7 +137,8 @@ func (l *sourceLane) lost(s *splitRun, err error) error {
 func (l *sourceLane) setAside(s *splitRun, why *connector.SetAside) error {
 	s.ended, s.interrupted = true, why.Interrupted
 	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
-	if !s.interrupted {                                                            // otherwise the lane is behind until a discovery has found the successor
+	// After an interruption, the lane is behind until a discovery has found the successor.
+	if !s.interrupted {
 		l.env.Log.Warn("a split is set aside until it can be read", "source", s.in.name, "split", s.id, "reason", s.problem)
 		l.caught(s)
 	}

@@ -12,7 +12,8 @@ type Field struct {
 	Quoted bool
 }
 
-// SplitCSV appends the fields of a record to dst (RFC 4180).
+// SplitCSV appends the fields of a record to dst (RFC 4180). A quote inside an unquoted field is
+// an ordinary character, as in 27" screen.
 func SplitCSV(record []byte, comma byte, dst []Field) ([]Field, error) {
 	for {
 		if len(record) > 0 && record[0] == '"' {
@@ -34,9 +35,6 @@ func SplitCSV(record []byte, comma byte, dst []Field) ([]Field, error) {
 		f := record
 		if i >= 0 {
 			f = record[:i]
-		}
-		if bytes.IndexByte(f, '"') >= 0 {
-			return nil, fmt.Errorf("field %d has a quote but does not begin with one", len(dst)+1)
 		}
 		dst = append(dst, Field{f, false})
 		if i < 0 {

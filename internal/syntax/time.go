@@ -1,22 +1,40 @@
 package syntax
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
-// timeLayouts are tried in order.
-var timeLayouts = []string{time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04:05Z07:00"}
+// timeLayouts has a layout for each form of offset, by the offset's length: none, Z, +01, +0100,
+// +01:00, +010000 and +01:00:00. The first layout of a pair has a T, the second a space.
+var timeLayouts = func() (all [10][2]string) {
+	for n, zone := range map[int]string{0: "", 1: "Z07", 3: "Z07", 5: "Z0700", 6: "Z07:00", 7: "Z070000", 9: "Z07:00:00"} {
+		all[n] = [2]string{"2006-01-02T15:04:05" + zone, "2006-01-02 15:04:05" + zone}
+	}
+	return all
+}()
 
-// ParseTime parses a date and a time of day, as in 2024-01-02T03:04:05Z or 2024-01-02 03:04:05.
-// Times without a zone are UTC.
+// ParseTime parses a date and a time of day, as in 2024-01-02T03:04:05Z or 2024-01-02 03:04:05+01.
+// It accepts every form of ISO 8601 offset, also after a space. Times without one are UTC.
 func ParseTime(s string) (time.Time, bool) {
-	if len(s) < len("2006-01-02T15:04:05") {
+	const date, clock = len("2006-01-02"), len("2006-01-02T15:04:05")
+	if len(s) < clock {
 		return time.Time{}, false
 	}
-	for _, l := range timeLayouts {
-		if t, err := time.Parse(l, s); err == nil {
-			return t, true
+	zone, separator := "", 0
+	if i := strings.LastIndexAny(s, "Z+-"); i > date {
+		if zone = s[i:]; s[i-1] == ' ' {
+			s = s[:i-1] + zone
 		}
 	}
-	return time.Time{}, false
+	if s[date] == ' ' {
+		separator = 1
+	}
+	if len(zone) >= len(timeLayouts) {
+		return time.Time{}, false
+	}
+	t, err := time.Parse(timeLayouts[len(zone)][separator], s)
+	return t, err == nil
 }
 
 // ParseMicros parses a text as ParseTime does. It returns the microseconds since 1970, rounded
