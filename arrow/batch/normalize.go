@@ -37,7 +37,7 @@ func Canonical(t arrow.DataType) arrow.DataType {
 	case *arrow.DictionaryType:
 		return Canonical(t.ValueType)
 	case arrow.ExtensionType:
-		if t.ExtensionName() == "arrow.uuid" {
+		if t.ExtensionName() == "arrow.uuid" || t.ExtensionName() == "arrow.json" {
 			return arrow.BinaryTypes.String
 		}
 	case *arrow.BooleanType, *arrow.Int8Type, *arrow.Int16Type, *arrow.Int32Type, *arrow.Int64Type,
@@ -144,6 +144,9 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	case *array.Null:
 		return array.MakeArrayOfNull(memory.DefaultAllocator, to, c.Len()), nil
 	case array.ExtensionArray:
+		if c.ExtensionType().ExtensionName() == "arrow.json" {
+			return convert(c.Storage(), to)
+		}
 		return convertUUIDs(c)
 	}
 	b := array.NewBuilder(memory.DefaultAllocator, to)

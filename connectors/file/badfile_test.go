@@ -178,13 +178,6 @@ func messages(b []byte, at int) (all [][3]int) {
 	return all
 }
 
-// inBody reports whether byte i of an Arrow file or stream is in the body of a message with rows.
-func inBody(name string, b []byte, i int) bool {
-	begin := map[string]int{"in.arrow": 8}[name] // after the magic bytes
-	all := messages(b, begin)
-	return slices.ContainsFunc(all[1:len(all)-1], func(m [3]int) bool { return m[1] <= i && i < m[2] })
-}
-
 // A damaged file gives rows or an error, but never a panic.
 func TestFlippedBytes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
@@ -196,11 +189,6 @@ func TestFlippedBytes(t *testing.T) {
 				every = 11
 			}
 			for i := rng.IntN(every); i < len(whole); i += every {
-				if strings.HasPrefix(name, "in.arrow") && !inBody(name, whole, i) {
-					// arrow-go allocates the size in a flatbuffer unchecked, and Go cannot recover
-					// from running out of memory.
-					continue
-				}
 				body := slices.Clone(whole)
 				body[i] ^= byte(1 + rng.IntN(255))
 				if err := os.WriteFile(path, body, 0o644); err != nil {

@@ -6,6 +6,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/apache/arrow-go/v18/parquet"
+	pq "github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -26,13 +28,16 @@ type columnReader interface {
 // column opens a column of the row group, and returns its name and type. If it is late, its rows may not be needed.
 func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error) {
 	f := *g.file.Manifest.ColIndexToField[leaf].Field
-	parquet := g.file.ParquetReader()
-	of := parquet.MetaData().Schema.Column(leaf)
+	file := g.file.ParquetReader()
+	of := file.MetaData().Schema.Column(leaf)
 	flat := of.MaxRepetitionLevel() == 0 && of.MaxDefinitionLevel() <= 1
 	if t := column.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.foreign[leaf] {
 		f.Type = batch.Canonical(t)
 		open := func() (columnReader, error) {
-			pages, err := parquet.RowGroup(g.index).GetColumnPageReader(leaf)
+			if err := g.verify(leaf); err != nil {
+				return nil, err
+			}
+			pages, err := file.RowGroup(g.index).GetColumnPageReader(leaf)
 			if err != nil {
 				return nil, err
 			}
@@ -48,11 +53,31 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 		c, err := open()
 		return c, f, err
 	}
+	if err := g.verify(leaf); err != nil {
+		return nil, f, err
+	}
+	if flat && of.PhysicalType() == parquet.Types.Int96 {
+		c, err := file.RowGroup(g.index).Column(leaf)
+		if err != nil {
+			return nil, f, err
+		}
+		f.Type = microseconds
+		return int96Column{c.(*pq.Int96ColumnChunkReader)}, f, nil
+	}
 	cols, schema, err := g.file.GetFieldReaders(context.Background(), []int{leaf}, []int{g.index})
 	if err != nil {
 		return nil, f, err
 	}
 	return arrowColumn{cols[0]}, schema.Field(0), nil
+}
+
+// verify checks the pages of a column against their checksums.
+func (g *rowGroup) verify(leaf int) error {
+	chunk, err := g.file.ParquetReader().MetaData().RowGroup(g.index).ColumnChunk(leaf)
+	if err != nil {
+		return err
+	}
+	return g.pages.verify(chunk)
 }
 
 // fastColumn is a column with the usual encodings.

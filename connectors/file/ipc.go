@@ -18,10 +18,12 @@ import (
 
 // arrowFile is an Arrow IPC file or stream.
 type arrowFile struct {
-	in     input
-	file   *ipc.FileReader // nil: a stream
-	stream *ipc.Reader
-	i      int
+	in      input
+	file    *ipc.FileReader // nil: a stream
+	stream  *ipc.Reader
+	i       int
+	batches []int64 // offsets in a file
+	checked int64   // offset of the next message in a stream
 }
 
 // newArrowFile reads the schema of an Arrow IPC file or stream.
@@ -31,15 +33,19 @@ func newArrowFile(path string, f input) (a *arrowFile, err error) {
 	var magic [6]byte
 	_, err = f.ReadAt(magic[:], 0)
 	if err == nil && string(magic[:]) == "ARROW1" {
-		a.file, err = ipc.NewFileReader(f)
+		if a.batches, err = checkFooter(f); err == nil {
+			a.file, err = ipc.NewFileReader(f, ipc.WithAllocator(memoryFor(f)))
+		}
 	} else if err == nil {
-		a.stream, err = ipc.NewReader(f)
+		if _, a.checked, err = checkMessage(f, 0); err == nil {
+			a.stream, err = ipc.NewReader(f, ipc.WithAllocator(memoryFor(f)))
+		}
 	}
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w", path, err))
+			fmt.Errorf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w", path, unexpectedEOF(err)))
 	}
-	return a, nil
+	return a, checkDecimals(path, a.schema())
 }
 
 func (a *arrowFile) schema() *arrow.Schema {
@@ -55,14 +61,26 @@ func (a *arrowFile) next() (arrow.RecordBatch, error) {
 		if a.i >= a.file.NumRecords() {
 			return nil, io.EOF
 		}
+		if _, _, err := checkMessage(a.in, a.batches[a.i]); err != nil {
+			return nil, err
+		}
 		rec, err := a.file.RecordBatchAt(a.i)
 		a.i++
 		return rec, unexpectedEOF(err)
 	}
-	rec, err := a.stream.Read()
-	if err == io.EOF { // the regular end; a wrapped io.EOF is an error
-		return nil, err
+	for kind := byte(dictionaryMessage); kind == dictionaryMessage; {
+		var err error
+		if kind, a.checked, err = checkMessage(a.in, a.checked); err != nil {
+			return nil, err
+		}
+		if kind == 0 && a.checked < a.in.Size() { // the rest would be lost silently
+			return nil, fmt.Errorf("the stream ends at byte %d, but the file goes on", a.checked)
+		}
+		if kind == 0 {
+			return nil, io.EOF
+		}
 	}
+	rec, err := a.stream.Read()
 	if err == nil {
 		rec.Retain()
 	}
@@ -172,7 +190,7 @@ func (r *arrowReader) Read(ctx context.Context) (c connector.Chunk, err error) {
 	}
 	rows, err := ordered(part, r.schema, false)
 	if err != nil {
-		return connector.Chunk{}, err
+		return connector.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
 	}
 	// Only the selected columns are validated, since the others are not used.
 	for i, col := range rows.Columns() {

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,8 @@ func nullColumns(fields []arrow.Field, n int) map[string]arrow.Array {
 }
 
 // united returns the columns of the first file, followed by the additional columns of later files. As with CSV, a later
-// file must have all columns of the first one, with the same types. A column without values matches any type.
+// file must have all columns of the first one, with the same types, or numbers of another width.
+// A column without values matches any type.
 func united(files []connector.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
 	var fields []arrow.Field
 	from := map[string]string{} // the file of which a column has its type
@@ -95,10 +97,11 @@ func united(files []connector.Split, schemas []*arrow.Schema) (*arrow.Schema, er
 				fields[k], from[f.Name] = f, file
 			case f.Type.ID() == arrow.NULL:
 				fields[k].Nullable = true
-			case batch.Carried(f.Type) && !arrow.TypeEqual(f.Type, fields[k].Type):
+			case batch.Carried(f.Type) && wider(fields[k].Type, f.Type) == nil:
 				return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is %s in %s and %s in %s; "+
 					"if the files are CSV or JSON lines, give the source a Schema", f.Name, fields[k].Type, from[f.Name], f.Type, file))
 			default:
+				fields[k].Type = cmp.Or(wider(fields[k].Type, f.Type), fields[k].Type)
 				fields[k].Nullable = fields[k].Nullable || f.Nullable
 			}
 		}

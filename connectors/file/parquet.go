@@ -1,11 +1,14 @@
 package file
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,6 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	pq "github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+	pqschema "github.com/apache/arrow-go/v18/parquet/schema"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -58,14 +62,37 @@ func parquetSchema(ctx context.Context, path string) (schema *arrow.Schema, err 
 		return nil, err
 	}
 	defer recoverMalformed(path, &err)
-	r, err := pqarrow.NewFileReader(f, pqarrow.ArrowReadProperties{}, memory.DefaultAllocator)
-	if err == nil {
-		schema, err = r.Schema()
-	}
+	_, schema, err = parquetColumns(path, f, memory.DefaultAllocator)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", path, err))
+		return nil, err
 	}
 	return columnsIn(schema), nil
+}
+
+// parquetColumns returns a reader of a file's columns, and their types. It may panic.
+func parquetColumns(path string, f *pq.Reader, mem memory.Allocator) (r *pqarrow.FileReader, _ *arrow.Schema, err error) {
+	if stored := f.MetaData().KeyValueMetadata().FindValue("ARROW:schema"); stored != nil {
+		message, _ := base64.RawStdEncoding.DecodeString(strings.TrimRight(*stored, "=")) // arrow-go reports the error
+		_, _, err = checkMessage(bytes.NewReader(message), 0)
+	}
+	if err == nil {
+		r, err = pqarrow.NewFileReader(f, pqarrow.ArrowReadProperties{}, mem)
+	}
+	if err != nil {
+		return nil, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", path, unexpectedEOF(err)))
+	}
+	fields := make([]arrow.Field, len(r.Manifest.Fields))
+	for i, c := range r.Manifest.Fields {
+		if c.IsLeaf() {
+			switch f.MetaData().Schema.Column(c.ColIndex).LogicalType().(type) {
+			case pqschema.JSONLogicalType, pqschema.EnumLogicalType: // arrow-go takes these for binary
+				c.Field.Type = arrow.BinaryTypes.String
+			}
+		}
+		fields[i] = *c.Field
+	}
+	schema := arrow.NewSchema(fields, nil)
+	return r, schema, checkDecimals(path, schema)
 }
 
 // parquetReader reads a file row group by row group. A position is the number of rows before it.
@@ -74,6 +101,7 @@ type parquetReader struct {
 	file    *pq.Reader
 	arrow   *pqarrow.FileReader
 	props   *parquet.ReaderProperties
+	pages   *pageChecker
 	memory  *decodeMemory
 	schema  *arrow.Schema
 	leaves  []int        // column chunks of the selected columns
@@ -108,7 +136,8 @@ func openParquet(path string, in input, schema *arrow.Schema, env connector.Env,
 		path:    path,
 		file:    f,
 		props:   props,
-		memory:  &decodeMemory{Allocator: memory.DefaultAllocator},
+		memory:  &decodeMemory{Allocator: memoryFor(in)},
+		pages:   &pageChecker{in: in, verified: map[int64]bool{}},
 		foreign: map[int]bool{},
 		schema:  schema,
 		needed:  neededOf(env.Needed, schema),
@@ -138,18 +167,14 @@ func rowPosition(path string, at connector.Position) (row int64, err error) {
 
 func (r *parquetReader) prepare() (err error) {
 	defer recoverMalformed(r.path, &err)
-	r.arrow, err = pqarrow.NewFileReader(r.file, pqarrow.ArrowReadProperties{}, r.memory)
-	if err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
-	}
-	top := r.arrow.Manifest.Fields
-	has := make([]arrow.Field, len(top))
-	for i, c := range top {
-		has[i] = *c.Field
-	}
-	if err := lacking(r.path, r.schema, arrow.NewSchema(has, nil)); err != nil {
+	var has *arrow.Schema
+	if r.arrow, has, err = parquetColumns(r.path, r.file, r.memory); err != nil {
 		return err
 	}
+	if err := lacking(r.path, r.schema, has); err != nil {
+		return err
+	}
+	top := r.arrow.Manifest.Fields
 	for _, f := range r.schema.Fields() {
 		i := slices.IndexFunc(top, func(c pqarrow.SchemaField) bool { return c.Field.Name == f.Name })
 		if i < 0 || !top[i].IsLeaf() {
@@ -256,7 +281,7 @@ func (r *parquetReader) Close() error {
 		r.cur = nil
 	}
 	err := r.file.Close()
-	r.file, r.arrow = nil, nil // free memory, since the engine may keep the reader to call Lag
+	r.file, r.arrow, r.pages = nil, nil, nil // free memory, since the engine may keep the reader to call Lag
 	return err
 }
 
@@ -283,10 +308,12 @@ func ordered(rec arrow.RecordBatch, schema *arrow.Schema, repeats bool) (arrow.R
 		return nil, err
 	}
 	defer norm.Release()
+	out := make([]arrow.Array, len(cols))
 	for i, f := range schema.Fields() {
-		if got := batch.Canonical(norm.Column(i).DataType()); !arrow.TypeEqual(got, f.Type) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is %s, not %s", f.Name, got, f.Type))
+		if out[i], err = conform(norm.Column(i), f); err != nil {
+			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q %w", f.Name, err))
 		}
+		defer out[i].Release()
 	}
-	return array.NewRecordBatch(batch.SchemaOf(schema, norm.Columns()), norm.Columns(), norm.NumRows()), nil
+	return array.NewRecordBatch(batch.SchemaOf(schema, out), out, norm.NumRows()), nil
 }

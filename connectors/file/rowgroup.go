@@ -30,6 +30,7 @@ type rowGroup struct {
 	file    *pqarrow.FileReader
 	mem     *decodeMemory // the allocator of file
 	props   *parquet.ReaderProperties
+	pages   *pageChecker
 	leaves  []int
 	foreign map[int]bool // leaves that package column cannot decode
 	needed  *neededRows  // nil: all
@@ -51,6 +52,7 @@ func openRowGroup(r *parquetReader, index int, at, most int64) (*rowGroup, error
 		file:    r.arrow,
 		mem:     r.memory,
 		props:   r.props,
+		pages:   r.pages,
 		leaves:  r.leaves,
 		foreign: r.foreign,
 		needed:  r.needed,

@@ -121,6 +121,9 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 	readable, unreadable := s.readable(ctx, found.Splits)
 	if len(readable) > 0 {
 		schema, err := s.columnsOf(ctx, env, readable)
+		if err == nil && !s.isText(string(readable[0].ID)) {
+			schema = allNullable(schema) // later files may have nulls, or lack a column
+		}
 		return schema, found.Splits, err
 	}
 	schema, err := s.declared()

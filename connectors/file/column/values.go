@@ -122,6 +122,9 @@ type texts struct {
 }
 
 func (v *texts) dictionary(data []byte, n int) error {
+	if n > len(data)/4 {
+		return errTruncated
+	}
 	v.dict, v.ends = make([]byte, 0, len(data)+padding), make([]int32, 1, n+1)
 	for range n {
 		text, rest, err := cut(data)

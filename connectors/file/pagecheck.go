@@ -1,0 +1,118 @@
+package file
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/parquet/metadata"
+	"github.com/apache/thrift/lib/go/thrift"
+
+	"github.com/sabot-stream/sabot"
+)
+
+// Fields of Parquet's PageHeader, and the type of dictionary pages.
+const (
+	pageTypeField  = 1
+	pageSizeField  = 3
+	pageCRCField   = 4
+	dictionaryPage = 2
+)
+
+// pageChecker verifies the checksums of Parquet pages, which arrow-go ignores. It checks a whole
+// column chunk before any of its rows is decoded.
+type pageChecker struct {
+	in       input
+	verified map[int64]bool // chunks by their offsets; a row group may be opened several times
+	// none is set at the first data page of an object that has no checksum. Writers add checksums to all
+	// pages or to none, and reading each header would take a request.
+	none bool
+}
+
+func (p *pageChecker) verify(c *metadata.ColumnChunkMetaData) error {
+	at, size := c.DataPageOffset(), c.TotalCompressedSize()
+	if d := c.DictionaryPageOffset(); c.HasDictionaryPage() && d > 0 && (d < at || at == 0) {
+		at = d
+	}
+	if at < 0 || size < 0 || size > p.in.Size()-at {
+		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("column %q lies outside of the file", c.PathInSchema().String()))
+	}
+	if p.none || p.verified[at] {
+		return nil
+	}
+	if err := p.verifyPages(at, at+size); err != nil {
+		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("column %q: %w", c.PathInSchema().String(), err))
+	}
+	p.verified[at] = true
+	return nil
+}
+
+func (p *pageChecker) verifyPages(at, end int64) error {
+	_, object := p.in.(*objectInput)
+	size := int64(512) // enough for most headers
+	if object {
+		size = min(mostRead, end-at)
+	}
+	file := io.NewSectionReader(p.in, 0, p.in.Size())
+	r := bufio.NewReaderSize(file, int(size))
+	headers := thrift.NewTCompactProtocolConf(&thrift.StreamTransport{Reader: r}, nil)
+	var buf []byte
+	for seek := true; at < end && !p.none; {
+		if seek {
+			_, _ = file.Seek(at, io.SeekStart) // fails only for a negative offset
+			r.Reset(file)
+		}
+		h, err := readPageHeader(headers)
+		if err != nil {
+			return fmt.Errorf("the page at byte %d has a damaged header: %w", at, err)
+		}
+		read, _ := file.Seek(0, io.SeekCurrent)
+		next := read - int64(r.Buffered()) + int64(h.size)
+		if seek = !h.hasCRC; h.hasCRC {
+			buf = slices.Grow(buf[:0], endBytes)[:endBytes]
+			sum := crc32.NewIEEE()
+			if _, err := io.CopyBuffer(sum, io.LimitReader(r, int64(h.size)), buf); err != nil {
+				return err
+			}
+			if sum.Sum32() != uint32(h.crc) {
+				return fmt.Errorf("the page at byte %d does not match its checksum: the file is damaged", at)
+			}
+		}
+		at, p.none = next, object && !h.hasCRC && h.kind != dictionaryPage
+	}
+	return nil
+}
+
+type pageHeader struct {
+	kind, size, crc int32
+	hasCRC          bool
+}
+
+func readPageHeader(in *thrift.TCompactProtocol) (h pageHeader, err error) {
+	ctx := context.Background()
+	for _, err = in.ReadStructBegin(ctx); err == nil; {
+		var kind thrift.TType
+		var id int16
+		switch _, kind, id, err = in.ReadFieldBegin(ctx); {
+		case err != nil:
+		case h.size < 0:
+			err = errors.New("its size is negative")
+		case kind == thrift.STOP:
+			return h, in.ReadStructEnd(ctx)
+		case kind == thrift.I32 && id == pageTypeField:
+			h.kind, err = in.ReadI32(ctx)
+		case kind == thrift.I32 && id == pageSizeField:
+			h.size, err = in.ReadI32(ctx)
+		case kind == thrift.I32 && id == pageCRCField:
+			h.crc, err = in.ReadI32(ctx)
+			h.hasCRC = true
+		default:
+			err = in.Skip(ctx, kind)
+		}
+	}
+	return h, err
+}
