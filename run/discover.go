@@ -96,6 +96,7 @@ func (r *localRun) discover(ctx context.Context, root *pb.Root, described map[st
 		if r.more = r.hasMore(root, described); r.more {
 			r.opt.Notice("There is new input. It is read when the results of the earlier input are published.")
 		}
+		r.updateUnfinished(root, described)
 		return nil
 	}
 	for _, src := range root.Sources {
@@ -125,6 +126,18 @@ func (r *localRun) discover(ctx context.Context, root *pb.Root, described map[st
 		r.applyListing(root, src, l)
 	}
 	return nil
+}
+
+// updateUnfinished updates the sources that a closing job still has to read. One of their files may
+// have been repaired, and the job could never finish with its old version.
+func (r *localRun) updateUnfinished(root *pb.Root, described map[string]described) {
+	for _, src := range root.Sources {
+		if r.discoverer(src.Name) == nil && slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }) {
+			l := r.listingOf(root, src)
+			l.Now = storedSplits(described[src.Name].splits)
+			r.applyListing(root, src, l)
+		}
+	}
 }
 
 // applyListing applies a listing to the first manifest of this process. The coordinator decides on

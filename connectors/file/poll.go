@@ -246,7 +246,7 @@ func (b *backlog) first() []*candidate {
 
 // inspect takes the fingerprints of the candidates.
 func (p *poll) inspect(ctx context.Context) error {
-	if err := p.awaitWriters(ctx); err != nil {
+	if err := cmp.Or(p.refuseHalfLines(), p.awaitWriters(ctx)); err != nil {
 		return err
 	}
 	all, ctx := errgroup.WithContext(ctx)

@@ -3,6 +3,7 @@ package file
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,29 @@ func (p *poll) awaitWriters(ctx context.Context) error {
 		blocked = blocked || changing && p.Order == ByName && c.previous == nil
 	}
 	return nil
+}
+
+// refuseHalfLines fails if a source that does not watch, and so cannot wait, would read a line that
+// a process is still writing.
+func (p *poll) refuseHalfLines() error {
+	for _, c := range p.candidates {
+		if p.Watch <= 0 && p.appendable(c.path) && endsMidLine(c.listed) && p.writers.has(c.path) {
+			return fatal(fmt.Errorf("%s ends in the middle of a line and is still open for writing: "+
+				"start the job when the file is complete, or add watch to the source", c.path))
+		}
+	}
+	return nil
+}
+
+func endsMidLine(f listed) bool {
+	in, err := os.Open(f.path)
+	if err != nil {
+		return false // identify reports it
+	}
+	defer in.Close()
+	var last [1]byte
+	_, err = in.ReadAt(last[:], f.stamp.size-1)
+	return err == nil && last[0] != '\n' && last[0] != '\r'
 }
 
 // appendable reports whether a location is a local, uncompressed text.
