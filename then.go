@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -118,7 +119,7 @@ func (s sequence) Describe(ctx context.Context, env connector.Env) (*arrow.Schem
 	}
 	env = envOfNext(env)
 	if env.Known != nil {
-		env.Known = &connector.Known{Schema: env.Known.Schema, Splits: theirs}
+		env.Known = &connector.Known{Schema: env.Known.Schema, Splits: theirs, Archived: archiveOfNext(env.Known.Archived)}
 	}
 	nextColumns, more, err := s.next.Describe(ctx, env)
 	if err != nil {
@@ -270,6 +271,44 @@ func (s sequence) Discover(ctx context.Context, env connector.Env, known []conne
 		first = nil
 	}
 	return join(first, found, over), nil
+}
+
+// DiscoverNew implements connector.Accumulating. Only splits of the next source are archived.
+func (s sequence) DiscoverNew(ctx context.Context, env connector.Env, known []connector.Split,
+	archived iter.Seq2[connector.Split, error]) (found connector.Discovery, err error) {
+	d, accumulates := s.next.(connector.Accumulating)
+	first, next, over := divide(known)
+	if over {
+		first = nil
+	}
+	if accumulates {
+		found, err = d.DiscoverNew(ctx, envOfNext(env), next, archiveOfNext(archived))
+		found.Splits = join(first, found.Splits, over)
+	} else {
+		found.Splits, err = s.Discover(ctx, env, known)
+	}
+	for _, ids := range [][]connector.SplitID{found.Gone, found.Pinned} {
+		for i := range ids {
+			ids[i] = nextPrefix + ids[i]
+		}
+	}
+	for _, split := range found.Splits {
+		if !accumulates || !strings.HasPrefix(string(split.ID), nextPrefix) {
+			found.Pinned = append(found.Pinned, split.ID)
+		}
+	}
+	return found, err
+}
+
+// archiveOfNext returns an archive, which may be nil, as the next source knows it.
+func archiveOfNext(archived iter.Seq2[connector.Split, error]) iter.Seq2[connector.Split, error] {
+	return func(yield func(connector.Split, error) bool) {
+		if archived != nil {
+			archived(func(s connector.Split, err error) bool {
+				return yield(withoutPrefix(s, strings.TrimPrefix(string(s.ID), nextPrefix)), err)
+			})
+		}
+	}
 }
 
 // Open implements connector.Source. It returns the reader of the source that has the split, with all

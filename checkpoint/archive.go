@@ -111,7 +111,7 @@ func archivable(src *pb.Source, l Listing) (splits []*pb.Split) {
 			s = shallow(n)
 			s.Added = src.Discoveries + 1
 		}
-		if s.Ended && s.Bounded && s.Problem == "" {
+		if s.Ended && s.Bounded && s.Problem == "" && !l.Pinned[s.Id] {
 			splits = append(splits, s)
 		}
 	}

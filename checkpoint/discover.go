@@ -20,6 +20,8 @@ type Listing struct {
 	Archives bool
 	// Gone has the ids in the source's archive whose splits no longer exist, ascending.
 	Gone []string
+	// Pinned has the ids of splits that must not move to the archive.
+	Pinned map[string]bool
 	// More means that further new splits exist. They are listed when most of these have been read.
 	More      bool
 	At        time.Time     // when the source was asked

@@ -96,6 +96,8 @@ type Discovery struct {
 	// Gone has the ids of the archive whose splits no longer exist, in ascending order. The engine
 	// forgets them, so that a later split of the same id counts as new.
 	Gone []SplitID
+	// Pinned has the ids of splits that must not move to the archive.
+	Pinned []SplitID
 	// More means that there are further new splits. A source may return a part of many new ones, so
 	// that checkpoints stay small. The engine asks again when most of them have been read.
 	More bool

@@ -83,6 +83,10 @@ func (r *localRun) list(ctx context.Context, root *pb.Root, source string, start
 	}
 	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, root, src))
 	l.Archives, l.Now, l.More = true, storedSplits(found.Splits), found.More
+	l.Pinned = map[string]bool{}
+	for _, id := range found.Pinned {
+		l.Pinned[string(id)] = true
+	}
 	for _, id := range found.Gone {
 		l.Gone = append(l.Gone, string(id))
 	}
