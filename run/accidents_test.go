@@ -45,7 +45,7 @@ func (a *accidents) newName(ext string) string {
 	return fmt.Sprintf("%c%d%s", 'a'+a.rng.IntN(26), a.serial, ext)
 }
 
-// addRows adds rows to the pending content. All ids have seven digits, so half of one is no id.
+// addRows adds rows to the pending content. All ids have seven digits, so a truncated id is detected.
 func (a *accidents) addRows(u *upload) {
 	text, row := "", "{\"id\":%d}\n"
 	if u.ext != ".jsonl" {

@@ -162,10 +162,12 @@ func TestFolderStartsWithADamagedFile(t *testing.T) {
 	f.put("a.csv.gz", gzipped("id\n1\n")[:12])
 	f.put("b.csv", "id\n2\n")
 	f.put("empty.csv", "")
-	f.must(os.Symlink("b.csv", f.path("latest.csv")))
+	f.must(os.Symlink("b.csv", f.path("0-latest.csv")))
 	f.expect("a.csv.gz is set aside", 2)
 	f.put("a.csv.gz", gzipped("id\n1\n"))
-	f.expect("", 1, 2)
+	f.put("c.csv", "id\n3\n")
+	f.must(errors.Join(os.Remove(f.path("0-latest.csv")), os.Symlink("c.csv", f.path("0-latest.csv"))))
+	f.expect("", 1, 2, 3)
 }
 
 func TestFolderWithoutWatch(t *testing.T) {
@@ -188,9 +190,21 @@ func TestFolderWithoutWatch(t *testing.T) {
 }
 
 func TestFolderInTheArchive(t *testing.T) {
-	f := newInputFolder(t, watchedSource)
+	checkArchivedFolder(t, newInputFolder(t, watchedSource), nil)
+}
+
+func TestFolderAfterABackfill(t *testing.T) {
+	f := newInputFolder(t, "")
+	f.put("../past.csv", "id\n5000\n")
+	f.source = fmt.Sprintf("file: %q, then: {%s}", f.path("../past.csv"), watchedSource)
+	checkArchivedFolder(t, f, []int{5000})
+}
+
+// checkArchivedFolder changes files that are in the archive. Ids are the rows of a backfill, which
+// leaves one split in the manifest.
+func checkArchivedFolder(t *testing.T, f *inputFolder, ids []int) {
+	want := 1 + len(ids)
 	f.must(os.Mkdir(f.path("old"), 0o755))
-	var ids []int
 	for id := 1; id <= 600; id++ {
 		f.put(fmt.Sprintf("old/%d.csv", id), fmt.Sprintf("id\n%d\n", id))
 		ids = append(ids, id)
@@ -203,8 +217,8 @@ func TestFolderInTheArchive(t *testing.T) {
 	f.append("new/7.csv", "1000\n")
 	f.expect("", append(ids, 1000)...)
 	s, err := checkpoint.Inspect(t.Context(), f.bucket, "meters")
-	if f.must(err); len(s.Splits) != 1 {
-		t.Errorf("the manifest lists %d splits, want only the one that has grown", len(s.Splits))
+	if f.must(err); len(s.Splits) != want {
+		t.Errorf("the manifest lists %d splits, want %d", len(s.Splits), want)
 	}
 }
 

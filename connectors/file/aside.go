@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 )
 
-// errUnfinished is the error of a growing text that ends in the middle of a record.
+// errUnfinished is the error of a growing text file that ends in the middle of a record.
 var errUnfinished = sabot.WithKind(sabot.Invalid, errors.New("its last line has no line end. "+
 	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time"))
 
@@ -38,7 +38,7 @@ func (r watchedReader) Read(ctx context.Context) (connector.Chunk, error) {
 	return c, setAside(err)
 }
 
-// verifyCompressed decompresses a whole text to verify its checksums, which come after the data that
+// verifyCompressed decompresses a whole text file to verify its checksums, which come after the data that
 // they protect. Otherwise rows with flipped bits would be published before the damage is found.
 func verifyCompressed(ctx context.Context, path string, in input) error {
 	t, err := newText(path, borrowed{in})
@@ -56,7 +56,7 @@ func verifyCompressed(ctx context.Context, path string, in input) error {
 	return err
 }
 
-// pinned returns an input that ends where a watched text ended at version v, however much is
+// pinned returns an input that ends where a watched text file ended at version v, however much is
 // appended. It returns in itself for other files, and if the text has changed in another way.
 func (s Source) pinned(path string, in input, v version) input {
 	local, ok := in.(*localInput)

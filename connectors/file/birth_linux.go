@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// birthTime returns when a file was created. It tells a file from an earlier one with the same inode.
+// birthTime returns when a file was created. It distinguishes files that reuse an inode.
 func birthTime(f *os.File) string {
 	var st unix.Statx_t
 	err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st)

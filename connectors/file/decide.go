@@ -82,7 +82,7 @@ func (p *poll) decideFile(c *candidate) {
 	case c.err != nil && old.Problem == s.Problem:
 		s = old.Split
 	case old.consumed() && p.Watch <= 0 && !p.env.SkipLost && !old.archived && old.v.missing == "" && c.start == "":
-		// The engine refuses a changed split that has no successor, and tells the user how to go on.
+		// The engine refuses a changed split that has no successor, and suggests on_loss.
 	case !old.consumed() && s.Replaces == "" && (p.Watch <= 0 || !old.pending() || old.v.head == c.v.head):
 		s.Replaces = old.ID
 	default:
@@ -123,12 +123,13 @@ func (p *poll) splitFor(c *candidate) connector.Split {
 	}
 	s := splitOf(c.path, v)
 	s.Start, s.Ended, s.Warning = c.start, done, c.warning
-	switch {
-	case e != nil:
+	if e != nil {
 		s.Replaces = e.ID
+	}
+	switch {
 	case c.err != nil:
 		s.Ended, s.Problem = true, c.err.Error()
-	case p.Order == ByName && !done && c.path < p.last:
+	case p.Order == ByName && !done && c.start == "" && c.path < p.last:
 		s.Warning = cmp.Or(s.Warning, fmt.Sprintf("%s is read out of order, after %s", c.path, p.last))
 	}
 	return s

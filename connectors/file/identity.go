@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// headBytes limits the part of a text that the head of its version covers.
+	// headBytes limits the part of a text file that the head of its version covers.
 	headBytes = 4 << 10
-	// verifiedBytes is the size up to which a text is compared in full after each append. Of a larger
+	// verifiedBytes is the size up to which a text file is compared in full after each append. Of a larger
 	// one only both ends are, or following a log would take quadratic time.
 	verifiedBytes = 64 << 20
 )
@@ -54,7 +54,7 @@ func (s Source) identify(ctx context.Context, f listed) (version, error) {
 	return v, nil
 }
 
-// headSum returns a checksum that survives appending to a text or compressing it, and repairing a
+// headSum returns a checksum that survives appending to a text file or compressing it, and repairing a
 // page of a Parquet file. It is empty if the file is too incomplete to have a row.
 func (s Source) headSum(path string, in input, v version) string {
 	var head io.Reader
@@ -79,7 +79,7 @@ func (s Source) headSum(path string, in input, v version) string {
 	return sum
 }
 
-// firstRow returns a text up to the end of its first row, or nil if it has no complete row.
+// firstRow returns a text file up to the end of its first row, or nil if it has no complete row.
 func firstRow(in input, header bool) io.Reader {
 	t, err := newText("", borrowed{in})
 	if err != nil {
@@ -131,7 +131,7 @@ func (v version) sameEnds(o version) bool {
 	return v.size == o.size && v.ends != "" && v.ends == o.ends
 }
 
-// continuation says how to go on with a file that contains the rows that the job has read.
+// continuation says how to resume a file that contains the rows that the job has read.
 type continuation struct {
 	start   connector.Position
 	same    bool // the content has not changed
@@ -246,7 +246,7 @@ func (s Source) continuesText(in input, e *entry, c *candidate) (*continuation, 
 	return s.realign(in, c.path, m)
 }
 
-// realign continues a text whose last line had no line end when it was read, up to the mark.
+// realign continues a text file whose last line had no line end when it was read, up to the mark.
 func (s Source) realign(in input, path string, m mark) (*continuation, error) {
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return nil, err

@@ -3,6 +3,8 @@ package file
 import (
 	"context"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/sabot-stream/sabot/connector"
@@ -31,7 +33,7 @@ func (x index[T]) add(v version, item T) {
 	}
 }
 
-// find returns a few items that share a fingerprint with v. It drops those that are done for good.
+// find returns a few items that share a fingerprint with v. It evicts finished items.
 func (x index[T]) find(v version, done func(T) bool) (found []T) {
 	for _, k := range v.fingerprints() {
 		for len(x[k]) > 0 && done(x[k][0]) {
@@ -149,20 +151,7 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 	if p.Watch <= 0 && p.entries == 0 { // the first start reads exactly the files that the user has named
 		return nil
 	}
-	fresh, names := index[*candidate]{}, map[string]*candidate{}
-	for _, c := range p.candidates {
-		if c.origin != nil {
-			names[c.v.inodeNumber()] = c
-		}
-	}
-	for _, c := range p.candidates {
-		if first := names[c.v.inodeNumber()]; c.unmatched() && first != nil && first.v.sameInode(c.v) {
-			c.link(first.path)
-		} else if c.unmatched() {
-			names[c.v.inodeNumber()] = c
-			fresh.add(c.v, c)
-		}
-	}
+	fresh := p.linkCandidates()
 	if len(fresh) == 0 {
 		return nil
 	}
@@ -186,6 +175,35 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// linkCandidates marks the candidates that are links to other candidates, and returns the new files.
+func (p *poll) linkCandidates() index[*candidate] {
+	// A file is read under a name that continues an entry, or else under its real name: a symbolic
+	// link such as latest.csv soon points elsewhere.
+	var continued, regular, symbolic []*candidate
+	for _, c := range p.candidates {
+		switch st, err := os.Lstat(c.path); {
+		case c.origin != nil:
+			continued = append(continued, c)
+		case !c.unmatched():
+		case err == nil && st.Mode()&fs.ModeSymlink != 0:
+			symbolic = append(symbolic, c)
+		default:
+			regular = append(regular, c)
+		}
+	}
+	fresh, byInode := index[*candidate]{}, map[string]*candidate{}
+	for _, c := range slices.Concat(continued, regular, symbolic) {
+		if first := byInode[c.v.inodeNumber()]; c.unmatched() && first != nil && first.v.sameInode(c.v) {
+			c.link(first.path)
+			continue
+		}
+		if byInode[c.v.inodeNumber()] = c; c.unmatched() {
+			fresh.add(c.v, c)
+		}
+	}
+	return fresh
 }
 
 // link marks a candidate as another name of a file. If that file is no longer there, it was renamed

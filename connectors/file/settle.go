@@ -18,8 +18,8 @@ const (
 	defaultSettle = 20 * time.Second
 )
 
-// awaitWriters waits for watched files that have just been written, and defers those that keep
-// changing. A text that only grows is read anyway, or a busy log would never be. With ByName, the new
+// awaitWriters waits for watched files that have just been written, and defers files that keep
+// changing. A text file that only grows is read anyway, or a busy log would never be. With ByName, the new
 // files after either kind are deferred as well, to keep the order.
 func (p *poll) awaitWriters(ctx context.Context) error {
 	if p.Watch <= 0 || remote(p.URL) { // objects appear atomically
@@ -73,14 +73,14 @@ func endsMidLine(f listed) bool {
 	return err == nil && last[0] != '\n' && last[0] != '\r'
 }
 
-// appendable reports whether a location is a local, uncompressed text.
+// appendable reports whether a location is a local, uncompressed text file.
 func (s Source) appendable(path string) bool {
 	_, compressed := trimCompression(path)
 	return !remote(path) && !compressed && s.isText(path)
 }
 
 func (s Source) isText(path string) bool {
-	f, _ := formatOf(path, s.Format) // without a format, it is no text
+	f, _ := formatOf(path, s.Format) // the reader reports an unknown format
 	return f == CSV || f == JSONL
 }
 

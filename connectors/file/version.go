@@ -35,7 +35,7 @@ type version struct {
 	// These fields recognize a file after it has moved or changed. See identify.
 	born   string // creation time of a local file, or unknownBirth
 	listed string // stamp of an object in the bucket's listing
-	head   string // checksum of a text up to the end of its first row, or of a Parquet footer
+	head   string // checksum of a text file up to the end of its first row, or of a Parquet footer
 
 	// These fields carry the source's own notes from one poll to the next.
 	role    string // roleGrowing, roleLink, roleAdopted, or empty

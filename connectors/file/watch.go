@@ -36,7 +36,7 @@ const (
 	mostChecked = 100
 	// openAtOnce is the number of new files that are opened at the same time for their versions.
 	openAtOnce = 16
-	// auditEvery is the interval between polls that list all files and retry those that are set aside.
+	// auditEvery is the interval between polls that list all files and retry unreadable files.
 	auditEvery = 5 * time.Minute
 	// listingPage is the number of objects that one request lists.
 	listingPage = 1000
@@ -89,7 +89,7 @@ func (s Source) DiscoverNew(ctx context.Context, env connector.Env, known []conn
 	return found, nil
 }
 
-// pollHistory is what a process remembers between polls. Losing it only makes the next one slower.
+// pollHistory is the state kept between polls. Losing it only makes the next one slower.
 type pollHistory struct {
 	audited time.Time // see auditEvery
 	last    string    // where the next listing by name may start
