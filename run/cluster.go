@@ -322,6 +322,8 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 		end, err := k.serve(life)
 		if errors.As(err, &other) && found.IsZero() {
 			found = began
+		} else if k.w != nil {
+			found = time.Time{}
 		}
 		switch {
 		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < changePatience:
@@ -423,6 +425,9 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 		return false, err
 	case err == nil:
 		return true, nil // the coordinator has released the worker
+	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the columns of the same program
+		k.close(ctx)
+		return true, &otherGraphError{err}
 	case errors.Is(err, ErrAborted), kind == sabot.Invalid, kind == sabot.Corrupt:
 		return true, err
 	}

@@ -69,6 +69,9 @@ func (w *Worker) Run(ctx context.Context, conn Coordinator) error {
 	return w.Serve(ctx, conn)
 }
 
+// ErrRefused is wrapped by the error of Serve if the coordinator runs another graph.
+var ErrRefused = errors.New("the coordinator refuses this worker")
+
 // ErrLost means that the coordinator is gone, or has dismissed the worker, while the job continues.
 // The worker may serve the next coordinator.
 var ErrLost = errors.New("the coordinator is gone")
@@ -304,7 +307,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 			return true, lost(errors.New(m.Stop.Reason))
 		}
 		if m.Stop.Refused {
-			refused := fmt.Errorf("the coordinator refuses this worker: %s", m.Stop.Reason)
+			refused := fmt.Errorf("%w: %s", ErrRefused, m.Stop.Reason)
 			return true, sabot.WithKind(sabot.Invalid, refused)
 		}
 		w.cfg.Log.Info("stopped by the coordinator", "reason", m.Stop.Reason)
