@@ -144,7 +144,16 @@ type unionKind struct{ stateless }
 // Bind implements Kind.
 func (unionKind) Bind(_ *plan.Node, in []RowType) (RowType, error) {
 	out := RowType{Timed: in[0].Timed, Key: in[0].Key, Reads: make([][]string, len(in)), Passes: true}
-	fields := slices.Clone(in[0].Columns.Fields())
+	// Column pruning may leave an input with extra columns that only operators before the union read.
+	shared := func(of RowType) []arrow.Field {
+		return slices.DeleteFunc(of.Columns.Fields(), func(f arrow.Field) bool {
+			return slices.ContainsFunc(in, func(t RowType) bool { return !t.Columns.HasField(f.Name) && slices.Contains(t.All, f.Name) })
+		})
+	}
+	fields := shared(in[0])
+	if len(fields) == 0 {
+		return out, errors.New("no column is read after the union: select one in each of its streams")
+	}
 	out.Changelog = slices.ContainsFunc(in, func(t RowType) bool { return t.Changelog })
 	for _, t := range in {
 		if t.Panes.Window != "" {
@@ -152,9 +161,10 @@ func (unionKind) Bind(_ *plan.Node, in []RowType) (RowType, error) {
 		}
 	}
 	for _, t := range in[1:] {
-		same := t.Columns.NumFields() == len(fields)
+		others := shared(t)
+		same := len(others) == len(fields)
 		for c := 0; same && c < len(fields); c++ {
-			x := t.Columns.Field(c)
+			x := others[c]
 			same = x.Name == fields[c].Name && arrow.TypeEqual(x.Type, fields[c].Type)
 			fields[c].Nullable = fields[c].Nullable || x.Nullable
 		}
@@ -174,7 +184,28 @@ func (unionKind) Bind(_ *plan.Node, in []RowType) (RowType, error) {
 }
 
 // Open implements Kind.
-func (unionKind) Open(*Node, Lane) (Operator, error) { return passThrough{}, nil }
+func (unionKind) Open(n *Node, _ Lane) (Operator, error) {
+	if slices.ContainsFunc(n.In, func(t RowType) bool { return t.Columns.NumFields() > n.Out.Columns.NumFields() }) {
+		return pruningUnion{node: n}, nil
+	}
+	return passThrough{}, nil
+}
+
+// pruningUnion is a union whose inputs have more columns than its output.
+type pruningUnion struct {
+	forward
+	node *Node
+}
+
+// Batch implements Operator.
+func (u pruningUnion) Batch(in int, b *batch.Batch, out Collector) error {
+	var cols []arrow.Array
+	for _, c := range columnsAt(u.node.In[in].Columns, u.node.Out.Names()) {
+		b.Cols[c].Retain()
+		cols = append(cols, b.Cols[c])
+	}
+	return out.Emit(batch.Derive(b, u.node.Out.Columns, cols))
+}
 
 // lateKind returns the rows that came too late for its input: a window, or a process function in time
 // order.
