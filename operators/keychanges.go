@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -121,8 +122,7 @@ func (c *keyChanges) emit(changes []uint32, out Collector) error {
 	op, row := opInsert, is
 	switch {
 	case present > 1:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("the result %q has several rows with the same key (%s), of which a "+
-			"sink could keep only one: use a key that identifies the rows", c.name, c.describe(uint32(is))))
+		return duplicateKey(c.name, c.key, c.rows, rowRef{c.held.cols, uint32(is)})
 	case is < 0 && was < 0:
 		return nil
 	case is < 0:
@@ -135,22 +135,19 @@ func (c *keyChanges) emit(changes []uint32, out Collector) error {
 	return c.out.add(1, 0, c.of[row], c.keys.At(row), out)
 }
 
-// describe returns the key of a row for messages.
-func (c *keyChanges) describe(row uint32) (text string) {
-	for i, name := range c.key {
-		if i > 0 {
-			text += ", "
-		}
-		text += name
-		k := slices.IndexFunc(c.rows.fields, func(f storedField) bool { return f.Name == name })
-		switch v := c.rows.value(rowRef{c.held.cols, row}, k); v.kind {
-		case textValue:
-			text += fmt.Sprintf(" = %q", v.s)
-		case intValue:
-			if c.rows.fields[k].Type.ID() == arrow.INT64 {
-				text += fmt.Sprintf(" = %d", v.i)
-			}
+// duplicateKey returns the error for a row that shares the key of a sink with another row.
+func duplicateKey(result string, key []string, rows *storedRows, row rowRef) error {
+	values := slices.Clone(key)
+	for i, name := range key {
+		k := slices.IndexFunc(rows.fields, func(f storedField) bool { return f.Name == name })
+		switch v := rows.value(row, k); {
+		case v.kind == textValue:
+			values[i] += fmt.Sprintf(" = %q", v.s)
+		case v.kind == intValue && arrow.IsSignedInteger(rows.fields[k].Type.ID()):
+			values[i] += fmt.Sprintf(" = %d", v.i)
 		}
 	}
-	return text
+	return sabot.WithKind(sabot.Invalid, fmt.Errorf("the result %q has several rows with the same key (%s), of which a "+
+		"sink could keep only one: use a key that identifies the rows, or correct them in a captured table and "+
+		"start the job with --resnapshot SOURCE", result, strings.Join(values, ", ")))
 }

@@ -21,6 +21,7 @@ func (changesKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 	out := RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}
 	if n.Changes.Key != nil { // it waits for the barrier
 		out.Timed, out.Dated, out.Upserts = false, nil, in[0].Changelog
+		out.Collides = !in[0].isUnique(n.Changes.Key)
 	}
 	if in[0].Changelog { // a row may be inserted, deleted, and inserted again
 		out.Changelog, out.Unique = false, nil

@@ -41,7 +41,11 @@ func (k sinkKind) Open(n *Node, lane Lane) (Operator, error) {
 	}
 	r := &resultWriter{keys: lane.Store.Keys(), rows: newPackedRows(resultFields(n.In[0].Columns), 1)}
 	r.keys.Values(r.rows.spec(n.Spec.Name, presentColumn))
-	r.keys.WriteOnly()
+	if n.In[0].Collides {
+		r.sink, r.key = n.Spec.Name, n.Spec.Impl.(connector.UpsertSink).UpsertKey()
+	} else {
+		r.keys.WriteOnly()
+	}
 	return r, nil
 }
 
@@ -56,6 +60,8 @@ func (sinkKind) View(n *plan.Node, t *pb.Table) (*View, error) {
 // resultWriter applies upserts to the result table of a sink, and passes them on.
 type resultWriter struct {
 	forward
+	sink  string
+	key   []string // to check for duplicates; nil: there can be none
 	keys  *objstate.Keys
 	rows  *storedRows
 	sel   []int32
@@ -72,6 +78,11 @@ func (r *resultWriter) Batch(_ int, b *batch.Batch, out Collector) error {
 		if ops.Value(int(r.sel[k])) == connector.OpDelete {
 			r.keys.Delete(slot)
 			continue
+		}
+		// keyChanges sees only one checkpoint, so it takes a second row of a key for the first.
+		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connector.OpInsert {
+			b.Release()
+			return duplicateKey(r.sink, r.key, r.rows, rowRef{r.keys.Cols, slot})
 		}
 		r.keys.TouchOne(slot)
 		r.rows.put(r.keys.Cols, r.sel[k:k+1], r.slots[k:k+1])

@@ -29,11 +29,12 @@ type RowType struct {
 	LateRows *RowType // of an operator with a late output: the rows there
 	Late     bool     // the rows are those of the input's late output
 
-	Reads   [][]string // by input: the columns that the operator itself reads
-	Passes  bool       // all columns of the inputs are passed on, so later operators may read them as well
-	Copies  []Copy     // columns that are read only if a later operator reads their copy
-	Upserts bool       // the rows are the changes of a changelog by key, for a sink
-	Here    bool       // of a KeyBy: the rows are in the right lane already
+	Reads    [][]string // by input: the columns that the operator itself reads
+	Passes   bool       // all columns of the inputs are passed on, so later operators may read them as well
+	Copies   []Copy     // columns that are read only if a later operator reads their copy
+	Upserts  bool       // the rows are the changes of a changelog by key, for a sink
+	Collides bool       // with Upserts: the plan does not prove that the key identifies the rows
+	Here     bool       // of a KeyBy: the rows are in the right lane already
 }
 
 // Copy is an output column that holds the values of an input column.

@@ -283,3 +283,27 @@ func TestValuesOfAnyEncoding(t *testing.T) {
 	s.expect("values (1, 'Köln!', '{1.50,2.25}')")
 	s.same("select pg_typeof(id) from result", "values ('integer')")
 }
+
+// A sink's key need not be the table's, but it must identify the rows, also across checkpoints.
+func TestOtherSinkKey(t *testing.T) {
+	s := newShop(t, accounts)
+	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts"), "cents") }
+	s.expect("table accounts")
+	s.Exec("update accounts set cents = cents + 100")
+	s.expect("table accounts")
+	s.Exec("insert into accounts values (4, 'c', 200)")
+	s.stops("same key (cents = 200)")
+	s.Exec("delete from accounts where id = 1")
+	s.expect("table accounts", "accounts")
+}
+
+func TestUnionOfTablesWithDifferentKeys(t *testing.T) {
+	s := newShop(t, accounts+"create table others (id int, bank text primary key, cents int); insert into others values (1, 'a', 100)")
+	s.build = func(j *sabot.Job) {
+		s.write(s.table(j, "accounts").Union(s.table(j, "others")).KeyBy("cents").Aggregate("counts", sabot.Count().As("n")), "cents")
+	}
+	const query = "select cents, count(*) from (table accounts union all table others) u group by 1"
+	s.expect(query)
+	s.Exec("update others set cents = 300; delete from accounts where id = 2")
+	s.expect(query)
+}

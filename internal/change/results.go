@@ -24,6 +24,9 @@ func (d *decider) results() {
 		if was == nil || !sameColumns(was.Key, t.Key) || !sameColumns(was.Columns, t.Columns) {
 			continue
 		}
+		if d.published(d.now.Plan.Node(t.Name)) != "" { // its rows will not be retracted, and would look like duplicates
+			continue
+		}
 		d.kept[t.Name] = was
 		t.Complete = was.Complete
 		t.Exclusive = was.Exclusive && d.was.Node(t.Name).Sink.Identity == d.now.Plan.Node(t.Name).Sink.Identity
