@@ -226,7 +226,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/jackc/pgx":          {"connectors/postgres", "connectors/servertest"},
 		"github.com/aws/aws-sdk-go-v2":  {"connectors/kinesis"},
 		"github.com/aws/aws-lambda-go":  {"lambda"},
-		"github.com/google/flatbuffers": {"objstate/segment"},
+		"github.com/google/flatbuffers": {"objstate/segment", "connectors/file"},
 		"github.com/valyala/fastjson":   {"arrow/kernel"},
 		"github.com/minio/minio-go":     {"objstore/s3", "internal/miniotest"},
 		"gocloud.dev":                   {"objstore/gcs", "objstore/azure", "objstore/internal/gocloud"},

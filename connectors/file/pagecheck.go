@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Fields of Parquet's PageHeader, and the type of dictionary pages.
+// Fields of a Parquet page header, and the type of dictionary pages.
 const (
 	pageTypeField  = 1
 	pageSizeField  = 3
