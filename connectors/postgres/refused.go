@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -161,8 +163,7 @@ func (p probe) create() (name, sql string) {
 	return name, sql
 }
 
-// run returns the rows that the server rejects. It copies chunks that halve after a failure and
-// double after a success: one COPY if all rows are good, and one per row if all are bad.
+// run returns the rows that the server rejects. It needs one COPY, and about one more per bad row.
 func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBatch) ([]connector.Refusal, error) {
 	if len(p.rows) == 0 {
 		return nil, nil
@@ -171,32 +172,61 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 	if _, err := conn.Exec(ctx, "begin; "+create+" savepoint probe").ReadAll(); err != nil {
 		return nil, err
 	}
-	var text []byte
-	ends := make([]int, 1, len(p.rows)+1)
-	for _, row := range p.rows {
-		text = append(appendRow(text, p.columns, rec, row, false), '\n')
-		ends = append(ends, len(text))
-	}
-	try := fmt.Sprintf("rollback to probe; copy %s (%s) from stdin", name,
-		sqlList("%s", ", ", columnNames(p.columns, nil)))
+	// COPY buffers rows before it indexes them, so an error may hide one in an earlier row. The
+	// remaining rows are therefore tried again, until they pass together.
 	var refused []connector.Refusal
-	for at, n := 0, len(p.rows); at < len(p.rows); n = min(n, len(p.rows)-at) {
-		_, err := conn.CopyFrom(ctx, bytes.NewReader(text[ends[at]:ends[at+n]]), try)
-		switch bad := rowError(err); {
-		case err == nil:
-			at, n = at+n, 2*n
-		case bad == nil:
+	for {
+		found, err := p.pass(ctx, conn, name, rec)
+		if err != nil {
 			return nil, err
-		case n > 1:
-			n /= 2
-		default:
-			refused = append(refused, p.refusal(p.rows[at], name, bad))
-			at++
+		}
+		if refused = append(refused, found...); len(found) == 0 {
+			_, err = conn.Exec(ctx, "rollback to probe; commit").ReadAll()
+			return refused, err
 		}
 	}
-	_, err := conn.Exec(ctx, "rollback to probe; commit").ReadAll()
-	return refused, err
 }
+
+// pass copies the rows into a temporary table, and removes the rejected ones from p. After an error
+// it continues with a chunk of about twice the rows that had passed.
+func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec arrow.RecordBatch) (
+	refused []connector.Refusal, err error) {
+	sql := fmt.Sprintf("rollback to probe; copy %s (%s) from stdin", temp,
+		sqlList("%s", ", ", columnNames(p.columns, nil)))
+	var good []int
+	var text []byte
+	for left, n := p.rows, len(p.rows); len(left) > 0; n = min(n, len(left)) {
+		text = text[:0]
+		for _, row := range left[:n] {
+			text = append(appendRow(text, p.columns, rec, row, false), '\n')
+		}
+		if _, err = conn.CopyFrom(ctx, bytes.NewReader(text), sql); err == nil {
+			good, left, n = append(good, left[:n]...), left[n:], 2*n
+			continue
+		}
+		bad := rowError(err)
+		if bad == nil {
+			return nil, err
+		}
+		line := 0
+		if m := copyLine.FindStringSubmatch(bad.Where); n == 1 {
+			line = 1
+		} else if m != nil {
+			line, _ = strconv.Atoi(m[1]) // the range is checked below
+		}
+		if line < 1 || line > n { // the server has not named the row: bisect
+			n /= 2
+			continue
+		}
+		refused = append(refused, p.refusal(left[line-1], temp, bad))
+		good, left, n = append(good, left[:line-1]...), left[line:], 2*line+32
+	}
+	p.rows = good
+	return refused, nil
+}
+
+// copyLine finds the line number in the context of an error, in any language of the server.
+var copyLine = regexp.MustCompile(`sabot_probe_[0-9a-f]{16}\D{1,20}(\d+)`)
 
 // rowError returns the server's error if a row of a COPY has caused it, and otherwise nil. Besides
 // the classes for data, constraints and limits, the input functions of types report syntax errors
