@@ -23,6 +23,9 @@ func (m *Machine) advance(now time.Time) {
 	if m.end != nil {
 		return
 	}
+	if m.draining && !m.extended && !now.Before(m.stopBy) {
+		m.stopBy, m.extended = m.stopBy.Add(publishTime(m.root)), true
+	}
 	if m.stopping && !now.Before(m.stopBy) {
 		m.stopTimedOut()
 		return
@@ -46,6 +49,22 @@ func (m *Machine) advance(now time.Time) {
 	if m.end == nil {
 		m.cuts(now)
 	}
+}
+
+// publishTime returns the extra time that a drain gets for the outputs of root. A sink rolls back an
+// output that is interrupted, so with a fixed timeout no drain could ever publish a large one.
+func publishTime(root *pb.Root) time.Duration {
+	const rowsPerSecond, bytesPerSecond = 2000, 1 << 20 // of a slow destination
+	var rows, bytes int64
+	for _, o := range root.Outputs {
+		for _, s := range o.Sections {
+			rows, bytes = rows+s.Rows, bytes+s.Length
+		}
+		for _, r := range o.Result {
+			rows, bytes = rows+r.Rows, bytes+r.Length
+		}
+	}
+	return time.Duration(max(rows/rowsPerSecond, bytes/bytesPerSecond)) * time.Second
 }
 
 // stopTimedOut ends a stop that has reached its deadline.

@@ -81,6 +81,7 @@ type Machine struct {
 	stopping bool
 	draining bool // stop only when all outputs are published, so that a job with another plan can follow
 	stopBy   time.Time
+	extended bool   // stopBy includes publishTime
 	stopFrom uint64 // number of the first cut after the request to stop
 
 	ready Ready

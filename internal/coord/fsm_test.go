@@ -298,3 +298,16 @@ func TestMachinePacesCommits(t *testing.T) {
 	r.wait(time.Second)
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
 }
+
+func TestDrainWaitsForLargeOutput(t *testing.T) {
+	r := newRig(t)
+	r.register()
+	r.m.root.Outputs = []*pb.Output{{Closed: true, Sections: []*pb.Section{{Rows: 20_000}}}}
+	r.m.RequestDrain(r.now, r.now.Add(time.Second))
+	if r.wait(5 * time.Second); r.m.end != nil {
+		t.Fatalf("the drain has ended early: %v", r.m.end.Err)
+	}
+	if r.wait(7 * time.Second); r.m.end == nil {
+		t.Error("the drain has no deadline")
+	}
+}
