@@ -35,7 +35,7 @@ func Reconciles(o *pb.Output) bool { return o.Truncate || len(o.Result) > 0 }
 
 // Reconcile adds an output to root, which is being prepared, that writes all rows of a sink's result
 // table again, if it has one. With truncate, the output first deletes all rows in the destination,
-// and supersedes the sink's unpublished outputs. Schema is that of the sink's rows.
+// and supersedes the sink's unpublished outputs. Schema describes the sink's rows.
 //
 // The output has a layout of its own. An ordered sink therefore gets it after all existing outputs
 // and before all future ones, whichever groups publish them.

@@ -135,7 +135,7 @@ func CanTruncate(sink any) bool {
 	return ok && s.CanTruncate()
 }
 
-// Inspector is an UpsertSink that can tell whether its destination has rows. The engine asks at the
+// Inspector is an UpsertSink that reports whether its destination has rows. The engine asks at the
 // first start of a run, after Check. Unless the destination was empty then, the engine needs the
 // user's consent to truncate it.
 type Inspector interface {

@@ -98,7 +98,7 @@ type ResultReader struct {
 	from   uint64 // the lowest hash that has not been read
 }
 
-// NewResultReader returns a reader of the table in store. Schema is that of the sink's rows.
+// NewResultReader returns a reader of the table in store. Schema describes the sink's rows.
 func NewResultReader(store *objstate.Store, sink string, schema *arrow.Schema) *ResultReader {
 	rows := newStoredRows(resultFields(schema), 1)
 	spec := rows.spec(sink, presentColumn)

@@ -108,7 +108,7 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 	return err == nil && !c.opt.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
 }
 
-// restored replaces the rows in a sink's destination with those of the restored checkpoint.
+// restored replaces the rows in a sink's destination with the restored result.
 func (c *reconciler) restored(n *bind.Node) error {
 	name := n.Spec.Name
 	result, obstacle := checkpoint.ResultOf(c.root, name), c.obstacle(n)

@@ -129,7 +129,7 @@ func extremeValues(t *testing.T, d Destination, schema *arrow.Schema) {
 	publishAccepted(t, d.Open(), rows)
 }
 
-// publishAccepted publishes rows as the engine does, and returns the indexes of the refused ones.
+// publishAccepted publishes rows as the engine does, and returns the indexes of the refused rows.
 func publishAccepted(t *testing.T, sink connector.Sink, rows arrow.RecordBatch) (bad []int) {
 	t.Helper()
 	var refused []connector.Refusal

@@ -190,7 +190,7 @@ func (s *Sink) checkRights(ctx context.Context, db *pgx.Conn, f *findings, t *ta
 			rights = append(rights, "delete")
 		}
 	}
-	if user := db.Config().User; !d.temporary { // needed to merge rows, and to find those that do not fit
+	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
 		f.add(fmt.Sprintf("grant temporary on database %s to %s", plain(cmp.Or(db.Config().Database, user)), plain(user)),
 			"user %s may not create temporary tables", user)
 	}

@@ -74,7 +74,7 @@ from pg_attribute a join pg_type t on t.oid = a.atttypid
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
 order by a.attnum`
 
-	// findConstraints lists check constraints (c), B-tree indexes (i) and deferrable ones (d).
+	// findConstraints lists check constraints (c), B-tree indexes (i) and deferrable keys (d).
 	findConstraints = `
 select kind, name, expr, array(
 	select attname::text from pg_attribute where attrelid = $1::bigint::oid and attnum = any(columns) order by attnum)
@@ -154,7 +154,7 @@ type boundColumn struct {
 	key   bool // part of the sink's key
 }
 
-// bind matches the columns of the rows with those of the table. It leaves out generated columns,
+// bind matches the rows' columns with the table's columns. It leaves out generated columns,
 // which the table computes, unless they are needed as the key. It also returns the index of
 // connector.OpColumn, or -1.
 func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, op int) {

@@ -60,8 +60,8 @@ func (m merge) stage() string {
 		m.staged(), strings.Join(columns, ", "), connector.OpColumn, numberColumn, m.table.sql())
 }
 
-// last returns a subquery s with the last row of each key: those that delete, or those that do
-// not. It is sorted by key, so that concurrent publishers do not deadlock.
+// last returns a subquery s with the last row of each key: either the deletes or the
+// writes. It is sorted by key, so that concurrent publishers do not deadlock.
 func (m merge) last(deletes bool) string {
 	return fmt.Sprintf(`(select * from (select distinct on (%[1]s) * from %[2]s where %[3]s >= %[4]d
 		order by %[1]s, %[3]s desc) l where %[5]s = %[6]t) s`,
@@ -120,7 +120,7 @@ func (m merge) upsert(where string, with ...string) string {
 }
 
 // inPlace returns the statements that delete and upsert rows. Deletes come first, to free their
-// unique values, unless other rows of the table may still point to the deleted ones.
+// unique values, unless other rows of the table may still point to the deleted rows.
 func (m merge) inPlace() string {
 	remove := fmt.Sprintf("delete from %s t where %s", m.table.sql(), m.removed())
 	switch {

@@ -18,8 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/connector"
 )
 
-// Refused implements connector.Refuser. It refuses rows that the table cannot hold whatever its
-// other rows are: because of a column's type, a not-null or check constraint, the encoding of the
+// Refused implements connector.Refuser. It refuses rows that the table cannot hold regardless of
+// its other rows: because of a column's type, a not-null or check constraint, the encoding of the
 // database, the size of an index entry, or a null in the key. Of a delete, only the key counts.
 //
 // Only the server knows all types, so rows are tried in a temporary table, unless their Arrow
@@ -187,7 +187,7 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 	}
 }
 
-// pass copies the rows into a temporary table, and removes the rejected ones from p. After an error
+// pass copies the rows into a temporary table, and removes the rejected rows from p. After an error
 // it continues with a chunk of about twice the rows that had passed.
 func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec arrow.RecordBatch) (
 	refused []connector.Refusal, err error) {

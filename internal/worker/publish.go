@@ -256,7 +256,7 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 			return refused, &sinkError{o.Sink, fmt.Errorf("publish %s: %w", id, err)}
 		}
 	}
-	// A sink reads no rows of an output that it has published before, but the refused ones have not
+	// A sink reads no rows of an output that it has published before, but the refused rows have not
 	// been counted yet.
 	for sift != nil && rows.Next() {
 	}
