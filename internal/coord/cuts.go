@@ -28,8 +28,13 @@ func (m *Machine) wantsCut(w *member) bool {
 		return false
 	}
 	last := m.stopping && w.lastCut >= m.stopFrom
-	return m.hasChanges(w) && (!last || m.unfinished()) || m.draining && !last && m.hasOpenOutput(w.group)
+	return m.hasChanges(w) && (!last || m.unfinished()) ||
+		m.draining && !last && (m.hasOpenOutput(w.group) || m.watermarksLag())
 }
+
+// watermarksLag reports whether a short run has committed source positions without the watermark that
+// follows from them. A lane may have taken its barrier just before another lane read its last row.
+func (m *Machine) watermarksLag() bool { return m.set.UntilIdle > 0 && !m.set.Flow.Settled(m.root) }
 
 // caughtUp reports whether every split has been read up to the rows that existed, at least once. Splits
 // may have been found that no root contains yet.

@@ -165,3 +165,25 @@ func TestUrgentCutWithLoad(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 12, Pending: true, Urgent: true, Load: &pb.Load{}})
 	r.want("cut 2 gen=1 final=false")
 }
+
+// A short run that catches up while a cut is in flight takes another cut, if the first one may lack
+// the end of a split or a watermark.
+func TestShortRunCatchesUpDuringCut(t *testing.T) {
+	for _, pending := range []bool{true, false} {
+		r := newRig(t)
+		r.m.set.UntilIdle = time.Hour
+		r.m.root.Stages = []*pb.Stage{checkpoint.NewStage(1, 1, 1)}
+		if !pending { // a stage without feeding sources should be at the end of time
+			r.m.set.Flow = checkpoint.Flow{1: {{}}}
+		}
+		r.register()
+		r.progress(&pb.Progress{Rows: 10})
+		r.wait(time.Second)
+		r.progress(&pb.Progress{Rows: 10, Pending: pending, CaughtUp: checkpoint.Discoveries(r.m.root) + 1})
+		x := r.fit(1, 10)
+		x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
+		r.report(x)
+		r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1",
+			"cut 2 gen=1 final=false")
+	}
+}

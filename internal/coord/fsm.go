@@ -259,9 +259,12 @@ func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 	}
 	m.reports = append(m.reports, r)
 	// This progress may be older than the report, which then contains everything that was pending.
+	// It may also describe changes after the barrier, such as the end of a split. A short run must commit
+	// those: it waits for the worker's next progress or, if it is already stopping, takes its last cut.
 	if w != nil && w.progress != nil && w.progress.Pending {
 		p := w.progress
-		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended, CaughtUp: p.CaughtUp}
+		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
+		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Cut < m.stopFrom
 	}
 }
 
