@@ -78,6 +78,7 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 		return x, false
 	}
 	b.bound(j)
+	b.semi = b.semi || how.exists && !how.alone[0]
 	var both []column
 	for i, in := range j.in {
 		for _, c := range in.cols {
@@ -143,16 +144,23 @@ func (b *builder) asOf(x relation, depth int) (relation, bool) {
 // bound limits some joins by time.
 func (b *builder) bound(j *joined) {
 	x, y := j.in[0], j.in[1]
-	if !x.clock() || !y.clock() || x.changes || y.changes {
+	if !x.clock() || !y.clock() {
 		return
 	}
-	switch b.r.IntN(4) {
-	case 0:
+	changes := x.changes || y.changes
+	switch n := b.r.IntN(5); {
+	case n < 2:
 		before, after := b.r.Int64N(6), b.r.Int64N(9)
-		j.bounded, j.wait = true, [2]int64{after * second, before * second}
+		if !changes { // otherwise no row expires
+			j.bounded, j.wait = true, [2]int64{after * second, before * second}
+		}
 		j.options = append(j.options, sabot.Between(time.Duration(before)*time.Second, time.Duration(after)*time.Second))
 		j.on = append(j.on, fmt.Sprintf("y.t_ - x.t_ between %d and %d", -before*second, after*second))
-	case 1:
+	case n == 2 && !changes:
+		keep := 1 + b.r.Int64N(8)
+		j.options = append(j.options, sabot.KeepFor(time.Duration(keep)*time.Second))
+		j.on = append(j.on, fmt.Sprintf("abs(y.t_ - x.t_) <= %d", keep*second))
+	case n == 3 && !changes:
 		step, steps := 1+b.r.Int64N(5), 1+b.r.Int64N(3)
 		j.bounded = true
 		j.options = append(j.options, sabot.InWindow(sabot.Hopping(time.Duration(step*steps)*time.Second, time.Duration(step)*time.Second)))

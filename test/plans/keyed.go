@@ -113,8 +113,20 @@ func (b *builder) aggregate(x relation, _ int) (relation, bool) {
 	if len(x.of(exact...)) == 0 {
 		return x, false
 	}
-	key := b.key(x)
+	key := b.keyOrNone(x)
 	aggs, cols, sql := b.aggregates(x, "")
+	if key == nil {
+		aggs, cols = append(aggs, sabot.Count().As("rows_")), append(cols, column{name: "rows_", kind: number})
+		return relation{
+			stream:  x.stream.Aggregate(b.name("aggregate"), aggs...),
+			sql:     b.query("select %s, count(*) as rows_, null::bigint as t_ from %s", strings.Join(sql, ", "), x.sql),
+			cols:    cols,
+			changes: true,
+			waits:   x.waits,
+			low:     x.low,
+			size:    1,
+		}.placedBy(nil), true
+	}
 	by := strings.Join(names(key), ", ")
 	for i := range key {
 		key[i].dated = false
@@ -243,7 +255,11 @@ func (b *builder) dedupe(x relation, _ int) (relation, bool) {
 	by := strings.Join(names(key), ", ")
 	if b.chance(2) {
 		x.waits, x.size, x.placed, x.key = true, min(x.size, 5), kindsOf(key), names(key)
-		x.stream = x.stream.KeyBy(names(key)...).KeepFirst(b.name("first"), 0)
+		within := time.Duration(0)
+		if b.growing != nil { // the SQL has no such limit
+			within = time.Duration(b.r.IntN(3)) * 3 * time.Second
+		}
+		x.stream = x.stream.KeyBy(names(key)...).KeepFirst(b.name("first"), within)
 		x.sql = b.query("select * exclude (r_) from (select *, row_number() over (partition by %s order by t_) as r_ from %s) "+
 			"where r_ = 1 and %s", by, x.sql, x.passed())
 		return x, true
@@ -299,6 +315,9 @@ func (b *builder) over(x relation, _ int) (relation, bool) {
 // lateWindow aggregates rows of which some come too late for their windows. Which ones depends on how the input is
 // divided, so the job says it.
 func (b *builder) lateWindow(other relation, _ int) (relation, bool) {
+	if b.growing != nil { // rows in a late output are not counted
+		return other, false
+	}
 	b.results = append(b.results, other)
 	return b.windows(b.sourceOf("d"), b.name("late"))
 }

@@ -112,6 +112,8 @@ type builder struct {
 	ties    bool                // event times are whole seconds
 	unique  bool                // the ids of source c are declared as unique
 	late    []string            // names under which operators have published late rows of source d
+	growing *growing            // nil: all input exists from the start
+	semi    bool                // the plan has a semi join, which may emit rows behind the watermark
 }
 
 // maxDelay is how long rows may be late.
@@ -210,7 +212,13 @@ func (b *builder) sourceOf(name string) relation {
 	}
 	b.sources[name] = s
 	s.splits = slices.DeleteFunc(s.splits, func(rows []row) bool { return len(rows) == 0 })
-	x := relation{stream: b.job.Source(name, s, options...), timed: true, apart: !b.ties, size: rows}
+	x := relation{timed: true, apart: !b.ties, size: rows}
+	if b.growing != nil {
+		x.timed = !b.chance(8)
+		x.stream = b.growing.source(b, name, x.timed)
+	} else {
+		x.stream = b.job.Source(name, s, options...)
+	}
 	x.low = "getvariable('low_" + name + "')"
 	x.stream.Select(sabot.Col("n")).Sink("read-"+name, named{b.read, name})
 	for i, f := range sourceSchema.Fields() {
@@ -243,6 +251,9 @@ func (b *builder) others(x *row) {
 // table returns the rows of a source as those of a table: a row replaces or deletes an earlier one with its id.
 func (b *builder) table() relation {
 	x := b.source()
+	if !x.timed || b.growing != nil && !b.chance(4) { // tables have no event time
+		return x
+	}
 	in := x.sql
 	name := b.name("table")
 	order, by := "t_ desc", []sabot.TopOption{sabot.Latest()}
@@ -286,6 +297,9 @@ func (b *builder) relation(depth int) relation {
 			b.filter, b.project, b.extend, b.union, b.join, b.join, b.join, b.aggregate, b.aggregate, b.top, b.top, b.over, b.window,
 			b.dedupe, b.asOf, b.topOfWindow, b.topOfJoin, b.lateWindow,
 		})
+		if b.growing != nil && !b.chance(3) { // prefer the operators that depend on watermarks
+			operator = pick(b, []func(relation, int) (relation, bool){b.join, b.window, b.dedupe, b.asOf, b.topOfWindow})
+		}
 		if out, ok := operator(x, depth); ok {
 			b.made = append(b.made, out)
 			return out

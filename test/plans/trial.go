@@ -13,10 +13,11 @@ import (
 
 // Trial is a random job, the same queries in SQL, and everything that the job has published.
 type Trial struct {
-	name  string
-	seed  uint64
-	crowd int // factor for the number of rows
-	read  *recorder
+	name    string
+	seed    uint64
+	crowd   int // factor for the number of rows
+	read    *recorder
+	growing *growing // nil: all input exists from the start
 
 	mu  sync.Mutex
 	got []*recorder // one for each result
@@ -34,6 +35,7 @@ func (p *Trial) Job() *sabot.Job {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := newBuilder(p.name, p.seed, p.crowd, p.read)
+	b.growing = p.growing
 	b.results = append(b.results, b.relation(1+b.r.IntN(4)))
 	for i, x := range b.results {
 		if i == len(p.got) {
