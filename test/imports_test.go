@@ -84,7 +84,7 @@ var allowed = map[string][]string{
 		"internal/clock", "internal/secret", "internal/sharing", "internal/redirect"},
 	"connectors/file": {"connectors/file/column", "connectors/file/columnwriter", "formats", "objstore", "arrow", "internal/row", "internal/jsonl",
 		"internal/syntax", "internal/clock"},
-	"connectors/conntest":   {"internal/sharing"},
+	"connectors/conntest":   {"internal/sharing", "internal/testutil"},
 	"connectors/servertest": {"internal/freeport", "internal/testutil"},
 	"internal/change":       {"checkpoint"},
 	"internal/solo":         {},
@@ -117,6 +117,7 @@ var allowed = map[string][]string{
 	"localstack":       {"objstore/s3", "internal/freeport"},
 	"lambda/bootstrap": {"run", "lambda", "jobfile"},
 	"test":             {"test", "internal/testutil"},
+	"test/captured":    {"connectors/postgres"},
 	"test/clicks":      {"run", "connectors", "test/clicks"},
 
 	"internal/oracle": {"internal/oracle"}, // nothing of the engine
