@@ -97,6 +97,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 // SQLSTATE codes of the source.
 const (
 	duplicateObject = "42710"
+	undefinedColumn = "42703"
 	limitExceeded   = "53400"
 )
 

@@ -29,7 +29,9 @@ func (s *logStream) complete(ctx context.Context, t *capture, op string) (*tuple
 		return logged, nil
 	}
 	current, err := s.readCurrent(ctx, t, missing)
-	if err != nil {
+	if code(err) == undefinedTable || code(err) == undefinedColumn {
+		return nil, errRestart // the verification of the catalog names the change
+	} else if err != nil {
 		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
 	}
 	if current == nil || string(current[0]) != strconv.FormatUint(uint64(s.xid), 10) {
