@@ -146,7 +146,12 @@ func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, 
 			return nil, nil, err
 		}
 	}
-	if unbound != nil || !graph.Matches(old) || joinsKeepLonger(old, graph) {
+	if unbound != nil || !graph.Matches(old) {
+		return r.changed(ctx, env, old, now)
+	}
+	if joinsKeepLonger(old, graph) {
+		r.opt.Notice("An earlier version of Sabot discarded rows that a join of this job needs, so the join's " +
+			"state cannot be used. The job is treated as changed.")
 		return r.changed(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {

@@ -17,7 +17,7 @@ const steps = 6
 
 // growing is input that arrives between the runs of a job.
 type growing struct {
-	step     int           // the rows of this step and of all earlier ones exist
+	step     int           // the last step whose rows exist
 	ends     bool          // readers report the end of their splits
 	files    bool          // each step adds splits, instead of adding rows to the existing splits
 	disorder bool          // one row of each source is delayed by more than maxDelay

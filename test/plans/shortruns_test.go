@@ -110,7 +110,7 @@ func (p *runner) run(ctx context.Context, ends bool) (err error) {
 	return err
 }
 
-// compare returns an error if the published results differ from those of another runner.
+// compare returns an error if two runners have published different results.
 func (p *runner) compare(want *runner) error {
 	for i := range p.got {
 		have, other := map[string]int{}, map[string]int{}
