@@ -85,15 +85,15 @@ func allEnded(root *pb.Root) bool {
 }
 
 // checkExchanges checks that the report sends at most one exchange of rows, and one of sums, to each
-// input of a stage.
+// input of a stage in each pack.
 func (f *folder) checkExchanges() error {
 	type place struct {
-		stage, input uint32
-		sums         bool
+		stage, input, object uint32
+		sums                 bool
 	}
 	seen := map[place]bool{}
 	for _, e := range f.r.Exchanges {
-		at := place{e.Stage, e.Input, e.Sums}
+		at := place{e.Stage, e.Input, e.Object, e.Sums}
 		if e.Group != f.group.Id || e.Cut != f.r.Cut || StageOf(f.root, e.Stage) == nil || seen[at] {
 			return fmt.Errorf(
 				"exchange for input %d of stage %d, from group %d at cut %d, does not belong to this report or "+

@@ -144,7 +144,7 @@ func (f *folder) checkFence() Reason {
 // only compactions use are checked in compacted, because a late compaction is dropped without
 // refusing the report.
 func (f *folder) checkNames() error {
-	for i := range f.newObjects() {
+	for i := range newObjects(f.r) {
 		if uint64(i) >= uint64(len(f.r.Objects)) {
 			return fmt.Errorf("it names object %d, but lists only %d", i, len(f.r.Objects))
 		}
@@ -158,22 +158,22 @@ func (f *folder) checkNames() error {
 
 // newObjects returns the indexes of the objects that the report's references, sections and
 // exchanges name.
-func (f *folder) newObjects() map[uint32]bool {
+func newObjects(r *pb.Report) map[uint32]bool {
 	set := map[uint32]bool{}
-	for _, p := range f.r.Partitions {
+	for _, p := range r.Partitions {
 		for _, ref := range p.Refs {
 			set[ref.Object] = true
 		}
 	}
-	for _, o := range f.r.Outputs {
+	for _, o := range r.Outputs {
 		for _, s := range o.Sections {
 			set[s.Object] = true
 		}
 	}
-	for _, e := range f.r.Exchanges {
+	for _, e := range r.Exchanges {
 		set[e.Object] = true
 	}
-	for _, d := range f.r.DeadSections {
+	for _, d := range r.DeadSections {
 		if d.Section != nil {
 			set[d.Section.Object] = true
 		}

@@ -118,9 +118,21 @@ func (l *Ledger) Filed(r *pb.Report, bodies map[string]objstore.Pieces) {
 		size += b.Len()
 	}
 	l.last = cutName{r.Cut, r.CutId}
-	if l.open = nil; size <= maxKept {
+	if l.open = nil; size <= maxKept && !spilled(r, bodies) {
 		l.open = &Filed{r, bodies}
 	}
+}
+
+// spilled reports whether a report adds packs that were uploaded ahead of it. Such a report cannot
+// be filed again: the next term's garbage collection may delete the packs, and their bytes are no
+// longer in memory.
+func spilled(r *pb.Report, bodies map[string]objstore.Pieces) bool {
+	for i := range newObjects(r) {
+		if _, ok := bodies[r.Objects[i].Key]; !ok {
+			return true
+		}
+	}
+	return false
 }
 
 // Last reports whether the cut with the given id is the last one filed.

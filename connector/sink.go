@@ -17,6 +17,7 @@ type OutputID struct {
 	Sink   string // the sink node's name
 	Range  string // the key range, source lane or worker that wrote the output
 	Number uint64 // the cut that opened the output; rises
+	Part   int    // counts the parts of a large output from 0; always 0 unless the sink is a PartSink
 	// Opened is the time at which the output was opened, before its first row was published. Zero if it
 	// is not known. It identifies nothing.
 	Opened time.Time
@@ -25,7 +26,11 @@ type OutputID struct {
 // String returns the id in a form that is fit for file names and idempotency keys: lower-case
 // letters, digits, '-' and '_', provided that the names of the job and the sink have no others.
 func (o OutputID) String() string {
-	return fmt.Sprintf("%s-%s-%s-%s-%08d", o.Job, o.Run, o.Sink, o.Range, o.Number)
+	s := fmt.Sprintf("%s-%s-%s-%s-%08d", o.Job, o.Run, o.Sink, o.Range, o.Number)
+	if o.Part > 0 {
+		s += fmt.Sprintf("_%06d", o.Part)
+	}
+	return s
 }
 
 // Sink is a committed sink. It gets only rows of committed checkpoints, in complete outputs, each
@@ -48,6 +53,14 @@ type Sink interface {
 type StreamSink interface {
 	Sink
 	PublishAll(context.Context, OutputID, array.RecordReader) error
+}
+
+// PartSink marks a Sink that holds each output in memory, for example to build a file. If one checkpoint
+// makes an output too large for the memory limit, the engine publishes it in parts, in order, with ids
+// that differ in Part. Every retry has the same parts, even under another limit.
+type PartSink interface {
+	Sink
+	TakesParts()
 }
 
 // DictionarySink is a Sink that can take columns of text as Arrow dictionaries. Others get them as plain text.

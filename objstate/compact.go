@@ -2,15 +2,13 @@ package objstate
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
-
-// cursorBytes is how much of each input is in memory during a merge.
-const cursorBytes = 512 << 10
 
 // Merging describes a merge of segments.
 type Merging struct {
@@ -26,7 +24,14 @@ type Merging struct {
 	// Target is the size in bytes at which an output is closed, before the next hash32, and a new
 	// one begins. If it is 0, there is a single output.
 	Target int64
+	// Limit is the size of an output at which the merge fails with ErrLargeKey; 0: none. A low
+	// limit also makes the merge read its inputs in smaller pieces.
+	Limit int64
 }
+
+// ErrLargeKey means that the rows of one key, which cannot be divided among outputs, do not fit into
+// memory. The inputs remain valid.
+var ErrLargeKey = errors.New("the rows of one key are too large to merge in memory")
 
 // clip returns the smallest range that contains the clips of all inputs.
 func (m Merging) clip() rowkey.Range {
@@ -55,7 +60,7 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 }
 
 // CompactTo merges segments into one or more outputs. It passes each output to write as soon as it
-// is full; write owns the bytes. At any time, memory holds the current output and cursorBytes of
+// is full; write owns the bytes. At any time, memory holds the current output and up to m.Whole bytes of
 // each input.
 func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) error {
 	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
@@ -63,7 +68,7 @@ func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) e
 	w := outputs{target: m.Target, clip: m.clip(), write: write}
 	segs := make([]*segment.Reader, len(m.Inputs))
 	for i, r := range m.Inputs {
-		seg, err := openRef(fetch, r)
+		seg, err := openRef(fetch, r, m.Whole())
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
@@ -76,13 +81,16 @@ func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) e
 	}
 	cursors := make([]*segment.Cursor, len(m.Inputs))
 	for i, r := range m.Inputs {
-		cursors[i] = segs[i].Cursor(w.schema, r.Clip.Lo, r.Clip.Hi, cursorBytes)
+		cursors[i] = segs[i].Cursor(w.schema, r.Clip.Lo, r.Clip.Hi, m.Whole()/2)
 	}
 	w.expect = expected(segs, m.Inputs)
 	expiry := newExpiry(w.schema, m.TTLs, m.Passed)
 	// Merge in runs of rows, not row by row, so that a block whose keys no other input overlaps can
 	// be copied as it is stored.
 	err := segment.MergeRuns(cursors, func(x segment.Run) error {
+		if m.Limit > 0 && w.w != nil && int64(w.w.Len()) > m.Limit {
+			return ErrLargeKey
+		}
 		if m.Bottom {
 			return w.appendLive(x, expiry)
 		}
@@ -200,9 +208,17 @@ func (o *outputs) end(before uint64) error {
 // segments are read piece by piece.
 const CompactWhole = 1 << 20
 
+// Whole returns CompactWhole, or less if memory is short.
+func (m Merging) Whole() int64 {
+	if m.Limit == 0 {
+		return CompactWhole
+	}
+	return min(CompactWhole, m.Limit/96)
+}
+
 // openRef opens the segment that a reference names, for a merge.
-func openRef(fetch Fetch, r Ref) (*segment.Reader, error) {
-	if r.Length <= CompactWhole {
+func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
+	if r.Length <= whole {
 		b, err := fetch.One(r.span(0, r.Length))
 		if err != nil {
 			return nil, err

@@ -1,7 +1,7 @@
 // Package objstate keeps the keyed state of one lane: columnar tables in memory over immutable
 // segments in the bucket.
 //
-// A Store belongs to one lane, and only the lane's goroutine uses it.
+// A Store belongs to one operator of a lane, and only the lane's goroutine uses it.
 //
 // # Tables for operators
 //
@@ -69,7 +69,7 @@
 // A table is complete or partial. A complete table holds all its keys: one that is absent in memory
 // does not exist. In a partial table it may still be in segments. Its slot is hollow, that is
 // without values, until it is filled. Small state is read whole at first use. Larger state makes a
-// table partial, and so does a memory limit.
+// table partial, and so does a shortage of memory.
 //
 // Memory limits the state that all lanes of a worker hold, and Store.Trim evicts slots that have
 // not been used lately. A slot that has changed stays until the cut with the change is committed.
@@ -77,8 +77,12 @@
 // values and entries, or with none of them. While a timer refers to an evicted key, a hollow slot
 // remains.
 //
+// If uncommitted changes take too much memory, Store.Relieve has the lane spill them: they become
+// segments ahead of their barrier, and can then be evicted.
+//
 // # Limits
 //
 // The package does not decide which segments a table has, nor when they are merged: the coordinator
-// does. It merges them when asked (CompactTo). The state of a single key must fit into memory.
+// does. It merges them when asked (CompactTo). The state of a single key must fit into memory,
+// unless its entries are sparse or have a Tail.
 package objstate

@@ -13,6 +13,8 @@ import (
 type Entries struct {
 	Cols   []Column // by the row's slot
 	k      *Keys
+	h      handle
+	sparse bool   // see Sparse
 	t      *Table // its own keys are the slot of the key, in four bytes, and the suffix
 	head   []link // by the slot of the key
 	next   []link // by row
@@ -46,7 +48,8 @@ func (k *Keys) Entries(spec Spec) *Entries {
 		}
 	}
 	k.entries = append(k.entries, e)
-	k.parts = append(k.parts, k.s.register(spec, (*entryRows)(e)))
+	e.h = k.s.register(spec, (*entryRows)(e))
+	k.parts = append(k.parts, e.h)
 	return e
 }
 
@@ -85,6 +88,12 @@ func hashOwn(own []byte) uint64 {
 
 // Find returns a row of a key, or NoSlot.
 func (e *Entries) Find(slot uint32, suffix []byte) (row uint32) {
+	if e.t.partial {
+		if row, _ = e.Ensure(slot, suffix); !e.t.Has(row) {
+			return NoSlot
+		}
+		return row
+	}
 	if e.seek(slot, suffix); e.last != NoSlot {
 		e.t.keep(e.last)
 	}
@@ -104,7 +113,9 @@ func (e *Entries) Put(slot uint32, suffix []byte) (row uint32) {
 func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
 	if e.aim(slot, suffix) || e.last == NoSlot {
 		if e.last, fresh = e.t.upsert(e.hash, e.own); fresh {
-			e.link(e.last, slot)
+			if e.link(e.last, slot); e.t.partial {
+				e.readRows()
+			}
 		}
 	}
 	e.t.keep(e.last)
@@ -165,8 +176,12 @@ func (e *Entries) touch(row uint32) {
 // Delete deletes a row.
 func (e *Entries) Delete(row uint32) {
 	slot := slotOf(e.t.Key(row))
-	e.unlink(row, slot)
-	e.t.delete(row)
+	if e.t.partial { // an empty row stays, or the next lookup would read the old one back
+		e.t.erase(row)
+	} else {
+		e.unlink(row, slot)
+		e.t.delete(row)
+	}
 	e.k.mark(slot)
 }
 
@@ -293,6 +308,20 @@ func (e *Entries) evict(slot uint32) {
 	}
 }
 
+// usage returns the memory of the rows, with their links and events.
+func (e *Entries) usage() usage {
+	each, loose := int64(8), int64(0)
+	if e.timed != nil {
+		if each += 8 + timerBytes; e.timed.loose != nil {
+			loose = e.timed.loose.Bytes()
+		}
+	}
+	return e.t.usage().add(usage{held: loose + each*int64(e.t.limit()), live: loose + each*int64(e.t.size())})
+}
+
+// timerBytes is about the memory of a timer in a timers.Set.
+const timerBytes = 32
+
 // entryRows is Entries as a Part of the store.
 type entryRows Entries
 
@@ -303,7 +332,7 @@ func (r *entryRows) Freeze(f *Frame) {
 	}
 	f.table(r.t, nil, 0)
 	if r.timed != nil && r.timed.loose != nil {
-		f.loose = r.timed.loose()
+		f.loose = r.timed.loose.Freeze()
 	}
 }
 
@@ -321,7 +350,21 @@ func (r *entryRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 		}
 		slot, _ = e.k.addHollow(hash, key)
 	}
+	if e.t.partial {
+		e.loadSparse(slot, suffix, rows, i)
+		return
+	}
 	row := e.Find(slot, suffix)
+	if t := e.k.tail; t != nil && t.e == e && e.h.p.lazy {
+		t.load(slot, row, rows, i)
+		return
+	}
+	e.load(slot, row, rows, i)
+}
+
+// load applies row i of a segment to the result of the last call of Find.
+func (e *Entries) load(slot, row uint32, rows *segment.Rows, i int) {
+	deleted := rows.Ops[i] == segment.Delete
 	switch {
 	case deleted && row != NoSlot:
 		e.unlink(row, slot)

@@ -27,7 +27,13 @@ type Frozen struct {
 
 // Freeze notes the rows that have changed since the last barrier. The lane calls it at the barrier of a cut,
 // with its watermark, and afterwards Copy.
-func (s *Store) Freeze(w event.Time, cut uint64) *Frozen {
+func (s *Store) Freeze(w event.Time, cut uint64) *Frozen { return s.freeze(w, cut, true) }
+
+// FreezeEarly is Freeze ahead of the barrier of a cut. Nothing expires, since only the barrier knows
+// the watermark that will be committed.
+func (s *Store) FreezeEarly(w event.Time, cut uint64) *Frozen { return s.freeze(w, cut, false) }
+
+func (s *Store) freeze(w event.Time, cut uint64, expire bool) *Frozen {
 	for _, add := range s.before {
 		add()
 	}
@@ -35,10 +41,11 @@ func (s *Store) Freeze(w event.Time, cut uint64) *Frozen {
 	committed := s.committed(cut)
 	for _, k := range s.keys {
 		k.tidy()
-		k.last = k.changed()
 	}
 	for i, p := range s.parts {
-		f.dead[i] = p.deadAt(w)
+		if f.dead[i] = event.NoTime; expire {
+			f.dead[i] = p.deadAt(w)
+		}
 		if !p.touched {
 			continue // nothing has changed
 		}
@@ -46,6 +53,11 @@ func (s *Store) Freeze(w event.Time, cut uint64) *Frozen {
 		fr.cut, fr.committed = cut, committed
 		if p.Freeze(fr); !fr.empty() {
 			f.frames[i] = fr
+		}
+		for _, t := range fr.copying {
+			for c := range t.Cols { // objects are copied several times on their way into a segment
+				s.ReserveCopies(&t.Cols[c], t.copying.slots, 3)
+			}
 		}
 	}
 	// Keys whose entries have changed must stay in memory until the cut is committed, even if they

@@ -2,6 +2,7 @@ package objstate
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -21,6 +22,7 @@ type Keys struct {
 	entries []*Entries
 	timers  []*Timers
 	beside  []Beside
+	tail    *Tail // nil: no entries have one
 	content []int // columns of values that are not times of last use
 	cursors []int // by column: the slot swept last
 	blind   bool  // see WriteOnly
@@ -28,7 +30,6 @@ type Keys struct {
 	loose   []uint32 // slots that may have no state; tidy frees them
 	leaving []uint32 // slots without state whose deletion is not committed; may contain duplicates
 	settled uint64   // the committed cut that settle has handled
-	last    int      // number of keys whose state changed between the last two barriers
 	wants   []Want   // scratch of read
 }
 
@@ -91,22 +92,32 @@ const wholeRows = 1 << 18
 func (k *Keys) begin() {
 	k.begun = true
 	// Values and entries are read the same way, because a key is in memory with all of them or
-	// none. With a memory limit nothing is read whole: only partial tables can evict.
+	// none. Once memory is short nothing is read whole: only partial tables can evict.
 	stored, rows := int64(0), int64(0)
 	for _, h := range k.parts {
 		h.touch()
 		stored += h.stored(Period{})
-		rows += h.storedRows()
+		rows += h.storedRows(Period{})
 	}
-	if k.blind || stored > k.s.whole() || rows > wholeRows || k.s.bounded() && len(k.parts) > 0 {
+	// Timers are paged only in a store that can spill, since firing them may change many keys at once.
+	pageTimers := k.s.spill != nil && slices.ContainsFunc(k.timers, func(t *Timers) bool {
+		return t.h.storedRows(Period{}) > k.s.RowBudget()
+	})
+	if k.blind || pageTimers || stored > k.s.whole() || rows > min(wholeRows, k.s.RowBudget()) ||
+		k.s.bounded() && len(k.parts) > 0 {
 		k.partial = true
+		if k.s.bounded() || rows > k.s.RowBudget() {
+			k.pageRows()
+		}
 	} else {
 		for _, h := range k.parts {
 			h.load()
 		}
 	}
 	for _, t := range k.timers {
-		t.begin()
+		if t.begin(); pageTimers {
+			t.page()
+		}
 	}
 	for _, e := range k.entries {
 		if e.timed != nil {
@@ -133,7 +144,17 @@ func (k *Keys) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []ui
 func (k *Keys) read() {
 	k.wants = k.wanted(k.wants, nil)
 	for _, h := range k.parts {
-		h.lookup(k.wants, event.NoTime)
+		if !h.p.lazy {
+			h.lookup(k.wants, event.NoTime)
+		}
+	}
+	for _, t := range k.timers {
+		if t.front != nil {
+			t.h.lookup(k.wants, event.NoTime)
+		}
+	}
+	if k.tail != nil {
+		k.tail.reset(k.missing)
 	}
 	k.filled()
 }
@@ -245,7 +266,10 @@ func (k *Keys) tidy() {
 // settle implements managed.
 func (k *Keys) settle(committed uint64) {
 	k.Table.settle(committed)
-	if committed == k.settled {
+	for _, e := range k.entries {
+		e.t.settle(committed)
+	}
+	if committed == k.settled && committed != math.MaxUint64 {
 		return
 	}
 	k.settled = committed
@@ -268,14 +292,15 @@ func (k *Keys) settle(committed uint64) {
 func (k *Keys) memory() usage {
 	u := k.usage()
 	for _, e := range k.entries {
-		u = u.add(e.t.usage())
+		u = u.add(e.usage())
 	}
 	for _, b := range k.beside {
 		n := b.Bytes()
 		u = u.add(usage{held: n, live: n})
 	}
-	if n := k.index.size(); n > 0 {
-		u.last = int64(float64(u.live) * float64(min(k.last, n)) / float64(n))
+	for _, t := range k.timers {
+		n, removed := timerBytes*int64(t.set.Len()), 4*timerBytes*int64(len(t.removed))
+		u = u.add(usage{held: n + removed, live: n + removed, busy: removed})
 	}
 	return u
 }
@@ -286,8 +311,25 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 	if n == 0 {
 		return 0
 	}
-	each := max(1, k.memory().live/int64(n))
-	return k.evict(int(bytes/each)+1, k.evictKey)
+	// Single rows go first, since their keys may be hot.
+	live := k.memory().live
+	for _, e := range k.entries {
+		slots += e.evictRows(float64(bytes) / float64(max(1, live)))
+	}
+	if k.tail != nil {
+		slots += k.tail.shrink()
+	}
+	left := k.memory().live
+	if bytes -= live - left; bytes <= 0 {
+		return slots
+	}
+	each := max(1, left/int64(n))
+	slots += k.evict(int(bytes/each)+1, k.evictKey)
+	for _, t := range k.timers {
+		t.purge()
+	}
+	k.tidy()
+	return slots
 }
 
 // evict drops a key's state from memory. The slot stays, without values, while timers refer to it.

@@ -124,7 +124,7 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 			if err := r.checkRange(off, n); err != nil {
 				return nil, err
 			}
-			if off >= from {
+			if off >= from && tail != nil {
 				return tail[off-from : off-from+n : off-from+n], nil
 			}
 			return s.o.Fetch.One(r.span(off, n))
@@ -133,6 +133,7 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
 		segs[segmentAt{r.Object, r.Offset}].Reader = seg
+		tail = nil // it may be part of a much larger read, which the reader would keep in memory
 	}
 	return nil
 }

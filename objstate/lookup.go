@@ -95,15 +95,16 @@ func (q *query) sort(wants []Want) {
 	for _, o := range q.order {
 		q.wants, q.hashes = append(q.wants, wants[uint32(o)]), append(q.hashes, uint32(o>>32))
 	}
-	for i := 1; i < len(q.wants); i++ {
-		for k := i; k > 0 && q.hashes[k] == q.hashes[k-1] && q.wants[k].before(&q.wants[k-1]); k-- {
-			q.wants[k], q.wants[k-1] = q.wants[k-1], q.wants[k]
+	for from, to := 0, 1; from < len(q.wants); from, to = to, to+1 {
+		for to < len(q.wants) && q.hashes[to] == q.hashes[from] {
+			to++
+		}
+		if to-from > 1 {
+			slices.SortFunc(q.wants[from:to], func(v, w Want) int {
+				return cmp.Or(bytes.Compare(v.Key, w.Key), bytes.Compare(v.Suffix, w.Suffix))
+			})
 		}
 	}
-}
-
-func (w *Want) before(v *Want) bool {
-	return cmp.Or(bytes.Compare(w.Key, v.Key), bytes.Compare(w.Suffix, v.Suffix)) < 0
 }
 
 // lookup answers the store's query from the part's segments.
@@ -185,7 +186,7 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 	}
 	for from := 0; from < len(q.needs); {
 		to, total := from, int64(0)
-		for to < len(q.needs) && (to == from || total+q.spans[to].N <= lookupBytes) {
+		for to < len(q.needs) && (to == from || total+q.spans[to].N <= min(lookupBytes, max(1<<20, 4*s.whole()))) {
 			total += q.spans[to].N
 			to++
 		}
@@ -257,7 +258,7 @@ func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
 		w, key := &s.query.wants[x.want], rows.Key(i)[4:]
 		p.Load(w.Hash, key[:len(w.Key)], key[len(w.Key):], rows, i)
 	}
-	return nil
+	return s.check()
 }
 
 // pick returns the wanted rows of a block, in the order of q.picks, or nil if it has none.

@@ -29,9 +29,19 @@ func (t *TimedEntries) Reserve(n int) uint64 {
 	return first
 }
 
-// Loose has f called at each barrier. It returns functions whose rows the cut writes. They are called while
-// the lane continues, so the rows must not change any more.
-func (t *TimedEntries) Loose(f func() []func() LooseRows) { t.loose = f }
+// LooseLog holds the loose rows of a complete table.
+type LooseLog interface {
+	// Freeze is called at each barrier. It returns functions whose rows the cut writes. They are called
+	// while the lane continues, so the rows must not change any more.
+	Freeze() []func() LooseRows
+	// Bytes returns the memory that the rows take.
+	Bytes() int64
+	// Drop releases all rows. It is called when the table turns partial, and reads them from segments.
+	Drop()
+}
+
+// Loose adds the rows of a log to the table.
+func (t *TimedEntries) Loose(log LooseLog) { t.loose = log }
 
 // Recall returns a loose row as one in memory, after a cut has written it, or NoSlot if it is gone. Its values
 // must be set to those written.

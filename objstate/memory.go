@@ -1,9 +1,8 @@
 package objstate
 
 import (
+	"math"
 	"sync/atomic"
-
-	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // Memory limits the state that the lanes of one worker hold in memory. It is safe for concurrent
@@ -12,6 +11,9 @@ type Memory struct {
 	limit int64
 	used  atomic.Int64
 	busy  atomic.Int64 // cannot be evicted before a cut is committed
+	live  atomic.Int64 // taken by slots in use
+
+	stores atomic.Int64 // number of stores that can spill
 }
 
 // NewMemory returns a limit in bytes for tables, indexes and filters. Uncommitted changes cannot be
@@ -28,7 +30,7 @@ func (m *Memory) Used() int64 { return m.used.Load() }
 func (m *Memory) Wants() bool { return m != nil && m.busy.Load() > m.limit/6 }
 
 // Full reports whether uncommitted changes take so much memory that sources must wait for a commit.
-func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/2 }
+func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/3 }
 
 // managed is state that can be evicted and read back. Its methods are called by the lane's
 // goroutine.
@@ -41,6 +43,8 @@ type managed interface {
 	// Shrink evicts about the given number of bytes, or fewer, and returns the number of evicted
 	// slots.
 	shrink(bytes int64) (slots int)
+	// page makes complete tables partial. Segments must hold all their changes.
+	page()
 }
 
 // usage is the memory usage of a table in bytes.
@@ -48,81 +52,88 @@ type usage struct {
 	held int64 // allocated by the table
 	live int64 // taken by slots in use
 	busy int64 // taken by slots with uncommitted changes
-	last int64 // taken by the keys that changed between the last two barriers
 }
 
 // add returns the sum.
 func (u usage) add(v usage) usage {
-	return usage{u.held + v.held, u.live + v.live, u.busy + v.busy, u.last + v.last}
+	return usage{u.held + v.held, u.live + v.live, u.busy + v.busy}
 }
-
-// share is the part of a Memory's counters that belongs to one store.
-type share struct{ used, busy int64 }
 
 // manage makes m subject to the store's memory limit.
 func (s *Store) manage(m managed) { s.managed = append(s.managed, m) }
 
-// Trim evicts slots that have not been used lately if the worker exceeds its memory limit. The lane
-// calls it between batches.
+// Trim evicts slots that have not been used lately if the worker exceeds its memory limit. The
+// operator must not hold any slot.
 func (s *Store) Trim() {
 	for _, k := range s.keys {
 		k.tidy()
 	}
 	if s.o.Committed != nil {
-		committed := s.o.Committed()
-		for _, m := range s.managed {
-			m.settle(committed)
-		}
+		s.settle(s.o.Committed())
 	}
-	if len(s.managed) == 0 || s.o.Memory == nil {
+	m := s.o.Memory
+	if len(s.managed) == 0 || m == nil {
 		return
 	}
-	// Report this store's usage first, since the limit applies to the sum of all stores.
-	all := make([]usage, len(s.managed))
-	spare := s.spare.bytes()
-	total := usage{held: s.indexBytes() + spare}
-	for i, m := range s.managed {
-		all[i] = m.memory()
-		total = total.add(all[i])
+	// Measuring visits every table, so it is skipped most of the time while memory is plentiful.
+	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.Wants() && m.limit/2-m.used.Load() > plentiful {
+		return
 	}
-	s.report(share{total.held, total.busy})
+	before := s.share.live
+	s.measure()
+	s.adapt(s.share.live - before)
 	// Spare frames are the cheapest to give up: they hold no state.
-	if spare > 0 && s.o.Memory.used.Load() > s.o.Memory.limit {
+	if m.used.Load() > m.limit && s.spare.bytes() > 0 {
 		s.spare.drop()
-		total.held -= spare
-		s.report(share{total.held, total.busy})
+		s.measure()
 	}
-	if s.o.Memory.used.Load() <= s.o.Memory.limit || total.held == 0 {
+	if m.used.Load() <= m.limit {
 		return
 	}
 	// Tables never shrink. Evicting makes room for new keys in the memory that a table has, so that
-	// it need not grow. All stores evict the same share, and so do all tables of a store.
-	//
-	// A single cut may need several times the limit, because operators that hold back changes until a barrier then read and
-	// change much state at once. The next cut probably needs the same keys. To evict them would free little, and all of
-	// them would be read back for each cut.
-	keep := float64(s.o.Memory.limit) / float64(s.o.Memory.used.Load())
-	for i, m := range s.managed {
-		least := int64(keep * headroom * float64(all[i].held))
-		if keep < cutShare {
-			least = max(least, all[i].last)
+	// it need not grow. All stores evict the same fraction, and so do all tables of a store.
+	keep := headroom * float64(m.limit) / float64(m.used.Load())
+	for _, t := range s.managed {
+		u := t.memory()
+		if drop := u.live - int64(keep*float64(u.held)); drop > u.live/64 {
+			s.stats.Evicted += int64(t.shrink(drop))
 		}
-		if drop := all[i].live - least; drop > all[i].live/64 {
-			s.stats.Evicted += int64(m.shrink(drop))
-		}
+	}
+	s.measure()
+}
+
+const (
+	// headroom is the fraction of a table's memory that is still in use after an eviction.
+	headroom = 0.9
+	// plentiful is far more memory than measureEvery batches usually add.
+	plentiful, measureEvery = 256 << 20, 8
+)
+
+func (s *Store) settle(committed uint64) {
+	for _, m := range s.managed {
+		m.settle(committed)
 	}
 }
 
-// headroom is the share of a table's memory that is still in use after an eviction.
-const headroom = 0.9
+func (s *Store) usage() usage {
+	total := usage{held: s.indexBytes() + s.spare.bytes()}
+	for _, m := range s.managed {
+		total = total.add(m.memory())
+	}
+	return total
+}
 
-// cutShare is the share of the memory in use that the limit allows, below which the keys of the last cut stay.
-const cutShare = 0.5
+// Bytes estimates the memory that the store holds.
+func (s *Store) Bytes() int64 { return s.usage().held }
 
-func (s *Store) report(now share) {
-	s.o.Memory.used.Add(now.used - s.share.used)
+// measure updates the store's part of the worker's counters.
+func (s *Store) measure() { s.report(s.usage()) }
+
+func (s *Store) report(now usage) {
+	s.o.Memory.used.Add(now.held - s.share.held)
+	s.o.Memory.live.Add(now.live - s.share.live)
 	s.o.Memory.busy.Add(now.busy - s.share.busy)
-	s.share = now
+	s.share, s.stats.Peak = now, max(s.stats.Peak, now.held)
 }
 
 // Close closes the store's open files and releases its share of the memory limit.
@@ -133,7 +144,11 @@ func (s *Store) Close() {
 		}
 	}
 	if s.o.Memory != nil {
-		s.report(share{})
+		s.report(usage{})
+	}
+	if s.spill != nil {
+		s.o.Memory.stores.Add(-1)
+		s.spill = nil
 	}
 }
 
@@ -145,9 +160,17 @@ func (o Options) filterBytes() int64 {
 	return o.Memory.limit / 16
 }
 
-// bounded reports whether there is a memory limit. If so, tables must be partial from the start, so
-// that slots can be evicted at any time.
-func (s *Store) bounded() bool { return s.o.Memory != nil }
+// bounded reports whether new tables must be partial, so that they can evict. A store that can spill
+// keeps complete tables, which are faster, until memory runs short.
+func (s *Store) bounded() bool { return s.o.Memory != nil && (s.spill == nil || s.paging) }
+
+// RowBudget returns how many rows or keys one step of work may bring into memory.
+func (s *Store) RowBudget() int64 {
+	if s.o.Memory == nil {
+		return math.MaxInt64
+	}
+	return max(256, s.o.Memory.limit/(512*max(2, s.o.Memory.stores.Load())))
+}
 
 // whole returns the size in bytes up to which a table should be read whole instead of key by key.
 // Reading that much does not delay a start noticeably.
@@ -168,7 +191,7 @@ func (s *Store) indexBytes() (n int64) {
 	return n
 }
 
-// usage returns the table's memory usage. The bytes of slots are averages over all slots.
+// usage returns the table's memory usage. The bytes of slots are averages.
 func (t *Table) usage() usage {
 	fixed, slots := t.index.bytes()
 	slots += int64(cap(t.flags)) + 4*int64(cap(t.dirty)+cap(t.marks)+cap(t.inFlight)+cap(t.missing))
@@ -177,35 +200,44 @@ func (t *Table) usage() usage {
 			slots += 4*int64(cap(c.slots)) + 8*int64(cap(c.waits))
 		}
 	}
+	// Long keys and strings belong only to the slots in use, unlike the memory of the slots themselves.
+	a := &t.keys.arena
+	data := withGarbage(a.bytes(), int64(a.used-a.waste))
 	for i := range t.Cols {
-		slots += t.Cols[i].bytes()
+		slots, data = slots+t.Cols[i].bytes(), data.add(t.Cols[i].strings())
 	}
-	n := int64(t.limit())
-	if n == 0 {
-		return usage{held: fixed + slots}
+	u := data.add(usage{held: fixed + slots})
+	if n := int64(t.size()); n > 0 {
+		each := float64(slots)/float64(t.limit()) + float64(data.live)/float64(n)
+		u.live, u.busy = fixed+int64(each*float64(n)), int64(each*float64(t.busy()))
 	}
-	each := float64(slots) / float64(n)
-	return usage{
-		held: fixed + slots,
-		live: fixed + int64(each*float64(t.size())),
-		busy: int64(each * float64(t.busy())),
+	if len(t.deleted) > 0 {
+		n := int64(len(t.deleted)) * int64(64+len(t.deleted[0].key)+len(t.deleted[0].suffix))
+		u = u.add(usage{n, n, n})
 	}
+	return u
+}
+
+// withGarbage returns the usage of memory that is compacted once half of it is garbage. Live bytes are
+// charged with the garbage that they keep on average.
+func withGarbage(held, live int64) usage { return usage{held: held, live: min(held, live+live/2)} }
+
+// bytes returns the memory of the column's slots.
+func (c *Column) bytes() int64 {
+	return 8*int64(cap(c.Ints)+cap(c.Floats)) + int64(cap(c.Bools)+cap(c.Valid)) + 16*int64(cap(c.Texts)+cap(c.objects))
 }
 
 // sampleSize is the number of strings from which the size of all strings in a column is estimated.
 const sampleSize = 64
 
-func (c *Column) bytes() int64 {
-	n := 8*int64(cap(c.Ints)+cap(c.Floats)) + int64(cap(c.Bools)+cap(c.Valid)) + 16*int64(cap(c.Texts)+cap(c.objects))
+// strings returns the memory of the column's strings and objects.
+func (c *Column) strings() usage {
 	if c.rows != nil {
-		return n + c.rows.bytes()
+		return withGarbage(c.rows.bytes(), int64(c.rows.live))
 	}
-	if id := c.Field.Type.ID(); id != arrow.STRING && id != arrow.BINARY || len(c.Texts) == 0 {
-		return n
-	}
-	step, sum := max(1, len(c.Texts)/sampleSize), 0
+	step, sum := max(1, len(c.Texts)/sampleSize), int64(0)
 	for i := 0; i < len(c.Texts); i += step {
-		sum += c.size(i)
+		sum += int64(c.size(i)) * int64(step)
 	}
-	return n + int64(sum)*int64(step)
+	return usage{held: sum, live: sum}
 }

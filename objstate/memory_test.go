@@ -64,20 +64,41 @@ func (r *memoryRun) commit() int64 {
 	return r.store.Stats().Evicted - before
 }
 
-// If a cut changes more state than the memory may hold, the state stays for the next cut. It goes when a cut did not
-// need it.
-func TestStateOfLastCutStays(t *testing.T) {
+// The limit holds after each commit, even if every cut changes far more state than fits.
+func TestCommittedStateIsEvicted(t *testing.T) {
 	const keys = 10_000
 	r := newMemoryRun(t, 100<<10)
 	for range 3 {
 		r.change(0, keys)
-		if n := r.commit(); n > 0 {
-			t.Errorf("%d of %d keys are evicted, although each cut changes all of them", n, keys)
+		if n := r.commit(); n < keys*9/10 {
+			t.Errorf("only %d of %d keys are evicted", n, keys)
 		}
 	}
-	r.change(0, keys/100)
-	if n := r.commit(); n < keys*9/10 {
-		t.Errorf("%d of %d keys are evicted after a cut that changed a hundredth of them", n, keys)
+}
+
+// Without any barrier, a store stays near its limit by spilling. Until then its tables are complete.
+func TestSpillingBoundsChanges(t *testing.T) {
+	const limit, step = 2 << 20, 500
+	r := newMemoryRun(t, limit)
+	written := 0
+	spill := func() error {
+		return r.store.FreezeEarly(event.NoTime, 1).Encode(func(_ []byte, m Meta) error {
+			written += m.Info.Rows
+			return nil
+		})
+	}
+	r.store.SpillWith(spill)
+	for i := range 200 {
+		r.change(i*step, (i+1)*step)
+		if err := r.store.Relieve(); err != nil {
+			t.Fatal(err)
+		}
+		if n := r.store.Bytes(); n > limit*3/2 || r.keys.Whole() != (written == 0) {
+			t.Fatalf("step %d: %d bytes in memory, %d rows spilled, complete: %t", i, n, written, r.keys.Whole())
+		}
+	}
+	if err := spill(); err != nil || written != 2*200*step {
+		t.Errorf("%d rows were written, want %d: %v", written, 2*200*step, err)
 	}
 }
 

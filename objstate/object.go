@@ -65,3 +65,20 @@ func OneSlot(f arrow.Field) Column {
 	c.extend(1, 1)
 	return c
 }
+
+// ReserveCopies is called before the objects in some slots are copied n times. If they are large and
+// the process has no memory for that, it panics with a *StorageError.
+func (s *Store) ReserveCopies(c *Column, slots []uint32, n int64) {
+	if len(c.objects) == 0 || s.o.Reserve == nil {
+		return
+	}
+	large := int64(0)
+	for _, slot := range slots {
+		if size := c.size(int(slot)); size > 1<<20 {
+			large += int64(size)
+		}
+	}
+	if err := s.reserve(n * large); err != nil {
+		panic(&StorageError{s.parts[0].Name, err})
+	}
+}

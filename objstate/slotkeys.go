@@ -216,11 +216,12 @@ func (k *slotKeys) repack() {
 	k.arena = a
 }
 
+// bytes returns the memory of the cells, without the arena.
 func (k *slotKeys) bytes() (n int64) {
 	for i := range k.cells {
 		n += int64(len(k.cells[i])) + 8*int64(len(k.hashes[i]))
 	}
-	return n + k.arena.bytes()
+	return n
 }
 
 // reset removes all slots but keeps their memory.

@@ -37,6 +37,8 @@ func cutOf(t *testing.T, s *Store, p *plain, cut uint64, keys int) {
 	}
 }
 
+func (managedTable) page() {}
+
 // TestSpareFrames checks that the memory of a cut's frames counts as used, serves the next cut, and
 // is released when memory is short or a cut needs little of it.
 func TestSpareFrames(t *testing.T) {

@@ -55,6 +55,8 @@ type Options struct {
 	// fetched many at a time.
 	Open   func(object string) (objstore.ObjectReader, error)
 	Memory *Memory // nil: no limit
+	// Reserve fails if the process has no memory for so many more bytes, which may be 0. May be nil.
+	Reserve func(bytes int64) error
 }
 
 // Snapshot is the state's references in one root.
@@ -104,12 +106,13 @@ type Store struct {
 	managed []managed
 	keys    []*Keys
 	numbers []int32 // 0, 1, 2 and so on
-	share   share
+	share   usage   // as last added to the counters of Options.Memory
 	query   query
 	spare   spareFrames
 	before  []func() // called by Freeze
 	files   int      // number of open files
 	stats   Stats
+	pressure
 }
 
 // Stats counts a store's reads from segments.
@@ -117,6 +120,8 @@ type Stats struct {
 	Lookups int64 // keys that were not in memory, counted for each part
 	Blocks  int64 // blocks read for lookups
 	Evicted int64 // slots evicted from memory
+	Spills  int64 // times that changes were written ahead of a barrier
+	Peak    int64 // most bytes measured under a memory limit
 }
 
 // Stats returns the counts since the store was created.
@@ -126,6 +131,7 @@ func (s *Store) Stats() Stats { return s.stats }
 type part struct {
 	Spec
 	Part
+	lazy    bool       // its rows are not read together with their key
 	touched bool       // in use: changes are frozen
 	live    [][]Period // live periods by range; owned by the encoding goroutine
 	version any        // root that levels are of
@@ -251,11 +257,11 @@ func (h handle) stored(b Period) (n int64) {
 	return n
 }
 
-// storedRows returns the number of rows in the part's segments.
-func (h handle) storedRows() (n int64) {
+// storedRows returns the number of rows in a period's segments, or in all if b is zero.
+func (h handle) storedRows(b Period) (n int64) {
 	seen := map[segmentAt]bool{}
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if at := (segmentAt{r.Object, r.Offset}); !seen[at] {
+		if at := (segmentAt{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
 			seen[at] = true
 			n += r.Rows
 		}
@@ -343,5 +349,5 @@ func (s *Store) apply(p *part, rows *segment.Rows, dead event.Time) error {
 		}
 		p.Load(rowkey.HashOf(k[:n]), k[:n], k[n:], rows, i)
 	}
-	return nil
+	return s.check()
 }

@@ -92,6 +92,13 @@ func TestBornAndDeadWritesNothing(t *testing.T) {
 	}
 }
 
+// expiredLog has one batch of loose rows, which have all expired.
+type expiredLog struct{ LooseLog }
+
+func (expiredLog) Freeze() []func() LooseRows {
+	return []func() LooseRows{func() LooseRows { return LooseRows{Release: func() {}} }}
+}
+
 // TestExpiredLooseRowsWriteNothing checks a cut whose only changes are loose rows that have all expired.
 func TestExpiredLooseRowsWriteNothing(t *testing.T) {
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: event.NoTime, Memory: NewMemory(0),
@@ -100,9 +107,7 @@ func TestExpiredLooseRowsWriteNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := s.Keys().TimedEntries(Spec{Name: "rows", Schema: schema}, 1, 0)
-	rows.Loose(func() []func() LooseRows {
-		return []func() LooseRows{func() LooseRows { return LooseRows{Release: func() {}} }}
-	})
+	rows.Loose(expiredLog{})
 	rows.h.touch()
 	written := func([]byte, Meta) error { return errors.New("a segment was written") }
 	if err := s.Freeze(5, 1).Encode(written); err != nil {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -16,17 +15,16 @@ import (
 // allowed lateness. Rows that are gone are never deleted one by one.
 type TimedEntries struct {
 	*Entries
-	h        handle
 	lateness event.Time
 	passed   event.Time // rows up to this time have been due
 	// reached is above the times of all stored rows that are known to events. A stored row at or
 	// after it is found when the watermark reaches its period.
 	reached event.Time
 	events  *timers.Set
-	times   []event.Time              // by row
-	behind  []uint32                  // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
-	loose   func() []func() LooseRows // nil: there are none
-	suffix  []byte                    // scratch of Put
+	times   []event.Time // by row
+	behind  []uint32     // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
+	loose   LooseLog     // nil: there are none
+	suffix  []byte       // scratch of Put
 	ahead   rowsAhead
 }
 
@@ -45,7 +43,6 @@ func (k *Keys) TimedEntries(spec Spec, width, lateness event.Time) *TimedEntries
 	spec.Before = func(low event.Time) event.Time { return GoneAt(low, lateness) + 1 }
 	t.Entries = k.Entries(spec)
 	t.Entries.timed = t
-	t.h = k.parts[len(k.parts)-1]
 	return t
 }
 
@@ -177,13 +174,8 @@ func (t *TimedEntries) catchUp() {
 
 func (t *TimedEntries) isGone(at event.Time) bool { return at <= GoneAt(t.passed, t.lateness) }
 
-// Advance raises the watermark. It calls due for each row whose time the watermark has reached, in
-// order of time, and drops the rows that are gone. due may change the rows of its key.
-func (t *TimedEntries) Advance(low event.Time, due func(slot, row uint32) error) error {
-	if !t.k.begun {
-		t.k.begin()
-	}
-	t.reach(low)
+// fire handles the events up to a watermark, in order of time.
+func (t *TimedEntries) fire(low event.Time, due func(slot, row uint32) error) error {
 	until := low // the set's times are exclusive
 	if low != event.EndOfTime {
 		until++
@@ -224,6 +216,9 @@ func (t *TimedEntries) Advance(low event.Time, due func(slot, row uint32) error)
 
 // drop drops a row that is gone, and has no events.
 func (t *TimedEntries) drop(row uint32) {
+	if row == t.last {
+		t.last = NoSlot
+	}
 	t.detach(row, slotOf(t.t.Key(row)))
 	t.t.drop(row)
 }
@@ -231,30 +226,6 @@ func (t *TimedEntries) drop(row uint32) {
 // end returns the time at which a row of time at is gone.
 func (t *TimedEntries) end(at event.Time) event.Time {
 	return min(at, event.EndOfTime-t.lateness) + t.lateness
-}
-
-// reach finds the stored rows of the periods that a watermark reaches. Of keys that are not in
-// memory it notes the times only, because the rows may be too many to keep.
-func (t *TimedEntries) reach(low event.Time) {
-	if t.reached > low {
-		return
-	}
-	from := t.reached
-	t.reached = min(low, event.EndOfTime-1) + 1
-	for _, c := range clusters(t.h.periods()) {
-		if c.Lo > low || c.Hi <= from {
-			continue
-		}
-		t.reached = max(t.reached, c.Hi)
-		for _, b := range c.Periods {
-			_ = t.h.scan(b.Lo, func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
-				if at := SuffixTime(suffix); at >= from && at > t.passed {
-					t.note(hash, key, at)
-				}
-				return nil // scan fails only if this function does
-			})
-		}
-	}
 }
 
 // note schedules the reading of a key that has a row at a time, unless the key is in memory.

@@ -18,6 +18,12 @@ type Timers struct {
 	stored  []cluster             // not read yet, ascending
 	ahead   map[timers.Timer]bool // while a cluster is read: timers set in it before, and whether a cut has them
 	removed []removedTimer        // timers whose stored rows the next cut deletes
+
+	front   *frontier  // nil: timers stay in memory once they are read
+	passed  event.Time // earlier timers of event time have fired
+	firing  bool       // the last call of pop has returned a timer
+	version any        // of the references from which periods is
+	periods []Period
 }
 
 // removedTimer is a timer with its key, whose slot may be freed before the next cut.
@@ -48,6 +54,7 @@ func (k *Keys) Timers(name string, wall bool) *Timers {
 		spec.Before = func(low event.Time) event.Time { return low }
 	}
 	t.h = k.s.register(spec, (*timerRows)(t))
+	t.passed = t.h.dead()
 	k.timers = append(k.timers, t)
 	return t
 }
@@ -68,6 +75,7 @@ func (t *Timers) Set(x timers.Timer) bool {
 	if !t.set.Add(x) {
 		return false
 	}
+	t.pin(x)
 	t.k.hold(x.Slot)
 	return true
 }
@@ -87,7 +95,7 @@ func (t *Timers) remove(x timers.Timer) bool {
 	if !was {
 		return false
 	}
-	if inStore {
+	if t.pin(x); inStore {
 		t.removed = append(t.removed, t.remembered(x))
 	}
 	t.k.release(x.Slot)
@@ -106,8 +114,8 @@ func (t *Timers) Undo(x timers.Timer) {
 func (t *Timers) Next() (at event.Time, ok bool) {
 	t.begin()
 	at, ok = t.set.Next()
-	if len(t.stored) > 0 && (!ok || t.stored[0].Lo < at) {
-		return t.stored[0].Lo, true
+	if first, some := t.unread(); some && (!ok || first < at) {
+		return first, true
 	}
 	return at, ok
 }
@@ -134,11 +142,17 @@ func (t *Timers) pop(now event.Time) (x timers.Timer, ok bool) {
 	for len(t.stored) > 0 && t.stored[0].Lo <= now {
 		t.open(0)
 	}
+	if t.front != nil {
+		t.advance(now)
+	}
 	x, inStore, ok := t.set.Pop(now)
-	if !ok {
+	if t.firing = ok; !ok {
+		if !t.wall {
+			t.passed = max(t.passed, now)
+		}
 		return x, false
 	}
-	if inStore && t.wall {
+	if (t.pin(x) || t.wall) && inStore {
 		t.removed = append(t.removed, t.remembered(x))
 	}
 	t.k.release(x.Slot)
@@ -222,6 +236,9 @@ func (r *timerRows) Freeze(f *Frame) {
 func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
 	x := timers.Timer{At: SuffixTime(suffix), ID: suffix[8]}
 	deleted := rows.Ops[i] == segment.Delete
+	if r.front != nil && r.front.covers(x.At, hash) {
+		return
+	}
 	if len(r.ahead) > 0 {
 		x.Slot = r.k.lookup(hash, key)
 		if cut, ok := r.ahead[x]; ok { // set since, so the row only decides whether the next cut must write the timer
@@ -242,8 +259,13 @@ func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 		return
 	}
 	x.Slot, _ = r.k.addHollow(hash, key)
-	if !r.set.Has(x) {
-		r.k.hold(x.Slot)
+	(*Timers)(r).load(x)
+}
+
+// load sets a timer that has been read from segments.
+func (t *Timers) load(x timers.Timer) {
+	if !t.set.Has(x) {
+		t.k.hold(x.Slot)
 	}
-	r.set.Load(x)
+	t.set.Load(x)
 }

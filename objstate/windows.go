@@ -165,11 +165,12 @@ func (w *Windows) openStored(c *storedWindows) {
 		return
 	}
 	c.opened = true
-	total := int64(0)
+	total, rows := int64(0), int64(0)
 	for _, b := range c.Periods {
 		total += w.h.stored(b)
+		rows += w.h.storedRows(b)
 	}
-	if c.partial = total > w.s.whole() || w.s.bounded(); c.partial {
+	if c.partial = total > w.s.whole() || rows > w.s.RowBudget() || w.s.bounded(); c.partial {
 		c.ends = w.endsOf(c)
 		return
 	}

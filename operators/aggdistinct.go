@@ -104,6 +104,8 @@ func (d *distinctValues) schema() segment.Schema {
 func (d *distinctValues) open(e *objstate.Entries) {
 	if d.values = e; d.sets != nil {
 		d.sets.runs = e
+	} else {
+		e.Sparse()
 	}
 }
 
@@ -141,6 +143,9 @@ func (d *distinctValues) update(g *aggregates, cols []objstate.Column, rows []in
 			d.change(slots[f.k], rows[f.k], f.flags)
 		}
 	case d.changelog:
+		if d.values.ReadsRows() { // all together, instead of one by one
+			d.at = d.values.EnsureAll(slots, d.codes, rows, d.at)
+		}
 		for k, slot := range slots {
 			d.change(slot, rows[k], d.count(slot, rows[k]))
 		}

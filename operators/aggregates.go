@@ -23,6 +23,7 @@ type aggregates struct {
 	under      []*condition       // by aggregate; nil: it counts all rows
 	values     []*distinctValues  // of running aggregates with distinct
 	texts      bool               // some aggregates read a column of text
+	store      *objstate.Store    // for its memory limit; may be nil
 }
 
 // takesDictionaries reports whether the columns of text that no aggregate reads may be dictionaries.
@@ -244,6 +245,9 @@ func (g *aggregates) split(n int, cols []objstate.Column, i, j uint32) {
 	}
 }
 
+// listCopies is about how often a collected list is copied on its way into a batch.
+const listCopies = 8
+
 // emit appends the results of slots to the output, from column col on.
 func (g *aggregates) emit(cols []objstate.Column, slots []uint32, out *batch.Builder, col int) {
 	for k, a := range g.all {
@@ -252,6 +256,9 @@ func (g *aggregates) emit(cols []objstate.Column, slots []uint32, out *batch.Bui
 		case *countAgg: // the most common aggregate
 			a.emitAll(acc, slots, out, col+k)
 		case *objectAgg:
+			if _, list := a.f.(*collect); list && g.store != nil {
+				g.store.ReserveCopies(&acc[0], slots, listCopies)
+			}
 			a.emitAll(acc, slots, out, col+k)
 		default:
 			for _, slot := range slots {

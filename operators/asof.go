@@ -171,7 +171,7 @@ func (a *asOf) Latest() event.Time { return a.reached }
 func (a *asOf) Watermark(low event.Time, out Collector) error {
 	a.low = low
 	left, right := &a.inputs[0], &a.inputs[1]
-	err := left.timed.Advance(low, func(slot, e uint32) error {
+	err := left.timed.AdvanceHolding(low, func(slot, e uint32) error {
 		a.one[0] = e
 		left.appendTo(a.due.columns, 0, left.entries.Cols, a.one[:])
 		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
@@ -180,7 +180,7 @@ func (a *asOf) Watermark(low event.Time, out Collector) error {
 			return a.match(out)
 		}
 		return nil
-	})
+	}, func() error { return a.match(out) })
 	if err == nil {
 		err = a.match(out)
 	}

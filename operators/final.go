@@ -27,6 +27,7 @@ func newFinal(n *Node, lane Lane) *final {
 	f := &final{keys: lane.Store.Keys(), out: newSignedRows(n.Out), low: lane.Store.Watermark()}
 	rows := newPackedRows(n.In[0].Columns.Fields(), 1)
 	f.due = f.keys.TimedEntries(rows.spec(n.Spec.Name, copiesColumn), 1, 0)
+	f.due.Sparse()
 	f.rows = newRowSet(rows, f.due.Entries, -1, objstate.TimeSuffix(lastDue))
 	f.ended = f.low == event.EndOfTime
 	return f
@@ -42,6 +43,9 @@ func (f *final) Batch(_ int, b *batch.Batch, out Collector) error {
 	f.slots = f.keys.Slots(b.Hashes, b.Keys, b.Sel, f.slots)
 	f.rows.bindRows(b)
 	f.hashes = f.rows.hashes(f.sel, f.hashes)
+	if f.due.ReadsRows() {
+		f.rows.prefetch(f.slots, f.sel, f.hashes, b.Signs)
+	}
 	for k, row := range f.sel {
 		slot, sign := f.slots[k], int64(1)
 		if b.Signs != nil {
@@ -66,6 +70,9 @@ func (f *final) Watermark(low event.Time, _ Collector) error {
 	f.low = low
 	return nil
 }
+
+// FlushEarly implements EarlyFlusher. All changes are in the state.
+func (f *final) FlushEarly(Collector) error { return nil }
 
 // FlushSome implements Flusher.
 func (f *final) FlushSome(Collector) (more bool, err error) { return false, nil }

@@ -22,3 +22,11 @@ func (n together) most() int { return max(1, int(n)) }
 func (n *together) built(results, text int) {
 	*n = together(min(2*n.most(), emitTogether, batch.MaxBytes*max(1, results)/max(1, text)))
 }
+
+// widthEvery is how often a join or lookup estimates the size of the pairs that it has collected.
+const widthEvery = 64
+
+// fullOfPairs reports whether n pairs fill a batch. Each joins a row of b to a row of the given bytes.
+func fullOfPairs(n int, b *batch.Batch, other int64) bool {
+	return n >= emitRows || int64(n)*(b.Bytes()/int64(b.N)+other) >= 4*batch.MaxBytes
+}

@@ -166,7 +166,7 @@ func (j *join) take(in int, b *batch.Batch, out Collector) error {
 			j.tries = append(j.tries, pair{})
 			p := &j.tries[len(j.tries)-1] // filled in place, as in see
 			p.visit, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
-			if len(j.tries) >= emitRows {
+			if n := len(j.tries); n%widthEvery == 0 && fullOfPairs(n, b, other.width(e)) {
 				if err := j.meet(out); err != nil {
 					return err
 				}
@@ -346,6 +346,16 @@ func (s *joinState) timeOf(e uint32) event.Time {
 		return event.Time(s.table.Cols[s.time].Ints[e])
 	}
 	return s.expires.Time(e) - 1 - s.expiry.after
+}
+
+// width returns the bytes of the strings in a stored row.
+func (s *joinState) width(e uint32) (n int64) {
+	for i := range s.table.Cols {
+		if strings := s.table.Cols[i].Texts; strings != nil {
+			n += int64(len(strings[e]))
+		}
+	}
+	return n
 }
 
 // bind sets the batch whose rows are stored.

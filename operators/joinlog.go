@@ -53,7 +53,7 @@ func newJoinLog(j *join, i int) *joinLog {
 		return nil
 	}
 	l := &joinLog{s: s, after: s.expiry.after, low: j.low, patient: s.once}
-	s.expires.Loose(l.freeze)
+	s.expires.Loose(l)
 	return l
 }
 
@@ -191,8 +191,19 @@ func (l *joinLog) drop(done func(*loggedBatch) bool) {
 	})
 }
 
-// freeze returns the rows that no cut has written yet.
-func (l *joinLog) freeze() (out []func() objstate.LooseRows) {
+// Drop implements objstate.LooseLog.
+func (l *joinLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
+
+// Bytes implements objstate.LooseLog. It allows for the entries that the rows may become at any time.
+func (l *joinLog) Bytes() (n int64) {
+	for _, x := range l.batches {
+		n += x.Bytes() + int64(len(x.Keys.Bytes)) + 128*int64(len(x.rows))
+	}
+	return n
+}
+
+// Freeze implements objstate.LooseLog. It returns the rows that no cut has written yet.
+func (l *joinLog) Freeze() (out []func() objstate.LooseRows) {
 	for _, x := range l.batches {
 		if x.written {
 			continue

@@ -207,6 +207,9 @@ func (l *keepLast) Watermark(low event.Time, out Collector) error {
 	return l.out.flush(out)
 }
 
+// FlushEarly implements EarlyFlusher.
+func (l *keepLast) FlushEarly(out Collector) error { return l.Flush(out) }
+
 // FlushSome implements Flusher.
 func (l *keepLast) FlushSome(out Collector) (more bool, err error) {
 	return l.held.prepare(func(r *runsRound) error { return l.emitRound(r, out) })

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // The kind of change that replaces a row, beside opInsert and opDelete.
@@ -34,10 +35,14 @@ type keyChanges struct {
 	sums  []uint64
 	slots []uint32
 	order []uint32
+
+	store *objstate.Store // only for its memory limit
+	bytes int64           // of the changes in memory
+	file  *changeFile     // nil: all changes are in memory
 }
 
-func newKeyChanges(n *Node) *keyChanges {
-	c := &keyChanges{name: n.In[0].From, key: n.Spec.Changes.Key, out: newSignedRows(n.Out)}
+func newKeyChanges(n *Node, store *objstate.Store) *keyChanges {
+	c := &keyChanges{name: n.In[0].From, key: n.Spec.Changes.Key, out: newSignedRows(n.Out), store: store}
 	c.rows = newStoredRows(n.In[0].Columns.Fields(), 0)
 	c.held = newSavedRows(c.rows.schema())
 	c.keys.Offsets = []int32{0}
@@ -59,19 +64,44 @@ func (c *keyChanges) Batch(_ int, b *batch.Batch, _ Collector) error {
 			sign = b.Signs[row]
 		}
 		c.slots = append(c.slots, uint32(from+k))
-		c.signs, c.hash, c.of = append(c.signs, sign), append(c.hash, c.sums[k]), append(c.of, b.Hashes[row])
-		c.keys.Bytes = append(c.keys.Bytes, b.Keys.At(int(row))...)
-		c.keys.Offsets = append(c.keys.Offsets, int32(len(c.keys.Bytes)))
+		c.note(sign, c.sums[k], b.Hashes[row], b.Keys.At(int(row)))
 	}
 	c.rows.put(c.held.cols, c.sel, c.slots)
+	const usualRow, minSpill = 192, 1 << 20
+	if c.bytes += b.Bytes(); c.store != nil && c.bytes > minSpill && c.bytes/usualRow > c.store.RowBudget() {
+		return c.spill()
+	}
 	return nil
 }
+
+// note adds a change, without its row.
+func (c *keyChanges) note(sign int8, rowHash, keyHash uint64, key []byte) {
+	c.signs, c.hash, c.of = append(c.signs, sign), append(c.hash, rowHash), append(c.of, keyHash)
+	c.keys.Bytes = append(c.keys.Bytes, key...)
+	c.keys.Offsets = append(c.keys.Offsets, int32(len(c.keys.Bytes)))
+	c.bytes += int64(48 + len(key))
+}
+
+// Buffered implements Buffering.
+func (c *keyChanges) Buffered() int64 { return c.bytes }
 
 // FlushSome implements Flusher. A key has one change for each checkpoint, so all changes wait for the barrier.
 func (c *keyChanges) FlushSome(Collector) (more bool, err error) { return false, nil }
 
 // Flush implements Flusher.
 func (c *keyChanges) Flush(out Collector) error {
+	emit := c.emitHeld
+	if c.file != nil {
+		emit = c.emitSpilled
+	}
+	if err := emit(out); err != nil {
+		return err
+	}
+	return c.out.flush(out)
+}
+
+// emitHeld emits the net changes of the keys in memory, and removes them.
+func (c *keyChanges) emitHeld(out Collector) error {
 	c.order = c.order[:0]
 	for i := range c.signs {
 		c.order = append(c.order, uint32(i))
@@ -86,10 +116,16 @@ func (c *keyChanges) Flush(out Collector) error {
 			return err
 		}
 	}
+	c.reset()
+	return nil
+}
+
+// reset removes all changes from memory.
+func (c *keyChanges) reset() {
 	c.held.reset()
 	c.signs, c.hash, c.of = c.signs[:0], c.hash[:0], c.of[:0]
 	c.keys = rowkey.Column{Offsets: c.keys.Offsets[:1], Bytes: c.keys.Bytes[:0]}
-	return c.out.flush(out)
+	c.bytes = 0
 }
 
 func (c *keyChanges) compareKeys(a, b uint32) int {

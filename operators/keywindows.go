@@ -47,6 +47,7 @@ func newKeyWindow(cfg WindowConfig, lane Lane, clock bool) (keyWindow, error) {
 		part = clockTimers
 	}
 	w.ends = w.keys.Timers(cfg.Name+"."+part, clock)
+	aggs.store = lane.Store
 	w.results, err = newWindowResults(cfg, aggs)
 	return w, err
 }
@@ -84,7 +85,12 @@ func (w *keyWindow) end(slot uint32, out Collector) error {
 
 // due ends the windows whose timers are due before now.
 func (w *keyWindow) due(now event.Time, out Collector) error {
-	for {
+	for n := 1; ; n++ {
+		if n%relieveEvery == 0 {
+			if err := w.keys.Relieve(); err != nil {
+				return err
+			}
+		}
 		x, ok := w.ends.Pop(now)
 		if !ok {
 			return w.results.flush(out)

@@ -32,9 +32,9 @@ func (changesKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 }
 
 // Open implements Kind.
-func (changesKind) Open(n *Node, _ Lane) (Operator, error) {
+func (changesKind) Open(n *Node, lane Lane) (Operator, error) {
 	if n.Spec.Changes.Key != nil {
-		return newKeyChanges(n), nil
+		return newKeyChanges(n, lane.Store), nil
 	}
 	return newChanges(n.In[0].Columns, n.Out.Columns), nil
 }

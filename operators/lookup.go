@@ -129,10 +129,11 @@ func (l *lookup) Batch(_ int, b *batch.Batch, out Collector) error {
 	}
 	defer table.release()
 	l.rows, l.found = l.rows[:0], l.found[:0]
+	width := batch.Bytes(table.cols) / int64(len(table.next)+1)
 	for _, i := range l.asks {
 		for r := l.heads[i]; r != noRow; r = table.next[r] {
 			l.rows, l.found = append(l.rows, i), append(l.found, r)
-			if len(l.rows) >= emitRows {
+			if n := len(l.rows); n%widthEvery == 0 && fullOfPairs(n, b, width) {
 				if err := l.emit(b, table, true, out); err != nil {
 					return err
 				}

@@ -39,6 +39,19 @@ type Flusher interface {
 	FlushSome(out Collector) (more bool, err error)
 }
 
+// EarlyFlusher is a Flusher whose state may spill between two barriers.
+type EarlyFlusher interface {
+	// FlushEarly emits the changes that refer to slots of the state, which may be evicted afterwards.
+	// Operators upstream may still hold changes back.
+	FlushEarly(out Collector) error
+}
+
+// Buffering is implemented by operators that may hold much memory outside of their state.
+type Buffering interface {
+	// Buffered estimates these bytes, for the message of a job that runs out of memory.
+	Buffered() int64
+}
+
 // EmitsBareRows is implemented by operators that can leave out the event times and keys of the rows that they emit.
 type EmitsBareRows interface {
 	// EmitBareRows is called once, before the first batch, if no reader of the output needs them.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -22,8 +23,10 @@ type over struct {
 	before  int        // number of rows before the current one; 0: any number
 	within  event.Time // how much earlier they may be; 0: any time
 	aggs    *aggregates
-	columns *arrow.Schema // of the input
-	acc     *savedRows    // accumulators by result
+	columns *arrow.Schema       // of the input
+	acc     *savedRows          // accumulators by result
+	tail    *objstate.Tail      // nil: a frame may reach back to the first row
+	earlier map[uint32][]uint32 // by changed key: rows before its old list that were loaded since
 
 	frames  []frame
 	members []uint32 // the entries of all frames
@@ -54,21 +57,62 @@ func newOver(n *Node, lane Lane) (Operator, error) {
 		before:  spec.Rows,
 		within:  event.Time(spec.Range.Microseconds()),
 		aggs:    aggs,
+		earlier: map[uint32][]uint32{},
 		columns: in.Columns,
 		acc:     newSavedRows(aggs.schema),
 	}
 	o.retracts = true // no row ever leaves the result of its own accord
+	if o.before > 0 || o.within > 0 {
+		o.tail = o.rows.entries.Tail(objstate.TailSpec{
+			Rank:       func(entry uint32) int64 { return o.order.lead(o.row(entry)) },
+			Rows:       o.before,
+			Span:       int64(o.within),
+			AppendOnly: !in.Changelog,
+		})
+	}
 	return o, nil
+}
+
+// loadFrames reads the rows of all frames that b may change, if keys have only their last rows in
+// memory.
+func (o *over) loadFrames(b *batch.Batch) {
+	if o.tail == nil || !o.tail.Active() {
+		return
+	}
+	o.sel = selected(b, o.sel)
+	o.slots = o.keys.Slots(b.Hashes, b.Keys, b.Sel, o.slots)
+	o.rows.bindRows(b)
+	o.order.bind(b, o.sel)
+	// A key with pending changes has an old list, which must get the earlier rows too. Otherwise they
+	// would look like inserts.
+	pending := map[uint32]int{} // by slot: number of rows before loading
+	for _, slot := range o.tail.Want(o.slots, o.order.leads) {
+		if o.keys.Known(slot) && o.state[slot].round >= o.held.oldest {
+			o.now = o.result(slot, o.now[:0])
+			pending[slot] = len(o.now)
+		}
+	}
+	o.tail.Load()
+	for slot, had := range pending {
+		round := o.state[slot].round
+		o.recall(slot)
+		o.state[slot].round, o.now = round, o.result(slot, o.now[:0])
+		o.earlier[slot] = slices.Concat(o.now[:len(o.now)-had], o.earlier[slot])
+	}
 }
 
 // Batch implements Operator.
 func (o *over) Batch(_ int, b *batch.Batch, out Collector) error {
+	o.loadFrames(b)
 	if err := o.take(b, out); err != nil || !o.isFull() {
 		return err
 	}
 	_, err := o.held.flushSome(func(r *topRound) error { return o.emitRound(r, out) })
 	return err
 }
+
+// FlushEarly implements EarlyFlusher.
+func (o *over) FlushEarly(out Collector) error { return o.Flush(out) }
 
 // FlushSome implements Flusher.
 func (o *over) FlushSome(out Collector) (more bool, err error) {
@@ -88,12 +132,19 @@ func (o *over) emitRound(r *topRound, out Collector) error {
 	from := 0
 	for k, slot := range r.changed {
 		o.now = o.result(slot, o.now[:0])
-		o.compareFrames(slot, r.old[from:r.ends[k]], o.now)
+		old := r.old[from:r.ends[k]]
 		from = r.ends[k]
-		if len(o.members) >= flushRows {
-			if err := o.emitFrames(out); err != nil {
-				return err
-			}
+		if rows, ok := o.earlier[slot]; ok {
+			old = append(rows, old...)
+			delete(o.earlier, slot)
+		}
+		same := o.unchanged(old, o.now)
+		// The retractions of a key come before its inserts.
+		if err := o.addFrames(-1, slot, old, o.now, same, out); err != nil {
+			return err
+		}
+		if err := o.addFrames(1, slot, o.now, old, same, out); err != nil {
+			return err
 		}
 	}
 	if err := o.emitFrames(out); err != nil {
@@ -103,50 +154,39 @@ func (o *over) emitRound(r *topRound, out Collector) error {
 	return nil
 }
 
-// compareFrames finds the results that only the old or only the new rows of a key have. Both lists are in
-// order.
-func (o *over) compareFrames(slot uint32, old, now []uint32) {
-	same := 0
+// unchanged returns the number of leading rows whose frames are the same in two ordered lists.
+func (o *over) unchanged(old, now []uint32) (same int) {
 	for same < min(len(old), len(now)) && old[same] == now[same] {
 		same++
 	}
-	same = min(o.firstPeer(old, same), o.firstPeer(now, same))
-	added := len(o.frames)
-	a, b := o.start(old, 0, same), o.start(now, 0, same)
-	for i, j := same, same; i < len(old) || j < len(now); {
-		d := 0
-		switch {
-		case i == len(old):
-			d = 1
-		case j == len(now):
-			d = -1
-		case old[i] != now[j]:
-			d = o.order.compare(o.row(old[i]), o.row(now[j]))
-		}
-		if d <= 0 {
-			a = o.start(old, a, i)
-		}
-		if d >= 0 {
-			b = o.start(now, b, j)
-		}
-		endOld, endNow := o.end(old, i), o.end(now, j)
-		if d != 0 || !slices.Equal(old[a:endOld], now[b:endNow]) {
-			if d <= 0 {
-				o.addFrame(-1, slot, old[i], old[a:endOld])
-			}
-			if d >= 0 {
-				o.addFrame(1, slot, now[j], now[b:endNow])
-			}
-		}
-		if d <= 0 {
-			i++
-		}
-		if d >= 0 {
+	return min(o.firstPeer(old, same), o.firstPeer(now, same))
+}
+
+// addFrames adds the results of a key's list that the other list lacks, from position same on. One key
+// may have any number of them, so they are emitted along the way.
+func (o *over) addFrames(sign int8, slot uint32, list, other []uint32, same int, out Collector) error {
+	a, b := 0, 0
+	for i, j := same, same; i < len(list); i++ {
+		for j < len(other) && other[j] != list[i] && o.order.compare(o.row(other[j]), o.row(list[i])) < 0 {
 			j++
 		}
+		a = o.start(list, a, i)
+		members := list[a:o.end(list, i)]
+		if j < len(other) && (other[j] == list[i] || o.order.compare(o.row(other[j]), o.row(list[i])) == 0) {
+			b = o.start(other, b, j)
+			if j++; slices.Equal(members, other[b:o.end(other, j-1)]) {
+				continue
+			}
+		}
+		// Frames overlap, so long frames are worth aggregating together.
+		o.addFrame(sign, slot, list[i], members)
+		if len(o.members) >= max(flushRows, min(16*len(members), 1<<18)) {
+			if err := o.emitFrames(out); err != nil {
+				return err
+			}
+		}
 	}
-	// The retractions of a key come before its inserts.
-	slices.SortStableFunc(o.frames[added:], func(a, b frame) int { return int(a.sign) - int(b.sign) })
+	return nil
 }
 
 // start returns the first member of the frame of row i. It is not before from, where that of an earlier row

@@ -26,6 +26,7 @@ type panes struct {
 	keys    paneKeys
 	sel     selection
 	slots   []uint32
+	budget  func() int64 // most rows that settle may add to the state at once
 }
 
 // maxPaneAdditions is the number of additions that a barrier may need. Panes are added to their windows before
@@ -35,8 +36,8 @@ const maxPaneAdditions = 1 << 18
 // maxPaneRows limits the memory of pane.row, to 16 MB.
 const maxPaneRows = 4 << 20
 
-func newPanes(w *window) *panes {
-	p := &panes{w: w, able: w.slide > 1 && w.slide < w.size, exact: event.NoTime}
+func newPanes(w *window, store *objstate.Store) *panes {
+	p := &panes{w: w, able: w.slide > 1 && w.slide < w.size, exact: event.NoTime, budget: store.RowBudget}
 	for _, a := range w.aggs.all {
 		_, ok := a.(unorderedAggregate)
 		p.able = p.able && ok
@@ -100,7 +101,8 @@ func (p *panes) end(targets []target) {
 	for _, x := range p.all {
 		keys += len(x.slots)
 	}
-	if len(p.all) > maxPanes || int64(keys)*(p.w.size/p.w.slide) > maxPaneAdditions || p.able && len(p.all)*p.keys.t.Limit() > maxPaneRows {
+	if len(p.all) > maxPanes || int64(keys)*(p.w.size/p.w.slide) > min(maxPaneAdditions, p.budget()) ||
+		p.able && len(p.all)*p.keys.t.Limit() > maxPaneRows {
 		p.settle()
 	}
 	if p.able && !p.wait {

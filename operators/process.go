@@ -281,8 +281,10 @@ func (p *process) Watermark(w event.Time, out Collector) error {
 	if w == event.EndOfTime && p.cfg.Latest != nil {
 		p.latest = max(p.latest, p.cfg.Latest())
 	}
-	if err := p.due(w, out); err != nil {
-		return err
+	if p.event != nil {
+		if err := p.fireAll(p.event, w, true, out); err != nil {
+			return err
+		}
 	}
 	// At the end of input, processing-time timers can no longer fire.
 	if w == event.EndOfTime && p.proc != nil {

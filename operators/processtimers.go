@@ -6,12 +6,15 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
+// relieveEvery is the number of timers after which state may be evicted.
+const relieveEvery = 2048
+
 // due fires the event-time timers before w.
 func (p *process) due(w event.Time, out Collector) error {
 	if p.event == nil || w == event.NoTime {
 		return nil
 	}
-	return p.fireAll(p.event, w, out)
+	return p.fireAll(p.event, w, false, out)
 }
 
 // overdue fires timers that a call has set in the past. This happens before the next call, so that
@@ -24,9 +27,18 @@ func (p *process) overdue(out Collector) error {
 	return p.due(p.low, out)
 }
 
-// fireAll fires the timers that are due, including those that are set meanwhile.
-func (p *process) fireAll(s *objstate.Timers, w event.Time, out Collector) error {
-	for {
+// fireAll fires the timers that are due, including those that are set meanwhile. With evict, the
+// caller holds no slots, so state may be evicted along the way.
+func (p *process) fireAll(s *objstate.Timers, w event.Time, evict bool, out Collector) error {
+	for n := 1; ; n++ {
+		if evict && n%relieveEvery == 0 && !p.keys.Whole() {
+			if err := p.finish(out); err != nil {
+				return err
+			}
+			if err := p.keys.Relieve(); err != nil {
+				return err
+			}
+		}
 		t, ok := s.Pop(w)
 		if !ok {
 			return nil
@@ -95,7 +107,7 @@ func (p *process) Tick(now event.Time, out Collector) error {
 		return nil
 	}
 	p.ticking = true
-	err := p.fireAll(p.proc, now, out)
+	err := p.fireAll(p.proc, now, true, out)
 	p.ticking = false
 	if err != nil {
 		return err

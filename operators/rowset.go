@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -45,10 +46,7 @@ func (s *rowSet) bindRows(b *batch.Batch) {
 
 // find returns the entry of a key that holds a row of the batch, or NoSlot. hash is that of the row.
 func (s *rowSet) find(slot uint32, row int32, hash uint64) (entry uint32) {
-	if s.time >= 0 {
-		hash = mix(hash, uint64(s.times[row]))
-	}
-	binary.LittleEndian.PutUint64(s.suffix[s.fixed+1:], hash)
+	s.aim(row, hash)
 	for n := 0; ; n++ {
 		s.suffix[s.fixed] = byte(n)
 		entry = s.entries.Find(slot, s.suffix)
@@ -57,6 +55,32 @@ func (s *rowSet) find(slot uint32, row int32, hash uint64) (entry uint32) {
 			return entry
 		}
 	}
+}
+
+// aim puts the hash of a row into the suffix.
+func (s *rowSet) aim(row int32, hash uint64) {
+	if s.time >= 0 {
+		hash = mix(hash, uint64(s.times[row]))
+	}
+	binary.LittleEndian.PutUint64(s.suffix[s.fixed+1:], hash)
+}
+
+// prefetch reads the entries of a sparse table that find and remove will probe for the given rows.
+func (s *rowSet) prefetch(slots []uint32, rows []int32, hashes []uint64, signs []int8) {
+	var owners []uint32
+	suffixes := rowkey.Column{Offsets: []int32{0}}
+	add := func(slot uint32, n byte) {
+		s.suffix[s.fixed] = n
+		owners, suffixes.Bytes = append(owners, slot), append(suffixes.Bytes, s.suffix...)
+		suffixes.Offsets = append(suffixes.Offsets, int32(len(suffixes.Bytes)))
+	}
+	for k, row := range rows {
+		s.aim(row, hashes[k])
+		if add(slots[k], 0); signAt(signs, row) < 0 {
+			add(slots[k], 1)
+		}
+	}
+	s.entries.EnsureAll(owners, suffixes, numbersBelow(len(owners)), nil)
 }
 
 // findOne is find for a row whose hash is not known yet.

@@ -26,6 +26,7 @@ func newRunning(n *Node, lane Lane) (Operator, error) {
 	if err != nil {
 		return nil, err
 	}
+	aggs.store = lane.Store
 	r := &running{aggs: aggs, keys: lane.Store.Keys(), rows: len(aggs.schema)}
 	schema := append(slices.Clone(aggs.schema), groupColumns()...)
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})
@@ -111,6 +112,12 @@ func (r *running) merge(b *batch.Batch, out Collector) error {
 		_, err = r.changed.flushSome(out)
 	}
 	return err
+}
+
+// FlushEarly implements EarlyFlusher.
+func (r *running) FlushEarly(out Collector) error {
+	r.aggs.flush()
+	return r.changed.flush(out)
 }
 
 // FlushSome implements Flusher.

@@ -85,6 +85,7 @@ func newSessions(cfg WindowConfig, lane Lane) (Operator, error) {
 	if lane.Closed != nil {
 		s.closed = *lane.Closed
 	}
+	aggs.store = lane.Store
 	if s.results, err = newWindowResults(cfg, aggs); err != nil {
 		return nil, err
 	}

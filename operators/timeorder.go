@@ -155,7 +155,7 @@ func (o *timeOrder) forget() {
 // advance hands over the rows that a watermark has passed.
 func (o *timeOrder) advance(low event.Time, out Collector) error {
 	last := event.NoTime
-	err := o.waiting.Advance(low, func(slot, x uint32) error {
+	err := o.waiting.AdvanceHolding(low, func(slot, x uint32) error {
 		t := o.waiting.Time(x) - 1
 		// At the end of input, everything is due, which may not fit into memory.
 		if t > last && o.due.full() {
@@ -165,7 +165,7 @@ func (o *timeOrder) advance(low event.Time, out Collector) error {
 		}
 		last = t
 		return o.due.add(slot, x)
-	})
+	}, nil)
 	if err != nil {
 		return err
 	}

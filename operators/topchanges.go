@@ -77,6 +77,9 @@ func (t *top) remove(slot, entry uint32) {
 	}
 }
 
+// FlushEarly implements EarlyFlusher.
+func (t *top) FlushEarly(out Collector) error { return t.Flush(out) }
+
 // FlushSome implements Flusher.
 func (t *top) FlushSome(out Collector) (more bool, err error) {
 	return t.held.prepare(func(r *topRound) error { return t.emitRound(r, out) })

@@ -178,6 +178,9 @@ func (t *topOne) store(b *batch.Batch) {
 // inserts.
 const flushRows = 1024
 
+// FlushEarly implements EarlyFlusher.
+func (t *topOne) FlushEarly(out Collector) error { return t.Flush(out) }
+
 // FlushSome implements Flusher.
 func (t *topOne) FlushSome(out Collector) (more bool, err error) {
 	return t.held.prepare(func(r *replacedRows) error { return t.emitRound(r, out) })

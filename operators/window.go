@@ -77,6 +77,7 @@ func NewWindow(cfg WindowConfig, lane Lane) (Operator, error) {
 		w.paneCol = len(schema)
 		schema = append(schema, paneColumn)
 	}
+	aggs.store = lane.Store
 	if w.results, err = newWindowResults(cfg, aggs); err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func NewWindow(cfg WindowConfig, lane Lane) (Operator, error) {
 	}
 	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, event.Time(w.slide),
 		event.Time(cfg.Spec.Lateness.Microseconds()))
-	if w.panes = newPanes(w); w.panes.able {
+	if w.panes = newPanes(w, lane.Store); w.panes.able {
 		lane.Store.BeforeFreeze(func() { w.panes.settle() })
 	}
 	return w, nil

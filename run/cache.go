@@ -11,6 +11,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
@@ -68,8 +70,8 @@ func (s *byteSize) parse(text string) error {
 	return nil
 }
 
-// stateShare is the share of --memory that keyed state may take. The rest is for batches in
-// transit, cuts, compactions and the garbage collector.
+// stateShare is the fraction of --memory, less the program's own pages, that keyed state may take.
+// The rest is for batches in transit, cuts, compactions and the garbage collector.
 const stateShare = 0.3
 
 // stateMemory returns the limit of keyed state in bytes; 0: no limit.
@@ -77,30 +79,45 @@ func (o Options) stateMemory() int64 {
 	if o.Memory <= 0 {
 		return 0
 	}
-	return max(1, int64(stateShare*float64(o.Memory)))
+	return max(1, int64(stateShare*float64(max(o.Memory/2, o.Memory-programBytes))))
 }
 
 // The Go runtime gets the memory limit minus the program's own pages and a reserve, because the
 // garbage collector may overshoot its target.
 const (
-	programBytes = 40 << 20
+	programBytes = 56 << 20
 	reserveShare = 0.15
 )
 
-// boundMemory sets the memory limit of the Go runtime, unless GOMEMLIMIT is set.
-func (o Options) boundMemory() {
+// roomyMemory is the limit from which a program spends some memory on speed.
+const roomyMemory = 1 << 30
+
+// boundMemory resolves the default memory limit, and applies the limit to the Go runtime unless
+// GOMEMLIMIT is set. A process may reach 1.5 times its limit, so the default is two thirds of the
+// available memory.
+func (o *Options) boundMemory() {
+	if o.Memory == 0 && o.autoMemory {
+		o.Memory = memlimit.Available() / 3 * 2
+	}
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	if o.Memory <= 0 {
-		if o.program {
-			ballast()
-			hugePages()
-		}
-		return
+	if o.program && (o.Memory <= 0 || o.Memory >= roomyMemory) {
+		ballast()
+		hugePages()
 	}
-	m := float64(o.Memory)
-	debug.SetMemoryLimit(int64(max(m/2, min((1-reserveShare)*m, m-programBytes))))
+	if m := float64(o.Memory); m > 0 {
+		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveShare)*m, m-programBytes))))
+	}
+}
+
+// guard returns the guard of the memory limit, or nil. A job that is embedded in another program has
+// none, because the memory of the process is not its own.
+func (o Options) guard() *memlimit.Guard {
+	if !o.program || o.Memory <= 0 {
+		return nil
+	}
+	return memlimit.NewGuard(o.Memory, memlimit.Available(), clock.Real())
 }
 
 // ballast makes the garbage collector wait until a small heap has grown to twice ballastBytes. Without

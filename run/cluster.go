@@ -304,7 +304,7 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 		return err
 	}
 	defer done()
-	o.boundMemory()
+	r.opt.boundMemory()
 	defer r.openFetcher()()
 	// When ctx ends, the worker still takes a last checkpoint, so its own context must live longer.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -476,6 +476,7 @@ func (k *clusterWorker) make(ctx context.Context, root *pb.Root) error {
 		Rate:        k.opt.Rate,
 		FailOnBad:   k.opt.FailOnBadRecord,
 		Memory:      k.opt.stateMemory(),
+		Guard:       k.opt.guard(),
 		Unread:      k.opt.unread,
 		Observe:     k.cutObserver(),
 		Trouble:     k.watch.Trouble,

@@ -82,7 +82,7 @@ type flags struct {
 	HTTPTokenFile  string          `name:"http-token-file" help:"File with the token that HTTP requests must carry, except those to /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 	Pprof          bool            `help:"Serve /debug/pprof at the --http address, too."`
 	Traces         string          `help:"OpenTelemetry collector for traces of checkpoints and of requests to the bucket, such as http://localhost:4318 (default: none)." placeholder:"URL"`
-	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. A third of it may hold state; state beyond that is read from the bucket when it is used (default: no limit)." default:"auto" placeholder:"SIZE"`
+	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. Up to 30% of it holds state; state beyond that is read from the bucket when it is used. 0 means no limit (default: two thirds of the container's or machine's memory)." default:"auto" placeholder:"SIZE"`
 	CacheDir       string          `help:"Folder of the disk cache for state (default: sabot in the user's cache folder, or no cache if the bucket is local)." placeholder:"DIR"`
 	CacheSize      byteSize        `help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." default:"auto" placeholder:"SIZE"`
 	LogLevel       slog.Level      `help:"Lowest level of messages to log: debug, info, warn or error." default:"warn"`
@@ -239,9 +239,6 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 	} else if f.CacheSize == unsetSize {
 		f.CacheSize = 0
 	}
-	if f.Memory == memorySize(unsetSize) {
-		f.Memory = 0
-	}
 	return Options{
 		Bucket:          f.Bucket,
 		Buckets:         buckets,
@@ -259,7 +256,8 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		Partitions:      f.Partitions,
 		Lanes:           f.Lanes,
 		Rate:            int(f.Rate),
-		Memory:          int64(f.Memory),
+		Memory:          max(0, int64(f.Memory)),
+		autoMemory:      f.Memory == memorySize(unsetSize),
 		CacheDir:        f.CacheDir,
 		CacheSize:       int64(f.CacheSize),
 		Lease:           f.Lease,

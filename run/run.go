@@ -89,7 +89,7 @@ type Options struct {
 	// minutes.
 	ScaleDown time.Duration
 
-	// Memory is the memory limit of the process in bytes. A third of it may hold keyed state; state
+	// Memory is the memory limit of the process in bytes. Up to 30% of it holds keyed state; state
 	// beyond that is read from the bucket when it is used. 0: no limit.
 	Memory int64
 	// CacheDir is the folder of the disk cache for state. If empty, it is sabot in the user's cache
@@ -120,6 +120,8 @@ type Options struct {
 	ask func(ctx context.Context, addrs []string, leadership, standby string) error
 	// waits describes this process while it does not lead; may be nil.
 	waits *waiting
+	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
+	autoMemory bool
 	// onState receives statistics of state reads; may be nil.
 	onState func(worker.StateStats)
 	// onFetched receives the fetcher's statistics at the end; may be nil.
@@ -204,7 +206,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		return Result{}, err
 	}
 	defer done()
-	o.boundMemory()
+	r.opt.boundMemory()
 	defer r.openFetcher()()
 	if o.turn != nil { // terms keep the results right; a lease would make the next turn wait after a crash
 		return r.run(ctx, nil)
@@ -281,6 +283,7 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		Rate:        r.opt.Rate,
 		FailOnBad:   r.opt.FailOnBadRecord,
 		Memory:      r.opt.stateMemory(),
+		Guard:       r.opt.guard(),
 		Hold:        r.opt.Drain,
 		Observe:     r.cutObserver(),
 		Trouble:     r.watch.Trouble,

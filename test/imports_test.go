@@ -24,13 +24,16 @@ var below = []string{"event", "plan", "connector", "internal/udf", "internal/row
 // allowed lists, by package prefix, the packages of this module that a package may import besides
 // the shared ones.
 var allowed = map[string][]string{
-	"":                 {"event", "plan", "connector", "internal/row", "internal/udf"},
-	"event":            {},
-	"plan":             {"event"},
-	"connector":        {},
-	"internal/udf":     {"event", "plan"},
-	"internal/row":     {"arrow/decimal", "arrow/uncleared"},
-	"internal/clock":   {},
+	"":               {"event", "plan", "connector", "internal/row", "internal/udf"},
+	"event":          {},
+	"plan":           {"event"},
+	"connector":      {},
+	"internal/udf":   {"event", "plan"},
+	"internal/row":   {"arrow/decimal", "arrow/uncleared"},
+	"internal/clock": {},
+
+	"internal/memlimit": {"internal/clock"},
+
 	"internal/sharing": {},
 	"internal/amount":  {},
 	"internal/secret":  {},
@@ -96,10 +99,10 @@ var allowed = map[string][]string{
 		"internal/clock"},
 	"internal/pack": {"arrow", "checkpoint", "objstore"},
 	"internal/lane": {"internal/syntax", "exchange", "operators", "timers", "checkpoint", "objstate", "objstore", "arrow",
-		"internal/bind", "internal/clock", "internal/compaction", "internal/pack", "internal/sharing"},
+		"internal/bind", "internal/clock", "internal/compaction", "internal/memlimit", "internal/pack", "internal/sharing"},
 	"internal/worker": {"arrow/rowkey", "operators",
 		"checkpoint", "exchange", "objstate", "objstore", "objstore/fetch", "internal/bind",
-		"internal/clock", "internal/compaction", "internal/lane", "internal/pack"},
+		"internal/clock", "internal/compaction", "internal/lane", "internal/memlimit", "internal/pack"},
 	"internal/compaction": {"checkpoint", "objstate", "arrow"},
 	"run":                 {"internal", "checkpoint", "objstore", "arrow", "web"},
 	"internal/exprtext":   {"arrow/decimal"},

@@ -27,7 +27,17 @@ var manyFiles = flag.Int("files", 600, "number of input files that TestManyFiles
 
 // measured runs a command to its end and returns its peak memory in MiB. It reads the peak while the
 // command runs, because the one that wait4 reports includes the memory of the tests, which started it.
-func measured(t *testing.T, cmd *exec.Cmd) (peak int64) {
+func measured(t *testing.T, cmd *exec.Cmd) int64 {
+	t.Helper()
+	peak, err := measure(t, cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return peak
+}
+
+// measure is measured for a command that may fail. The error includes the end of its output.
+func measure(t *testing.T, cmd *exec.Cmd) (peak int64, err error) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -40,12 +50,12 @@ func measured(t *testing.T, cmd *exec.Cmd) (peak int64) {
 		select {
 		case err := <-ended:
 			if err != nil {
-				t.Fatalf("%s: %v\n%s", cmd, err, out.Bytes()[max(0, out.Len()-4<<10):])
+				return peak >> 10, fmt.Errorf("%s: %w\n%s", cmd, err, out.Bytes()[max(0, out.Len()-4<<10):])
 			}
 			if peak == 0 {
 				t.Fatal("the system does not say how much memory a process takes")
 			}
-			return peak >> 10
+			return peak >> 10, nil
 		case <-time.After(5 * time.Millisecond):
 			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)) // it may have ended
 			if _, rest, ok := strings.Cut(string(status), "VmHWM:"); ok {

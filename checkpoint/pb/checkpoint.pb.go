@@ -2839,7 +2839,8 @@ type Section struct {
 	Length        int64                  `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
 	Crc           uint32                 `protobuf:"varint,4,opt,name=crc,proto3" json:"crc,omitempty"`
 	Rows          int64                  `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
-	Signs         bool                   `protobuf:"varint,6,opt,name=signs,proto3" json:"signs,omitempty"` // some rows are retractions
+	Signs         bool                   `protobuf:"varint,6,opt,name=signs,proto3" json:"signs,omitempty"`                              // some rows are retractions
+	StartsPart    bool                   `protobuf:"varint,55,opt,name=starts_part,json=startsPart,proto3" json:"starts_part,omitempty"` // the first section of a further part of its output; see connector.PartSink
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2912,6 +2913,13 @@ func (x *Section) GetRows() int64 {
 func (x *Section) GetSigns() bool {
 	if x != nil {
 		return x.Signs
+	}
+	return false
+}
+
+func (x *Section) GetStartsPart() bool {
+	if x != nil {
+		return x.StartsPart
 	}
 	return false
 }
@@ -5016,6 +5024,7 @@ type Progress struct {
 	// discoveries of the root whose splits these are. 0: not yet.
 	CaughtUp      uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
+	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their cuts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5109,6 +5118,13 @@ func (x *Progress) GetCaughtUp() uint64 {
 func (x *Progress) GetCompacted() uint32 {
 	if x != nil {
 		return x.Compacted
+	}
+	return 0
+}
+
+func (x *Progress) GetSpills() uint64 {
+	if x != nil {
+		return x.Spills
 	}
 	return 0
 }
@@ -5878,14 +5894,16 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\b \x01(\rR\x05group\x12\x16\n" +
 	"\x06layout\x18\t \x01(\x04R\x06layout\x12\x1a\n" +
 	"\btruncate\x18< \x01(\bR\btruncate\x126\n" +
-	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\"\x8d\x01\n" +
+	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\"\xae\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x10\n" +
 	"\x03crc\x18\x04 \x01(\rR\x03crc\x12\x12\n" +
 	"\x04rows\x18\x05 \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05signs\x18\x06 \x01(\bR\x05signs\"\x99\x01\n" +
+	"\x05signs\x18\x06 \x01(\bR\x05signs\x12\x1f\n" +
+	"\vstarts_part\x187 \x01(\bR\n" +
+	"startsPart\"\x99\x01\n" +
 	"\vDeadSection\x126\n" +
 	"\asection\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\asection\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -6072,7 +6090,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04rows\x18\t \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05again\x18\n" +
 	" \x01(\bR\x05again\x12\x1a\n" +
-	"\x06opened\x18\v \x01(\x04B\x02\x18\x01R\x06opened\"\x86\x02\n" +
+	"\x06opened\x18\v \x01(\x04B\x02\x18\x01R\x06opened\"\x9e\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -6084,7 +6102,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04load\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.LoadR\x04load\x12\x16\n" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
-	"\tcompacted\x18\t \x01(\rR\tcompacted\"\x83\x02\n" +
+	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
+	"\x06spills\x187 \x01(\x04R\x06spills\"\x83\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12\x1b\n" +

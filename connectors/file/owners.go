@@ -121,7 +121,7 @@ func (s Sink) SetOwners(ctx context.Context, owners []connector.Owner, version s
 
 // outputName matches the name of any output: job, run, sink, range, number and format. A run
 // consists of eight hexadecimal digits, which separate the job's name from the sink's.
-var outputName = regexp.MustCompile(`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}\.(?:parquet|arrow|csv|jsonl)$`)
+var outputName = regexp.MustCompile(`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
 
 // Published implements connector.OwnedSink. It includes outputs of every format and partitioning, since
 // the job may have changed. It therefore lists the whole folder.

@@ -46,6 +46,9 @@ func (s Sink) Identity() string {
 // TakesDictionaries implements connector.DictionarySink.
 func (s Sink) TakesDictionaries() bool { return s.format() == Parquet && len(s.PartitionBy) == 0 }
 
+// TakesParts implements connector.PartSink.
+func (Sink) TakesParts() {}
+
 // Roll implements connector.Roller.
 func (s Sink) Roll() (int64, time.Duration) { return s.RollBytes, s.RollAge }
 
@@ -202,12 +205,13 @@ func (s Sink) Sweep(ctx context.Context, job, sink string, runs []string) (int, 
 }
 
 // isOutput reports whether rest, the part of a name after job, run and sink, is
-// <range>-<number>.<format>.
+// <range>-<number>.<format>, where the number may be followed by _<part>.
 func isOutput(rest string, f Format) bool {
 	name, ok := strings.CutSuffix(rest, "."+string(f))
 	rng, number, found := strings.Cut(name, "-")
+	number, part, _ := strings.Cut(number, "_")
 	if !ok || !found || rng == "" || len(number) < 8 {
 		return false
 	}
-	return strings.Trim(number, "0123456789") == "" && !strings.ContainsAny(rng, "/")
+	return strings.Trim(number+part, "0123456789") == "" && !strings.ContainsAny(rng, "/")
 }

@@ -35,6 +35,7 @@ type Runner struct {
 	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
 	Now    func() event.Time                 // the worker's clock
 	Output int64                             // size at which an output ends and the next one starts [64 MiB]
+	Limit  int64                             // size of an output at which its task fails; 0: none
 }
 
 // Done is the result of a task.
@@ -62,7 +63,7 @@ func (x *Runner) Run(ctx context.Context, root *pb.Root, tasks []*pb.CompactionT
 		}
 		current = append(current, t)
 		for _, r := range t.Compaction.Inputs {
-			if r.Length <= objstate.CompactWhole {
+			if r.Length <= (objstate.Merging{Limit: x.Limit}).Whole() {
 				reads = append(reads, span{t.Objects[r.Object].Key, r.Offset, r.Offset + r.Length})
 			}
 		}
@@ -110,7 +111,7 @@ type sharedObject struct {
 
 func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 	d := &Done{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
-	m := objstate.Merging{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output}
+	m := objstate.Merging{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
 	if m.Target == 0 {
 		m.Target = outputBytes
 	}

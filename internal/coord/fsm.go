@@ -236,6 +236,10 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 // updateProgress records the progress of a worker. Only some of these messages carry a load. It is
 // stored separately, because it affects no decision about cuts.
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
+	// A cut that keeps spilling is slow, not stuck. A restart would only repeat the same work.
+	if w.open != nil && p.Spills > w.progress.GetSpills() {
+		w.open.at = now
+	}
 	w.progress = p
 	if p.Load != nil {
 		w.progress = &pb.Progress{
@@ -247,6 +251,7 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 			Urgent:     p.Urgent,
 			CaughtUp:   p.CaughtUp,
 			Compacted:  p.Compacted,
+			Spills:     p.Spills,
 		}
 		w.observed = w.observed.next(p.Load, m.root, w.group, now)
 	}

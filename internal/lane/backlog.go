@@ -49,3 +49,6 @@ func (b *backlog) wantsCut() bool { return b.limit > 0 && b.waiting.Load() > b.l
 
 // full reports whether sources must wait until a cut has been written.
 func (b *backlog) full() bool { return b.limit > 0 && b.held.Load() > b.limit }
+
+// overflows reports whether stopping the sources has not been enough, so that lanes must spill.
+func (b *backlog) overflows() bool { return b.limit > 0 && b.held.Load() > b.limit+b.limit/2 }

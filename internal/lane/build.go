@@ -148,8 +148,12 @@ func (b *builder) plan(st *bind.Stage) *stageLanes {
 		s.first = append(s.first, first)
 		first += producers[i]
 	}
+	bytes := int64(inboxBytes)
+	if m := b.opt.Memory; m != nil { // all queues together get a quarter as much as the state
+		bytes = max(1, min(bytes, m.Limit()/int64(4*len(b.stages)*max(1, s.n*first))))
+	}
 	for range s.n {
-		in := exchange.NewInbox(producers, inboxDepth, inboxBytes)
+		in := exchange.NewInbox(producers, inboxDepth, bytes)
 		s.inboxes = append(s.inboxes, in)
 		b.set.inboxes = append(b.set.inboxes, in)
 	}
@@ -186,6 +190,7 @@ func (b *builder) reader(ctx context.Context, st *bind.Stage) error {
 		progress: b.set.progress,
 		cuts:     b.set.cuts,
 		wake:     make(chan struct{}, 1),
+		room:     &b.set.room,
 		roots:    make(chan *pb.Root, 1),
 		drain:    !b.shared,
 		done:     ctx.Done(),
@@ -264,11 +269,13 @@ func (b *builder) env() connector.Env {
 // lane creates lane i of a stage with its operators.
 func (b *builder) lane(ctx context.Context, st *bind.Stage, i int) error {
 	base := lane{
-		scope:   scope{stage: st.ID, meter: newMeter(b.opt.Clock, event.NoTime)},
-		index:   i,
-		low:     event.NoTime,
-		touched: new(atomic.Bool),
-		held:    &b.set.room.held,
+		scope:     scope{stage: st.ID, meter: newMeter(b.opt.Clock, event.NoTime)},
+		index:     i,
+		low:       event.NoTime,
+		touched:   new(atomic.Bool),
+		held:      &b.set.room.held,
+		spiller:   b.spiller(ctx),
+		copyState: func() bool { return false },
 	}
 	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
 	if !st.Keyed() {
@@ -307,6 +314,7 @@ func (b *builder) lane(ctx context.Context, st *bind.Stage, i int) error {
 	l.ranges = s.ranges[i]
 	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.root, st.ID, l.ranges)[0], len(st.Inputs))
 	l.low = slices.Min(l.watermarks)
+	l.copyState = l.copySome
 	l.meter.low.Store(int64(l.low))
 	dec, err := rowkey.NewDecoder(st.KeyFields)
 	if err != nil {

@@ -50,6 +50,7 @@ type part struct {
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
 	remote       []*remoteRows
+	spilled      spilled
 	inputs       []position // read positions, for a reader
 }
 
@@ -120,8 +121,9 @@ type encoded struct {
 
 // segmentBytes is an encoded segment of state.
 type segmentBytes struct {
-	meta objstate.Meta
-	data []byte
+	meta    objstate.Meta
+	data    []byte
+	spilled *pack.Extent // replaces data
 }
 
 // OutputRows is an encoded section of output rows. Records holds the same rows if they stay in
@@ -133,6 +135,16 @@ type OutputRows struct {
 	Records []arrow.RecordBatch
 	Rows    int64
 	Signs   bool // some rows are retractions
+
+	spilled *pack.Extent // replaces Data
+}
+
+// Section adds the rows to p, unless they are already in the bucket, and returns their section.
+func (o OutputRows) Section(p *pack.Writer) *pb.Section {
+	if o.spilled != nil {
+		return p.Uploaded(o.spilled, o.Rows)
+	}
+	return p.Section(o.Data, o.Rows)
 }
 
 // partitionAt identifies a partition by its stage and the start of its hash range.
@@ -152,7 +164,7 @@ func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
 		if p.reader {
 			continue
 		}
-		x := &encoded{part: p}
+		x := &encoded{part: p, segments: p.spilled.segments, outputs: p.spilled.outputs}
 		e.lanes = append(e.lanes, x)
 		eg.Go(x.encode)
 	}
@@ -168,9 +180,10 @@ func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
 		e.Places = append(e.Places, x.places...)
 		e.Outputs = append(e.Outputs, x.outputs...)
 		remote = append(remote, x.remote...)
+		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
 	}
-	var err error
-	e.exchanges, err = encodeExchanges(remote)
+	rest, err := encodeExchanges(remote)
+	e.exchanges = append(e.exchanges, rest...)
 	return e, err
 }
 
@@ -178,7 +191,7 @@ func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
 func (e *encoded) encode() error {
 	for _, f := range e.frozen {
 		err := f.Encode(func(seg []byte, m objstate.Meta) error {
-			e.segments = append(e.segments, segmentBytes{m, seg})
+			e.segments = append(e.segments, segmentBytes{meta: m, data: seg})
 			return nil
 		})
 		if err != nil {
@@ -197,7 +210,7 @@ func (e *encoded) encode() error {
 			if err != nil {
 				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
 			}
-			e.outputs = append(e.outputs, OutputRows{r.place, r.schema, data, recs, rows, signs})
+			e.outputs = append(e.outputs, OutputRows{r.place, r.schema, data, recs, rows, signs, nil})
 			r.batches = r.batches[n:]
 		}
 	}
@@ -248,7 +261,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	}
 	reportCounts(r, ops, why)
 	for _, x := range e.exchanges {
-		x.Object, x.Offset = p.Add(pack.Sections, x.data)
+		x.Object, x.Offset = p.Locate(pack.Sections, x.spilled, x.data)
 		x.Group, x.Cut = r.Group, r.Cut
 		r.Exchanges = append(r.Exchanges, x.Exchange)
 	}
@@ -276,22 +289,11 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 	}
 	refs := map[rowkey.Range][]*pb.Reference{}
 	for _, s := range e.segments {
-		o, off := p.Add(pack.State, s.data)
+		o, off := p.Locate(pack.State, s.spilled, s.data)
 		for _, rng := range s.meta.Ranges {
-			refs[rng] = append(refs[rng], &pb.Reference{
-				Table:    s.meta.Table,
-				Object:   o,
-				Offset:   off,
-				Length:   int64(len(s.data)),
-				Crc:      s.meta.Info.CRC,
-				PeriodLo: int64(s.meta.Period.Lo),
-				PeriodHi: int64(s.meta.Period.Hi),
-				Rows:     int64(s.meta.Info.Rows),
-				Cut:      r.Cut,
-				Tail:     s.meta.Info.Tail,
-				Lo:       rng.Lo,
-				Hi:       rng.Hi,
-			})
+			ref := s.reference(rng, o, off)
+			ref.Cut = r.Cut
+			refs[rng] = append(refs[rng], ref)
 		}
 	}
 	var expired []*pb.Expiry
@@ -315,11 +317,31 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 		})
 	}
 	r.TimersDropped += e.dropped
+	addDead := func(s *pb.Section) {
+		d := &pb.DeadSection{Section: s, Cut: r.Cut, Index: uint32(len(r.DeadSections))}
+		r.DeadSections = append(r.DeadSections, d)
+	}
+	for _, d := range e.spilled.dead {
+		addDead(p.Uploaded(d.at, d.rows))
+	}
 	if len(e.dead) > 0 {
-		r.DeadSections = append(r.DeadSections, &pb.DeadSection{
-			Section: p.Section(objstore.Pieces{e.dead}, e.deaths),
-			Cut:     r.Cut,
-			Index:   uint32(len(r.DeadSections)),
-		})
+		addDead(p.Section(objstore.Pieces{e.dead}, e.deaths))
+	}
+}
+
+// reference returns the reference of one partition to the segment, given where it is stored.
+func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *pb.Reference {
+	return &pb.Reference{
+		Table:    s.meta.Table,
+		Object:   object,
+		Offset:   offset,
+		Length:   s.meta.Info.Length,
+		Crc:      s.meta.Info.CRC,
+		PeriodLo: int64(s.meta.Period.Lo),
+		PeriodHi: int64(s.meta.Period.Hi),
+		Rows:     int64(s.meta.Info.Rows),
+		Tail:     s.meta.Info.Tail,
+		Lo:       rng.Lo,
+		Hi:       rng.Hi,
 	}
 }

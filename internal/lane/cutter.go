@@ -24,7 +24,8 @@ type cutter struct {
 	complete chan *Cut       // capacity 1, because one cut is in flight
 
 	mu    sync.Mutex
-	held  bool // value of hold from the coming barrier on
+	held  bool          // value of hold from the coming barrier on
+	next  chan struct{} // closed when coming changes
 	parts []*part
 	every []*part // added to every cut
 }
@@ -32,7 +33,7 @@ type cutter struct {
 // newCutter returns a cutter. With hold, the sources wait until a cut releases them. The caller
 // sets lanes and wakes before it starts the lanes.
 func newCutter(hold bool) *cutter {
-	c := &cutter{complete: make(chan *Cut, 1)}
+	c := &cutter{complete: make(chan *Cut, 1), next: make(chan struct{})}
 	c.hold.Store(hold)
 	return c
 }
@@ -42,9 +43,11 @@ func newCutter(hold bool) *cutter {
 func (c *cutter) ask(n exchange.Cut, hold bool) {
 	c.mu.Lock()
 	c.held = hold
-	c.mu.Unlock()
 	c.behind.Store(int64(len(c.holding)))
 	c.coming.Store(uint64(n))
+	close(c.next)
+	c.next = make(chan struct{})
+	c.mu.Unlock()
 	if c.lanes == 0 {
 		c.complete <- &Cut{Number: n}
 	}
@@ -52,6 +55,13 @@ func (c *cutter) ask(n exchange.Cut, hold bool) {
 		c.request()
 	}
 	wakeAll(c.holding)
+}
+
+// latest returns the number of the last requested cut, and a channel that the next request closes.
+func (c *cutter) latest() (exchange.Cut, <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return exchange.Cut(c.coming.Load()), c.next
 }
 
 // prepared is called by each lane that holds changes back, once for each barrier.

@@ -30,5 +30,6 @@
 //   - After a failure, all lanes of the group restart from the committed root. If a single lane
 //     restarted, the others would keep the rows that it had sent, and receive them again.
 //
-// The package writes nothing, and does not know the coordinator; see package worker.
+// The package writes only through Options.Upload, and does not know the coordinator; see
+// package worker.
 package lane

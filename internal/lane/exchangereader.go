@@ -29,6 +29,7 @@ type exchangeReader struct {
 	read     *checkpoint.Reading
 	progress *progress
 	cuts     *cutter
+	room     *room
 	wake     chan struct{} // signalled for a cut
 	roots    chan *pb.Root // the latest committed root; capacity 1
 	drain    bool          // read only the rows left in the bucket; newer ones arrive in memory
@@ -62,6 +63,13 @@ func (r *exchangeReader) run(ctx context.Context) error {
 		// Watermarks come only after all exchanges of the root. Passed on earlier, they would close
 		// windows whose rows are still in the bucket.
 		if e := r.read.Next(root); e != nil {
+			if !r.drain && r.room.exhausted() {
+				select {
+				case <-r.wake:
+				case <-ctx.Done():
+				}
+				continue
+			}
 			if err := r.take(ctx, root, e); err != nil {
 				return err
 			}

@@ -24,9 +24,8 @@ type keyedLane struct {
 	poke     chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
 	ticked   atomic.Bool   // the processing-time timers that were due at the start have fired
 
-	cut      exchange.Cut // the last barrier
-	copying  *part        // the lane's part of that cut, until all its state is copied
-	prepares int          // how often the lane has prepared for the next barrier
+	copying  *part // the lane's part of the last cut, until all its state is copied
+	prepares int   // how often the lane has prepared for the next barrier
 }
 
 // run processes events until the context ends, which the failure of any lane causes.
@@ -51,7 +50,9 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		// Evict between two batches, when no operator holds a slot. If that relieves the memory,
 		// the sources must be woken.
 		for _, s := range l.states {
-			s.Trim()
+			if err := s.relieve(); err != nil {
+				return err
+			}
 		}
 		if l.room.update() {
 			l.cuts.wake()
@@ -93,7 +94,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		var err error
 		l.copying, err = l.freeze(ev.Barrier)
-		l.cut, l.prepares = ev.Barrier, 0
+		l.prepares = 0
 		return err
 	}
 	if ev.Batch != nil {
@@ -132,7 +133,7 @@ const maxPrepares = 64
 // prepare emits some of the changes that operators hold back, if a barrier is about to come. It returns true
 // if they hold many more.
 func (l *keyedLane) prepare() (more bool, err error) {
-	if exchange.Cut(l.cuts.coming.Load()) <= l.cut {
+	if exchange.Cut(l.cuts.coming.Load()) <= l.passed {
 		return false, nil
 	}
 	holds := false
@@ -176,7 +177,7 @@ func (l *keyedLane) copySome() bool {
 	done := l.copying.copy(copyRows)
 	l.copying.froze = max(l.copying.froze, l.meter.clock.Now().Sub(began))
 	if done {
-		l.cuts.add(l.cut, l.copying)
+		l.cuts.add(l.passed, l.copying)
 		l.copying = nil
 	}
 	return true

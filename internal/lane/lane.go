@@ -29,6 +29,11 @@ type lane struct {
 	touched  *atomic.Bool     // whether a cut would commit more than rows: time has passed, a split has ended
 
 	watermarks []event.Time // keyed stages only: by input of the stage; low is their minimum
+
+	passed    exchange.Cut // the last barrier
+	spiller   spiller
+	spilled   spilled
+	copyState func() bool // copies some state for the last cut, and returns false if none is left
 }
 
 // operatorTime is the time that an operator has taken.
@@ -65,16 +70,31 @@ func (l *lane) freeze(n exchange.Cut) (*part, error) {
 		p.frozen = append(p.frozen, s.Freeze(s.node.low, uint64(n)))
 	}
 	for _, s := range l.sinks {
-		if r := s.take(); r != nil {
-			p.rows = append(p.rows, r)
-			p.bytes += r.bytes
-		}
 		p.places = append(p.places, s.place)
 		p.counts[s.place.Sink] = s.counts
 		s.counts = counts{}
 	}
 	for _, n := range l.nodes {
 		p.counts[n.name] = n.take()
+	}
+	l.takeRows(p)
+	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
+	p.froze = l.meter.clock.Now().Sub(began)
+	for _, e := range l.shuffles {
+		if err := e.barrier(n); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// takeRows moves the lane's output rows, rows for other groups and dead letters to p.
+func (l *lane) takeRows(p *part) {
+	for _, s := range l.sinks {
+		if r := s.take(); r != nil {
+			p.rows = append(p.rows, r)
+			p.bytes += r.bytes
+		}
 	}
 	p.dead, p.deaths, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))
@@ -84,11 +104,4 @@ func (l *lane) freeze(n exchange.Cut) (*part, error) {
 		p.bytes += r.bytes
 	}
 	l.held.cut(p.bytes)
-	p.froze = l.meter.clock.Now().Sub(began)
-	for _, e := range l.shuffles {
-		if err := e.barrier(n); err != nil {
-			return nil, err
-		}
-	}
-	return p, nil
 }

@@ -9,14 +9,15 @@ import (
 // localShuffle sends a lane's rows, by key, to the lanes of the next stage in the same process. Only the
 // lane's goroutine uses it.
 type localShuffle struct {
-	keys     *keyer
-	scatter  *batch.Scatter
-	to       []*exchange.Inbox
-	producer int // the lane's number in each inbox
-	done     <-chan struct{}
-	low      event.Time // watermark sent last
-	meter    *meter
-	readers  func() []target // where the rows enter a lane of the next stage
+	keys      *keyer
+	scatter   *batch.Scatter
+	to        []*exchange.Inbox
+	producer  int // the lane's number in each inbox
+	done      <-chan struct{}
+	low       event.Time // watermark sent last
+	meter     *meter
+	copyState func() bool     // see lane
+	readers   func() []target // where the rows enter a lane of the next stage
 }
 
 func (e *localShuffle) batch(b *batch.Batch) error {
@@ -57,6 +58,12 @@ func (e *localShuffle) send(m exchange.Message) error {
 func (e *localShuffle) put(in *exchange.Inbox, m exchange.Message) error {
 	if in.Offer(e.producer, m) {
 		return nil
+	}
+	// The consumer may be waiting for the last cut to commit, which needs this lane's part.
+	for e.copyState() {
+		if in.Offer(e.producer, m) {
+			return nil
+		}
 	}
 	e.meter.begin(forRoom)
 	defer e.meter.end()

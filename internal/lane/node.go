@@ -29,6 +29,9 @@ type node struct {
 	counts counts
 	low    event.Time   // the operator's watermark
 	time   atomic.Int64 // see call
+
+	state    *operatorState // nil: the operator has none
+	throttle func() error   // see lane.throttle; may be nil
 }
 
 func (n *node) call(b *batch.Batch) call { return call{n.name, n.op, n.key, b, &n.time} }
@@ -37,6 +40,14 @@ func (n *node) batch(b *batch.Batch) error { return n.from(0, b) }
 
 // from processes b, which came from input in. It takes over one reference.
 func (n *node) from(in int, b *batch.Batch) error {
+	if n.state != nil {
+		return n.state.feed(in, b)
+	}
+	return n.process(in, b)
+}
+
+// process passes b to the operator. It takes ownership of one reference.
+func (n *node) process(in int, b *batch.Batch) error {
 	n.counts.in += int64(b.Len())
 	leave := n.scope.enter(n.call(b))
 	b.Retain() // a panic's message shows a row of it
@@ -93,7 +104,15 @@ func (n *node) flushSome(f operators.Flusher) (more bool, err error) {
 // Emit implements operators.Collector.
 func (n *node) Emit(b *batch.Batch) error {
 	n.counts.out += int64(b.Len())
-	return send(n.to, b)
+	return n.emitted(send(n.to, b))
+}
+
+// emitted applies backpressure after the operator has produced output, unless that has failed.
+func (n *node) emitted(err error) error {
+	if err != nil || n.throttle == nil {
+		return err
+	}
+	return n.throttle()
 }
 
 // Late implements operators.Collector.
@@ -103,7 +122,7 @@ func (n *node) Late(b *batch.Batch) error {
 		b.Release()
 		return nil
 	}
-	return send(n.late, b)
+	return n.emitted(send(n.late, b))
 }
 
 // CountLate implements operators.Collector.
@@ -112,13 +131,13 @@ func (n *node) CountLate(rows int64) { n.counts.late += rows }
 // Dead implements operators.Collector.
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	n.counts.dead++
-	return n.scope.dead.row(n.name, b, i, reason)
+	return n.emitted(n.scope.dead.row(n.name, b, i, reason))
 }
 
 // DeadKey implements operators.Collector.
 func (n *node) DeadKey(key []byte, at event.Time, reason string) error {
 	n.counts.dead++
-	return n.scope.dead.key(n.name, n.scope.keyValues(key), at, reason)
+	return n.emitted(n.scope.dead.key(n.name, n.scope.keyValues(key), at, reason))
 }
 
 // Dropped implements operators.Collector.

@@ -6,11 +6,12 @@ import (
 
 // progress counts the work of a group's lanes. Any goroutine may read it.
 type progress struct {
-	rows  atomic.Int64 // read since the group started
-	lanes int64        // set before the lanes run
-	done  atomic.Int64 // lanes that have reached the end of input
-	fresh atomic.Bool  // rows have been read since the last cut, and the worker knows it
-	nudge func()       // makes the worker report progress soon
+	rows   atomic.Int64  // read since the group started
+	spills atomic.Uint64 // packs uploaded ahead of their cuts
+	lanes  int64         // set before the lanes run
+	done   atomic.Int64  // lanes that have reached the end of input
+	fresh  atomic.Bool   // rows have been read since the last cut, and the worker knows it
+	nudge  func()        // makes the worker report progress soon
 }
 
 func newProgress(nudge func()) *progress { return &progress{nudge: nudge} }

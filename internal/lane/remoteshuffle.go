@@ -139,7 +139,8 @@ type remoteRows struct {
 // encodedExchange holds the rows that a cut sends to one input of a stage.
 type encodedExchange struct {
 	*pb.Exchange
-	data []byte
+	data    []byte
+	spilled *pack.Extent // replaces data
 }
 
 // encodeExchanges combines the rows that the lanes send to other groups into one exchange for each
@@ -163,7 +164,7 @@ func encodeExchanges(all []*remoteRows) ([]encodedExchange, error) {
 				return nil, err
 			}
 			if x != nil {
-				out = append(out, encodedExchange{x, data})
+				out = append(out, encodedExchange{Exchange: x, data: data})
 			}
 		}
 	}

@@ -21,13 +21,18 @@ type room struct {
 	held   backlog
 	full   atomic.Bool // the memory for state is full of uncommitted changes
 	behind atomic.Bool // other groups have too much to read
+
+	stalled atomic.Int64 // lanes that wait for a cut to spill into
 }
 
 // blocked reports whether the sources must wait.
-func (r *room) blocked() bool { return r.full.Load() || r.behind.Load() || r.held.full() }
+func (r *room) blocked() bool { return r.exhausted() || r.behind.Load() }
+
+// exhausted reports whether memory is full until the next cut. Exchange readers then wait too.
+func (r *room) exhausted() bool { return r.full.Load() || r.held.full() }
 
 // wantsCut reports whether so much is held that a cut should be taken before the interval ends.
-func (r *room) wantsCut() bool { return r.memory.Wants() || r.held.wantsCut() }
+func (r *room) wantsCut() bool { return r.memory.Wants() || r.held.wantsCut() || r.stalled.Load() > 0 }
 
 // update re-evaluates the memory for state, and reports whether sources that waited for it may
 // resume.

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -35,6 +36,9 @@ type Options struct {
 	Unread    int64               // bytes of exchanges that other groups may leave unread before the sources wait
 	Flows     map[string]*Counter // by source
 	Nudge     func()              // called when there is something new to cut
+	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
+	// Upload stores a pack of an open cut, and returns its key. Any lane may call it.
+	Upload func(context.Context, exchange.Cut, objstore.Pieces) (key string, err error)
 }
 
 // Storage reads the objects that a committed root names. Any goroutine may call it.
@@ -252,6 +256,9 @@ func (s *Set) WantsCut() bool { return s.room.wantsCut() }
 
 // Rows returns the number of rows that the lanes have read, from sources and from other groups.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
+
+// Spills returns the number of packs that the lanes have uploaded ahead of their cuts.
+func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
 // Unsent returns the bytes of rows for other groups that wait for a cut.
 func (s *Set) Unsent() int64 { return s.unsent.Load() }

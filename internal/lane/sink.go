@@ -45,7 +45,7 @@ func (s *sinkNode) batch(b *batch.Batch) error {
 		b = batch.Compact(b)
 	}
 	s.rows = append(s.rows, b)
-	n := b.Bytes()
+	n := b.Bytes() + int64(len(b.Keys.Bytes)+12*len(b.Hashes))
 	s.bytes += n
 	s.held.add(n)
 	return nil

@@ -1,23 +1,37 @@
 package lane
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/exchange"
+	"github.com/sabot-stream/sabot/internal/compaction"
+	"github.com/sabot-stream/sabot/internal/pack"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/operators"
 )
 
 // operatorState is the keyed state of one operator in one lane. Each operator has its own store, so
 // that its state can be evicted while an operator upstream is in the middle of a batch.
 type operatorState struct {
 	*objstate.Store
+	lane *lane
 	node *node
+	fed  bool // the operator has had rows since the last call of relieve
+
+	// The store reads spilled segments on top of the committed state, until their cut is committed.
+	spilled    []segmentBytes
+	spilledFor exchange.Cut
 }
 
 // state returns empty state for an operator of a keyed lane.
 func (b *builder) state(ctx context.Context, l *lane, watermark event.Time) (*operatorState, error) {
-	s := &operatorState{}
+	s := &operatorState{lane: l}
 	var err error
 	s.Store, err = objstate.NewStore(objstate.Options{
 		Ranges:    l.ranges,
@@ -26,8 +40,152 @@ func (b *builder) state(ctx context.Context, l *lane, watermark event.Time) (*op
 		Open:      b.opt.Storage.Opener(ctx),
 		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,
 		Memory:    b.opt.Memory,
-		Refs:      func() objstate.Snapshot { return snapshot(b.set.root.Load(), l.stage, l.ranges) },
+		Refs:      s.refs,
+		Reserve:   l.spiller.guard.Reserve,
 		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
 	})
 	return s, err
+}
+
+// attach connects the state to its operator. An operator that holds changes back refers to their
+// slots, so its state can spill only if it can emit the changes early.
+func (s *operatorState) attach(n *node) {
+	s.node, n.state = n, s
+	s.lane.states = append(s.lane.states, s)
+	_, holds := n.op.(operators.Flusher)
+	if _, early := n.op.(operators.EarlyFlusher); early || !holds {
+		s.SpillWith(s.spill)
+	}
+}
+
+// relieve evicts or spills state if memory is short. The operator must not be running.
+func (s *operatorState) relieve() error {
+	s.fed = false
+	return s.Relieve()
+}
+
+// feed passes b to the operator, and takes ownership of one reference. If the state for all its rows
+// may not fit into memory, the operator gets them in several steps.
+func (s *operatorState) feed(in int, b *batch.Batch) error {
+	if s.fed { // an operator upstream is emitting many batches for one event
+		if err := s.relieve(); err != nil {
+			b.Release()
+			return err
+		}
+	}
+	s.fed = true
+	n := s.Admit(b.Len())
+	if n == b.Len() {
+		return s.node.process(in, b)
+	}
+	defer b.Release()
+	rows := slices.Clone(b.Sel)
+	for i := len(rows); i < b.Len(); i++ {
+		rows = append(rows, int32(i))
+	}
+	// If a key may be expensive to load, all its rows go into the same step.
+	byKey := s.LoadsEntries()
+	if byKey {
+		slices.SortStableFunc(rows, func(i, j int32) int { return cmp.Compare(b.Hashes[i], b.Hashes[j]) })
+	}
+	for ; len(rows) > 0; n = s.Admit(len(rows)) {
+		for byKey && n < len(rows) && b.Hashes[rows[n]] == b.Hashes[rows[n-1]] {
+			n++
+		}
+		slices.Sort(rows[:n])
+		b.Retain()
+		if err := s.node.process(in, batch.Select(b, rows[:n:n])); err != nil {
+			return err
+		}
+		if err := s.relieve(); err != nil {
+			return err
+		}
+		rows = rows[n:]
+	}
+	return nil
+}
+
+// spill uploads the operator's changed state as part of the lane's next cut.
+func (s *operatorState) spill() error {
+	l := s.lane
+	n, err := l.openCut()
+	if err != nil {
+		return err
+	}
+	if f, ok := s.node.op.(operators.EarlyFlusher); ok {
+		leave := l.enter(s.node.call(nil))
+		err := f.FlushEarly(s.node)
+		if leave(); err != nil {
+			return err
+		}
+	}
+	p := pack.NewSpill()
+	var segments []segmentBytes
+	err = s.FreezeEarly(s.node.low, uint64(n)).Encode(func(seg []byte, m objstate.Meta) error {
+		segments = append(segments, segmentBytes{meta: m, spilled: p.Add(seg)})
+		return nil
+	})
+	if err == nil {
+		err = l.spiller.upload(n, p)
+	}
+	if err != nil {
+		return err
+	}
+	if s.spilledFor != n {
+		s.spilled, s.spilledFor = nil, n
+	}
+	s.spilled, l.spilled.segments = append(s.spilled, segments...), append(l.spilled.segments, segments...)
+	return nil
+}
+
+// refs returns the committed references of the lane, followed by its spilled segments.
+func (s *operatorState) refs() objstate.Snapshot {
+	set := s.lane.spiller.set
+	root, spilled := set.root.Load(), s.spilled
+	committed := snapshot(root, s.lane.stage, s.lane.ranges)
+	if len(spilled) == 0 || checkpoint.GroupOf(root, set.group).Cut >= uint64(s.spilledFor) {
+		return committed
+	}
+	type version struct {
+		root    *pb.Root
+		spilled int
+	}
+	return objstate.Snapshot{Version: version{root, len(spilled)}, Of: func(table string) []objstate.Ref {
+		refs := committed.Of(table)
+		for _, seg := range spilled {
+			if seg.meta.Table != table {
+				continue
+			}
+			objects := []*pb.Object{seg.spilled.Object}
+			for _, rng := range seg.meta.Ranges {
+				refs = append(refs, compaction.Ref(seg.reference(rng, 0, seg.spilled.Offset), objects))
+			}
+		}
+		return refs
+	}}
+}
+
+// Largest returns the operator that holds the most memory in all lanes together, and an estimate of
+// its bytes. The lanes must have stopped.
+func (s *Set) Largest() (operator string, bytes int64) {
+	var nodes []*node
+	for _, l := range s.sources {
+		nodes = append(nodes, l.nodes...)
+	}
+	for _, l := range s.keyed {
+		nodes = append(nodes, l.nodes...)
+	}
+	sums := map[string]int64{}
+	for _, n := range nodes {
+		if n.state != nil {
+			sums[n.name] += n.state.Bytes()
+		}
+		if b, ok := n.op.(operators.Buffering); ok {
+			sums[n.name] += b.Buffered()
+		}
+		if sums[n.name] > bytes {
+			operator, bytes = n.name, sums[n.name]
+		}
+	}
+	return operator, bytes
 }

@@ -115,10 +115,10 @@ func (b *builder) target(ctx context.Context, n *bind.Node, l *lane, to map[int]
 	if err != nil {
 		return fail(err)
 	}
-	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, low: low}
+	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, low: low, throttle: l.throttle}
 	node.to, node.late = b.splitLate(to[spec.ID])
 	if state.Store != nil && state.InUse() {
-		state.node, l.states = node, append(l.states, state)
+		state.attach(node)
 	}
 	node.ask()
 	node.useDictionaries()
@@ -164,13 +164,14 @@ func (b *builder) shuffle(ctx context.Context, n *bind.Node, l *lane) (target, e
 				return b.remote(l, st.ID, i, n, k, to), nil
 			}
 			e := &localShuffle{
-				done:     ctx.Done(),
-				low:      event.NoTime,
-				producer: to.first[i] + l.index,
-				to:       to.inboxes,
-				keys:     k,
-				meter:    l.meter,
-				readers:  func() []target { return to.entry[i] },
+				done:      ctx.Done(),
+				low:       event.NoTime,
+				producer:  to.first[i] + l.index,
+				to:        to.inboxes,
+				keys:      k,
+				meter:     l.meter,
+				copyState: l.copyState,
+				readers:   func() []target { return to.entry[i] },
 			}
 			var bounds []uint32
 			for _, r := range to.ranges[1:] {

@@ -45,6 +45,8 @@ type Writer struct {
 	objs  []*pb.Object
 	data  []objstore.Pieces // by object
 	last  [2]int            // by kind: index of the current object, plus one
+
+	uploaded map[*pb.Object]uint32 // index plus one of each object that is already in the bucket
 }
 
 // Kind is the kind of data in a pack.
@@ -85,11 +87,7 @@ func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 // Section appends b as a section.
 func (p *Writer) Section(b objstore.Pieces, rows int64) *pb.Section {
 	o, off := p.Add(Sections, b...)
-	crc := uint32(0)
-	for _, piece := range b {
-		crc = crc32.Update(crc, castagnoli, piece)
-	}
-	return &pb.Section{Object: o, Offset: off, Length: int64(b.Len()), Crc: crc, Rows: rows}
+	return &pb.Section{Object: o, Offset: off, Length: int64(b.Len()), Crc: checksum(b), Rows: rows}
 }
 
 // Objects returns the objects so far, in the order of their indexes.
@@ -99,7 +97,9 @@ func (p *Writer) Objects() []*pb.Object { return p.objs }
 func (p *Writer) Filed(r *pb.Report) *checkpoint.Filed {
 	f := &checkpoint.Filed{Report: r, Bodies: map[string]objstore.Pieces{}}
 	for i, o := range p.objs {
-		f.Bodies[o.Key] = p.data[i]
+		if p.uploaded[o] == 0 {
+			f.Bodies[o.Key] = p.data[i]
+		}
 	}
 	p.data = nil // lets the garbage collector free the pieces when the report is done
 	return f

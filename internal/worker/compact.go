@@ -112,6 +112,9 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 		Now:    func() event.Time { return event.TimeOf(c.clock.Now()) },
 		Failed: func(t *pb.CompactionTask, err error) { c.failed(ctx, t, err) },
 	}
+	if c.memory != nil {
+		x.Limit = max(3*x.Output, c.memory.Limit()/3)
+	}
 	c.add(x.Run(ctx, c.root(), batch)...)
 }
 
@@ -126,7 +129,7 @@ func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error)
 			return
 		}
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !errors.Is(err, objstate.ErrLargeKey) {
 		c.log.Warn("compaction failed", "table", t.Compaction.Inputs[0].Table, "error", err)
 	}
 }

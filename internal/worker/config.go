@@ -8,9 +8,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -34,6 +36,8 @@ type Config struct {
 	// Memory bounds the keyed state in memory, with its indexes, in bytes. Evicted state is read
 	// back from the bucket when a row needs it. 0: unbounded.
 	Memory int64
+	// Guard stops the job before the process runs out of memory. May be nil.
+	Guard *memlimit.Guard
 	// Unread bounds the bytes of exchanges that other groups have not read yet. Beyond it the
 	// sources wait. 0: 256 MiB.
 	Unread int64
@@ -102,7 +106,7 @@ func newResources(cfg Config) *resources {
 }
 
 // lanes returns the options of a group's lanes.
-func (r *resources) lanes() lane.Options {
+func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 	return lane.Options{
 		Graph: r.cfg.Graph,
 
@@ -117,6 +121,11 @@ func (r *resources) lanes() lane.Options {
 		Unread:    r.cfg.Unread,
 		Flows:     r.in,
 		Nudge:     r.nudge,
+		Guard:     r.cfg.Guard,
+		Upload: func(ctx context.Context, n exchange.Cut, body objstore.Pieces) (string, error) {
+			key := ledger.Pack(uint64(n), r.cfg.Clock.Random(8))
+			return key, r.storage.putPieces(ctx, key, body)
+		},
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 )
 
 // sectionBudget bounds the output rows, in bytes, that stay in memory until they are published.
@@ -49,7 +50,8 @@ func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (
 		return nil, sabot.WithKind(sabot.Internal, fmt.Errorf("the root has no group %d", id))
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	lanes, err := lane.New(ctx, res.lanes(), root, id)
+	ledger := checkpoint.NewLedger(root, id)
+	lanes, err := lane.New(ctx, res.lanes(ledger), root, id)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -57,7 +59,7 @@ func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (
 	clock := res.cfg.Clock
 	g := &group{
 		id:        id,
-		ledger:    checkpoint.NewLedger(root, id),
+		ledger:    ledger,
 		finished:  root.Ended,
 		startRows: checkpoint.RowsRead(root),
 		ownRows:   checkpoint.RowsOf(root)[id],
@@ -77,6 +79,7 @@ func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (
 	g.goroutines.Go(func() { g.serveRoots(ctx) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.long) })
+	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
 	g.committed(root)
 	return g, nil
 }
@@ -146,6 +149,17 @@ func (g *group) stop() {
 	for _, s := range stats {
 		g.res.cfg.OnState(s)
 	}
+}
+
+// outOfMemory returns the error that ends the job when the guard has stopped the group.
+func (g *group) outOfMemory(err *memlimit.ExceededError) error {
+	cause := "most of it is in the buffers of sources and sinks, or in user code"
+	if name, bytes := g.lanes.Largest(); bytes >= 1<<20 {
+		cause = fmt.Sprintf("operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
+			name, bytes>>20)
+	}
+	return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		"%w: %s; start the job again with a larger --memory, and it resumes from its last checkpoint", err, cause))
 }
 
 // fail records the group's first failure.
@@ -256,6 +270,7 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		Bytes:      g.lanes.Unsent(),
 		Pending:    g.pending(now) || urgent,
 		Ended:      g.lanes.Ended(),
+		Spills:     g.lanes.Spills(),
 		Urgent:     urgent,
 		CaughtUp:   caughtUp,
 		Compacted:  uint32(g.compactor.finished()),

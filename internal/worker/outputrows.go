@@ -2,6 +2,9 @@ package worker
 
 import (
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connector"
 )
 
 // readPart returns the next part of an output, such as a section, and whether more may follow. The
@@ -75,4 +78,16 @@ func (r *outputRows) close() {
 		rec.Release()
 	}
 	r.recs, r.done = nil, true
+}
+
+// partsOf divides the sections of an output into the parts in which a sink gets them.
+func partsOf(sink connector.Sink, sections []*pb.Section) (parts [][]*pb.Section) {
+	_, divides := sink.(connector.PartSink)
+	from := 0
+	for i, s := range sections {
+		if divides && s.StartsPart {
+			parts, from = append(parts, sections[from:i]), i
+		}
+	}
+	return append(parts, sections[from:])
 }

@@ -18,6 +18,9 @@ const (
 	rollAge   = time.Minute
 )
 
+// minPart is the least size of a part of an output; see connector.PartSink.
+const minPart = 1 << 20
+
 // outputs tracks the open outputs of a group. Only the goroutine that writes cuts uses it, except
 // for anyDue.
 type outputs struct {
@@ -25,6 +28,7 @@ type outputs struct {
 	rolls map[string]roll // by sink
 	sinks map[string]connector.Sink
 	cache *sectionCache
+	part  int64 // size at which an output starts another part; 0: never
 
 	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
 	// The outputs of an ordered sink also close when the committed root has a new layout, because
@@ -37,6 +41,7 @@ type outputs struct {
 type openOutput struct {
 	number uint64
 	bytes  int64
+	part   int64 // value of bytes at the start of the last part
 	opened time.Time
 	layout uint64
 }
@@ -57,6 +62,7 @@ func newOutputs(
 		rolls:   map[string]roll{},
 		sinks:   sinks,
 		cache:   cache,
+		part:    most,
 		ordered: orderedOf(sinks),
 	}
 	o.layout.Store(root.Layout)
@@ -102,8 +108,11 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 		}
 		ro.Key = &pb.OutputKey{Sink: s.Place.Sink, Range: s.Place.Range, Number: x.number}
 		ro.OpenedUs = x.opened.UnixMicro()
-		sec := p.Section(s.Data, s.Rows)
+		sec := s.Section(p)
 		sec.Signs = s.Signs
+		if o.part > 0 && x.bytes-x.part >= max(o.part, minPart) {
+			sec.StartsPart, x.part = true, x.bytes
+		}
 		ro.Sections = append(ro.Sections, sec)
 		if len(s.Records) > 0 {
 			o.cache.put(p.Objects()[sec.Object].Key, sec.Offset, s.Records, sec.Length)

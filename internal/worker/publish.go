@@ -230,10 +230,28 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 		return refused, sabot.Permanent(err)
 	}
 	sift := newSieve(p, sink, id)
-	next, err := p.parts(ctx, root, o)
-	if err != nil {
-		return refused, fmt.Errorf("publish %s: %w", id, err)
+	for part, sections := range partsOf(sink, o.Sections) {
+		next, err := p.parts(ctx, root, o, sections, part == 0)
+		if err != nil {
+			return refused, fmt.Errorf("publish %s: %w", id, err)
+		}
+		id.Part = part
+		if err := deliver(ctx, sink, id, next, sift); err != nil {
+			return refused, err
+		}
 	}
+	for _, s := range o.Sections {
+		p.flows[o.Sink].Add(s.Rows, s.Length)
+		p.cache.drop(root.Objects[s.Object].Key, s.Offset)
+	}
+	if sift != nil {
+		refused = sift.refused
+	}
+	return refused, nil
+}
+
+// deliver passes the rows of next to a sink in one call. sift may be nil.
+func deliver(ctx context.Context, sink connector.Sink, id connector.OutputID, next readPart, sift *sieve) (err error) {
 	read := func() ([]arrow.RecordBatch, bool, error) {
 		recs, more, err := next()
 		if err == nil && !connector.TakesDictionaries(sink) { // it may have replaced one that does
@@ -253,7 +271,7 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 			err = publishTo(ctx, sink, id, rows)
 		}
 		if err != nil && rows.err == nil {
-			return refused, &sinkError{o.Sink, fmt.Errorf("publish %s: %w", id, err)}
+			return &sinkError{id.Sink, fmt.Errorf("publish %s: %w", id, err)}
 		}
 	}
 	// A sink reads no rows of an output that it has published before, but the refused rows have not
@@ -263,28 +281,22 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 	// A section that could not be read may be readable at the next attempt, so its error takes
 	// precedence over the sink's.
 	if rows.err != nil {
-		return refused, fmt.Errorf("publish %s: %w", id, rows.err)
+		return fmt.Errorf("publish %s: %w", id, rows.err)
 	}
-	for _, s := range o.Sections {
-		p.flows[o.Sink].Add(s.Rows, s.Length)
-		p.cache.drop(root.Objects[s.Object].Key, s.Offset)
-	}
-	if sift != nil {
-		refused = sift.refused
-	}
-	return refused, nil
+	return nil
 }
 
-// parts returns the reader of an output.
-func (p *publisher) parts(ctx context.Context, root *pb.Root, o *pb.Output) (readPart, error) {
+// parts returns the reader of some sections of an output. With start, the output begins there.
+func (p *publisher) parts(
+	ctx context.Context, root *pb.Root, o *pb.Output, left []*pb.Section, start bool,
+) (readPart, error) {
 	var first readPart // precedes the sections
-	if checkpoint.Reconciles(o) {
+	if start && checkpoint.Reconciles(o) {
 		var err error
 		if first, err = p.reconciliation(ctx, root, o); err != nil {
 			return nil, err
 		}
 	}
-	left := o.Sections
 	return func() (recs []arrow.RecordBatch, more bool, err error) {
 		if first != nil {
 			if recs, more, err = first(); !more {

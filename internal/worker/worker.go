@@ -184,6 +184,9 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 		case err := <-ended:
 			w.setGroup(nil)
 			g.stop()
+			if full := w.cfg.Guard.Exceeded(); full != nil {
+				return g.outOfMemory(full)
+			}
 			if err := w.failure(ctx, &failures, g.root.Load(), err); err != nil {
 				return err
 			}

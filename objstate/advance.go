@@ -1,0 +1,172 @@
+package objstate
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// Advance raises the watermark. It calls due for each row whose time the watermark has reached, and
+// drops the rows that are gone. due may change the rows of its key, and its slots are valid during the
+// call only. Rows come in order of time, but if they do not fit into memory, only within each key.
+func (t *TimedEntries) Advance(low event.Time, due func(slot, row uint32) error) error {
+	return t.AdvanceHolding(low, due, func() error { return nil })
+}
+
+// AdvanceHolding is Advance for an operator that holds the slots of keys until release is called. If
+// release is nil, all rows come in order of time, and all their keys must fit into memory.
+func (t *TimedEntries) AdvanceHolding(low event.Time, due func(slot, row uint32) error, release func() error) error {
+	if !t.k.begun {
+		t.k.begin()
+	}
+	var err error
+	if t.t.partial {
+		err = t.streamDue(low, due)
+	} else if t.reached <= low && t.k.partial {
+		err = t.reach(low, due, release)
+	}
+	if err != nil {
+		return err
+	}
+	return t.fire(low, due)
+}
+
+// reach finds the stored rows of the periods that a watermark reaches. For keys that are not in
+// memory it notes only the times. If even that is too much, it sweeps the rows that are due.
+func (t *TimedEntries) reach(low event.Time, due func(slot, row uint32) error, release func() error) error {
+	from, next := max(t.reached, min(t.passed, event.EndOfTime-1)+1), min(low, event.EndOfTime-1)+1
+	until, rows := t.h.reached(from, next)
+	if release != nil && rows > t.k.s.RowBudget() {
+		until = t.h.horizon(from, until)
+	}
+	if t.reached = max(until, next); rows == 0 {
+		return nil
+	}
+	if until < next {
+		return t.sweep(from, low, due, release)
+	}
+	return t.h.scanTimes(from, until, func(hash uint64, key []byte, at event.Time) error {
+		t.note(hash, key, at)
+		return t.k.s.check()
+	})
+}
+
+// reached returns the end of the periods that overlap [from,to), or to if that is later, and their
+// number of rows.
+func (h handle) reached(from, to event.Time) (until event.Time, rows int64) {
+	until = to
+	for _, c := range clusters(h.periods()) {
+		if c.Lo < to && c.Hi > from {
+			until = max(until, c.Hi)
+			for _, b := range c.Periods {
+				rows += max(1, h.storedRows(b))
+			}
+		}
+	}
+	return until, rows
+}
+
+// scanTimes yields the key and time of each stored row in [from,until). A key's rows are adjacent.
+func (h handle) scanTimes(from, until event.Time, yield func(hash uint64, key []byte, at event.Time) error) error {
+	return h.scanFrom(0, from, until-1, func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
+		if at := h.p.Time(suffix); at >= from && at < until {
+			return yield(hash, key, at)
+		}
+		return nil
+	})
+}
+
+// horizon lowers until so that the stored rows in [from,until) are within the row budget.
+func (h handle) horizon(from, until event.Time) event.Time {
+	most := int(h.s.RowBudget())
+	var times []event.Time
+	narrow := func() {
+		if len(times) > most {
+			slices.Sort(times)
+			until, times = times[most], times[:most]
+		}
+	}
+	_ = h.scanTimes(from, until, func(_ uint64, _ []byte, at event.Time) error {
+		if at < until {
+			if times = append(times, at); len(times) == 2*most {
+				narrow()
+			}
+		}
+		return nil // the scan fails only if this function does
+	})
+	narrow()
+	return until
+}
+
+// sweep fires the due rows of keys that have no slot, a few keys at a time, and evicts these keys
+// again. Keys with a slot are left to the caller: firing deletes nothing in segments, so a key that
+// fired and lost its slot before the scan reached it would fire twice.
+func (t *TimedEntries) sweep(from, low event.Time, due func(slot, row uint32) error, release func() error) error {
+	k, passed := t.k, t.passed
+	var swept []uint32 // keys that have fired and are still in memory
+	var last []byte
+	rows := int64(0)
+	step := func() (err error) {
+		swept, rows = append(swept, k.missing...), 0
+		if err = t.fireMissing(low, due); err == nil {
+			err = release()
+		}
+		if err == nil {
+			swept, err = k.evictAll(swept)
+		}
+		t.passed = passed
+		return err
+	}
+	err := t.h.scanTimes(from, t.reached, func(hash uint64, key []byte, at event.Time) error {
+		if rows >= min(maxWants, k.s.RowBudget()) && !bytes.Equal(key, last) {
+			if err := step(); err != nil {
+				return err
+			}
+		}
+		last = append(last[:0], key...)
+		if slot, fresh := k.addHollow(hash, key); fresh || k.flags[slot]&flagWanted != 0 {
+			k.want(slot)
+			rows++
+		} else {
+			t.note(hash, key, at)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return step()
+}
+
+// fireMissing reads the missing keys, and handles their events up to a watermark, but no others.
+func (t *TimedEntries) fireMissing(low event.Time, due func(slot, row uint32) error) error {
+	others := t.events
+	t.events = timers.NewSet()
+	t.k.read()
+	err := t.fire(low, due)
+	t.events.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) { others.Add(x) })
+	t.events = others
+	return err
+}
+
+// evictAll evicts the given keys, and returns the keys that uncommitted changes pin. If the changes
+// take too much memory, it spills first.
+func (k *Keys) evictAll(slots []uint32) (left []uint32, err error) {
+	s := k.s
+	if s.measure(); s.spill != nil && s.share.busy > max(minSpill, s.quota()) {
+		if err := s.spillNow(); err != nil {
+			return nil, err
+		}
+	}
+	k.tidy()
+	return slices.DeleteFunc(slots, func(slot uint32) bool {
+		if k.inUse(slot) && k.idle(slot) {
+			k.evictKey(slot)
+			s.stats.Evicted++
+		}
+		return !k.inUse(slot) || k.isHollow(slot)
+	}), s.check()
+}

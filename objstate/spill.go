@@ -1,0 +1,158 @@
+package objstate
+
+import (
+	"math"
+	"slices"
+)
+
+// pressure is a store's reaction to a shortage of memory.
+type pressure struct {
+	spill    func() error // nil: changes stay in memory until their cut is committed
+	paging   bool         // memory has run short, so all tables are partial
+	pinned   int64        // live bytes that the last spill could not free
+	trims    uint         // number of calls of Trim
+	started  bool         // Admit has been called
+	step     int          // most rows that the operator may get at a time; 0: any number
+	admitted int          // rows that it has had since the last measurement
+}
+
+const (
+	// minSpill is the size below which changes are not worth a request of their own.
+	minSpill = 256 << 10
+	// firstStep and maxStep are the bounds of the slow start of Admit.
+	firstStep, maxStep = 16, 1 << 16
+)
+
+// SpillWith lets the store free uncommitted changes. spill must wait until all earlier cuts are
+// committed, store the segments of FreezeEarly, and add them to the references that Options.Refs
+// returns. SpillWith must be called before the first batch.
+func (s *Store) SpillWith(spill func() error) {
+	if s.o.Memory != nil {
+		s.spill = spill
+		s.o.Memory.stores.Add(1)
+	}
+}
+
+// Relieve calls Trim, and spills if eviction alone cannot keep the limit. The operator must not hold
+// any slot, unless the spill function makes it release the slot.
+func (s *Store) Relieve() error {
+	if s.Trim(); s.spill == nil {
+		return s.check()
+	}
+	// Complete tables do not track uncommitted changes, so they can turn partial only after a spill.
+	m := s.o.Memory
+	outgrown := !s.paging && m.used.Load() > m.limit-m.limit/4 && s.share.held > s.quota()
+	if !outgrown && !s.overfull() {
+		return s.check()
+	}
+	if err := s.spillNow(); err != nil {
+		return err
+	}
+	s.paging = true
+	for _, t := range s.managed {
+		t.page()
+	}
+	s.Trim()
+	s.pinned = s.share.live
+	return s.check()
+}
+
+// quota returns the size below which a store contributes too little to a shortage to act on it.
+func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores.Load()) }
+
+// overfull reports whether uncommitted changes keep too much in memory: by their own size, or because
+// they pin all other entries of their keys.
+func (s *Store) overfull() bool {
+	m, least := s.o.Memory, max(minSpill, s.quota())
+	s.pinned = min(s.pinned, s.share.live)
+	return m.busy.Load() > m.limit/2 && s.share.busy > least ||
+		m.live.Load() > m.limit+m.limit/8 && s.share.busy > 0 && s.share.live > s.pinned+least
+}
+
+// spillNow writes all changes to segments, which makes every slot evictable.
+func (s *Store) spillNow() error {
+	if err := s.spill(); err != nil {
+		return err
+	}
+	s.stats.Spills++
+	s.settle(math.MaxUint64)
+	return nil
+}
+
+func (s *Store) check() error { return s.reserve(0) }
+
+func (s *Store) reserve(bytes int64) error {
+	if s.o.Reserve == nil {
+		return nil
+	}
+	return s.o.Reserve(bytes)
+}
+
+// Admit returns how many of n rows the operator may process before the next call of Relieve. A row
+// may load a large key or open many windows, so the number follows the memory that earlier rows took.
+func (s *Store) Admit(n int) int {
+	if s.spill == nil {
+		return n
+	}
+	if !s.started {
+		s.started = true
+		large := func(p *part) bool { return handle{s, p}.storedRows(Period{}) > s.RowBudget() }
+		if s.o.Memory.limit < plentiful || slices.ContainsFunc(s.parts, large) {
+			s.step = firstStep
+		}
+	}
+	if s.step > 0 {
+		n = min(n, s.step)
+	}
+	s.admitted += n
+	return n
+}
+
+// adapt sets the size of the next step, given the bytes that the admitted rows have added.
+func (s *Store) adapt(grown int64) {
+	if s.admitted == 0 {
+		return
+	}
+	fit := int64(s.admitted) * max(4*minSpill, s.quota()) / max(1, grown)
+	if s.step > 0 {
+		fit = min(fit, 4*int64(s.step))
+	}
+	if s.step, s.admitted = 0, 0; fit < maxStep {
+		s.step = max(1, int(fit))
+	}
+}
+
+// LoadsEntries reports whether using a key may read any number of its rows from segments.
+func (s *Store) LoadsEntries() bool {
+	return slices.ContainsFunc(s.keys, func(k *Keys) bool { return len(k.entries) > 0 && !k.Whole() })
+}
+
+// page implements managed.
+func (k *Keys) page() {
+	complete := !k.partial
+	k.partial = true
+	k.pageRows()
+	reload := false
+	for _, t := range k.timers {
+		reload = t.page() || reload
+	}
+	for _, e := range k.entries {
+		if t := e.timed; t != nil && complete {
+			if t.begin(); t.loose != nil {
+				t.loose.Drop()
+				reload = true
+			}
+		}
+	}
+	if reload { // keys in memory lack their timers or loose rows, which only segments have now
+		k.evict(k.size(), k.evictKey)
+	}
+}
+
+// page implements managed.
+func (w *windowRows) page() {
+	w.spare = nil
+	for _, t := range w.open {
+		t.partial = true
+	}
+}

@@ -1,0 +1,128 @@
+package objstate
+
+import (
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// frontier divides timers once memory is short. Timers before it are in memory or have fired. Later
+// timers are read and evicted together with their keys. The frontier moves with the clock, by a row
+// budget at a time, and through timers of equal time in order of hash.
+type frontier struct {
+	at   event.Time
+	hash uint64 // timers of time at are before the frontier if their hash32 is lower
+}
+
+func (f *frontier) covers(at event.Time, hash uint64) bool {
+	at = timerTime(at)
+	return at < f.at || at == f.at && uint64(rowkey.Hash32(hash)) < f.hash
+}
+
+// page drops all timers from memory, and reports whether the caller must evict all keys. Segments must
+// hold all changes. While timers are firing, segments do not show which have fired, so page must wait.
+func (t *Timers) page() bool {
+	if t.front != nil || t.firing {
+		return false
+	}
+	t.set.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) { t.k.release(x.Slot) })
+	t.set, t.stored, t.front = timers.NewSet(), nil, &frontier{at: t.passed}
+	return true
+}
+
+// pin keeps the key of a changed timer in memory until the change is committed, if the timer could
+// otherwise be read back. It reports whether it has done so.
+func (t *Timers) pin(x timers.Timer) bool {
+	if t.front == nil || t.front.covers(x.At, t.k.Hash(x.Slot)) {
+		return false
+	}
+	t.k.mark(x.Slot)
+	return true
+}
+
+// purge drops the timers of evicted keys that are beyond the frontier.
+func (t *Timers) purge() {
+	if t.front == nil {
+		return
+	}
+	var evicted []timers.Timer
+	t.set.Within(t.front.at, event.EndOfTime, func(x timers.Timer, _ bool) {
+		if t.k.isHollow(x.Slot) && !t.front.covers(x.At, t.k.Hash(x.Slot)) {
+			evicted = append(evicted, x)
+		}
+	})
+	for _, x := range evicted {
+		t.set.Remove(x)
+		t.k.release(x.Slot)
+	}
+}
+
+// unread returns the earliest time at which a timer may be stored that is not in memory.
+func (t *Timers) unread() (at event.Time, ok bool) {
+	if t.front != nil {
+		if v := t.k.s.o.Refs().Version; v != t.version { // the lane asks after every event
+			t.version, t.periods = v, t.h.periods()
+		}
+		for _, b := range t.periods {
+			if b.Hi > t.front.at {
+				return max(b.Lo, t.front.at), true
+			}
+		}
+	} else if len(t.stored) > 0 {
+		return t.stored[0].Lo, true
+	}
+	return event.EndOfTime, false
+}
+
+// advance moves the frontier until the earliest timer that is due is in memory.
+func (t *Timers) advance(now event.Time) {
+	for f := t.front; f.at < now; {
+		if at, ok := t.set.Next(); ok && f.covers(at, 0) {
+			return
+		}
+		if first, _ := t.unread(); first > f.at {
+			*f = frontier{at: min(first, now)}
+			continue
+		}
+		until, rows := t.h.reached(f.at, f.at+1)
+		if f.hash > 0 {
+			until = f.at
+		} else if rows > t.k.s.RowBudget() {
+			until = t.h.horizon(f.at, until)
+		}
+		*f = t.readUntil(until)
+	}
+}
+
+// readUntil reads the timers from the frontier to a time, and returns the new frontier. If that is
+// the time of the frontier itself, it reads the next portion of the timers of this time.
+func (t *Timers) readUntil(until event.Time) (next frontier) {
+	from, left, last := *t.front, t.k.s.RowBudget(), uint64(0)
+	next = frontier{at: max(until, from.at+1)}
+	visit := func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
+		x, h := timers.Timer{At: SuffixTime(suffix), ID: suffix[8]}, uint64(rowkey.Hash32(hash))
+		if from.covers(x.At, hash) || !next.covers(x.At, hash) {
+			return nil
+		}
+		if until == from.at && left <= 0 && h != last {
+			next = frontier{from.at, h}
+			return errEnough
+		}
+		left, last = left-1, h
+		if x.Slot, _ = t.k.addHollow(hash, key); t.k.isHollow(x.Slot) { // otherwise memory is newer
+			t.load(x)
+		}
+		return nil
+	}
+	_ = t.h.scanFrom(from.hash, from.at, next.at-1, visit) // fails only with errEnough
+	return next
+}
+
+// Relieve is Store.Relieve, for an operator that is firing many timers.
+func (k *Keys) Relieve() error {
+	if k.s.spill == nil {
+		return nil
+	}
+	return k.s.Relieve()
+}

@@ -1,0 +1,100 @@
+package test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// boundedJob is a job whose state or output is several times its memory limit.
+type boundedJob struct {
+	name, operator, sink string
+	rows, keys           int
+	want                 int    // rows of the result
+	suffix               string // of each of them
+	tooLarge             bool   // a single key cannot fit
+}
+
+// A process stays within 1.5 times its limit. If it cannot, it says why, and resumes with a higher one.
+func TestMemoryBound(t *testing.T) {
+	tier.Full(t)
+	const limit, million = 128, 1_000_000
+	const keyed, day, changes = "from: s, key_by: k, ", "window: {tumbling: 24h}, ", ", changes: true"
+	const count, distinct = "aggregate: {n: count()}", "aggregate: {n: count(distinct v)}"
+	for _, j := range []boundedJob{
+		{"join", "join: {a: s, b: s}, on: k, select: {x: a.v, y: b.v}", "", 1500, 1, 1500 * 1500, "", false},
+		{"windows", keyed + day + count, "", million, million, million, ",1", false},
+		{"sessions", keyed + "window: {session: 24h}, " + count, "", million, million / 2, million / 2, ",2", false},
+		{"timers", keyed + "window: {count: 5}, " + count, "", million, million, million, ",1", false},
+		{"final", keyed + count, ", final: true", million / 2, million / 2, million / 2, ",1", false},
+		{"over", keyed + "over: {rows: 1}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
+		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
+		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", true},
+	} {
+		t.Run(j.name, func(t *testing.T) {
+			dir := j.write(t)
+			command := func(mib int) *exec.Cmd {
+				cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"),
+					"run", "job.yaml", "--lanes", "2", "--memory", fmt.Sprint(mib, "MiB"))
+				cmd.Dir = dir
+				return cmd
+			}
+			peak, err := measure(t, command(limit))
+			if t.Logf("%d MiB", peak); peak > limit*3/2 {
+				t.Errorf("the process took %d MiB with --memory %dMiB", peak, limit)
+			}
+			if j.tooLarge {
+				if s := fmt.Sprint(err); !strings.Contains(s, `operator "r"`) || !strings.Contains(s, "larger --memory") {
+					t.Fatalf("got %v, want an error that names the operator and the flag", err)
+				}
+				_, err = measure(t, command(16*limit))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := j.count(t, dir); got != j.want {
+				t.Errorf("%d rows end in %q, want %d", got, j.suffix, j.want)
+			}
+		})
+	}
+}
+
+// write returns a folder with the job and its input.
+func (j boundedJob) write(t *testing.T) (dir string) {
+	dir, in := t.TempDir(), []byte("at,k,v\n")
+	for i := range j.rows {
+		in = fmt.Appendf(in, "%d,k%050d,v%0100d\n", i, i%j.keys, i)
+	}
+	job := fmt.Appendf(nil, `job: bounded
+sources: {s: {file: {url: in.csv}, event_time: {column: at, unit: ms}}}
+operators: {r: {%s}}
+sinks: {out: {from: r, file: {url: out, format: csv%s}}}`, j.operator, j.sink)
+	for name, b := range map[string][]byte{"in.csv": in, "job.yaml": job} {
+		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// count returns the net number of published rows with the suffix.
+func (j boundedJob) count(t *testing.T, dir string) (n int) {
+	paths, _ := filepath.Glob(filepath.Join(dir, "out", "*.csv")) // the pattern is valid
+	for _, path := range paths {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rows, _ := bytes.Cut(b, []byte("\n"))
+		for end, sign := range map[string]int{"\n": 1, ",insert\n": 1, ",delete\n": -1} {
+			n += sign * bytes.Count(rows, []byte(j.suffix+end))
+		}
+	}
+	return n
+}
