@@ -100,6 +100,8 @@ func (b *binder) bind(n *Node) bool {
 	}
 	if n.Out.From = spec.Name; spec.Normalize != nil {
 		n.Out.From = spec.Normalize.Source // messages use the name that the user knows
+	} else if spec.Kind == plan.KindKeyBy {
+		n.Out.From = n.In[0].From
 	}
 	if n.Out.Columns != nil {
 		n.Out.All = n.Out.Names()
