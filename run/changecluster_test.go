@@ -66,7 +66,6 @@ func wider(l *ledger) *sabot.Job {
 // resume. After a crash, a single process with the old graph drains them first. Workers may start
 // before their coordinator.
 func TestClusterChangesItsGraph(t *testing.T) {
-	t.Parallel()
 	for _, how := range []string{"stop", "drain", "crash"} {
 		t.Run(how, func(t *testing.T) {
 			defer goleak.VerifyNone(t)
@@ -149,7 +148,6 @@ func (c *cluster) drainAlone(l *ledger) {
 // A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them, even
 // if nothing else asks for a cut.
 func TestCoordinatorDiesDuringDrain(t *testing.T) {
-	t.Parallel()
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	var gate sync.RWMutex

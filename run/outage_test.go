@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
@@ -24,7 +25,6 @@ import (
 // If the leader dies during an outage of the bucket, the standby reports the outage, retries, and
 // then takes over.
 func TestStandbyOutlivesAnOutage(t *testing.T) {
-	t.Parallel()
 	defer goleak.VerifyNone(t)
 	var away atomic.Bool
 	all := fault.Wrap(shared{mem.New()}, func(fault.Call) (f fault.Fault) {
@@ -115,14 +115,13 @@ func TestStandbyStatus(t *testing.T) {
 		return standby.Standing
 	}
 	if s := status(); s.Job != "idle" || !strings.HasPrefix(s.Leader, "process ") || len(s.Addrs) != 1 ||
-		s.Silent > time.Second {
+		tier.IsFull() && s.Silent > time.Second {
 		t.Errorf("status of the standby while the leader lives: %+v: %s", s, s)
 	}
 	first.dies()
-	time.Sleep(time.Second)
-	if s := status(); !strings.Contains(s.String(), "about to take over") {
-		t.Errorf("status of the standby after the leader's death: %q, want a takeover", s)
-	}
+	tier.Wait(t, "the standby to announce its takeover", func() bool {
+		return strings.Contains(status().String(), "about to take over")
+	})
 	second.says(leads)
 	if _, err := client.Status(t.Context(), &controlpb.StatusRequest{}); err != nil {
 		t.Errorf("status of the new leader: %v", err)

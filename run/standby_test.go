@@ -122,7 +122,6 @@ const leads = "Coordinating at"
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the
 // leader dies, it takes over.
 func TestStandbyAsksTheLeader(t *testing.T) {
-	t.Parallel()
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {
@@ -155,7 +154,6 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 // A standby without the right token cannot ask the leader. It reports this once and watches the
 // lease in the bucket instead.
 func TestStandbyWithoutTheToken(t *testing.T) {
-	t.Parallel()
 	defer goleak.VerifyNone(t)
 	token := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(token, []byte("a-secret-of-enough-characters"), 0o600); err != nil {

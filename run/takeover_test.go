@@ -32,7 +32,6 @@ func (o opened) Open(
 
 // If the coordinator dies, the workers keep their shares and their open readers.
 func TestTakeoverKeepsReaders(t *testing.T) {
-	t.Parallel()
 	defer goleak.VerifyNone(t)
 	l, opens := newLedger(t), new(atomic.Int64)
 	c := newCluster(t, func() *sabot.Job { return rawMeterJob(l, opened{n: opens}) })
