@@ -49,7 +49,7 @@ func jobBucket(t *testing.T) objstore.Bucket {
 		ID   int64
 	}
 	job := sabot.NewJob("visits")
-	job.Source("log", file.Source{URL: in, Like: visit{}}, sabot.EventTime("at")).
+	job.Source("log", file.Source{URL: filepath.Join(dir, "*.jsonl"), Watch: time.Second, Like: visit{}}, sabot.EventTime("at")).
 		KeyBy("user").
 		Window(sabot.Tumbling(time.Hour)).
 		Aggregate("hourly", sabot.Count().As("visits"), sabot.Max("id").As("last")).

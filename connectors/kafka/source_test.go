@@ -204,11 +204,11 @@ func TestLagBehindTransactions(t *testing.T) {
 		}
 		t.Fatalf("%s: lag is %+v", what, lag)
 	}
-	await("open transaction", func(l connector.Lag) bool { return l.Rows == 1 })
+	await("open transaction", func(l connector.Lag) bool { return l.Rows == 0 && l.Uncommitted })
 	if err := writer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	await("aborted transaction", connector.Lag.Empty)
+	await("aborted transaction", func(l connector.Lag) bool { return l == connector.Lag{} })
 	c.Close()
 	await("no broker", func(l connector.Lag) bool { return l.Rows == -1 && !l.Empty() })
 }

@@ -29,7 +29,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// orders is the descriptor of a file with the message shop.Order, which has fields of all kinds.
+// orders is the descriptor of a file with an order message, which has fields of all kinds.
 const orders = `name: "orders.proto" package: "shop" syntax: "proto3"
 dependency: "google/protobuf/timestamp.proto" dependency: "google/protobuf/wrappers.proto"
 enum_type { name: "State" value { name: "OPEN" number: 0 } value { name: "PAID" number: 1 } }
