@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -348,6 +349,7 @@ func (w *windowRun) low() event.Time { return w.model.reached() }
 // and later changes are gone. This holds for every memory limit, and if the stored state
 // is compacted and repartitioned meanwhile.
 func TestWindowResumes(t *testing.T) {
+	tier.Integration(t)
 	for kind, n := range map[plan.WindowKind]int{plan.HoppingWindow: 100, plan.CumulatingWindow: 20, plan.SessionWindow: 60,
 		plan.ClockWindow: 30, plan.CountWindow: 30} {
 		t.Run(string(kind), func(t *testing.T) { windowResumes(t, kind, n) })

@@ -25,7 +25,7 @@ type Format struct {
 	// Descriptors is a file of descriptors with all imports, which protoc writes. Messages have no
 	// header then. The error of Validate has the command.
 	Descriptors string
-	Message     string // full name of the message type, as in acme.Order; empty: the only one of the schema
+	Message     string // name of the message type, including its package; empty: the only one of the schema
 
 	// Type is the descriptor of a generated message, instead of Descriptors.
 	Type protoreflect.MessageDescriptor `yaml:"-"`
