@@ -94,7 +94,7 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	if g := w.setGroup(nil); g != nil {
 		g.stop()
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) { // a refused worker must not end the job
 		failed := &pb.Failed{Error: err.Error(), Kind: sabot.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 	}
