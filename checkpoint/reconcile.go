@@ -68,13 +68,16 @@ func Reconcile(root *pb.Root, sink string, schema []byte, truncate bool) {
 		table.Exclusive, table.Complete = truncate, table.Complete || truncate
 	}
 	root.Outputs = slices.DeleteFunc(root.Outputs, func(o *pb.Output) bool { return truncate && o.Sink == sink })
+	for _, o := range root.Outputs {
+		o.Closed = o.Closed || o.Sink == sink // newer rows must not precede the result
+	}
 	root.Outputs = append(root.Outputs, out)
 	root.Epoch, root.Layout = out.Number, out.Layout+1
 	dropUnnamed(root)
 }
 
-// Replace adds an open output to root that begins with a truncate, for a sink whose result starts
-// over. The first rows of the new result join it, so that readers never see the destination empty.
+// Replace is Reconcile with a truncate, for a sink whose input is being read again. It leaves the
+// output open. The new rows join it, so that readers never see the destination empty.
 func Replace(root *pb.Root, sink string, schema []byte) {
 	Reconcile(root, sink, schema, true)
 	root.Outputs[len(root.Outputs)-1].Closed = false

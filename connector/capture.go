@@ -2,8 +2,6 @@ package connector
 
 import (
 	"context"
-	"encoding/json"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
@@ -62,27 +60,6 @@ type LogReader interface {
 	// positions, end inside a transaction. The engine then delays checkpoints and publication.
 	InTransaction() bool
 	Close() error
-}
-
-// keyMetadata names the schema metadata that holds the key of a ChangeSchema as a JSON array.
-const keyMetadata = "sabot.change_key"
-
-// ChangeSchema returns the schema of a captured table: its columns, followed by OpColumn unless they
-// include it. Key lists the columns that identify a row, and is empty if rows may be duplicates.
-func ChangeSchema(columns []arrow.Field, key []string) *arrow.Schema {
-	if !slices.ContainsFunc(columns, func(f arrow.Field) bool { return f.Name == OpColumn }) {
-		columns = append(slices.Clip(columns), arrow.Field{Name: OpColumn, Type: arrow.BinaryTypes.String, Nullable: true})
-	}
-	encoded, _ := json.Marshal(key) // strings can always be encoded
-	metadata := arrow.NewMetadata([]string{keyMetadata}, []string{string(encoded)})
-	return arrow.NewSchema(columns, &metadata)
-}
-
-// ChangeKey returns the key of a ChangeSchema. For any other schema, ok is false.
-func ChangeKey(s *arrow.Schema) (key []string, ok bool) {
-	encoded, ok := s.Metadata().GetValue(keyMetadata)
-	ok = ok && json.Unmarshal([]byte(encoded), &key) == nil
-	return key, ok
 }
 
 // IsChangelog reports whether a source is a CaptureSource whose rows can be updated and deleted.

@@ -31,6 +31,23 @@ func (p *Plan) Node(name string) *Node {
 	return p.Nodes[i]
 }
 
+// SourcesOf returns the sources whose rows reach n.
+func (p *Plan) SourcesOf(n *Node) (sources []*Node) {
+	reaches := map[int]bool{n.ID: true}
+	for _, x := range slices.Backward(p.Nodes) {
+		if !reaches[x.ID] {
+			continue
+		}
+		for _, in := range x.Inputs {
+			reaches[in] = true
+		}
+		if x.Source != nil {
+			sources = append(sources, x)
+		}
+	}
+	return sources
+}
+
 // SharesDestination returns another sink that writes to the same place as sink, or nil.
 func (p *Plan) SharesDestination(sink *Node) *Node {
 	for _, n := range p.Nodes {

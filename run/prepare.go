@@ -146,7 +146,7 @@ func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, 
 			return nil, nil, err
 		}
 	}
-	if unbound != nil || !graph.Matches(old) {
+	if unbound != nil || !graph.Matches(old) || r.newLookup {
 		return r.changed(ctx, env, old, now)
 	}
 	if joinsKeepLonger(old, graph) {
@@ -223,11 +223,7 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 			bad = append(bad, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		normal := batch.NormalizeSchema(schema)
-		if key, ok := connector.ChangeKey(schema); ok {
-			normal = connector.ChangeSchema(normal.Fields(), key)
-		}
-		out[n.Name] = described{normal, splits}
+		out[n.Name] = described{connector.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
 	}
 	env.Known = nil
 	bad = append(bad, r.describeTables(ctx, env, was)...)

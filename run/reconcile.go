@@ -59,6 +59,8 @@ func (r *localRun) reconcile(ctx context.Context, graph *bind.Graph, old, root *
 			refused = append(refused, c.newRun(ctx, n))
 		case slices.Contains(root.Rewound, n.Spec.Name):
 			refused = append(refused, c.restored(n))
+		case r.resnapshots(graph.Plan, n.Spec):
+			c.rewrite(n)
 		}
 	}
 	root.Rewound = nil

@@ -2,13 +2,16 @@ package run
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // checkResnapshot returns an error unless all sources in Options.Resnapshot are captured tables.
@@ -48,5 +51,25 @@ func (r *localRun) resnapshot(root *pb.Root, now map[string]described) {
 		} else {
 			r.opt.Notice(fmt.Sprintf("Taking a new snapshot of source %q.", name))
 		}
+	}
+}
+
+// resnapshots reports whether a node of p reads a table that is being read again.
+func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
+	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
+		return slices.Contains(r.opt.Resnapshot, s.Name) && connector.IsChangelog(s.Impl) &&
+			!s.Impl.(connector.CaptureSource).Capture().ChangesOnly
+	})
+}
+
+// rewrite has a sink with a key write all its rows again. A resnapshot by itself sends only the differences
+// from the job's state, which would not repair a destination that has lost or refused rows.
+func (c *reconciler) rewrite(n *bind.Node) {
+	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
+	result := checkpoint.ResultOf(c.root, name)
+	if c.copiesTable(n) || result.GetComplete() && result.GetExclusive() && c.obstacle(n) == "" {
+		checkpoint.Replace(c.root, name, schema)
+	} else {
+		checkpoint.Reconcile(c.root, name, schema, false)
 	}
 }

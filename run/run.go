@@ -236,6 +236,7 @@ type localRun struct {
 	reached   bool   // the bucket has answered this process
 	resumes   bool   // the run continues an unfinished one with the same graph
 	archived  bool   // the first root names a new archive of splits
+	newLookup bool   // a resnapshot adopts another version of a lookup table
 	more      bool   // there is input that can only be read once the job has finished with the earlier one
 
 	initial *Result // the committed counts when this process began to lead; nil until then

@@ -30,7 +30,9 @@ func (r *localRun) describeTables(ctx context.Context, env connector.Env, was *p
 			bad = append(bad, fmt.Errorf("the table of %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		if known != nil {
+		if known != nil && version != known.Lookup.Version && r.resnapshots(r.plan, n) {
+			r.newLookup = true
+		} else if known != nil {
 			version = known.Lookup.Version
 		}
 		now.Nodes = append(now.Nodes, bind.WithTable(n, bind.TableColumns(columns), version))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/typename"
@@ -31,6 +32,8 @@ type capture struct {
 	layout   []string // the columns of incoming tuples
 	columnAt []int    // by column: its index in a tuple
 	keyAt    []int    // by key column
+	padded   []bool   // by column: it has type character(n), whose trailing spaces are insignificant
+	enums    []int    // the columns with an enum type
 	mismatch string   // why the log's tuples cannot be decoded; empty: they can
 
 	build *batch.Builder
@@ -59,6 +62,13 @@ func (t *capture) setLayout(layout []string) {
 		return at
 	}
 	t.layout, t.columnAt, t.keyAt = layout, find(t.columns), find(t.at.Table.Key)
+	t.padded, t.enums = nil, nil
+	for c, name := range t.columns {
+		column := t.at.Table.column(name)
+		if t.padded = append(t.padded, column.Base == pgtype.BPCharOID); len(column.Enum) > 0 {
+			t.enums = append(t.enums, c)
+		}
+	}
 }
 
 // keyOf returns the key of a row, or nil if the table has none.
@@ -86,7 +96,9 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	rows := t.build.Len()
 	for c, at := range t.columnAt {
 		value := row.values[at]
-		f.bytes += len(value)
+		if f.bytes += len(value); t.padded[c] {
+			value = bytes.TrimRight(value, " ")
+		}
 		switch {
 		case row.kinds[at] == textValue && appendParsed(t.build, t.fields[c], t.types[c], value):
 		case row.kinds[at] == unchangedValue && op == connector.OpUpdate:

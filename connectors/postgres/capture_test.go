@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
@@ -118,6 +119,13 @@ func TestMigrations(t *testing.T) {
 			"alter publication sabot_accounts add table accounts", "publication sabot_accounts"},
 		"enum renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
 			"alter type bank rename value 'b' to 'c'", "column bank"},
+		"enum label added and renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
+			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'", "column bank"},
+		"key dropped for a while": {accounts + "alter table accounts replica identity full",
+			"alter table accounts drop constraint accounts_pkey; insert into accounts values (2, 'x'); " +
+				"delete from accounts where bank = 'x'; alter table accounts add primary key (id)", "key"},
+		"new partition truncated": {partitioned,
+			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); commit; truncate x", ""},
 		"partition created": {partitioned, "create table x partition of accounts default; insert into accounts values (30, 'c', 1)", ""},
 		"partition attached": {partitioned, "create table x (like accounts including all); insert into x values (30, 'c', 1); " +
 			"alter table accounts attach partition x default", ""},
@@ -238,6 +246,16 @@ func TestChangesOnly(t *testing.T) {
 	s.expect("select where false")
 	s.Exec("delete from accounts where id = 1; update accounts set cents = 5 where id = 2; truncate accounts")
 	s.expect("values (1, null, 'delete'), (2, 5, 'update'), (null, null, 'truncate')")
+
+	s.Exec("drop publication sabot_accounts; insert into accounts values (7); truncate result")
+	s.stops("--resnapshot accounts")
+	if err := s.run("accounts"); err == nil || !strings.Contains(err.Error(), "pg_drop_replication_slot") {
+		t.Fatalf("error is %v, want the SQL that skips the log", err)
+	}
+	s.DropSlots()
+	s.expect("select where false")
+	s.Exec("insert into accounts values (8, 'a', 1)")
+	s.expect("values (8, 1, 'insert')")
 }
 
 // A snapshot is in the order of the key, which must not make rows late.
@@ -306,4 +324,33 @@ func TestUnionOfTablesWithDifferentKeys(t *testing.T) {
 	s.expect(query)
 	s.Exec("update others set cents = 300; delete from accounts where id = 2")
 	s.expect(query)
+}
+
+// A resnapshot also repairs a destination that has lost rows, and supersedes an output that it refuses.
+func TestResnapshotRewritesSink(t *testing.T) {
+	s := newShop(t, accounts)
+	s.build = s.sum
+	s.expect(sums)
+	s.Exec("update result set bank = 'z' where bank = 'a'; alter table result add unique (n)")
+	s.expect(sums, "accounts")
+	s.Exec("delete from accounts where id = 1")
+	s.stops("result_n_key")
+	s.Exec("insert into accounts values (4, 'b', 1)")
+	s.expect(sums, "accounts")
+}
+
+// Values that are read as strings are compared as PostgreSQL compares them, or only after a cast.
+func TestTextualTypes(t *testing.T) {
+	s := newShop(t, `create table items (id int primary key, code char(5), price numeric);
+		insert into items values (1, 'de', 9), (2, 'de', 100), (3, 'fr', 9.0)`)
+	price, key := sabot.Col("price"), "code"
+	s.build = func(j *sabot.Job) {
+		s.write(s.table(j, "items").Filter(sabot.Col("code").Eq("de")).Add(price.As("p")).KeyBy(key).
+			Aggregate("most", sabot.Max("p").As("most")), key)
+	}
+	s.stops(`column "p" has type numeric`)
+	price, key = sabot.Cast(price, arrow.PrimitiveTypes.Float64), "price"
+	s.stops(`column "price" has type numeric`)
+	key = "code"
+	s.expect("values ('de', 100)")
 }

@@ -3,11 +3,15 @@ package postgres
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connector"
 )
 
 // definition is the part of the system catalog on which a snapshot and the log after it depend. The log
@@ -19,6 +23,7 @@ type definition struct {
 	OID         uint32          `json:"oid"`
 	File        uint32          `json:"file"` // relfilenode, which a rewrite or TRUNCATE changes
 	Key         []string        `json:"key,omitempty"`
+	Constraints []uint32        `json:"constraints,omitempty"` // that enforce the key; only for the replica identity full
 	Columns     []sourceColumn  `json:"columns"`
 	Partitions  []partition     `json:"partitions,omitempty"`
 	Publication publicationLink `json:"publication"`
@@ -29,12 +34,30 @@ type sourceColumn struct {
 	Number   int      `json:"n"`
 	Version  string   `json:"v"`
 	Type     uint32   `json:"type"`
-	Base     uint32   `json:"base"`             // Type, or the underlying type of a domain
-	Modifier int32    `json:"mod"`              // of Base
-	Labels   []string `json:"labels,omitempty"` // of an enum or composite type, which determine the text of its values
+	Base     uint32   `json:"base"` // Type, or the underlying type of a domain
+	Modifier int32    `json:"mod"`  // of Base
+	BaseName string   `json:"basename"`
+	Enum     []string `json:"enum,omitempty"`   // the values of an enum
+	Labels   []string `json:"labels,omitempty"` // versions of the labels of an enum, or the fields of a composite type
 }
 
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
+
+// textual returns the column's type if it is read as strings that do not sort like its values.
+func (c *sourceColumn) textual() (t connector.TextualType, ok bool) {
+	if c.arrowType().ID() != arrow.STRING {
+		return t, false
+	}
+	switch c.BaseName {
+	case "text", "varchar", "bpchar", "char", "name", "uuid", "time":
+		return t, false
+	case "numeric", "_numeric":
+		return connector.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true
+	case "citext", "_citext", "interval", "_interval", "jsonb", "_jsonb", "numrange":
+		return connector.TextualType{Name: c.BaseName}, true
+	}
+	return connector.TextualType{Name: c.BaseName, Canonical: true}, true
+}
 
 // partition is a partition at any depth.
 type partition struct {
@@ -68,6 +91,7 @@ type catalog struct {
 	definition
 	table *table
 
+	KeyIDs      map[string]uint32 // by unique index: its id, or that of its constraint
 	Partitioned bool
 	Logged      bool // an ordinary or partitioned table that is neither unlogged nor temporary
 	RowSecurity bool // policies apply to this user
@@ -113,13 +137,17 @@ select json_build_object(
 	'logged', c.relkind in ('r', 'p') and c.relpersistence = 'p', 'rowsecurity', row_security_active(c.oid),
 	'columns', (select json_agg(json_build_object(
 			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
-			'base', t.oid::bigint, 'mod', b.modifier, 'labels', array(
-				select e.oid || ' ' || e.enumlabel from pg_enum e where e.enumtypid in (t.oid, t.typelem)
+			'base', t.oid::bigint, 'basename', t.typname, 'mod', b.modifier,
+			'enum', array(select enumlabel from pg_enum where enumtypid = t.oid order by oid), 'labels', array(
+				select e.oid || '.' || e.xmin::text from pg_enum e where e.enumtypid in (t.oid, t.typelem)
 				union all
 				select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f
 				where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0)) order by a.attnum)
 		from pg_attribute a join types b using (attnum) join pg_type t on t.oid = b.oid and t.typtype <> 'd'
 		where a.attrelid = c.oid and not a.attisdropped and a.attgenerated = ''),
+	'keyids', (select json_object_agg(k.relname, coalesce(u.oid, k.oid)::bigint) from pg_index i join pg_class k on k.oid = i.indexrelid
+		left join pg_constraint u on u.conindid = k.oid and u.contype in ('p', 'u')
+		where i.indrelid = c.oid and i.indisunique and c.relreplident = 'f'),
 	'partitions', (select json_agg(json_build_object('oid', oid::bigint, 'file', k.relfilenode::bigint, 'v', version)
 			order by oid) from children join pg_class k using (oid)),
 	'children', (select json_agg(json_build_object(
@@ -159,13 +187,21 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []st
 	c, encoded := &catalog{table: t}, ""
 	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(), append([]string{s.publication()}, publications...)).
 		Scan(&encoded)
+	if errors.Is(err, pgx.ErrNoRows) && db.PgConn().TxStatus() == 'I' { // the table was replaced between the queries
+		return s.readCatalog(ctx, db, publications)
+	}
 	if err == nil {
 		err = json.Unmarshal([]byte(encoded), c)
 	}
 	if err != nil {
 		// Concurrent DDL can fail the query with any code, so the cause is not wrapped: it is retried.
-		return nil, fmt.Errorf("read the definition of table %s: %v", s.Table, err)
+		return nil, sabot.WithKind(sabot.Retry, fmt.Errorf("read the definition of table %s: %v", s.Table, err))
 	}
 	c.Key = t.rowKey()
+	for i, columns := range t.unique {
+		if slices.Equal(columns, c.Key) && c.KeyIDs != nil {
+			c.Constraints = append(c.Constraints, c.KeyIDs[t.indexes[i]])
+		}
+	}
 	return c, nil
 }

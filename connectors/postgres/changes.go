@@ -177,11 +177,33 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	if kind == updateMessage && !moved {
 		op = connector.OpUpdate
 	}
+	if err := s.checkLabels(ctx, t); err != nil {
+		return err
+	}
 	row, err := s.complete(ctx, t, op)
 	if row != nil {
 		s.appendRow(t, op, row)
 	}
 	return err
+}
+
+// checkLabels verifies that the enum values of the new row still exist. A label that was added and renamed
+// between two verifications leaves no other trace.
+func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
+	for _, c := range t.enums {
+		row, at := &s.change.new, t.columnAt[c]
+		known := func() bool { return slices.Contains(t.at.Table.column(t.columns[c]).Enum, string(row.values[at])) }
+		if row.kinds[at] != textValue || t.at.Resync || known() {
+			continue
+		}
+		if err := s.verifyVisible(ctx); err != nil {
+			return err
+		}
+		if !known() {
+			return t.diverged("a label of the enum in column %s of table %s was renamed", t.columns[c], t.source.Table)
+		}
+	}
+	return nil
 }
 
 // truncate delivers the truncation of a table by itself. The engine may take checkpoints while it

@@ -111,11 +111,9 @@ func code(err error) string {
 
 // The codes of conditions that have an answer of their own.
 const (
-	lockNotAvailable   = "55P03"
-	objectInUse        = "55006"
-	undefinedObject    = "42704"
-	undefinedTable     = "42P01"
-	objectNotAvailable = "55000"
+	lockNotAvailable = "55P03"
+	objectInUse      = "55006"
+	undefinedTable   = "42P01"
 )
 
 // permanent reports whether the server refused a statement for a reason that no retry removes: the

@@ -139,6 +139,9 @@ func (f *feed) rewind() (err error) {
 			return err
 		}
 		switch {
+		case t.at.Version != positionVersion && !t.source.mirrors() && t.source.Slot == "":
+			return t.diverged("table %s was captured by an earlier version of Sabot. To miss no changes, set slot: %s",
+				t.source.Table, t.source.legacySlot(f.job))
 		case t.at.Version != positionVersion:
 			return t.diverged("table %s was captured by an earlier version of Sabot", t.source.Table)
 		case !t.at.follows():

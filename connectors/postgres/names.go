@@ -17,6 +17,9 @@ func (s Source) slot(job string) string {
 	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
 }
 
+// legacySlot returns the default name from the time when each table had its own slot.
+func (s Source) legacySlot(job string) string { return slotName("sabot_" + job + "_" + s.Table) }
+
 // slotName returns a name with the characters and the length that the server allows for slots.
 func slotName(s string) string {
 	out := strings.Map(func(r rune) rune {

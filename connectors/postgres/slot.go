@@ -39,12 +39,15 @@ func (f *feed) readSlot(ctx context.Context, name string) (s slotState, err erro
 // checkSlot verifies that the slot still has the changes after the position. If asked for older ones, the
 // server would silently begin with the oldest that it has.
 func (f *feed) checkSlot(ctx context.Context) error {
-	if f.lsn == 0 {
+	if len(f.publications(true)) == 0 { // no table depends on the log
 		return nil
 	}
 	slot, err := f.readSlot(ctx, f.slot)
 	if err != nil {
 		return err
+	}
+	if f.lsn == 0 { // a position of an earlier version, at the beginning of its slot
+		f.lsn = slot.confirmed
 	}
 	end, err := f.endOfLog(ctx)
 	why := ""

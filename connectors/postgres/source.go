@@ -80,17 +80,21 @@ func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema,
 		}
 	}
 	var fields []arrow.Field
+	textual := map[string]connector.TextualType{}
 	for _, column := range c.Columns {
+		if t, ok := column.textual(); ok {
+			textual[column.Name] = t
+		}
 		fields = append(fields, arrow.Field{Name: column.Name, Type: column.arrowType(), Nullable: true})
 	}
 	splits := []connector.Split{{ID: connector.SplitID(c.table.schema + "." + c.table.name)}}
 	if s.InsertsOnly {
-		return arrow.NewSchema(fields, nil), splits, nil
+		return connector.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil
 	}
 	if c.column(connector.OpColumn) != nil {
 		return nil, nil, invalid("table %s has a column %s, which is a reserved name: rename it", s.Table, connector.OpColumn)
 	}
-	return connector.ChangeSchema(fields, c.Key), splits, nil
+	return connector.WithTextualColumns(connector.ChangeSchema(fields, c.Key), textual), splits, nil
 }
 
 // Resnapshot implements connector.CaptureSource. With ChangesOnly or InsertsOnly, no snapshot can
@@ -100,6 +104,12 @@ func (s Source) Resnapshot(at connector.Position) connector.Position {
 	p, err := decodePosition(at)
 	if s.mirrors() || err != nil {
 		p = position{Copying: true, Truncate: s.mirrors()}
+	}
+	if !s.mirrors() && !p.follows() {
+		return p.encode() // the first snapshot is still to be taken
+	}
+	if p.Version != positionVersion {
+		p.Step = 0 // it had another unit, so an incomplete transaction is read again
 	}
 	p.Resync, p.Table = true, nil
 	return p.encode()

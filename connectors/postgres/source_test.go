@@ -396,3 +396,14 @@ func TestCaptureConformance(t *testing.T) {
 		db.Exec(sql.String())
 	})
 }
+
+// A source that cannot take a new snapshot continues from the slot of an earlier version.
+func TestLegacyPosition(t *testing.T) {
+	db, s := customers(t)
+	t.Cleanup(db.DropSlots)
+	s.InsertsOnly = true
+	db.Exec("create publication sabot_customers for table customers", createSlot(s.Slot), "insert into customers values (6, 'a')")
+	f := follow(t, s)
+	f.at = s.Resnapshot(`{"copied":[{"snapshot":"1:1:","until":"0/1"}]}`)
+	f.want("6|a")
+}

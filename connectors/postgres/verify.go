@@ -38,6 +38,18 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if err := t.fits(c, db.Config().User); err != nil {
 		return err
 	}
+	// A source that cannot take a new snapshot continues with the log, which needs the table published.
+	switch {
+	case c.Published != nil:
+	case !t.at.follows():
+		return fmt.Errorf("publication %s no longer includes table %s", t.source.publication(), t.source.Table)
+	case c.Publication.Version == "":
+		return invalid("source %q: publication %s was dropped, so the server cannot decode the log. To continue without the "+
+			"unread changes, run this SQL and start the job again:\n\n%s;\n", t.Name, t.source.publication(), dropSlot(f.slot))
+	default:
+		return invalid("source %q: publication %s does not include table %s. Run this SQL and start the job again:\n\n%s;\n",
+			t.Name, t.source.publication(), t.source.Table, t.source.publishTable(c))
+	}
 	if was != nil {
 		why, err := t.repartitioned(ctx, db, was, c)
 		if err != nil {
@@ -61,8 +73,7 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	switch {
 	case c.OID != was.OID:
 		return t.diverged("table %s was replaced by another table of that name", table)
-	case c.Published == nil || c.Publication.Version != was.Publication.Version || len(members) > 0 &&
-		!slices.ContainsFunc(members, func(m uint32) bool { return slices.Contains(c.Publication.Members, m) }):
+	case c.Published == nil || c.Publication.Version != was.Publication.Version || noneLeft(members, c.Publication.Members):
 		return t.diverged("publication %s was altered or dropped, so changes of table %s may be missing",
 			t.source.publication(), table)
 	}
@@ -81,10 +92,16 @@ func (t *capture) compare(was *definition, c *catalog) error {
 			return t.diverged("the enum or composite type of column %s of table %s was altered", old.Name, table)
 		}
 	}
-	if !slices.Equal(c.Key, was.Key) {
+	// Under the replica identity full, the log does not show that a table had no key for a while.
+	if !slices.Equal(c.Key, was.Key) || c.Constraints != nil && noneLeft(was.Constraints, c.Constraints) {
 		return t.diverged("the key or replica identity of table %s has changed", table)
 	}
 	return nil
+}
+
+// noneLeft reports whether there were ids, and all of them are gone.
+func noneLeft(was, now []uint32) bool {
+	return len(was) > 0 && !slices.ContainsFunc(was, func(id uint32) bool { return slices.Contains(now, id) })
 }
 
 // fits returns an error if the table cannot provide the columns and the key that the job was planned with.
@@ -125,6 +142,9 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	attached := ""
 	for _, child := range c.Children {
 		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
+			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID && !t.source.InsertsOnly {
+				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil // a table's first file has its id
+			}
 			if added = append(added, int64(child.OID)); child.Attached {
 				attached = child.Name
 			}

@@ -125,6 +125,7 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
 	if len(first.bad) > 0 {
 		return nil, sabot.WithKind(sabot.Invalid, errors.Join(first.bad...))
 	}
+	first.checkTextual()
 	// Bind again with only the columns in use. Any problem now is a mistake in this package.
 	projected := first.projected()
 	if len(first.bad) > 0 {

@@ -21,23 +21,6 @@ func mirrors(n *plan.Node) bool {
 	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
 }
 
-// sourcesOf returns the sources whose rows reach n.
-func sourcesOf(p *plan.Plan, n *plan.Node) (sources []*plan.Node) {
-	reaches := map[int]bool{n.ID: true}
-	for _, x := range slices.Backward(p.Nodes) {
-		if !reaches[x.ID] {
-			continue
-		}
-		for _, in := range x.Inputs {
-			reaches[in] = true
-		}
-		if x.Source != nil {
-			sources = append(sources, x)
-		}
-	}
-	return sources
-}
-
 // planRebuild finds the captured tables whose results must be computed again. A result over a table must
 // equal the query over all its rows, so a new or changed operator cannot just apply to future changes.
 // Everything downstream of such a table starts empty, which in turn needs all rows of the tables that it
@@ -50,7 +33,7 @@ func (d *decider) planRebuild() {
 			if n.Sink == nil || !d.rebuilds(n) && d.intact(d.was.Node(n.Name), n) {
 				continue
 			}
-			for _, source := range sourcesOf(d.now.Plan, n) {
+			for _, source := range d.now.Plan.SourcesOf(n) {
 				if mirrors(source) {
 					d.rebuilt[source.Name] = true
 				}
@@ -61,18 +44,18 @@ func (d *decider) planRebuild() {
 
 // rebuilds reports whether n reads a table that is rebuilt.
 func (d *decider) rebuilds(n *plan.Node) bool {
-	return slices.ContainsFunc(sourcesOf(d.now.Plan, n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
+	return slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
 }
 
 // onlyRebuilt reports whether the rebuilt tables provide all rows that a node of p has seen.
 func (d *decider) onlyRebuilt(p *plan.Plan, n *plan.Node) bool {
-	return !slices.ContainsFunc(sourcesOf(p, n), func(s *plan.Node) bool { return !d.rebuilt[s.Name] })
+	return !slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool { return !d.rebuilt[s.Name] })
 }
 
 // intact reports whether n computes the same from its captured tables as was did.
 func (d *decider) intact(was, n *plan.Node) bool {
 	switch {
-	case !slices.ContainsFunc(sourcesOf(d.now.Plan, n), mirrors):
+	case !slices.ContainsFunc(d.now.Plan.SourcesOf(n), mirrors):
 		return true
 	case was == nil || len(was.Inputs) != len(n.Inputs):
 		return false
@@ -81,7 +64,7 @@ func (d *decider) intact(was, n *plan.Node) bool {
 		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity && !timeChanged(a, b) && !timeChanged(b, a) &&
 			slices.Equal(a.Capture.Key, b.Capture.Key) && columnsOf(d.root.Described, n.Name) == columnsOf(d.now.Described, n.Name)
 	case was.Kind == plan.KindInserts && n.Changes != nil && n.Changes.Key == nil: // the log continues the inserts
-	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity:
+	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity: // includes the version of a lookup table
 		return false
 	}
 	for _, t := range d.now.Tables {
@@ -145,7 +128,12 @@ func (d *decider) rebuildSource(was, n *plan.Node) {
 
 // rebuildSink decides on a sink whose input starts over. Its old rows can no longer be retracted one by one.
 func (d *decider) rebuildSink(was, n *plan.Node) {
+	if renamed := d.was.SharesDestination(n); was == nil && renamed != nil {
+		was = renamed
+	}
 	switch {
+	case was == nil && connector.CanTruncate(n.Impl):
+		d.report(n.Name, "", New, "rows that its destination already has stay unless their keys come again")
 	case was == nil || was.Sink == nil || was.Sink.Identity != n.Sink.Identity:
 		if n.Publishes() {
 			d.sink(was, n)
