@@ -22,6 +22,7 @@ type aggregates struct {
 	conditions []*condition       // each of them once
 	under      []*condition       // by aggregate; nil: it counts all rows
 	values     []*distinctValues  // of running aggregates with distinct
+	changelog  bool               // the input may retract rows
 	texts      bool               // some aggregates read a column of text
 	store      *objstate.Store    // for its memory limit; may be nil
 }
@@ -30,7 +31,7 @@ type aggregates struct {
 func (g *aggregates) takesDictionaries() bool { return !g.texts }
 
 func newAggregates(specs []plan.Agg, in *arrow.Schema, of aggregated) (*aggregates, error) {
-	g := &aggregates{specs: specs}
+	g := &aggregates{specs: specs, changelog: of.changelog}
 	for i, a := range specs {
 		agg, err := newAggregate(a, in, of)
 		if err != nil {
@@ -158,8 +159,9 @@ func (g *aggregates) updateEach(b *batch.Batch, cols []objstate.Column, rows []i
 			continue
 		}
 		reason := fmt.Sprintf("the sum of column %q overflows", g.overflowing(cols, row, slots[k]))
-		if b.Signs != nil { // the row, or the one that it retracts, must count later
-			return nil, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s: convert it to a decimal or a float", reason))
+		if g.changelog || b.Signs != nil { // the row, or the one that it retracts, must count later
+			return nil, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s: convert it to a decimal or a float, or correct the "+
+				"rows of a captured table and start the job with --resnapshot SOURCE", reason))
 		}
 		if err := out.Dead(b, int(row), reason); err != nil {
 			return nil, nil, err

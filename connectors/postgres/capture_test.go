@@ -354,3 +354,14 @@ func TestTextualTypes(t *testing.T) {
 	key = "code"
 	s.expect("values ('de', 100)")
 }
+
+// A row that overflows a sum cannot be a dead letter, because its retraction would be subtracted later.
+func TestOverflowStops(t *testing.T) {
+	s := newShop(t, accounts+"alter table accounts alter cents type bigint")
+	s.build = s.sum
+	s.expect(sums)
+	s.Exec("insert into accounts values (4, 'a', 9223372036854775807)")
+	s.stops("overflows", "--resnapshot")
+	s.Exec("delete from accounts where id = 4")
+	s.expect(sums, "accounts")
+}
