@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// A scan holds about scanBytes of its segments in memory, and at least minScanBytes of each.
+// A scan holds up to scanBytes of its segments in memory, and at least minScanBytes of each.
 const scanBytes, minScanBytes = 4 << 20, 32 << 10
 
 // rowFunc receives row i of rows, whose key is split into the stream's key and a suffix. All arguments
@@ -113,9 +113,10 @@ func (h handle) cursors(rng rowkey.Range, first, last event.Time) ([]*segment.Cu
 			in = append(in, l)
 		}
 	}
+	total := min(scanBytes/128, h.s.RowBudget()) * 128
 	cursors := make([]*segment.Cursor, len(in))
 	for i, l := range in {
-		cursors[i] = l.seg.Cursor(h.p.Schema, l.Clip.Lo, l.Clip.Hi, max(minScanBytes, scanBytes/int64(len(in))))
+		cursors[i] = l.seg.Cursor(h.p.Schema, l.Clip.Lo, l.Clip.Hi, max(minScanBytes, total/int64(len(in))))
 	}
 	return cursors, nil
 }

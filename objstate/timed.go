@@ -239,7 +239,7 @@ func (t *TimedEntries) note(hash uint64, key []byte, at event.Time) {
 // readDue reads the rows of a key that are due, and those of other keys that are due soon.
 func (t *TimedEntries) readDue(x timers.Timer, low event.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
-		t.events.Within(x.At, min(low, x.At+readAhead), func(y timers.Timer, _ bool) {
+		t.events.Within(x.At, soonAfter(x.At, low), func(y timers.Timer, _ bool) {
 			if y.ID == keyDue {
 				want(y.Slot)
 			}

@@ -162,10 +162,23 @@ func (t *Timers) pop(now event.Time) (x timers.Timer, ok bool) {
 // readAhead is how far beyond a due timer the keys of others are read together with its own.
 const readAhead = 1_000_000
 
+// soonAfter returns the time up to which keys are read ahead. It does not overflow at the end of time.
+func soonAfter(at, now event.Time) event.Time {
+	return min(now, min(at, event.EndOfTime-readAhead)+readAhead)
+}
+
 // readDue reads the state of a due timer's key, and that of other keys whose timers are due soon.
 func (t *Timers) readDue(x timers.Timer, now event.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
-		t.set.Within(x.At, min(now, x.At+readAhead), func(y timers.Timer, _ bool) { want(y.Slot) })
+		if t.front != nil { // in firing order, or keys would be evicted again before their turn
+			t.set.Coming(maxAhead, func(y timers.Timer) {
+				if y.At <= now {
+					want(y.Slot)
+				}
+			})
+			return
+		}
+		t.set.Within(x.At, soonAfter(x.At, now), func(y timers.Timer, _ bool) { want(y.Slot) })
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -92,13 +93,24 @@ const (
 // roomyMemory is the limit from which a program spends some memory on speed.
 const roomyMemory = 1 << 30
 
-// boundMemory resolves the default memory limit, and applies the limit to the Go runtime unless
-// GOMEMLIMIT is set. A process may reach 1.5 times its limit, so the default is two thirds of the
-// available memory.
-func (o *Options) boundMemory() {
+// laneMemory is the part of the limit that each lane needs for its batches and buffers.
+const laneMemory = 64 << 20
+
+// defaultResources sets the defaults of Memory and Lanes. A process may reach 1.5 times its limit, so
+// the default is two thirds of the available memory.
+func (o *Options) defaultResources() {
 	if o.Memory == 0 && o.autoMemory {
 		o.Memory = memlimit.Available() / 3 * 2
 	}
+	if o.Lanes == 0 {
+		if o.Lanes = min(256, runtime.GOMAXPROCS(0)); o.Memory > 0 {
+			o.Lanes = min(o.Lanes, max(2, int(o.Memory/laneMemory)))
+		}
+	}
+}
+
+// boundMemory sets the memory limit of the Go runtime, unless GOMEMLIMIT is set.
+func (o Options) boundMemory() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}

@@ -71,7 +71,7 @@ type flags struct {
 	Partitions     int             `help:"Number of keyed partitions of a new run (default 8). A resumed run keeps its own." placeholder:"N"`
 	Retain         int             `help:"Number of earlier checkpoints to retain, so that the job can be restored to them (default ${default}); 0: none." default:"3" placeholder:"N"`
 	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
-	Lanes          int             `help:"Number of goroutines per stage (default: one per processor)." placeholder:"N"`
+	Lanes          int             `help:"Number of goroutines per stage (default: one per processor, or fewer if --memory is low)." placeholder:"N"`
 	Rate           amount.Count    `help:"Maximum number of rows to read per second, such as 500 or 10k; 0: no limit." default:"0" placeholder:"ROWS"`
 	Lease          time.Duration   `help:"Time after which another process may take over from one that does not respond (default ${default})." default:"5s" placeholder:"DURATION"`
 	TakeOver       bool            `help:"Take the job over from the process that is running it."`

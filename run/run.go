@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,7 +62,7 @@ type Options struct {
 	Partitions  int           // number of keyed partitions of a new run; 0: 8; a resumed run must have as many
 	Retain      int           // number of retained checkpoints; 0: 3; negative: none
 	RetainEvery time.Duration // time between retained checkpoints; 0: 5m
-	Lanes       int           // goroutines per stage; 0: GOMAXPROCS
+	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low
 	Rate        int           // maximum number of rows read per second; 0: no limit
 
 	Lease    time.Duration // time after which a process that does not respond loses the job; 0: 5s
@@ -171,9 +170,7 @@ func (o *Options) defaults() error {
 	if o.Lease == 0 {
 		o.Lease = 5 * time.Second
 	}
-	if o.Lanes == 0 {
-		o.Lanes = min(256, runtime.GOMAXPROCS(0))
-	}
+	o.defaultResources()
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}

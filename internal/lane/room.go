@@ -23,13 +23,16 @@ type room struct {
 	behind atomic.Bool // other groups have too much to read
 
 	stalled atomic.Int64 // lanes that wait for a cut to spill into
+	// State has spilled into the open cut. More input would prolong that cut, and its segments cannot be
+	// compacted before it commits.
+	spilled atomic.Bool
 }
 
 // blocked reports whether the sources must wait.
 func (r *room) blocked() bool { return r.exhausted() || r.behind.Load() }
 
 // exhausted reports whether memory is full until the next cut. Exchange readers then wait too.
-func (r *room) exhausted() bool { return r.full.Load() || r.held.full() }
+func (r *room) exhausted() bool { return r.full.Load() || r.spilled.Load() || r.held.full() }
 
 // wantsCut reports whether so much is held that a cut should be taken before the interval ends.
 func (r *room) wantsCut() bool { return r.memory.Wants() || r.held.wantsCut() || r.stalled.Load() > 0 }

@@ -180,7 +180,7 @@ func (s *Set) CaughtUp() uint64 {
 
 // Written records that a cut is in the bucket, which makes room for new rows.
 func (s *Set) Written(c *Cut) {
-	if s.room.held.written(c.held()) {
+	if spilled := s.room.spilled.Swap(false); s.room.held.written(c.held()) || spilled {
 		s.cuts.wake()
 	}
 }

@@ -112,6 +112,7 @@ func (s *operatorState) spill() error {
 	if err != nil {
 		return err
 	}
+	l.spiller.set.room.spilled.Store(true)
 	if f, ok := s.node.op.(operators.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)

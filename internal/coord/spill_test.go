@@ -1,0 +1,26 @@
+package coord
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// A cut may stay open beyond its timeout, but only as long as it keeps spilling.
+func TestSpillsExtendACut(t *testing.T) {
+	r := newRig(t)
+	r.register()
+	r.progress(&pb.Progress{Rows: 10, Urgent: true})
+	r.want("assign gen=1", "cut 1 gen=1 final=false")
+	for n := range uint64(3) {
+		r.wait(50 * time.Second)
+		r.progress(&pb.Progress{Rows: 10, Spills: n + 1})
+	}
+	r.wait(50 * time.Second)
+	r.progress(&pb.Progress{Rows: 10, Spills: 3})
+	r.want()
+	if r.wait(50 * time.Second); r.m.group(0).Generation == 1 {
+		t.Error("the group was not restarted, although its cut has stopped spilling")
+	}
+}
