@@ -126,6 +126,8 @@ type Env struct {
 	SkipLost bool
 	// Lookup is for Describe: the source is a lookup table, so no position is ever stored.
 	Lookup bool
+	// Published is for Check: the run has published rows to this sink, and does not write them again.
+	Published bool
 	// Columns is for Open: all columns of the source, even if the job does not read them; nil if unknown.
 	Columns []string
 	// BufferBytes is for Open: the memory that this source may use for input that is pushed to it, such

@@ -41,14 +41,14 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 	for _, i := range append(d.Of(change.New), d.Of(change.Changed)...) {
 		fresh[i.Operator] = true
 	}
-	if err := r.checkSinks(ctx, env, graph, fresh); err != nil {
-		return nil, nil, err
-	}
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, nil, err
 	}
 	root := d.Root(old, plan, graph.Fingerprint())
+	if err := r.checkSinks(ctx, env, graph, root, fresh); err != nil {
+		return nil, nil, err
+	}
 	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s rows read so far.",
 		r.plan.Job, old.Epoch, grouped(checkpoint.RowsRead(old))))
 	for _, text := range changes(d, change.Changed, change.New, change.Removed, change.Dropped) {

@@ -9,6 +9,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/worker"
@@ -16,37 +18,70 @@ import (
 
 // sinkCheck is the check of one sink.
 type sinkCheck struct {
-	name string // of the sink, for messages
-	sink connector.Checker
-	rows *arrow.Schema
+	name      string // of the sink, for messages
+	sink      connector.Checker
+	rows      *arrow.Schema
+	published bool // see connector.Env.Published
 }
 
 func (c sinkCheck) run(ctx context.Context, env connector.Env) error {
+	env.Published = c.published
 	if err := c.sink.Check(ctx, env, c.rows); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
 	return nil
 }
 
+// hasPublished reports whether a sink's destination should hold rows of the run. Root is nil for
+// a new run.
+func hasPublished(root *pb.Root, sink string) bool {
+	if root == nil {
+		return false
+	}
+	rows := checkpoint.RowsInto(root, sink)
+	for _, o := range root.Outputs {
+		if o.Sink != sink {
+			continue
+		}
+		if checkpoint.Reconciles(o) {
+			return false
+		}
+		for _, s := range o.Sections {
+			rows -= s.Rows
+		}
+	}
+	return rows > 0
+}
+
+// sinkNotice shows a notice only once, although a start may check a sink several times.
+func (r *localRun) sinkNotice(text string) {
+	if _, shown := r.sinkNotices.LoadOrStore(text, true); !shown {
+		r.opt.Notice(text)
+	}
+}
+
 // sinkChecks returns the checks of the sinks of a graph. If names is not nil, it returns only those of
 // these sinks.
-func (r *localRun) sinkChecks(graph *bind.Graph, names map[string]bool) (all []sinkCheck) {
+func (r *localRun) sinkChecks(graph *bind.Graph, root *pb.Root, names map[string]bool) (all []sinkCheck) {
 	for _, n := range graph.Nodes {
 		c, ok := n.Spec.Impl.(connector.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
-			all = append(all, sinkCheck{fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At), c, n.In[0].Columns})
+			name := fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At)
+			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(root, n.Spec.Name)})
 		}
 	}
 	if c, ok := r.job.DeadLetterSink().(connector.Checker); ok && names == nil {
-		all = append(all, sinkCheck{"the sink of dead letters", c, worker.DeadSchema})
+		all = append(all, sinkCheck{"the sink of dead letters", c, worker.DeadSchema, false})
 	}
 	return all
 }
 
 // checkSinks checks the sinks of a graph before their first use, all of them if names is nil.
-func (r *localRun) checkSinks(ctx context.Context, env connector.Env, graph *bind.Graph, names map[string]bool) error {
+func (r *localRun) checkSinks(ctx context.Context, env connector.Env, graph *bind.Graph, root *pb.Root,
+	names map[string]bool) error {
+	env.Notice = r.sinkNotice
 	var bad []error
-	for _, c := range r.sinkChecks(graph, names) {
+	for _, c := range r.sinkChecks(graph, root, names) {
 		bad = append(bad, c.run(ctx, env))
 	}
 	return errors.Join(bad...)
@@ -65,14 +100,15 @@ const (
 // or a right withdrawn. The job starts even if a destination cannot be reached: until it answers, the
 // rows wait in the bucket, and the job's status names the cause. A standby that takes over checks
 // nothing, since the job was running a moment ago.
-func (r *localRun) recheckSinks(ctx context.Context, env connector.Env, graph *bind.Graph) error {
+func (r *localRun) recheckSinks(ctx context.Context, env connector.Env, graph *bind.Graph, root *pb.Root) error {
 	if r.stoodBy != "" {
 		return nil
 	}
+	env.Notice = r.sinkNotice
 	within, cancel := context.WithTimeout(ctx, recheckPatience)
 	defer cancel()
 	var bad []error
-	for _, c := range r.sinkChecks(graph, nil) {
+	for _, c := range r.sinkChecks(graph, root, nil) {
 		err := c.run(within, env)
 		for range rechecks - 1 {
 			if sabot.KindOf(err) != sabot.Invalid || r.opt.Clock.Sleep(within, recheckPause) != nil {

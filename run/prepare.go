@@ -104,7 +104,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 		if err != nil || root == nil {
 			return graph, root, err
 		}
-		if err := r.recheckSinks(ctx, env, graph); err != nil {
+		if err := r.recheckSinks(ctx, env, graph, root); err != nil {
 			return nil, nil, err
 		}
 		setComponents(root, r.plan) // a version that did not record them may have written the root
@@ -118,7 +118,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := r.checkSinks(ctx, env, graph, nil); err != nil {
+	if err := r.checkSinks(ctx, env, graph, nil, nil); err != nil {
 		return nil, nil, err
 	}
 	r.warnOfEndless(graph)
@@ -161,7 +161,7 @@ func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, 
 	}
 	root, err := r.resumed(old, graph, now)
 	if err == nil && moved {
-		err = r.checkSinks(ctx, env, graph, nil)
+		err = r.checkSinks(ctx, env, graph, root, nil)
 	}
 	return graph, root, err
 }

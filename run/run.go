@@ -248,6 +248,8 @@ type localRun struct {
 	traced func(*pb.Root, []*pb.CutTimes, time.Time) // gets the cuts of each commit; nil without --traces
 	tele   *telemetry.Process                        // nil without --http
 	scale  *autoscale                                // answers /v1/scaling; nil unless this is a coordinator with --http or --cloudwatch
+
+	sinkNotices sync.Map // the notices that checks of sinks have shown
 }
 
 func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result, error) {

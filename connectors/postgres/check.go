@@ -90,6 +90,7 @@ func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema)
 			return err
 		}
 		s.checkKey(&f, t, d)
+		s.noteRounding(env, d, rows)
 		if err := s.checkRights(ctx, db, &f, t, d, op >= 0); err != nil {
 			return err
 		}
@@ -116,6 +117,9 @@ func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema)
 		if _, err := db.Exec(ctx, sql); err != nil {
 			return invalid("create a table in %s: %w. Run this SQL as a user who may:\n\n%s;\n", s.database(), err, sql)
 		}
+	}
+	if err := s.noteMissingRows(ctx, db, env, schema, t == nil); err != nil {
+		return err
 	}
 	if outputs != nil {
 		return s.noteEarlier(ctx, db, env, outputs)
@@ -235,7 +239,7 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 // noteEarlier shows a notice at the first start of a run if a table without a key may have rows of
 // another run of the job.
 func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connector.Env, outputs *table) error {
-	if len(s.Key) > 0 || env.Notice == nil {
+	if len(s.Key) > 0 || env.Published || env.Notice == nil {
 		return nil
 	}
 	var earlier, started bool

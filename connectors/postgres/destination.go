@@ -31,6 +31,8 @@ type destination struct {
 type targetColumn struct {
 	name      string
 	sqlType   string
+	baseType  string // sqlType, or the type on which that domain is defined
+	collated  bool   // its collation is nondeterministic
 	output    string // the type's output function, which identifies the base type of a domain
 	domain    bool
 	notNull   bool
@@ -45,6 +47,18 @@ func (c *targetColumn) isInteger() bool {
 
 func (c *targetColumn) isString() bool {
 	return c.output == "textout" || c.output == "varcharout" || c.output == "bpcharout" || c.output == "citextout"
+}
+
+// hasSpellings reports whether the column may store equal values in different forms, such as
+// 'ann' and 'ANN' in citext, or 1.0 and 1.00 in numeric.
+func (c *targetColumn) hasSpellings() bool {
+	switch c.output {
+	case "textout", "varcharout", "bpcharout":
+		return c.collated
+	case "uuid_out", "enum_out", "byteaout", "boolout", "date_out", "timestamp_out", "timestamptz_out":
+		return false
+	}
+	return !c.isInteger()
 }
 
 type checkConstraint struct {
@@ -68,7 +82,9 @@ select a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typ
 	exists (select from pg_index i where i.indrelid = a.attrelid and (i.indisunique or i.indisexclusion)
 		and (a.attnum = any(i.indkey) or exists (select from pg_depend
 			where classid = 'pg_class'::regclass and objid = i.indexrelid
-				and refobjid = a.attrelid and refobjsubid = a.attnum)))
+				and refobjid = a.attrelid and refobjsubid = a.attnum))),
+	case t.typtype when 'd' then format_type(t.typbasetype, t.typtypmod) else format_type(t.oid, a.atttypmod) end,
+	exists (select from pg_collation c where c.oid = a.attcollation and not c.collisdeterministic)
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 	left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
@@ -113,7 +129,8 @@ func (d *destination) read(ctx context.Context, db *pgx.Conn, oid int64) error {
 	}
 	rows, _ := db.Query(ctx, findTargetColumns, oid) // rows carries the error
 	d.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c targetColumn, err error) {
-		err = r.Scan(&c.name, &c.sqlType, &c.output, &c.domain, &c.notNull, &c.identity, &c.generated, &c.unique)
+		err = r.Scan(&c.name, &c.sqlType, &c.output, &c.domain, &c.notNull, &c.identity, &c.generated, &c.unique,
+			&c.baseType, &c.collated)
 		return c, err
 	})
 	if err != nil {
@@ -152,6 +169,8 @@ type boundColumn struct {
 	targetColumn
 	index int  // in the rows
 	key   bool // part of the sink's key
+	// spelled marks a key column in which the table may equate values that the job keeps apart.
+	spelled bool
 }
 
 // bind matches the rows' columns with the table's columns. It leaves out generated columns,
@@ -162,9 +181,11 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 	for _, i := range write {
 		// If the table has lost the column, the server says so when the rows are written.
 		f := rows.Field(i)
-		c := boundColumn{targetColumn{name: f.Name, sqlType: typeFor(f.Type)}, i, slices.Contains(s.Key, f.Name)}
+		c := boundColumn{index: i, key: slices.Contains(s.Key, f.Name)}
+		c.name, c.sqlType = f.Name, typeFor(f.Type)
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
+			c.spelled = c.key && c.generated == "" && f.Type.ID() == arrow.STRING && c.hasSpellings()
 		}
 		if c.generated == "" || c.key {
 			columns = append(columns, c)

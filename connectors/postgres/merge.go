@@ -63,9 +63,35 @@ func (m merge) stage() string {
 // last returns a subquery s with the last row of each key: either the deletes or the
 // writes. It is sorted by key, so that concurrent publishers do not deadlock.
 func (m merge) last(deletes bool) string {
+	if len(m.spelled()) > 0 {
+		return m.lastSpelled(deletes)
+	}
 	return fmt.Sprintf(`(select * from (select distinct on (%[1]s) * from %[2]s where %[3]s >= %[4]d
 		order by %[1]s, %[3]s desc) l where %[5]s = %[6]t) s`,
 		sqlList("%s", ", ", m.key), m.staged(), numberColumn, m.from, connector.OpColumn, deletes)
+}
+
+func (m merge) spelled() []string {
+	return columnNames(m.columns, func(c boundColumn) bool { return c.spelled })
+}
+
+// spelling returns an expression that tells equal keys of a relation apart by their bytes.
+func (m merge) spelling(relation string) string {
+	return fmt.Sprintf(`row(%s)::text collate "C"`, sqlList(relation+".%s", ", ", m.spelled()))
+}
+
+// lastSpelled is last for keys with several spellings. The job treats those as different keys and
+// does not order their rows, so a key is deleted only if none of its spellings ends with a write.
+func (m merge) lastSpelled(deletes bool) string {
+	key := sqlList("%s", ", ", m.key)
+	each := fmt.Sprintf(`(select distinct on (%[1]s, %[2]s) * from %[3]s r where %[4]s >= %[5]d
+		order by %[1]s, %[2]s, %[4]s desc) l`, key, m.spelling("r"), m.staged(), numberColumn, m.from)
+	if deletes {
+		return fmt.Sprintf(`(select * from (select %[1]s, bool_and(%[2]s) over (partition by %[1]s) as %[2]s
+			from %[3]s) d where %[2]s) s`, key, connector.OpColumn, each)
+	}
+	return fmt.Sprintf("(select distinct on (%[1]s) * from %[2]s where not %[3]s order by %[1]s, %[4]s desc) s",
+		key, each, connector.OpColumn, numberColumn)
 }
 
 func (m merge) sameKey() string { return sqlList("t.%[1]s = s.%[1]s", " and ", m.key) }
@@ -73,7 +99,11 @@ func (m merge) sameKey() string { return sqlList("t.%[1]s = s.%[1]s", " and ", m
 // removed returns the condition for the rows that the output deletes. A truncate deletes only rows
 // that are not written again, and does not use TRUNCATE, which is not MVCC-safe.
 func (m merge) removed() string {
-	exists := fmt.Sprintf("exists (select from %s where %s)", m.last(m.from == 0), m.sameKey())
+	match := m.sameKey()
+	if m.from == 0 && len(m.spelled()) > 0 { // another worker may have written a new spelling already
+		match += " and " + m.spelling("t") + " = " + m.spelling("s")
+	}
+	exists := fmt.Sprintf("exists (select from %s where %s)", m.last(m.from == 0), match)
 	if m.from > 0 {
 		return "not " + exists
 	}
@@ -92,7 +122,7 @@ func (m merge) inserted() []string {
 }
 
 func (m merge) updated() []string {
-	return columnNames(m.columns, func(c boundColumn) bool { return !c.key && !c.identity })
+	return columnNames(m.columns, func(c boundColumn) bool { return c.spelled || !c.key && !c.identity })
 }
 
 // upsert returns the statement that writes the staged rows that meet a condition. With lists the

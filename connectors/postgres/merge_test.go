@@ -185,3 +185,35 @@ func TestTruncateFences(t *testing.T) {
 		t.Errorf("the table has %v", got)
 	}
 }
+
+// A key changes to one that the table considers equal. The delete and the insert come in either
+// order, and in a cluster they may be in different outputs.
+func TestRespelledKey(t *testing.T) {
+	tier.Integration(t)
+	db := server.Get(t).Database(t)
+	db.Exec("create extension citext", createOutputs("public"))
+	number := uint64(0)
+	for _, c := range []struct{ column, old, now string }{
+		{"citext primary key", "ann", "ANN"},
+		{"citext primary key deferrable", "ann", "ANN"},
+		{"numeric primary key", "1.0", "1.00"},
+	} {
+		db.Exec("drop table if exists t", "create table t (k "+c.column+")")
+		s := &Sink{URL: db.URL, Table: "t", Key: []string{"k"}}
+		defer s.Close()
+		expand := strings.NewReplacer("+new", `{"k":"`+c.now+`"}`, "truncate", `{"_op":"truncate"}`,
+			"-old", `{"_op":"delete","k":"`+c.old+`"}`, "-new", `{"_op":"delete","k":"`+c.now+`"}`)
+		for outputs, want := range map[string]string{
+			"-old,+new": c.now, "+new,-old": c.now, "+new -old": c.now, "truncate,+new": c.now, "-old,+new,-new": "",
+		} {
+			db.Exec("delete from t", "insert into t values ('"+c.old+"')")
+			for _, out := range strings.Fields(outputs) {
+				number++
+				publish(t, s, number, rows(t, "["+expand.Replace(out)+"]", shopAs(connector.OpColumn), shopAs("k")))
+			}
+			if got := strings.Join(db.Rows("select k::text from t"), " "); got != want {
+				t.Errorf("%s after %s: %q, want %q", c.column, outputs, got, want)
+			}
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/connector"
+)
+
+// noteMissingRows warns if the run has published rows, but the table has just been created or the
+// database has no record of them.
+func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connector.Env, schema string, created bool) error {
+	if !env.Published || env.Notice == nil {
+		return nil
+	}
+	problem := "did not exist and has been created empty, so it lacks the rows that the job wrote earlier"
+	if !created {
+		var recorded bool
+		err := db.QueryRow(ctx, "select exists (select from "+identifier(schema, outputsTable)+
+			" where job = $1 and run = $2)", env.Job, env.Run).Scan(&recorded)
+		if err != nil {
+			return fmt.Errorf("read %s: %w", outputsTable, err)
+		}
+		if recorded {
+			return nil
+		}
+		problem = "may lack the rows that the job wrote earlier, because " + outputsTable + " has no record of them"
+	}
+	remedy := "Copy them from the previous table or a backup"
+	if len(s.Key) > 0 {
+		remedy = "If they derive from a captured table, --resnapshot SOURCE writes them again. " +
+			"Otherwise, copy the missing keys from the previous table or a backup"
+	}
+	env.Notice(fmt.Sprintf("Warning: table %s in %s %s. %s, or recompute everything with --fresh.",
+		s.Table, s.database(), problem, remedy))
+	return nil
+}
+
+// noteRounding warns about each column in which the server rounds values without an error.
+func (s *Sink) noteRounding(env connector.Env, d *destination, rows *arrow.Schema) {
+	if env.Notice == nil {
+		return
+	}
+	columns, _ := s.bind(d, rows)
+	for _, c := range columns {
+		from := rows.Field(c.index).Type
+		if !rounds(from, c.baseType) {
+			continue
+		}
+		wider := typeFor(from)
+		if strings.HasPrefix(c.baseType, "numeric") {
+			wider = "numeric"
+		}
+		env.Notice(fmt.Sprintf("Warning: column %q of table %s is %s, so the job's %s values may lose precision. "+
+			"If that is intended, cast them in a select. Otherwise run: alter table %s alter column %s type %s;",
+			c.name, s.Table, c.baseType, typename.Of(from), plain(d.schema, d.name), plain(c.name), wider))
+	}
+}
+
+// rounds reports whether a SQL type rounds or truncates some values of an Arrow type. Integer
+// types do not: they reject fractions.
+func rounds(from arrow.DataType, sqlType string) bool {
+	var precision, scale int32
+	if from.ID() == arrow.TIMESTAMP {
+		_, err := fmt.Sscanf(sqlType, "timestamp(%d)", &precision)
+		return err == nil && precision < 6 || sqlType == "date" || strings.HasPrefix(sqlType, "time(")
+	}
+	dec, isDecimal := from.(*arrow.Decimal128Type)
+	bits := 0
+	if arrow.IsInteger(from.ID()) {
+		bits = from.(arrow.FixedWidthDataType).BitWidth()
+	}
+	switch sqlType {
+	case "real":
+		return from.ID() == arrow.FLOAT64 || bits > 24 || isDecimal && dec.Precision > 6
+	case "double precision":
+		return bits > 53 || isDecimal && dec.Precision > 15
+	case "money":
+		sqlType = "numeric(19,2)"
+		if from.ID() == arrow.STRING { // as it is captured
+			return false
+		}
+	}
+	if _, err := fmt.Sscanf(sqlType, "numeric(%d,%d)", &precision, &scale); err != nil {
+		return false
+	}
+	if from.ID() == arrow.STRING { // only strings can fill a wider column
+		return precision <= decimal128.MaxPrecision
+	}
+	return arrow.IsFloating(from.ID()) || isDecimal && dec.Scale > scale || bits > 0 && scale < 0
+}
