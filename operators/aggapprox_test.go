@@ -82,6 +82,9 @@ func TestDeviation(t *testing.T) {
 			squares += (v - mean) * (v - mean)
 		}
 		want := math.Sqrt(squares / float64(len(values)-1))
+		if got := floatResult(t, plan.Agg{Func: plan.StdDevAgg}, inWindows, values, nil); math.Abs(got-want) > want*1e-6 {
+			t.Fatalf("in a window, the deviation of %d values is %g, want %g", len(values), got, want)
+		}
 		got := floatResult(t, plan.Agg{Func: plan.StdDevAgg}, aggregated{changelog: true}, values, gone)
 		if math.Abs(got-want) > want*1e-6 {
 			t.Fatalf("the deviation of %d values is %g, want %g", len(values), got, want)

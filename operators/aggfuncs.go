@@ -46,12 +46,19 @@ func newAggregate(a plan.Agg, in *arrow.Schema, of aggregated) (aggregate, error
 		if isDecimal {
 			return &decimalSum{col: idx[0], mean: mean, scale: exact.Scale}, nil
 		}
+		if floats && of.changelog {
+			return newExactSum(&floatSum{col: idx[0], mean: mean, changelog: true}, t), nil
+		}
 		if floats {
-			return &floatSum{col: idx[0], mean: mean, changelog: of.changelog}, nil
+			return &floatSum{col: idx[0], mean: mean}, nil
 		}
 		return &intSum{col: idx[0], mean: mean, unsigned: t.ID() == arrow.UINT64}, nil
 	case plan.StdDevAgg:
-		return &deviation{numbers: numbers{col: idx[0], typ: t}}, nil
+		d := &deviation{numbers: numbers{col: idx[0], typ: t}}
+		if of.changelog {
+			return newExactDeviation(d), nil
+		}
+		return d, nil
 	case plan.ArgMinAgg, plan.ArgMaxAgg:
 		return newRanked(a, in, of.changelog)
 	case plan.CollectAgg, plan.ApproxDistinctAgg:

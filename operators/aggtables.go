@@ -37,8 +37,10 @@ func (g *aggregates) describe(in *arrow.Schema) []*pb.Column {
 	out, col := columnsOf(g.schema), 0
 	for k, a := range g.all {
 		of := g.description(k, in)
-		for range a.accumulators() {
-			out[col].Aggregate, out[col].Shape = of, g.specs[k].Shape
+		for _, f := range a.accumulators() {
+			if f.Name != exactColumn { // state is compatible with or without it
+				out[col].Aggregate, out[col].Shape = of, g.specs[k].Shape
+			}
 			col++
 		}
 	}
