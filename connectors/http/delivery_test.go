@@ -37,7 +37,7 @@ func newReceiver(t *testing.T, status func(numbers []int) int) *receiver {
 	for _, code := range []int{301, 302, 303, 307, 308} {
 		mux.Handle(fmt.Sprint("/", code), http.RedirectHandler("/", code))
 	}
-	mux.Handle("/loop", http.RedirectHandler("/loop", 307))
+	mux.Handle("/loop", http.RedirectHandler("/loop", http.StatusTemporaryRedirect))
 	mux.HandleFunc("/", func(w http.ResponseWriter, req *http.Request) {
 		var rows []struct{ N int }
 		if err := json.NewDecoder(req.Body).Decode(&rows); err != nil {
@@ -78,7 +78,7 @@ func TestRedirectsLoseNoRows(t *testing.T) {
 			r := newReceiver(t, func([]int) int { return 200 })
 			url := r.URL + path
 			if path == "other server" {
-				moved := httptest.NewServer(http.RedirectHandler(r.URL, 308))
+				moved := httptest.NewServer(http.RedirectHandler(r.URL, http.StatusPermanentRedirect))
 				defer moved.Close()
 				url = moved.URL
 			}
