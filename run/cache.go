@@ -100,7 +100,7 @@ const laneMemory = 64 << 20
 // the default is two thirds of the available memory.
 func (o *Options) defaultResources() {
 	if o.Memory == 0 && o.autoMemory {
-		o.Memory = memlimit.Available() / 3 * 2
+		o.Memory = memlimit.Default()
 	}
 	if o.Lanes == 0 {
 		if o.Lanes = min(256, runtime.GOMAXPROCS(0)); o.Memory > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/metered"
@@ -71,6 +72,7 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 	began := clock.Real().Now()
 	seen := &observed{requests: map[metered.Op]int64{}}
 	res, err := run.Run(ctx, queries.Job(m.Params), run.Options{
+		Memory:          memlimit.Default(),
 		Store:           roots{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
 		Bucket:          m.Bucket,
 		Checkpoint:      m.Checkpoint,

@@ -83,3 +83,6 @@ func read(root fs.FS, name string) string {
 	b, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/"))
 	return string(b)
 }
+
+// Default returns the memory limit of a program that was given none, in bytes.
+func Default() int64 { return Available() / 3 * 2 }
