@@ -57,6 +57,10 @@ func (f *function) prepare() error {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_FRESH would start the job over at each invocation: "+
 			"remove it, and run the job once with --fresh on your own machine, with the same bucket"))
 	}
+	if len(f.opt.Resnapshot) > 0 {
+		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_RESNAPSHOT would read the table again at each invocation: "+
+			"remove it, and run the job once with --resnapshot and --until-idle on your own machine, with the same bucket"))
+	}
 	if f.opt.CacheDir == "" {
 		f.opt.CacheDir = filepath.Join(os.TempDir(), "sabot") // only /tmp is writable, and HOME is not set
 	}
