@@ -58,7 +58,8 @@ func (f *wholeFinder) read(ctx context.Context, env connector.Env) (io.Closer, e
 	}
 	if f.version != "" && version != f.version {
 		return nil, sabot.WithKind(sabot.Invalid, errors.New("the table has changed since the job began, and rows that "+
-			"are retracted would find other rows than before: restore the table, use --resnapshot SOURCE if the rows come from a captured table, or start over with --fresh"))
+			"are retracted would find other rows than before: restore the table, use --resnapshot SOURCE "+
+			"if the rows come from a captured table, or start over with --fresh"))
 	}
 	for _, field := range all.Fields() {
 		env.Columns = append(env.Columns, field.Name)

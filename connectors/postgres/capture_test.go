@@ -35,6 +35,9 @@ const partitioned = `create table accounts (id int primary key, bank text, cents
 	create table high partition of accounts for values from (10) to (20);
 	insert into accounts values (1, 'a', 100), (11, 'b', 200);`
 
+const enumArray = `create type bank as enum ('a b', 'c'); create table accounts (id int primary key, bank bank[], cents int);
+	insert into accounts values (1, '{}', 100), (2, '{c}', 200);`
+
 // newShop returns a job that copies the table accounts to the table result.
 func newShop(t *testing.T, setup string) *shop {
 	s := &shop{Database: postgres.Server(t).Database(t), t: t, opt: run.Options{Store: mem.New(), UntilIdle: true, Lanes: 2}}
@@ -121,6 +124,9 @@ func TestMigrations(t *testing.T) {
 			"alter type bank rename value 'b' to 'c'", "column bank"},
 		"enum label added and renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
 			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'", "column bank"},
+		"enum array": {enumArray, `update accounts set bank = '{{"a b",null},{c,c}}' where id = 2`, ""},
+		"enum array label added and renamed": {enumArray,
+			"alter type bank add value 'x'; commit; update accounts set bank = '{x}'; alter type bank rename value 'x' to 'y'", "column bank"},
 		"key dropped for a while": {accounts + "alter table accounts replica identity full",
 			"alter table accounts drop constraint accounts_pkey; insert into accounts values (2, 'x'); " +
 				"delete from accounts where bank = 'x'; alter table accounts add primary key (id)", "key"},

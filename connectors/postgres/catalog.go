@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connector"
@@ -37,11 +38,22 @@ type sourceColumn struct {
 	Base     uint32   `json:"base"` // Type, or the underlying type of a domain
 	Modifier int32    `json:"mod"`  // of Base
 	BaseName string   `json:"basename"`
-	Enum     []string `json:"enum,omitempty"`   // the values of an enum
+	Enum     []string `json:"enum,omitempty"` // the labels of an enum, or of an array's elements
+	Array    bool     `json:"array,omitempty"`
 	Labels   []string `json:"labels,omitempty"` // versions of the labels of an enum, or the fields of a composite type
 }
 
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
+
+// hasLabels reports whether a value of an enum column, or each element of an array, is a current label.
+func (c *sourceColumn) hasLabels(value []byte) bool {
+	if !c.Array {
+		return slices.Contains(c.Enum, string(value))
+	}
+	var labels pgtype.FlatArray[pgtype.Text]
+	return pgtype.NewMap().Scan(pgtype.TextArrayOID, pgtype.TextFormatCode, value, &labels) == nil &&
+		!slices.ContainsFunc(labels, func(l pgtype.Text) bool { return l.Valid && !slices.Contains(c.Enum, l.String) })
+}
 
 // textual returns the column's type if it is read as strings that do not sort like its values.
 func (c *sourceColumn) textual() (t connector.TextualType, ok bool) {
@@ -121,7 +133,7 @@ type child struct {
 // catalogQuery returns a catalog as JSON, given the table, its publication and all publications of the reader.
 //
 // CREATE TABLE ... PARTITION OF writes user and system columns to pg_attribute in one command, whereas
-// ATTACH PARTITION updates every user column later. That tells the two apart.
+// ATTACH PARTITION updates every user column later. The query uses this to distinguish them.
 const catalogQuery = `
 with recursive children as (
 	select inhrelid as oid, xmin::text as version from pg_inherits where inhparent = $1::bigint::oid
@@ -138,7 +150,8 @@ select json_build_object(
 	'columns', (select json_agg(json_build_object(
 			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
 			'base', t.oid::bigint, 'basename', t.typname, 'mod', b.modifier,
-			'enum', array(select enumlabel from pg_enum where enumtypid = t.oid order by oid), 'labels', array(
+			'enum', array(select enumlabel from pg_enum where enumtypid in (t.oid, t.typelem) order by oid),
+			'array', t.typcategory = 'A', 'labels', array(
 				select e.oid || '.' || e.xmin::text from pg_enum e where e.enumtypid in (t.oid, t.typelem)
 				union all
 				select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f

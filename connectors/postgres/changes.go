@@ -192,7 +192,7 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
 	for _, c := range t.enums {
 		row, at := &s.change.new, t.columnAt[c]
-		known := func() bool { return slices.Contains(t.at.Table.column(t.columns[c]).Enum, string(row.values[at])) }
+		known := func() bool { return t.at.Table.column(t.columns[c]).hasLabels(row.values[at]) }
 		if row.kinds[at] != textValue || t.at.Resync || known() {
 			continue
 		}
@@ -206,7 +206,7 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
 	return nil
 }
 
-// truncate delivers the truncation of a table by itself. The engine may take checkpoints while it
+// truncate delivers the truncation of a table as a separate chunk. The engine may take checkpoints while it
 // retracts the rows, so the position before it is delivered first. Advance moves the position past it.
 func (f *feed) truncate(ctx context.Context, t *capture, advance func()) error {
 	if err := f.flush(ctx); err != nil {

@@ -19,7 +19,7 @@ type reader struct {
 	since atomic.Int64  // commit time of the last transaction returned, in microseconds
 }
 
-// delivery is what one Read returns.
+// delivery is the result of one Read.
 type delivery struct {
 	chunks        []connector.Chunk
 	inTransaction bool
