@@ -80,14 +80,6 @@ func (l *joinLog) add(b *batch.Batch, rows []int32) {
 	l.batches = append(l.batches, x)
 }
 
-func numbersBelow(n int) []int32 {
-	all := make([]int32, n)
-	for i := range all {
-		all[i] = int32(i)
-	}
-	return all
-}
-
 // ask makes entries of the rows that the selected rows of a batch of the other input may meet.
 func (l *joinLog) ask(keys *objstate.Keys, b *batch.Batch) {
 	n := b.Len()

@@ -41,3 +41,11 @@ func (a *numbers) bind(b *batch.Batch) {
 	}
 	a.v, a.null = a.scrap, null
 }
+
+func numbersBelow(n int) []int32 {
+	all := make([]int32, n)
+	for i := range all {
+		all[i] = int32(i)
+	}
+	return all
+}

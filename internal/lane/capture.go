@@ -22,13 +22,6 @@ const (
 	stoppingTimeout    = time.Second
 )
 
-// changeLog is the captured tables of a lane that share a change log, and therefore a reader.
-type changeLog struct {
-	splits  []*splitRun // one for each table
-	reader  connector.LogReader
-	pending []connector.Chunk // read, but waiting for the end of their truncation
-}
-
 func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
 
 // openLogs opens a reader for each change log. It runs before the first barrier, because the committed

@@ -345,3 +345,17 @@ func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *
 		Hi:       rng.Hi,
 	}
 }
+
+// spilled lists the data that a lane has uploaded since its last barrier, oldest first.
+type spilled struct {
+	segments  []segmentBytes
+	outputs   []OutputRows
+	exchanges []encodedExchange
+	dead      []spilledLetters
+}
+
+// spilledLetters is a section of dead letters.
+type spilledLetters struct {
+	at   *pack.Extent
+	rows int64
+}

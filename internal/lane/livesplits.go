@@ -9,12 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/event"
 )
 
-// splitKey identifies a split. A later split with the same id differs in added.
-type splitKey struct {
-	source, id string
-	added      uint64
-}
-
 // dealer passes the splits that come and go in committed roots to the source lanes. Only the
 // worker's goroutine uses it.
 type dealer struct {

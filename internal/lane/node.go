@@ -18,6 +18,12 @@ type target interface {
 	watermark(w event.Time) error
 }
 
+// nodeState is the keyed state of a node, which decides how many rows the operator gets at a time.
+type nodeState interface {
+	feed(in int, b *batch.Batch) error
+	Bytes() int64
+}
+
 // node is an operator in a lane, with its targets. It is the operator's Collector.
 type node struct {
 	scope  *scope
@@ -30,8 +36,8 @@ type node struct {
 	low    event.Time   // the operator's watermark
 	time   atomic.Int64 // see call
 
-	state    *operatorState // nil: the operator has none
-	throttle func() error   // see lane.throttle; may be nil
+	state    nodeState    // nil: the operator has none
+	throttle func() error // see lane.throttle; may be nil
 }
 
 func (n *node) call(b *batch.Batch) call { return call{n.name, n.op, n.key, b, &n.time} }

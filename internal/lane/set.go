@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/operators"
 )
 
 // Options holds the dependencies and settings of a Set. Fields are required unless their comment
@@ -278,4 +279,29 @@ func (s *Set) TTLs(table string) []objstate.TTL {
 		}
 	}
 	return nil
+}
+
+// Largest returns the operator that holds the most memory in all lanes together, and an estimate of
+// its bytes. The lanes must have stopped.
+func (s *Set) Largest() (operator string, bytes int64) {
+	var nodes []*node
+	for _, l := range s.sources {
+		nodes = append(nodes, l.nodes...)
+	}
+	for _, l := range s.keyed {
+		nodes = append(nodes, l.nodes...)
+	}
+	sums := map[string]int64{}
+	for _, n := range nodes {
+		if n.state != nil {
+			sums[n.name] += n.state.Bytes()
+		}
+		if b, ok := n.op.(operators.Buffering); ok {
+			sums[n.name] += b.Buffered()
+		}
+		if sums[n.name] > bytes {
+			operator, bytes = n.name, sums[n.name]
+		}
+	}
+	return operator, bytes
 }

@@ -13,13 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// A split that answered "nothing" is asked again after pollInterval. If its reader announces new
-// rows, notifyInterval suffices, in case an announcement was lost.
-const (
-	pollInterval   = 20 * time.Millisecond
-	notifyInterval = time.Second
-)
-
 // sourceLane reads splits and runs the operators of stage 0.
 type sourceLane struct {
 	lane

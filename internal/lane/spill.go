@@ -1,9 +1,9 @@
 package lane
 
 import (
-	"context"
-	"fmt"
+	"sync/atomic"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/pack"
@@ -16,41 +16,16 @@ import (
 // A spilled pack carries the number of an open cut, like any other pack. The floor thus protects it
 // from garbage collection, and it takes effect only if the report of that cut is committed.
 
-// spilled lists the data that a lane has uploaded since its last barrier, oldest first.
-type spilled struct {
-	segments  []segmentBytes
-	outputs   []OutputRows
-	exchanges []encodedExchange
-	dead      []spilledLetters
-}
-
-// spilledLetters is a section of dead letters.
-type spilledLetters struct {
-	at   *pack.Extent
-	rows int64
-}
-
 // spiller uploads the packs of one lane.
 type spiller struct {
-	set    *Set
-	done   <-chan struct{}
-	upload func(exchange.Cut, *pack.Spill) error
-	guard  *memlimit.Guard
-}
-
-func (b *builder) spiller(ctx context.Context) spiller {
-	opt, set := b.opt, b.set
-	upload := func(n exchange.Cut, p *pack.Spill) (err error) {
-		if p.Object.Size == 0 {
-			return nil
-		}
-		if p.Object.Key, err = opt.Upload(ctx, n, p.Body); err != nil {
-			return fmt.Errorf("upload part of cut %d: %w", n, err)
-		}
-		set.progress.spills.Add(1)
-		return nil
-	}
-	return spiller{set: set, done: ctx.Done(), upload: upload, guard: opt.Guard}
+	group    uint32
+	root     *atomic.Pointer[pb.Root] // the latest committed manifest
+	cuts     *cutter
+	room     *room
+	progress *progress
+	done     <-chan struct{}
+	upload   func(exchange.Cut, *pack.Spill) error
+	guard    *memlimit.Guard
 }
 
 // openCut returns the number of the lane's next cut. If the coordinator has not requested that cut
@@ -58,14 +33,13 @@ func (b *builder) spiller(ctx context.Context) spiller {
 func (l *lane) openCut() (exchange.Cut, error) {
 	for l.copyState() { // the previous cut cannot complete without this lane's part
 	}
-	set := l.spiller.set
 	for {
-		n, changed := set.cuts.latest()
+		n, changed := l.spiller.cuts.latest()
 		if n > l.passed {
 			return n, nil
 		}
-		set.room.stalled.Add(1)
-		set.progress.nudge()
+		l.spiller.room.stalled.Add(1)
+		l.spiller.progress.nudge()
 		l.meter.begin(forRoom)
 		select {
 		case <-changed:
@@ -73,7 +47,7 @@ func (l *lane) openCut() (exchange.Cut, error) {
 			return 0, exchange.ErrStopped
 		}
 		l.meter.end()
-		set.room.stalled.Add(-1)
+		l.spiller.room.stalled.Add(-1)
 	}
 }
 
@@ -93,7 +67,7 @@ func (l *lane) throttle() error {
 	for _, e := range l.remotes {
 		bytes += e.bytes
 	}
-	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.set.cuts.lanes)) {
+	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.cuts.lanes)) {
 		return nil
 	}
 	n, err := l.openCut()
@@ -130,7 +104,7 @@ func (l *lane) spillRows(n exchange.Cut) error {
 		return err
 	}
 	if l.held.written(e.bytes) {
-		l.spiller.set.cuts.wake()
+		l.spiller.cuts.wake()
 	}
 	return nil
 }

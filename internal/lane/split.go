@@ -6,10 +6,12 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -237,4 +239,30 @@ func clip(impl connector.Source, id connector.SplitID) (from, until int64) {
 		}
 	}
 	return from, until
+}
+
+// changeLog is the captured tables of a lane that share a change log, and therefore a reader.
+type changeLog struct {
+	splits  []*splitRun // one for each table
+	reader  connector.LogReader
+	pending []connector.Chunk // read, but waiting for the end of their truncation
+}
+
+// splitKey identifies a split. A later split with the same id differs in added.
+type splitKey struct {
+	source, id string
+	added      uint64
+}
+
+// A split that answered "nothing" is asked again after pollInterval. If its reader announces new
+// rows, notifyInterval suffices, in case an announcement was lost.
+const (
+	pollInterval   = 20 * time.Millisecond
+	notifyInterval = time.Second
+)
+
+// sourcePeers holds each lane's summary of its splits of one source. The source lanes share it.
+type sourcePeers struct {
+	mu    sync.Mutex
+	lanes []timers.Source // Version is 0 until the lane has started
 }

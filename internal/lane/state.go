@@ -2,13 +2,11 @@ package lane
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/compaction"
 	"github.com/sabot-stream/sabot/internal/pack"
@@ -27,24 +25,6 @@ type operatorState struct {
 	// The store reads spilled segments on top of the committed state, until their cut is committed.
 	spilled    []segmentBytes
 	spilledFor exchange.Cut
-}
-
-// state returns empty state for an operator of a keyed lane.
-func (b *builder) state(ctx context.Context, l *lane, watermark event.Time) (*operatorState, error) {
-	s := &operatorState{lane: l}
-	var err error
-	s.Store, err = objstate.NewStore(objstate.Options{
-		Ranges:    l.ranges,
-		Watermark: watermark,
-		Fetch:     b.opt.Storage.State(ctx),
-		Open:      b.opt.Storage.Opener(ctx),
-		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,
-		Memory:    b.opt.Memory,
-		Refs:      s.refs,
-		Reserve:   l.spiller.guard.Reserve,
-		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
-	})
-	return s, err
 }
 
 // attach connects the state to its operator. An operator that holds changes back refers to their
@@ -112,7 +92,7 @@ func (s *operatorState) spill() error {
 	if err != nil {
 		return err
 	}
-	l.spiller.set.room.spilled.Store(true)
+	l.spiller.room.spilled.Store(true)
 	if f, ok := s.node.op.(operators.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)
@@ -141,10 +121,9 @@ func (s *operatorState) spill() error {
 
 // refs returns the committed references of the lane, followed by its spilled segments.
 func (s *operatorState) refs() objstate.Snapshot {
-	set := s.lane.spiller.set
-	root, spilled := set.root.Load(), s.spilled
+	root, spilled := s.lane.spiller.root.Load(), s.spilled
 	committed := snapshot(root, s.lane.stage, s.lane.ranges)
-	if len(spilled) == 0 || checkpoint.GroupOf(root, set.group).Cut >= uint64(s.spilledFor) {
+	if len(spilled) == 0 || checkpoint.GroupOf(root, s.lane.spiller.group).Cut >= uint64(s.spilledFor) {
 		return committed
 	}
 	type version struct {
@@ -164,29 +143,4 @@ func (s *operatorState) refs() objstate.Snapshot {
 		}
 		return refs
 	}}
-}
-
-// Largest returns the operator that holds the most memory in all lanes together, and an estimate of
-// its bytes. The lanes must have stopped.
-func (s *Set) Largest() (operator string, bytes int64) {
-	var nodes []*node
-	for _, l := range s.sources {
-		nodes = append(nodes, l.nodes...)
-	}
-	for _, l := range s.keyed {
-		nodes = append(nodes, l.nodes...)
-	}
-	sums := map[string]int64{}
-	for _, n := range nodes {
-		if n.state != nil {
-			sums[n.name] += n.state.Bytes()
-		}
-		if b, ok := n.op.(operators.Buffering); ok {
-			sums[n.name] += b.Buffered()
-		}
-		if sums[n.name] > bytes {
-			operator, bytes = n.name, sums[n.name]
-		}
-	}
-	return operator, bytes
 }

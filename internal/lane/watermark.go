@@ -2,17 +2,10 @@ package lane
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/sabot-stream/sabot/event"
 	"github.com/sabot-stream/sabot/timers"
 )
-
-// sourcePeers holds each lane's summary of its splits of one source. The source lanes share it.
-type sourcePeers struct {
-	mu    sync.Mutex
-	lanes []timers.Source // Version is 0 until the lane has started
-}
 
 func newSourcePeers(lanes int) *sourcePeers {
 	return &sourcePeers{lanes: slices.Repeat([]timers.Source{timers.NewSource(true, event.NoTime)}, lanes)}

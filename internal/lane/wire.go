@@ -10,7 +10,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connector"
 	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/exchange"
 	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -213,4 +216,46 @@ func (b *builder) remote(l *lane, stage, input int, n *bind.Node, k *keyer, to *
 	e.scatter = batch.NewScatter(bounds)
 	l.remotes = append(l.remotes, e)
 	return e
+}
+
+func (b *builder) spiller(ctx context.Context) spiller {
+	opt, set := b.opt, b.set
+	upload := func(n exchange.Cut, p *pack.Spill) (err error) {
+		if p.Object.Size == 0 {
+			return nil
+		}
+		if p.Object.Key, err = opt.Upload(ctx, n, p.Body); err != nil {
+			return fmt.Errorf("upload part of cut %d: %w", n, err)
+		}
+		set.progress.spills.Add(1)
+		return nil
+	}
+	return spiller{
+		group:    set.group,
+		root:     &set.root,
+		cuts:     set.cuts,
+		room:     &set.room,
+		progress: set.progress,
+		done:     ctx.Done(),
+		upload:   upload,
+		guard:    opt.Guard,
+	}
+}
+
+// state returns empty state for an operator of a keyed lane.
+func (b *builder) state(ctx context.Context, l *lane, watermark event.Time) (*operatorState, error) {
+	s := &operatorState{lane: l}
+	var err error
+	s.Store, err = objstate.NewStore(objstate.Options{
+		Ranges:    l.ranges,
+		Watermark: watermark,
+		Fetch:     b.opt.Storage.State(ctx),
+		Open:      b.opt.Storage.Opener(ctx),
+		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,
+		Memory:    b.opt.Memory,
+		Refs:      s.refs,
+		Reserve:   l.spiller.guard.Reserve,
+		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
+	})
+	return s, err
 }
