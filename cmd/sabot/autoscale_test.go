@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -62,11 +61,15 @@ func TestAutoscale(t *testing.T) {
 	defer coordinator.Close()
 	standby := httptest.NewServer(http.NotFoundHandler())
 	defer standby.Close()
-	var log bytes.Buffer
+	log, err := os.Create(filepath.Join(t.TempDir(), "log")) // the workers write to it concurrently
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
 	code := make(chan int, 1)
 	go func() {
 		code <- run(context.Background(), []string{"autoscale", "--scaling", standby.URL + "," + coordinator.URL, "--max", "4",
-			"--fixed", fixed, "--every", "20ms", "--", os.Args[0], "-test.run", "^TestWorkerProcess$"}, &log, &log)
+			"--fixed", fixed, "--every", "20ms", "--", os.Args[0], "-test.run", "^TestWorkerProcess$"}, log, log)
 	}()
 	until := func(n int, why string) {
 		t.Helper()
@@ -104,8 +107,8 @@ func TestAutoscale(t *testing.T) {
 	coordinator.Close()
 	select {
 	case c := <-code:
-		if c != 0 || !strings.Contains(log.String(), "the job has ended") {
-			t.Errorf("autoscale exited with %d:\n%s", c, log.String())
+		if text, err := os.ReadFile(log.Name()); err != nil || c != 0 || !strings.Contains(string(text), "the job has ended") {
+			t.Errorf("autoscale exited with %d:\n%s", c, text)
 		}
 	case <-time.After(30 * time.Second):
 		t.Fatal("autoscale has not ended with its job")
