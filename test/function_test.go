@@ -158,7 +158,7 @@ func TestFunctionsAreTormented(t *testing.T) {
 			name := fmt.Sprintf("torment-%d", seed)
 			j := newJob(t, "flights", slice)
 			state := strings.Replace(store.Bucket(name), name+"?", name+"/jobs?", 1)
-			env := append(store.Role(fmt.Sprintf(rights, name)), "SABOT_BUCKET="+state, "SABOT_INPUT="+j.input,
+			env := append(store.Role(fmt.Sprintf(rights, name)), "SABOT_BUCKET="+state, "SABOT_INPUT="+j.input+"*", // a pattern never ends
 				"SABOT_OUTPUT="+j.output(), "SABOT_RATE=30000", "SABOT_CHECKPOINT=200ms", "SABOT_CACHE_DIR="+j.dir)
 			program := filepath.Join(bin, "flights")
 			boxes := []*sandbox{newSandbox(t, program, 3*time.Second, env), newSandbox(t, program, 3*time.Second, env)}
