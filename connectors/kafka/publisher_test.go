@@ -147,7 +147,7 @@ func (c *crashes) publishRange(ctx context.Context, index int) error {
 				wake(ctx, frozen[r.Intn(len(frozen))])
 			}
 			if r.Intn(8) == 0 && !c.ignoreNumber {
-				delay := time.Duration(r.Intn(20)) * time.Millisecond
+				id, delay := id, time.Duration(r.Intn(20))*time.Millisecond // the loop changes id
 				c.rivals.Go(func() { c.rival(ctx, id, delay) })
 			}
 			stop := steps // none
