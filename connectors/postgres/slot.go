@@ -77,6 +77,13 @@ func (f *feed) checkSlot(ctx context.Context) error {
 		case t.source.mirrors():
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", "replication slot "+f.slot+" "+why)
 		default:
+			legacy := t.source.legacySlot(f.job)
+			if old, err := f.readSlot(ctx, legacy); err != nil {
+				return err
+			} else if old.exists && !slot.exists {
+				return invalid("source %q: its unread changes are in the slot of an earlier version: set slot: %s, "+
+					"or drop that slot to skip them", t.Name, legacy)
+			}
 			f.log.Warn("changes are lost", "table", t.source.Table, "reason", "replication slot "+f.slot+" "+why)
 		}
 		t.at = position{Copying: true, Truncate: t.source.mirrors(), Resync: true}
