@@ -138,6 +138,7 @@ type byTen struct {
 type ledger struct {
 	t       testing.TB
 	direct  string // of meetingJob: the digit whose measures are not summed by minute
+	meets   sync.Once
 	mu      sync.Mutex
 	raw     map[string][]measure // of rawMeterJob
 	minutes map[string][]byMeter
@@ -211,7 +212,7 @@ func sumTens(l *ledger, digits *sabot.Keyed) {
 // of one digit skip the sums by minute, so they reach the last stage from an earlier one than the
 // others.
 func meetingJob(l *ledger) *sabot.Job {
-	l.direct = "7"
+	l.meets.Do(func() { l.direct = "7" }) // each process builds the job
 	job := sabot.NewJob("meters")
 	measures := measuresOf(job, metering{})
 	direct := sabot.FlatMap(measures, "direct", func(m measure, emit func(digit)) error {
