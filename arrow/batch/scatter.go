@@ -58,6 +58,9 @@ func (s *Scatter) Share(b *Batch) []*Batch {
 	if n := len(s.bounds); n == 0 || n >= mostSharing {
 		return s.Split(b)
 	}
+	for _, c := range b.Cols {
+		c.NullN() // Arrow caches the count at its first use, which the lanes must not race for
+	}
 	s.perm = uncleared.Room[int32](b.N) // the batches keep it
 	return s.divide(b, func(idx []int32) *Batch {
 		b.Retain()
