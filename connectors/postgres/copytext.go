@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -31,10 +32,26 @@ type copyText struct {
 	row   int    // next row of rec
 	buf   []byte // text that has not been read yet
 	whole []byte // the memory of buf
+
+	mu      sync.Mutex
+	stopped bool
+}
+
+// stop waits for a Read in progress and fails all later calls. If its connection breaks, pgx returns
+// from a COPY while its goroutine may still be reading rows that the caller is about to release.
+func (c *copyText) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = true
 }
 
 // Read implements io.Reader.
 func (c *copyText) Read(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped {
+		return 0, io.ErrClosedPipe
+	}
 	for len(c.buf) == 0 {
 		if c.rec == nil || c.row == int(c.rec.NumRows()) {
 			if !c.rows.Next() {

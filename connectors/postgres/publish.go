@@ -254,6 +254,7 @@ func quoted(names []string) []string {
 
 func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyText) error {
 	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, "copy "+into+" from stdin")
+	from.stop()
 	if e := from.rows.Err(); e != nil {
 		return e // the rows could not be read; the server was told to give up
 	}
