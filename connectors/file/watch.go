@@ -3,6 +3,7 @@ package file
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -147,6 +148,9 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 // columns cannot. Such a file is set aside when its turn comes.
 func (s Source) readable(ctx context.Context, splits []connector.Split) (files []connector.Split, unreadable error) {
 	for _, split := range splits {
+		if split.Problem != "" && unreadable == nil { // the poll could not open it
+			unreadable = sabot.WithKind(sabot.Invalid, errors.New(split.Problem))
+		}
 		if split.Ended || len(files) == mostChecked {
 			continue
 		}
