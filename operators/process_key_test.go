@@ -59,12 +59,12 @@ func TestProcessEmitsLocalVariables(t *testing.T) {
 			p.Emit(keyOut{&text, &number})
 		}
 		p.OnRow(func(keyed) error {
-			done := make(chan bool)
+			done, key := make(chan bool), p.Key()
 			go func() { // a new goroutine has a small stack
-				deep(p.Key() % 200)
+				deep(key % 200)
 				close(done)
 			}()
-			if p.Key()%50 == 0 {
+			if key%50 == 0 {
 				runtime.GC()
 			}
 			<-done
