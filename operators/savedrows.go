@@ -96,6 +96,7 @@ func sameRow(a []objstate.Column, i uint32, b []objstate.Column, j uint32, first
 		switch {
 		case x.Valid != nil && x.Valid[i] != y.Valid[j]:
 			return false
+		case x.Valid != nil && !x.Valid[i]: // both are null, and the values under them are arbitrary
 		case x.Floats != nil:
 			same = floatBits(x.Floats[i]) == floatBits(y.Floats[j])
 		case x.Bools != nil:
