@@ -53,7 +53,7 @@ race: ## run the unit tier with the race detector; needs a C compiler
 FUZZTIME = 10s
 
 fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
-	scripts/fuzz $(FUZZTIME)
+	.ci/fuzz $(FUZZTIME)
 
 # A tool that a variable names is not installed again.
 integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
@@ -62,14 +62,14 @@ integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb)
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
-	@scripts/need chromium chromium chromium-browser google-chrome
-	@scripts/need rpm rpm
-	@scripts/need runc runc
-	@scripts/need protobuf-compiler protoc
-	@scripts/need systemd systemd-analyze
+	@.ci/need chromium chromium chromium-browser google-chrome
+	@.ci/need rpm rpm
+	@.ci/need runc runc
+	@.ci/need protobuf-compiler protoc
+	@.ci/need systemd systemd-analyze
 
 postgres:
-	@scripts/need postgresql initdb /usr/lib/postgresql/*/bin/initdb
+	@.ci/need postgresql initdb /usr/lib/postgresql/*/bin/initdb
 
 helm:
 	@command -v helm >/dev/null || test -x .tools/conda/helm/bin/helm || \
@@ -103,7 +103,7 @@ release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot
 	@cd deploy && $(GO) run ./cmd/release -output $(CURDIR)/bin/release $(if $(PUSH),-push $(PUSH))
 
 bench: ## run the benchmarks of the hot loops, each next to a plain loop
-	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./exchange/... ./objstate/... ./operators/... ./timers/...
+	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/exchange/... ./objstate/... ./internal/operators/... ./timers/...
 
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
 	cd bench/pebble && $(GO) run . $(ARGS)
@@ -127,22 +127,22 @@ lambda-local: $(or $(SABOT_RIE),.tools/aws-lambda-rie) ## run a job as a functio
 	@$< --runtime-interface-emulator-address 127.0.0.1:9001 --runtime-api-address 127.0.0.1:9002 bin/lambda/bootstrap
 
 cluster: ## run a job with two coordinators and three workers on this machine, on a folder or with STORE=minio
-	@scripts/cluster up
+	@localstack/cluster up
 
 cluster-kill: ## kill a random worker of the cluster
-	@scripts/cluster kill
+	@localstack/cluster kill
 
 cluster-burst: ## add input to the cluster, which starts more workers for it
-	@scripts/cluster burst
+	@localstack/cluster burst
 
 cluster-scale: ## fix the number of workers: make cluster-scale N=5, or N=auto
-	@scripts/cluster scale $(N)
+	@localstack/cluster scale $(N)
 
 cluster-status: ## show the status of the cluster until interrupted
-	@scripts/cluster status
+	@localstack/cluster status
 
 cluster-down: ## stop the cluster
-	@scripts/cluster down
+	@localstack/cluster down
 
 MINIO_VERSION = v0.0.0-20260212201848-7aac2a2c5b7c
 
@@ -168,9 +168,9 @@ azurite: .tools/azurite/node_modules/.bin/azurite-blob ## install the Azurite em
 
 kafka: .tools/kafka ## fetch Apache Kafka for tests; needs Java 17 and Maven
 
-.tools/kafka: connectors/servertest/kafka.pom.xml
-	@scripts/need maven mvn
-	mvn -q -f connectors/servertest/kafka.pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.tools/kafka \
+.tools/kafka: internal/testutil/servertest/kafka.pom.xml
+	@.ci/need maven mvn
+	mvn -q -f internal/testutil/servertest/kafka.pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.tools/kafka \
 		-DincludeScope=runtime
 	touch .tools/kafka
 

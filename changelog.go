@@ -3,7 +3,7 @@ package sabot
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -36,7 +36,7 @@ func (s *Stream) changes() bool {
 	change = func(n *plan.Node) bool {
 		switch n.Kind {
 		case plan.KindSource:
-			return connector.IsChangelog(n.Impl)
+			return connectors.IsChangelog(n.Impl)
 		case plan.KindAggregate, plan.KindTop, plan.KindOver:
 			return true
 		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal:
@@ -55,6 +55,6 @@ func (s *Stream) changes() bool {
 // no longer.
 func (s *Stream) changesOf(key []string) *Stream {
 	out, n := s.KeyBy(key...).stream.then(plan.KindChanges, "", nil)
-	n.Changes = &plan.ChangesSpec{Op: connector.OpColumn, Key: slices.Clone(key)}
+	n.Changes = &plan.ChangesSpec{Op: connectors.OpColumn, Key: slices.Clone(key)}
 	return out
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sabottest"
@@ -30,7 +30,7 @@ func TestSinkWithKey(t *testing.T) {
 	for _, n := range p.Nodes {
 		if n.Kind == plan.KindChanges {
 			changes = append(changes, n.Changes.Key...)
-			if n.Changes.Op != connector.OpColumn || !slices.Equal(p.Node("totals-out").Inputs, []int{n.ID}) {
+			if n.Changes.Op != connectors.OpColumn || !slices.Equal(p.Node("totals-out").Inputs, []int{n.ID}) {
 				t.Errorf("the changes %+v are not those of the second sink", n.Changes)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -45,8 +45,8 @@ func conversionOf[T any](name string) *conversion[T] {
 	case t == reflect.TypeFor[time.Time]():
 		c.arrow = &arrow.TimestampType{Unit: arrow.Microsecond}
 		// T is the same type, which the compiler does not know.
-		c.toInt = as[func(T) int64](func(v time.Time) int64 { return int64(event.TimeOf(v)) })
-		c.fromInt = as[func(int64) T](func(v int64) time.Time { return event.Time(v).UTC() })
+		c.toInt = as[func(T) int64](func(v time.Time) int64 { return int64(base.TimeOf(v)) })
+		c.fromInt = as[func(int64) T](func(v int64) time.Time { return base.Time(v).UTC() })
 		return c
 	}
 	switch t.Kind() {
@@ -101,11 +101,11 @@ func narrow[N int8 | int16 | int32 | uint8 | uint16 | uint32, T any](c *conversi
 
 // coded stores any other type, such as a struct, as bytes of the row codec.
 func (c *conversion[T]) coded(name string, t reflect.Type) {
-	codec, err := row.NewCodec(t)
+	codec, err := structs.NewCodec(t)
 	if err != nil {
 		panic(setupError{fmt.Sprintf("state %q: %v", name, err)})
 	}
-	c.shape, c.layout = fmt.Sprintf("%s %08x", t.Kind(), codec.Shape()), row.Layout(t)
+	c.shape, c.layout = fmt.Sprintf("%s %08x", t.Kind(), codec.Shape()), structs.Layout(t)
 	var buf []byte
 	to, from := new(T), new(T) // allocated once: locals of the closures would escape at every call
 	c.toBytes = func(v T) []byte {
@@ -202,5 +202,5 @@ func (r *recorder) KeyInt(int) int64          { return 0 }
 func (r *recorder) KeyNumber() (uint32, bool) { return 0, false }
 func (r *recorder) KeyLength() int            { return 0 }
 func (r *recorder) Emitted(int)               {}
-func (r *recorder) Now() event.Time           { return event.NoTime }
-func (r *recorder) Watermark() event.Time     { return event.NoTime }
+func (r *recorder) Now() base.Time            { return base.NoTime }
+func (r *recorder) Watermark() base.Time      { return base.NoTime }

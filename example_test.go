@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -74,7 +74,7 @@ func ExampleKeyed_Window() {
 		KeyBy("shop").
 		Window(sabot.Tumbling(time.Hour)).
 		Aggregate("hourly", sabot.Count().As("orders"), sabot.Sum("cents").As("cents")).
-		Sink("print", callback.Committed(func(_ context.Context, _ connector.OutputID, rows []hourly) error {
+		Sink("print", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []hourly) error {
 			for _, r := range rows {
 				fmt.Printf("%s %s: %d orders, %d cents\n", r.Shop, r.WindowStart.Format("15:04"), r.Orders, r.Cents)
 			}
@@ -122,7 +122,7 @@ func ExampleSession() {
 		KeyBy("user").
 		Window(sabot.Session(30*time.Minute)).
 		Aggregate("visits", sabot.Count().As("clicks"), sabot.Last("page").As("exit")).
-		Sink("print", callback.Committed(func(_ context.Context, _ connector.OutputID, rows []visit) error {
+		Sink("print", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []visit) error {
 			for _, v := range rows {
 				fmt.Printf("%s %s-%s: %d clicks, the last on %s\n", v.User, v.WindowStart.Format("15:04"),
 					v.WindowEnd.Format("15:04"), v.Clicks, v.Exit)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -26,7 +26,7 @@ func (f processFunc[K, In, Out]) Bind(in *arrow.Schema, key []string) (*arrow.Sc
 
 // Columns returns the names of the input columns that the function reads.
 func (f processFunc[K, In, Out]) Columns(in *arrow.Schema) ([]string, error) {
-	d, err := row.NewDecoder[In](in)
+	d, err := structs.NewDecoder[In](in)
 	if err != nil {
 		return nil, err
 	}
@@ -44,10 +44,10 @@ func (f processFunc[K, In, Out]) Open(in *arrow.Schema, key []string, h udf.Host
 func (f processFunc[K, In, Out]) open(in *arrow.Schema, key []string, h udf.Host) (p *Proc[K, In, Out], err error) {
 	p = &Proc[K, In, Out]{host: h, names: map[string]bool{}}
 	var bad []error
-	if p.in, err = row.NewDecoder[In](in); err != nil {
+	if p.in, err = structs.NewDecoder[In](in); err != nil {
 		bad = append(bad, err)
 	}
-	if p.out, err = row.NewEncoder[Out](); err != nil {
+	if p.out, err = structs.NewEncoder[Out](); err != nil {
 		bad = append(bad, err)
 	}
 	if p.key, err = keyReader[K](in, key, h); err != nil {

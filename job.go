@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -20,7 +20,7 @@ type Job struct {
 	name     string
 	at       string
 	nodes    []*plan.Node
-	dead     connector.Sink
+	dead     connectors.Sink
 	maxBad   float64
 	problems []error
 	partial  bool   // Problem was called
@@ -42,10 +42,10 @@ func (j *Job) Name() string { return j.name }
 // DeadLetters writes the job's dead letters to a committed sink instead of files in the bucket.
 // Their columns are operator, reason, split (nullable), row (int64, nullable) and letter, which
 // is the whole dead letter as JSON.
-func (j *Job) DeadLetters(s connector.Sink) { j.dead = s }
+func (j *Job) DeadLetters(s connectors.Sink) { j.dead = s }
 
 // DeadLetterSink returns the sink set by DeadLetters, or nil.
-func (j *Job) DeadLetterSink() connector.Sink { return j.dead }
+func (j *Job) DeadLetterSink() connectors.Sink { return j.dead }
 
 // MaxBad sets the share of bad records that the job accepts, above 0 and at most 1. The job stops
 // if, after the first 1,000, a larger share of a source's records or of an operator's rows is
@@ -276,12 +276,12 @@ func (j *Job) positive(n *plan.Node, what string, d time.Duration) time.Duration
 }
 
 // Source adds a source of rows.
-func (j *Job) Source(name string, s connector.Source, opts ...SourceOption) *Stream {
+func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *Stream {
 	n := j.add(plan.KindSource, name, s)
 	n.Source = &plan.SourceSpec{}
 	if s == nil {
 		j.problem(n.At, "source %q is nil", name)
-	} else if id, ok := s.(connector.Identifier); ok {
+	} else if id, ok := s.(connectors.Identifier); ok {
 		n.Source.Identity = id.Identity()
 	}
 	for _, o := range opts {

@@ -14,22 +14,22 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 type nowhere struct{}
 
-func (nowhere) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (nowhere) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	return nil, nil, errors.New("building must not call this")
 }
 
-func (nowhere) Open(context.Context, connector.Env, *arrow.Schema, connector.Split, connector.Position) (connector.Reader, error) {
+func (nowhere) Open(context.Context, connectors.Env, *arrow.Schema, connectors.Split, connectors.Position) (connectors.Reader, error) {
 	return nil, errors.New("building must not call this")
 }
 
-func (nowhere) Publish(context.Context, connector.OutputID, arrow.RecordBatch) error { return nil }
-func (nowhere) Write(context.Context, arrow.RecordBatch) error                       { return nil }
+func (nowhere) Publish(context.Context, connectors.OutputID, arrow.RecordBatch) error { return nil }
+func (nowhere) Write(context.Context, arrow.RecordBatch) error                        { return nil }
 
 // place returns the file and line that messages name for a mistake in build: the first line of
 // the function or the next one.

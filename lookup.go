@@ -1,7 +1,7 @@
 package sabot
 
 import (
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -15,16 +15,16 @@ import (
 // A row without a match is left out, and one with several comes several times. Null equals nothing. The
 // options On, Columns, Where and Names apply. Expressions name the columns of the table by its name, which is
 // that of the lookup unless Names sets another, or just by the column if the stream has none of that name.
-func (s *Stream) Lookup(name string, table connector.Table, opts ...JoinOption) *Stream {
+func (s *Stream) Lookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
 	return s.lookup(plan.InnerJoin, name, table, opts)
 }
 
 // LeftLookup is Lookup that also returns the rows without a match, with nulls for the columns of the table.
-func (s *Stream) LeftLookup(name string, table connector.Table, opts ...JoinOption) *Stream {
+func (s *Stream) LeftLookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
 	return s.lookup(plan.LeftJoin, name, table, opts)
 }
 
-func (s *Stream) lookup(how plan.JoinKind, name string, table connector.Table, opts []JoinOption) *Stream {
+func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, opts []JoinOption) *Stream {
 	j := s.job
 	out, n := s.then(plan.KindLookup, name, table)
 	n.Lookup = &plan.LookupSpec{How: how, Identity: identity(table)}
@@ -41,7 +41,7 @@ func (s *Stream) lookup(how plan.JoinKind, name string, table connector.Table, o
 	if len(n.Lookup.On) == 0 {
 		j.problem(n.At, "%q needs the columns that must be equal: add On(column, column of the table)", n.Name)
 	}
-	if whole, ok := table.(connector.WholeTable); table == nil || ok && whole.Source == nil {
+	if whole, ok := table.(connectors.WholeTable); table == nil || ok && whole.Source == nil {
 		j.problem(n.At, "the table of %q is nil", n.Name)
 	} else if ok {
 		n.Lookup.Identity = identity(whole.Source)
@@ -66,19 +66,19 @@ func On(column, ofTable string) JoinOption {
 const defaultTableLimit = 256 << 20
 
 // TableOption is an option of TableOf.
-type TableOption func(*connector.WholeTable)
+type TableOption func(*connectors.WholeTable)
 
 // TableLimit sets how many bytes of memory the columns of a table that the job uses may take. A job whose table
 // is larger stops. The default is 256 MiB.
 func TableLimit(bytes int64) TableOption {
-	return func(t *connector.WholeTable) { t.MaxBytes = bytes }
+	return func(t *connectors.WholeTable) { t.MaxBytes = bytes }
 }
 
 // TableOf returns the rows of a bounded source as a table. Each process reads it whole, when it starts to
 // look up rows, and then holds the columns that the job uses in memory. Later changes of the source are seen when the
 // job is started again.
-func TableOf(s connector.Source, opts ...TableOption) connector.Table {
-	t := connector.WholeTable{Source: s, MaxBytes: defaultTableLimit}
+func TableOf(s connectors.Source, opts ...TableOption) connectors.Table {
+	t := connectors.WholeTable{Source: s, MaxBytes: defaultTableLimit}
 	for _, o := range opts {
 		o(&t)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -29,7 +29,7 @@ type namedPurchase struct {
 
 func ptr[T any](v T) *T { return &v }
 
-func namesOf(table connector.Table) *sabot.Job {
+func namesOf(table connectors.Table) *sabot.Job {
 	job := sabot.NewJob("purchases")
 	job.Source("purchases", sabottest.Source[purchase]()).
 		LeftLookup("countries", table, sabot.On("country", "code"), sabot.Columns(sabot.Col("id"), sabot.Col("name"))).

@@ -12,8 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Calls controls how a job calls the function of LookupFunc.
@@ -60,7 +60,7 @@ func (c Calls) withDefaults() Calls {
 // called again with fewer keys, to find the refused ones. Only their rows become dead letters. Functions are called
 // from several goroutines.
 func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, found func(K, Row)) error,
-	calls Calls) connector.Table {
+	calls Calls) connectors.Table {
 	calls = calls.withDefaults()
 	return &funcTable[K, Row]{
 		find:  find,
@@ -70,7 +70,7 @@ func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, 
 	}
 }
 
-// funcTable is a connector.KeyedTable.
+// funcTable is a connectors.KeyedTable.
 type funcTable[K comparable, Row any] struct {
 	find  func(context.Context, []K, func(K, Row)) error
 	calls Calls
@@ -81,7 +81,7 @@ type funcTable[K comparable, Row any] struct {
 // plainKey gives a key that is no struct the column "key".
 type plainKey[K any] struct{ Key K }
 
-func isPlain[K any]() bool { return row.TypeOf(base(reflect.TypeFor[K]())) != nil }
+func isPlain[K any]() bool { return structs.TypeOf(underlying(reflect.TypeFor[K]())) != nil }
 
 // schemas returns the columns of the key and of the rows.
 func (t *funcTable[K, Row]) schemas() (key, rows *arrow.Schema, err error) {
@@ -92,17 +92,17 @@ func (t *funcTable[K, Row]) schemas() (key, rows *arrow.Schema, err error) {
 	if isPlain[K]() {
 		k = reflect.TypeFor[plainKey[K]]()
 	}
-	if key, err = row.Schema(k); err != nil {
+	if key, err = structs.Schema(k); err != nil {
 		return nil, nil, WithKind(Invalid, fmt.Errorf("the key of the function: %w", err))
 	}
-	if rows, err = row.Schema(reflect.TypeFor[Row]()); err != nil {
+	if rows, err = structs.Schema(reflect.TypeFor[Row]()); err != nil {
 		return nil, nil, WithKind(Invalid, fmt.Errorf("the rows of the function: %w", err))
 	}
 	return key, rows, nil
 }
 
-// Describe implements connector.Table.
-func (t *funcTable[K, Row]) Describe(context.Context, connector.Env) (*arrow.Schema, string, error) {
+// Describe implements connectors.Table.
+func (t *funcTable[K, Row]) Describe(context.Context, connectors.Env) (*arrow.Schema, string, error) {
 	key, rows, err := t.schemas()
 	if err != nil {
 		return nil, "", err
@@ -116,18 +116,18 @@ func (t *funcTable[K, Row]) Describe(context.Context, connector.Env) (*arrow.Sch
 	return arrow.NewSchema(append(fields, rows.Fields()...), nil), "", nil
 }
 
-// Find implements connector.KeyedTable.
-func (t *funcTable[K, Row]) Find(ctx context.Context, env connector.Env, keys arrow.RecordBatch, columns *arrow.Schema) (
-	connector.Found, error) {
+// Find implements connectors.KeyedTable.
+func (t *funcTable[K, Row]) Find(ctx context.Context, env connectors.Env, keys arrow.RecordBatch, columns *arrow.Schema) (
+	connectors.Found, error) {
 	ks, err := keysOf[K](keys)
 	if err != nil {
-		return connector.Found{}, WithKind(Invalid, err)
+		return connectors.Found{}, WithKind(Invalid, err)
 	}
 	answers := make([][]Row, len(ks))
 	missing := t.cache.get(ks, env.Now(), answers)
 	bad, err := t.ask(ctx, ks, missing, answers)
 	if err != nil {
-		return connector.Found{}, err
+		return connectors.Found{}, err
 	}
 	t.cache.put(ks, missing, bad, env.Now(), answers)
 	return encodeFound(ks, answers, bad, columns)
@@ -156,16 +156,16 @@ func keysOf[K any](keys arrow.RecordBatch) ([]K, error) {
 
 // encodeFound returns the answers as columns.
 func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]string, columns *arrow.Schema) (
-	connector.Found, error) {
-	out := connector.Found{Bad: bad}
-	rows, err := row.NewEncoder[Row]()
+	connectors.Found, error) {
+	out := connectors.Found{Bad: bad}
+	rows, err := structs.NewEncoder[Row]()
 	if err != nil {
 		return out, err
 	}
-	plain, err := row.NewEncoder[plainKey[K]]()
-	var structs *row.Encoder[K]
+	plain, err := structs.NewEncoder[plainKey[K]]()
+	var encoder *structs.Encoder[K]
 	if !isPlain[K]() {
-		structs, err = row.NewEncoder[K]()
+		encoder, err = structs.NewEncoder[K]()
 	}
 	if err != nil {
 		return out, err
@@ -173,8 +173,8 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 	for k, answer := range answers {
 		for i := range answer {
 			rows.Append(&answer[i])
-			if structs != nil {
-				structs.Append(&ks[k])
+			if encoder != nil {
+				encoder.Append(&ks[k])
 			} else {
 				plain.Append(&plainKey[K]{ks[k]})
 			}
@@ -190,8 +190,8 @@ func encodeFound[K comparable, Row any](ks []K, answers [][]Row, bad map[int32]s
 			cols[s.Field(i).Name] = c
 		}
 	}
-	if structs != nil {
-		add(structs.Schema(), structs.Flush())
+	if encoder != nil {
+		add(encoder.Schema(), encoder.Flush())
 	} else {
 		add(plain.Schema(), plain.Flush())
 	}

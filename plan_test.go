@@ -105,10 +105,10 @@ func TestLiteralThroughJSON(t *testing.T) {
 }
 
 func TestKindOfErrors(t *testing.T) {
-	base := sabot.WithKind(sabot.Corrupt, cmpopts.AnyError)
-	for want, err := range map[sabot.Kind]error{sabot.Internal: cmpopts.AnyError, sabot.Corrupt: base,
-		sabot.Fenced:  sabot.WithKind(sabot.Fenced, base),
-		sabot.Invalid: sabot.Permanent(base)} {
+	origin := sabot.WithKind(sabot.Corrupt, cmpopts.AnyError)
+	for want, err := range map[sabot.Kind]error{sabot.Internal: cmpopts.AnyError, sabot.Corrupt: origin,
+		sabot.Fenced:  sabot.WithKind(sabot.Fenced, origin),
+		sabot.Invalid: sabot.Permanent(origin)} {
 		if got := sabot.KindOf(err); got != want {
 			t.Errorf("the kind is %s, want %s", got, want)
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -18,8 +18,8 @@ import (
 // key. If the key has several columns, K is a struct whose fields are in the order of KeyBy.
 type Proc[K, In, Out any] struct {
 	host   udf.Host
-	in     *row.Decoder[In]
-	out    *row.Encoder[Out]
+	in     *structs.Decoder[In]
+	out    *structs.Encoder[Out]
 	key    func() K
 	onRow  func(In) error
 	onRows func([]In) error
@@ -162,7 +162,7 @@ const maxTimers = 256
 
 // Set makes the timer fire once the clock has passed at. Setting the same time again has no
 // effect. A time in the past fires right after the current call.
-func (t *Timer) Set(at time.Time) { t.cell.Set(event.TimeOf(at)) }
+func (t *Timer) Set(at time.Time) { t.cell.Set(base.TimeOf(at)) }
 
 // Cancel undoes Set for the same time.
-func (t *Timer) Cancel(at time.Time) { t.cell.Cancel(event.TimeOf(at)) }
+func (t *Timer) Cancel(at time.Time) { t.cell.Cancel(base.TimeOf(at)) }

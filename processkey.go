@@ -8,8 +8,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -31,8 +31,8 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 		f, _ := in.FieldsByName(name)
 		types[i] = f[0].Type
 	}
-	if len(key) == 1 && row.TypeOf(base(t)) != nil {
-		if !keyFits(base(t), types[0]) {
+	if len(key) == 1 && structs.TypeOf(underlying(t)) != nil {
+		if !keyFits(underlying(t), types[0]) {
 			return nil, fmt.Errorf("the key column %q has type %s, which does not fit the function's key type %s",
 				key[0], types[0], t)
 		}
@@ -50,7 +50,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 	}
 	for i := range key {
 		f := t.Field(i)
-		if !f.IsExported() || !keyFits(base(f.Type), types[i]) {
+		if !f.IsExported() || !keyFits(underlying(f.Type), types[i]) {
 			return nil, fmt.Errorf("the key column %q has type %s, which does not fit field %s of %s, of type %s",
 				key[i], types[i], f.Name, t, f.Type)
 		}
@@ -83,7 +83,7 @@ func keySetter(v reflect.Value, i int, h udf.Host) func() {
 	}
 }
 
-func base(t reflect.Type) reflect.Type {
+func underlying(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		return t.Elem()
 	}
@@ -92,7 +92,7 @@ func base(t reflect.Type) reflect.Type {
 
 // keyFits reports whether a field of type t can hold the values of a key column.
 func keyFits(t reflect.Type, col arrow.DataType) bool {
-	want := row.TypeOf(t)
+	want := structs.TypeOf(t)
 	return want != nil && (arrow.TypeEqual(want, col) || t.Kind() == reflect.Int && arrow.IsSignedInteger(col.ID()) ||
 		t.Kind() == reflect.Int64 && arrow.IsSignedInteger(col.ID()) ||
 		t.Kind() == reflect.Float64 && col.ID() == arrow.FLOAT32 ||
@@ -111,7 +111,7 @@ func setKey(v reflect.Value, x any) {
 	}
 	if v.Type() == reflect.TypeFor[time.Time]() {
 		if us, ok := x.(int64); ok {
-			v.Set(reflect.ValueOf(event.Time(us).UTC()))
+			v.Set(reflect.ValueOf(base.Time(us).UTC()))
 		}
 		return
 	}

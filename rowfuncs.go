@@ -6,7 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -75,7 +75,7 @@ func (j *Job) callable(n *plan.Node, ok bool) {
 
 // Rows returns the rows of a record batch as structs.
 func Rows[T any](rec arrow.RecordBatch) ([]T, error) {
-	d, err := row.NewDecoder[T](rec.Schema())
+	d, err := structs.NewDecoder[T](rec.Schema())
 	if err != nil {
 		return nil, WithKind(Invalid, err)
 	}
@@ -96,21 +96,21 @@ type rowFunc[In, Out any] struct {
 }
 
 func (f rowFunc[In, Out]) Bind(in *arrow.Schema) (*arrow.Schema, []string, error) {
-	d, err := row.NewDecoder[In](in)
+	d, err := structs.NewDecoder[In](in)
 	if err != nil {
 		return nil, nil, err
 	}
-	out, err := row.Schema(reflect.TypeFor[Out]())
+	out, err := structs.Schema(reflect.TypeFor[Out]())
 	return out, d.Columns(), err
 }
 
 func (f rowFunc[In, Out]) Open(in *arrow.Schema) (udf.RowLane, error) {
 	l := &rowFuncLane[In, Out]{f: f.f}
 	var err error
-	if l.Decoder, err = row.NewDecoder[In](in); err != nil {
+	if l.Decoder, err = structs.NewDecoder[In](in); err != nil {
 		return nil, err
 	}
-	if l.out, err = row.NewEncoder[Out](); err != nil {
+	if l.out, err = structs.NewEncoder[Out](); err != nil {
 		return nil, err
 	}
 	l.emit = func(o Out) {
@@ -121,9 +121,9 @@ func (f rowFunc[In, Out]) Open(in *arrow.Schema) (udf.RowLane, error) {
 }
 
 type rowFuncLane[In, Out any] struct {
-	*row.Decoder[In]
+	*structs.Decoder[In]
 	f    func(In, func(Out)) error
-	out  *row.Encoder[Out]
+	out  *structs.Encoder[Out]
 	emit func(Out)
 
 	// The current rows. As local variables of Row they would escape, and cost an allocation each.
@@ -148,7 +148,7 @@ type filterFunc[In any] struct {
 }
 
 func (f filterFunc[In]) Bind(in *arrow.Schema) ([]string, error) {
-	d, err := row.NewDecoder[In](in)
+	d, err := structs.NewDecoder[In](in)
 	if err != nil {
 		return nil, err
 	}
@@ -156,12 +156,12 @@ func (f filterFunc[In]) Bind(in *arrow.Schema) ([]string, error) {
 }
 
 func (f filterFunc[In]) Open(in *arrow.Schema) (udf.FilterLane, error) {
-	d, err := row.NewDecoder[In](in)
+	d, err := structs.NewDecoder[In](in)
 	return &filterLane[In]{Decoder: d, f: f.f}, err
 }
 
 type filterLane[In any] struct {
-	*row.Decoder[In]
+	*structs.Decoder[In]
 	f  func(In) (bool, error)
 	in In // the current row, as in rowFuncLane
 }

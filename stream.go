@@ -3,7 +3,7 @@ package sabot
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -86,8 +86,8 @@ func (s *Stream) Union(others ...*Stream) *Stream {
 //
 // If the result of s changes while rows arrive, the sink must have a key, such as that of a Postgres table
 // or a compacted Kafka topic. Otherwise, write its Changes, or the Final rows.
-func (s *Stream) Sink(name string, sink connector.Sink) {
-	if keyed, ok := sink.(connector.UpsertSink); ok && s.changes() && len(keyed.UpsertKey()) > 0 {
+func (s *Stream) Sink(name string, sink connectors.Sink) {
+	if keyed, ok := sink.(connectors.UpsertSink); ok && s.changes() && len(keyed.UpsertKey()) > 0 {
 		s = s.changesOf(keyed.UpsertKey())
 	}
 	_, n := s.then(plan.KindSink, name, sink)
@@ -98,7 +98,7 @@ func (s *Stream) Sink(name string, sink connector.Sink) {
 }
 
 // Immediate writes the rows to an immediate sink as soon as they are produced, at least once.
-func (s *Stream) Immediate(name string, sink connector.ImmediateSink) {
+func (s *Stream) Immediate(name string, sink connectors.ImmediateSink) {
 	_, n := s.then(plan.KindSinkNow, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: identity(sink)}
 	if sink == nil {
@@ -107,7 +107,7 @@ func (s *Stream) Immediate(name string, sink connector.ImmediateSink) {
 }
 
 func identity(c any) string {
-	if id, ok := c.(connector.Identifier); ok {
+	if id, ok := c.(connectors.Identifier); ok {
 		return id.Identity()
 	}
 	return ""

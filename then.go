@@ -12,7 +12,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Then returns a source that reads first to its end and then continues with next. It fills a job with
@@ -32,7 +32,7 @@ import (
 // The columns are those that both inputs have with the same type. The splits of first are fixed when
 // the job starts, so it must not be a source that looks for new ones. Once first has been read, its
 // data may be deleted.
-func Then(first, next connector.Source) connector.Source { return ThenAt(time.Time{}, first, next) }
+func Then(first, next connectors.Source) connectors.Source { return ThenAt(time.Time{}, first, next) }
 
 // ThenAt is like Then for inputs that overlap. The job gets the rows of first whose event time is
 // before at, and the rows of next from at on. Next has to begin early enough for all of the latter:
@@ -41,7 +41,7 @@ func Then(first, next connector.Source) connector.Source { return ThenAt(time.Ti
 //		file.Source{URL: "s3://archive/orders/*.parquet"},
 //		kafka.Source{Brokers: brokers, Topic: "orders", Start: kafka.Since(midnight.Add(-time.Hour))},
 //	)
-func ThenAt(at time.Time, first, next connector.Source) connector.Source {
+func ThenAt(at time.Time, first, next connectors.Source) connectors.Source {
 	if first == nil || next == nil {
 		return nil // Job.Source reports it
 	}
@@ -51,23 +51,23 @@ func ThenAt(at time.Time, first, next connector.Source) connector.Source {
 	return sequence{first, next, at}
 }
 
-// sequence implements connector.Source and connector.Discoverer. Its splits are those of the first
+// sequence implements connectors.Source and connectors.Discoverer. Its splits are those of the first
 // source, the seam, and those of the next source with a prefix.
 //
 // The seam is a split without rows. It waits for all splits of the first source, and those of the
 // next one wait for the seam alone. Without it, each partition of a topic would have to list all
 // files in the root. The seam stays in the root, and records that the first source has been read.
 type sequence struct {
-	first, next connector.Source
+	first, next connectors.Source
 	at          time.Time // where the event times of next begin; zero: unknown
 }
 
 const (
-	seam       = connector.SplitID("then")
+	seam       = connectors.SplitID("then")
 	nextPrefix = "then:"
 )
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s sequence) Identity() string {
 	text := identity(s.first) + " then " + identity(s.next)
 	if !s.at.IsZero() {
@@ -76,15 +76,15 @@ func (s sequence) Identity() string {
 	return text
 }
 
-// Clip implements connector.Clipper.
-func (s sequence) Clip(split connector.SplitID) (from, until time.Time) {
+// Clip implements connectors.Clipper.
+func (s sequence) Clip(split connectors.SplitID) (from, until time.Time) {
 	id, follows := strings.CutPrefix(string(split), nextPrefix)
 	source := s.first
 	if follows {
 		source = s.next
 	}
-	if c, ok := source.(connector.Clipper); ok {
-		from, until = c.Clip(connector.SplitID(id))
+	if c, ok := source.(connectors.Clipper); ok {
+		from, until = c.Clip(connectors.SplitID(id))
 	}
 	switch {
 	case s.at.IsZero():
@@ -102,13 +102,13 @@ func (s sequence) clips() bool {
 	return !s.at.IsZero() || ok && next.clips()
 }
 
-// Describe implements connector.Source.
-func (s sequence) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
-	if connector.IsChangelog(s.first) || connector.IsChangelog(s.next) {
+// Describe implements connectors.Source.
+func (s sequence) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	if connectors.IsChangelog(s.first) || connectors.IsChangelog(s.next) {
 		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, because its "+
 			"rows can be retracted: read only its inserts (inserts_only: true in a job file, InsertsOnly in Go)"))
 	}
-	var known []connector.Split
+	var known []connectors.Split
 	if env.Known != nil {
 		known = env.Known.Splits
 	}
@@ -119,7 +119,7 @@ func (s sequence) Describe(ctx context.Context, env connector.Env) (*arrow.Schem
 	}
 	env = envOfNext(env)
 	if env.Known != nil {
-		env.Known = &connector.Known{Schema: env.Known.Schema, Splits: theirs, Archived: archiveOfNext(env.Known.Archived)}
+		env.Known = &connectors.Known{Schema: env.Known.Schema, Splits: theirs, Archived: archiveOfNext(env.Known.Archived)}
 	}
 	nextColumns, more, err := s.next.Describe(ctx, env)
 	if err != nil {
@@ -139,18 +139,18 @@ func (s sequence) Describe(ctx context.Context, env connector.Env) (*arrow.Schem
 
 // describeFirst describes the first source. If it has been read, its data may no longer exist, so the
 // recorded description is returned.
-func (s sequence) describeFirst(ctx context.Context, env connector.Env, known []connector.Split, over bool) (
-	*arrow.Schema, []connector.Split, error) {
+func (s sequence) describeFirst(ctx context.Context, env connectors.Env, known []connectors.Split, over bool) (
+	*arrow.Schema, []connectors.Split, error) {
 	if over && env.Known.Schema != nil {
 		return env.Known.Schema, known, nil
 	}
 	endless := fmt.Errorf("the input before the one that follows must end, but %s does not: "+
 		"use files without watch, for example", nameOf(s.first))
-	if d, ok := s.first.(connector.Discoverer); ok && d.Every() >= 0 {
+	if d, ok := s.first.(connectors.Discoverer); ok && d.Every() >= 0 {
 		return nil, nil, WithKind(Invalid, endless)
 	}
 	if env.Known != nil {
-		env.Known = &connector.Known{Schema: env.Known.Schema, Splits: known}
+		env.Known = &connectors.Known{Schema: env.Known.Schema, Splits: known}
 	}
 	schema, splits, err := s.first.Describe(ctx, env)
 	if err != nil {
@@ -167,7 +167,7 @@ func (s sequence) describeFirst(ctx context.Context, env connector.Env, known []
 	return schema, splits, nil
 }
 
-func nameOf(s connector.Source) string {
+func nameOf(s connectors.Source) string {
 	if name := identity(s); name != "" {
 		return name
 	}
@@ -194,7 +194,7 @@ func common(first, next *arrow.Schema) (schema *arrow.Schema, left []string) {
 }
 
 // divide returns the splits of both sources, without prefix, and whether the first one has been read.
-func divide(splits []connector.Split) (first, next []connector.Split, over bool) {
+func divide(splits []connectors.Split) (first, next []connectors.Split, over bool) {
 	for _, s := range splits {
 		id, follows := strings.CutPrefix(string(s.ID), nextPrefix)
 		switch {
@@ -209,12 +209,12 @@ func divide(splits []connector.Split) (first, next []connector.Split, over bool)
 	return first, next, over
 }
 
-func withoutPrefix(s connector.Split, id string) connector.Split {
-	s.ID = connector.SplitID(id)
-	var after []connector.SplitID
+func withoutPrefix(s connectors.Split, id string) connectors.Split {
+	s.ID = connectors.SplitID(id)
+	var after []connectors.SplitID
 	for _, a := range s.After {
 		if id, ok := strings.CutPrefix(string(a), nextPrefix); ok {
-			after = append(after, connector.SplitID(id))
+			after = append(after, connectors.SplitID(id))
 		}
 	}
 	s.After = after
@@ -222,8 +222,8 @@ func withoutPrefix(s connector.Split, id string) connector.Split {
 }
 
 // join returns the splits of a sequence. Over is set if the first source has been read.
-func join(first, next []connector.Split, over bool) []connector.Split {
-	end := connector.Split{ID: seam, Bounded: true, Ended: over}
+func join(first, next []connectors.Split, over bool) []connectors.Split {
+	end := connectors.Split{ID: seam, Bounded: true, Ended: over}
 	if !over {
 		for _, s := range first {
 			end.After = append(end.After, s.ID)
@@ -231,7 +231,7 @@ func join(first, next []connector.Split, over bool) []connector.Split {
 	}
 	out := append(slices.Clone(first), end)
 	for _, s := range next {
-		var after []connector.SplitID
+		var after []connectors.SplitID
 		for _, id := range s.After {
 			after = append(after, nextPrefix+id)
 		}
@@ -247,18 +247,18 @@ func join(first, next []connector.Split, over bool) []connector.Split {
 	return out
 }
 
-// Every implements connector.Discoverer.
+// Every implements connectors.Discoverer.
 func (s sequence) Every() time.Duration {
-	if d, ok := s.next.(connector.Discoverer); ok {
+	if d, ok := s.next.(connectors.Discoverer); ok {
 		return d.Every()
 	}
 	return -1
 }
 
-// Discover implements connector.Discoverer. Only the next source can have new splits. Those of the
+// Discover implements connectors.Discoverer. Only the next source can have new splits. Those of the
 // first one are listed until all of them have been read, and then leave the root.
-func (s sequence) Discover(ctx context.Context, env connector.Env, known []connector.Split) ([]connector.Split, error) {
-	d, ok := s.next.(connector.Discoverer)
+func (s sequence) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
+	d, ok := s.next.(connectors.Discoverer)
 	if !ok {
 		return nil, errors.New("the source has fixed splits")
 	}
@@ -273,10 +273,10 @@ func (s sequence) Discover(ctx context.Context, env connector.Env, known []conne
 	return join(first, found, over), nil
 }
 
-// DiscoverNew implements connector.Accumulating. Only splits of the next source are archived.
-func (s sequence) DiscoverNew(ctx context.Context, env connector.Env, known []connector.Split,
-	archived iter.Seq2[connector.Split, error]) (found connector.Discovery, err error) {
-	d, accumulates := s.next.(connector.Accumulating)
+// DiscoverNew implements connectors.Accumulating. Only splits of the next source are archived.
+func (s sequence) DiscoverNew(ctx context.Context, env connectors.Env, known []connectors.Split,
+	archived iter.Seq2[connectors.Split, error]) (found connectors.Discovery, err error) {
+	d, accumulates := s.next.(connectors.Accumulating)
 	first, next, over := divide(known)
 	if over {
 		first = nil
@@ -287,7 +287,7 @@ func (s sequence) DiscoverNew(ctx context.Context, env connector.Env, known []co
 	} else {
 		found.Splits, err = s.Discover(ctx, env, known)
 	}
-	for _, ids := range [][]connector.SplitID{found.Gone, found.Pinned} {
+	for _, ids := range [][]connectors.SplitID{found.Gone, found.Pinned} {
 		for i := range ids {
 			ids[i] = nextPrefix + ids[i]
 		}
@@ -301,20 +301,20 @@ func (s sequence) DiscoverNew(ctx context.Context, env connector.Env, known []co
 }
 
 // archiveOfNext returns an archive, which may be nil, as the next source knows it.
-func archiveOfNext(archived iter.Seq2[connector.Split, error]) iter.Seq2[connector.Split, error] {
-	return func(yield func(connector.Split, error) bool) {
+func archiveOfNext(archived iter.Seq2[connectors.Split, error]) iter.Seq2[connectors.Split, error] {
+	return func(yield func(connectors.Split, error) bool) {
 		if archived != nil {
-			archived(func(s connector.Split, err error) bool {
+			archived(func(s connectors.Split, err error) bool {
 				return yield(withoutPrefix(s, strings.TrimPrefix(string(s.ID), nextPrefix)), err)
 			})
 		}
 	}
 }
 
-// Open implements connector.Source. It returns the reader of the source that has the split, with all
+// Open implements connectors.Source. It returns the reader of the source that has the split, with all
 // interfaces that the reader implements.
-func (s sequence) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (s sequence) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	id, follows := strings.CutPrefix(string(split.ID), nextPrefix)
 	switch {
 	case split.ID == seam:
@@ -327,7 +327,7 @@ func (s sequence) Open(ctx context.Context, env connector.Env, schema *arrow.Sch
 
 // envOfNext returns the environment of the next source. Both sources may share values of the same
 // name, which must not be confused.
-func envOfNext(env connector.Env) connector.Env {
+func envOfNext(env connectors.Env) connectors.Env {
 	if share := env.Share; share != nil {
 		env.Share = func(key string, open func() (io.Closer, error)) (io.Closer, error) {
 			return share(nextPrefix+key, open)
@@ -339,11 +339,11 @@ func envOfNext(env connector.Env) connector.Env {
 // seamReader reads a split without rows.
 type seamReader struct{}
 
-func (seamReader) Read(ctx context.Context) (connector.Chunk, error) {
+func (seamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
-	return connector.Chunk{}, io.EOF
+	return connectors.Chunk{}, io.EOF
 }
 
 func (seamReader) Close() error { return nil }

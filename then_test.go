@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
@@ -59,23 +59,23 @@ func TestThenConforms(t *testing.T) {
 	c := file.Source{URL: at("c"), Like: sale{}, Watch: time.Millisecond}
 
 	t.Run("fixed", func(t *testing.T) {
-		conntest.Source(t, func() connector.Source { return sabot.Then(a, b) }, rows[:3]...)
+		conntest.Source(t, func() connectors.Source { return sabot.Then(a, b) }, rows[:3]...)
 	})
 	t.Run("live", func(t *testing.T) {
 		files := 1
-		conntest.Discoverer(t, func() connector.Discoverer {
-			return sabot.Then(a, c).(connector.Discoverer)
+		conntest.Discoverer(t, func() connectors.Discoverer {
+			return sabot.Then(a, c).(connectors.Discoverer)
 		}, func(t *testing.T) arrow.RecordBatch {
 			files++
 			return sales(t, at(fmt.Sprintf("c/%d.jsonl", files)), files*10, files*10+5)
 		})
 	})
 	last := file.Source{URL: at("c/1.jsonl"), Like: sale{}}
-	for name, three := range map[string]connector.Source{
+	for name, three := range map[string]connectors.Source{
 		"(a, b), c": sabot.Then(sabot.Then(a, b), last),
 		"a, (b, c)": sabot.Then(a, sabot.Then(b, last)),
 	} {
-		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connector.Source { return three }, rows...) })
+		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connectors.Source { return three }, rows...) })
 	}
 }
 
@@ -86,16 +86,16 @@ func TestThenForgetsWhatItHasRead(t *testing.T) {
 	sales(t, filepath.Join(dir, "b.jsonl"), 10, 20).Release()
 	for _, watch := range []time.Duration{0, time.Second} {
 		s := sabot.Then(file.Source{URL: filepath.Join(dir, "a.jsonl"), Like: sale{}},
-			file.Source{URL: filepath.Join(dir, "b.jsonl"), Like: sale{}, Watch: watch}).(connector.Discoverer)
-		schema, known, err := s.Describe(t.Context(), connector.Env{})
+			file.Source{URL: filepath.Join(dir, "b.jsonl"), Like: sale{}, Watch: watch}).(connectors.Discoverer)
+		schema, known, err := s.Describe(t.Context(), connectors.Env{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		listed := func(known []connector.Split) (names []string) {
+		listed := func(known []connectors.Split) (names []string) {
 			if watch > 0 {
-				known, err = s.Discover(t.Context(), connector.Env{}, known)
+				known, err = s.Discover(t.Context(), connectors.Env{}, known)
 			} else {
-				_, known, err = s.Describe(t.Context(), connector.Env{Known: &connector.Known{Schema: schema, Splits: known}})
+				_, known, err = s.Describe(t.Context(), connectors.Env{Known: &connectors.Known{Schema: schema, Splits: known}})
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -133,7 +133,7 @@ func TestThenAt(t *testing.T) {
 	}
 	start := time.Unix(1_700_000_000, 0).UTC()
 	dir := t.TempDir()
-	input := func(name string, from, to int) connector.Source {
+	input := func(name string, from, to int) connectors.Source {
 		var text strings.Builder
 		for n := from; n < to; n++ {
 			k := n ^ 1 // a little out of order
@@ -147,7 +147,7 @@ func TestThenAt(t *testing.T) {
 	}
 	at := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
 	a, b, c := input("a", 0, 30), input("b", 10, 50), input("c", 30, 60)
-	for name, all := range map[string]connector.Source{
+	for name, all := range map[string]connectors.Source{
 		"(a, b), c": sabot.ThenAt(at(40), sabot.ThenAt(at(20), a, b), c),
 		"a, (b, c)": sabot.ThenAt(at(20), a, sabot.ThenAt(at(40), b, c)),
 	} {
@@ -155,7 +155,7 @@ func TestThenAt(t *testing.T) {
 			got := map[string]int{}
 			job := sabot.NewJob("ticks")
 			job.Source("ticks", all, sabot.EventTime("at", sabot.MaxDelay(2*time.Second))).
-				Sink("out", callback.Committed(func(_ context.Context, _ connector.OutputID, rows []tick) error {
+				Sink("out", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []tick) error {
 					for _, r := range rows {
 						got[fmt.Sprint(r.From, r.At.Sub(start))]++
 					}
@@ -190,14 +190,14 @@ func TestThenDescribesMistakes(t *testing.T) {
 	watched.Watch = time.Second
 	for _, c := range []struct {
 		name        string
-		first, next connector.Source
+		first, next connectors.Source
 		want        string
 	}{
 		{"endless first input", watched, first, "must end, but " + path + " does not"},
 		{"other columns", first, file.Source{URL: path, Like: none{}}, `"n" is missing in the one that follows`},
 		{"missing next input", first, file.Source{URL: path + "x", Like: sale{}}, "the input that follows: "},
 	} {
-		_, _, err := sabot.Then(c.first, c.next).Describe(t.Context(), connector.Env{})
+		_, _, err := sabot.Then(c.first, c.next).Describe(t.Context(), connectors.Env{})
 		if err == nil || !strings.Contains(err.Error(), c.want) || sabot.KindOf(err) != sabot.Invalid {
 			t.Errorf("%s: error is %v (%s), want an invalid one with %q", c.name, err, sabot.KindOf(err), c.want)
 		}
@@ -205,7 +205,7 @@ func TestThenDescribesMistakes(t *testing.T) {
 
 	var notice string
 	schema, _, err := sabot.Then(first, file.Source{URL: path, Like: other{}}).Describe(context.Background(),
-		connector.Env{Notice: func(text string) { notice = text }})
+		connectors.Env{Notice: func(text string) { notice = text }})
 	if err != nil || schema.NumFields() != 1 || schema.Field(0).Name != "shop" {
 		t.Errorf("the source has the columns %v, want only the one that both inputs have: %v", schema, err)
 	}

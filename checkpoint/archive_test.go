@@ -23,7 +23,7 @@ type inbox struct {
 	packs uint64
 }
 
-// list makes a listing as connector.Accumulating describes it.
+// list makes a listing as connectors.Accumulating describes it.
 func (f *inbox) list(root *pb.Root) Listing {
 	src := root.Sources[0]
 	l := ListingOf(root, src)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -105,7 +105,7 @@ func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	}
 	rest, err := binary.ReadUvarint(r)
 	if err == nil && (shared > uint64(len(last)) || rest > maxSplitID) {
-		return nil, sabot.WithKind(sabot.Corrupt, errors.New("it is damaged"))
+		return nil, base.WithKind(base.Corrupt, errors.New("it is damaged"))
 	}
 	if err == nil {
 		last = slices.Grow(last[:shared], int(rest))[:shared+rest]

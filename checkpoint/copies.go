@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -16,7 +16,7 @@ func (s Store) WriteCopy(ctx context.Context, root *pb.Root, pin *pb.Pin) error 
 	key := s.Paths.Copy(pin)
 	b, err := EncodeRoot(root)
 	if err != nil {
-		return sabot.WithKind(sabot.Internal, err)
+		return base.WithKind(base.Internal, err)
 	}
 	c := commit{Store: s, body: root, began: s.Clock.Now()}
 	for {
@@ -36,7 +36,7 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Root, error) {
 	key := s.Paths.Copy(pin)
 	b, _, err := s.Bucket.Get(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf(
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf(
 			"%s is missing, although the job's root lists it as written", key))
 	}
 	if err != nil {
@@ -47,7 +47,7 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Root, error) {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
 	if p := PinOf(root, pin.Id); root.Job != s.Paths.Job() || p == nil || p.Term != pin.Term || p.Epoch != pin.Epoch {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("%s holds the copy of another root", key))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("%s holds the copy of another root", key))
 	}
 	return root, nil
 }

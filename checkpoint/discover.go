@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Listing holds the splits that a source has at present.
@@ -234,22 +234,22 @@ func followAll(src *pb.Source) {
 // ended without rows, such as an empty file, has no watermark and does not count. Predecessors that
 // have ended, or do not exist, are then removed from After.
 func follow(s *pb.Split, all map[string]*pb.Split) {
-	low := event.EndOfTime
+	low := base.EndOfTime
 	s.After = slices.DeleteFunc(s.After, func(id string) bool {
 		x := all[id]
 		if x == nil || x.Ended && !x.HasWatermark {
 			return true
 		}
 		if !x.HasWatermark {
-			low = event.NoTime
+			low = base.NoTime
 		}
-		low = min(low, event.Time(x.WatermarkUs))
+		low = min(low, base.Time(x.WatermarkUs))
 		return x.Ended
 	})
-	if low == event.EndOfTime || low == event.NoTime {
+	if low == base.EndOfTime || low == base.NoTime {
 		return
 	}
-	if !s.HasWatermark || low > event.Time(s.WatermarkUs) {
+	if !s.HasWatermark || low > base.Time(s.WatermarkUs) {
 		s.WatermarkUs, s.HasWatermark = int64(low), true
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // liveRoot returns sampleRoot with a live source of the given splits, owned by group 0.
@@ -177,7 +177,7 @@ func TestWatermarkOfLiveSource(t *testing.T) {
 	a := &pb.Split{Id: "a", Bounded: true, WatermarkUs: 10, HasWatermark: true}
 	b := &pb.Split{Id: "b", Bounded: true, WatermarkUs: 20, HasWatermark: true}
 	src := &pb.Source{Live: true, Splits: []*pb.Split{a, b}}
-	want := func(why string, low event.Time, known bool) {
+	want := func(why string, low base.Time, known bool) {
 		t.Helper()
 		keepHighest(src)
 		if got, idle := SourceWatermark(src); idle == known || known && got != low {

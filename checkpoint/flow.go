@@ -2,7 +2,7 @@ package checkpoint
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Feed is an input of a keyed stage: another keyed stage or, if Stage is 0, the sources whose rows come together.
@@ -14,7 +14,7 @@ type Feed struct {
 
 // Watermark returns the watermark that the input has as of a root, and false if the root does not raise it, because all
 // splits are idle.
-func (f Feed) Watermark(root *pb.Root) (low event.Time, ok bool) {
+func (f Feed) Watermark(root *pb.Root) (low base.Time, ok bool) {
 	if f.Stage != 0 {
 		return StageWatermark(StageOf(root, f.Stage), f.Inputs...), true
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Each stage is compared with its own inputs: others may be ahead, or may not have begun.
@@ -40,9 +40,9 @@ func TestFlowSettled(t *testing.T) {
 
 // A source that had ended gets more rows while another one is still running.
 func TestFlowReopen(t *testing.T) {
-	for resumesAt, want := range map[int64]event.Time{10: 20, 30: 30} {
+	for resumesAt, want := range map[int64]base.Time{10: 20, 30: 30} {
 		p := &pb.Partition{}
-		SetInputWatermarks(p, []event.Time{event.EndOfTime, 20})
+		SetInputWatermarks(p, []base.Time{base.EndOfTime, 20})
 		root := &pb.Root{
 			Sources: []*pb.Source{
 				{Name: "files", Splits: []*pb.Split{{HasWatermark: true, WatermarkUs: resumesAt}}},

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 const (
@@ -73,7 +73,7 @@ func sampleOf(next, before *pb.Root, o Observed, since, now time.Time) *pb.Sampl
 	if o.Busy >= 0 {
 		s.Busy = int32(1000 * o.Busy)
 	}
-	if low, _ := SourceWatermark(next.Sources...); low != event.NoTime && low != event.EndOfTime {
+	if low, _ := SourceWatermark(next.Sources...); low != base.NoTime && low != base.EndOfTime {
 		s.DelayUs = max(0, now.UnixMicro()-int64(low))
 	}
 	was := map[string]*pb.OperatorCounts{}

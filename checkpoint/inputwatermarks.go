@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // partitionMarks is a partition of a root or of a report.
@@ -15,21 +15,21 @@ type partitionMarks interface {
 
 // InputWatermark returns the lowest watermark of the given inputs of a partition, which is the
 // watermark of an operator that reads these inputs. Without arguments, it covers all inputs.
-func InputWatermark(p partitionMarks, inputs ...uint32) event.Time {
+func InputWatermark(p partitionMarks, inputs ...uint32) base.Time {
 	stored := p.GetInputWatermarksUs()
 	if len(inputs) == 0 || int(slices.Max(inputs)) >= len(stored) {
 		return WatermarkOf(p)
 	}
-	low := event.EndOfTime
+	low := base.EndOfTime
 	for _, i := range inputs {
-		low = min(low, event.Time(stored[i]))
+		low = min(low, base.Time(stored[i]))
 	}
 	return low
 }
 
 // InputWatermarks returns the watermark of each input of a partition whose stage has n inputs.
-func InputWatermarks(p *pb.Partition, n int) []event.Time {
-	all := make([]event.Time, n)
+func InputWatermarks(p *pb.Partition, n int) []base.Time {
+	all := make([]base.Time, n)
 	for i := range all {
 		all[i] = InputWatermark(p, uint32(i))
 	}
@@ -38,7 +38,7 @@ func InputWatermarks(p *pb.Partition, n int) []event.Time {
 
 // StoredInputWatermarks returns the watermarks of a stage's inputs as a partition stores them. The
 // result is nil if they are all equal.
-func StoredInputWatermarks(inputs []event.Time) (us []int64) {
+func StoredInputWatermarks(inputs []base.Time) (us []int64) {
 	if len(inputs) == 0 || slices.Min(inputs) == slices.Max(inputs) {
 		return nil
 	}
@@ -49,7 +49,7 @@ func StoredInputWatermarks(inputs []event.Time) (us []int64) {
 }
 
 // SetInputWatermarks sets the watermarks of a partition. There must be at least one input.
-func SetInputWatermarks(p *pb.Partition, inputs []event.Time) {
+func SetInputWatermarks(p *pb.Partition, inputs []base.Time) {
 	p.WatermarkUs, p.HasWatermark = StoredWatermark(slices.Min(inputs))
 	p.InputWatermarksUs = StoredInputWatermarks(inputs)
 }

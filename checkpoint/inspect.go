@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -159,9 +159,9 @@ func StateBytes(root *pb.Root) (n int64) {
 	return n
 }
 
-// WatermarkText formats a watermark as Instant does. It returns nil for event.NoTime.
-func WatermarkText(low event.Time) *string {
-	if low == event.NoTime {
+// WatermarkText formats a watermark as Instant does. It returns nil for base.NoTime.
+func WatermarkText(low base.Time) *string {
+	if low == base.NoTime {
 		return nil
 	}
 	t := Instant(int64(low))
@@ -177,5 +177,5 @@ func Instant(us int64) string {
 	if us > maxInstant {
 		return EndOfInput
 	}
-	return event.Time(us).UTC().Format(time.RFC3339Nano)
+	return base.Time(us).UTC().Format(time.RFC3339Nano)
 }

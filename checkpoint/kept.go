@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // NewestKept returns the newest pin with a readable copy for which match returns true, or nil if
@@ -42,7 +42,7 @@ func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Root, *pb.P
 	if strconv.FormatUint(root.Epoch, 10) == checkpoint {
 		return root, nil, nil
 	}
-	return nil, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s does not keep checkpoint %q; %s", root.Job, checkpoint,
+	return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep checkpoint %q; %s", root.Job, checkpoint,
 		DescribeKept(root)))
 }
 

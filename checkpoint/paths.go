@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -18,7 +18,7 @@ const maxName = 100
 // letters, digits, '.', '_' and '-', beginning with a letter or a digit.
 func CheckName(name string) error {
 	bad := func(why string) error {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job name %.120q: %s", name, why))
+		return base.WithKind(base.Invalid, fmt.Errorf("job name %.120q: %s", name, why))
 	}
 	switch {
 	case name == "":

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -20,7 +20,7 @@ func TestCheckName(t *testing.T) {
 		"", ".", "..", "-a", "_a", ".a", "A", "a/b", "a b", "a\\b", "ä", "a\x00", "../a",
 		strings.Repeat("x", maxName+1),
 	} {
-		if err := CheckName(name); sabot.KindOf(err) != sabot.Invalid || err == nil {
+		if err := CheckName(name); base.KindOf(err) != base.Invalid || err == nil {
 			t.Errorf("%q: error %v, want an Invalid one", name, err)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // maxPins is the maximum number of pins of a root. Each one lists its objects, so they make every
@@ -17,7 +17,7 @@ const maxPins = 200
 // those of CheckName.
 func CheckPinName(name string) error {
 	if err := CheckName(name); err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("savepoint name: %w", err))
+		return base.WithKind(base.Invalid, fmt.Errorf("savepoint name: %w", err))
 	}
 	return nil
 }
@@ -33,7 +33,7 @@ func CheckPinID(id string) error {
 		ok = ok && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9')
 	}
 	if !ok {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return base.WithKind(base.Invalid, fmt.Errorf(
 			"savepoint id %.80q: it must be 1 to %d lower-case letters and digits", id, maxPinID))
 	}
 	return nil
@@ -57,7 +57,7 @@ func FindPin(root *pb.Root, nameOrID string) (*pb.Pin, error) {
 			return p, nil
 		}
 	}
-	return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+	return nil, base.WithKind(base.Invalid, fmt.Errorf(
 		"job %s has no savepoint %q; sabot savepoint ls lists what there is", root.Job, nameOrID))
 }
 
@@ -66,13 +66,13 @@ func FindPin(root *pb.Root, nameOrID string) (*pb.Pin, error) {
 // caller writes its copy, and then commits a root with MarkWritten.
 func AddPin(root *pb.Root, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
 	if len(root.Pins) >= maxPins {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s has %d savepoints, clones and retained checkpoints: remove some", root.Job, len(root.Pins)))
 	}
 	if kind != pb.PinKind_RETAINED {
 		for _, p := range root.Pins {
 			if p.Kind == kind && p.Name == name {
-				return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+				return nil, base.WithKind(base.Invalid, fmt.Errorf(
 					"job %s already has a %s %q; choose another name or remove it", root.Job, KindName(kind), name))
 			}
 		}
@@ -95,7 +95,7 @@ func AddPin(root *pb.Root, kind pb.PinKind, id, name string, now time.Time) (*pb
 func AddClone(root *pb.Root, of, id, job string, now time.Time) (*pb.Pin, error) {
 	from := PinOf(root, of)
 	if from == nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s no longer has savepoint %s", root.Job, of))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %s no longer has savepoint %s", root.Job, of))
 	}
 	p, err := AddPin(root, pb.PinKind_CLONE, id, job, now)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -68,7 +68,7 @@ func TestPinKeepsObjects(t *testing.T) {
 func TestAddPinRefusals(t *testing.T) {
 	root := sampleRoot()
 	pinned(t, root)
-	if _, err := AddPin(root, pb.PinKind_SAVEPOINT, "p2", "before", pinTime); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := AddPin(root, pb.PinKind_SAVEPOINT, "p2", "before", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("a second savepoint of that name: %v", err)
 	}
 	for i := range maxPins - 1 {
@@ -77,7 +77,7 @@ func TestAddPinRefusals(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := AddPin(root, pb.PinKind_RETAINED, "last", "", pinTime); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := AddPin(root, pb.PinKind_RETAINED, "last", "", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("a pin too many: %v", err)
 	}
 }
@@ -124,7 +124,7 @@ func TestPinsAcrossRoots(t *testing.T) {
 	if _, err := AddClone(root, "save", "clone", "other", pinTime); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := AddClone(root, "gone", "clone2", "other2", pinTime); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := AddClone(root, "gone", "clone2", "other2", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("clone of what is not there: %v", err)
 	}
 	ids := func(r *pb.Root) (out []string) {
@@ -161,7 +161,7 @@ func TestCopies(t *testing.T) {
 	b, root := stored(t)
 	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: newStill()}
 	p := pinned(t, root)
-	if _, err := s.ReadCopy(ctx, p); sabot.KindOf(err) != sabot.Corrupt {
+	if _, err := s.ReadCopy(ctx, p); base.KindOf(err) != base.Corrupt {
 		t.Errorf("a copy that is not there: %v", err)
 	}
 	if err := s.WriteCopy(ctx, root, p); err != nil {
@@ -174,7 +174,7 @@ func TestCopies(t *testing.T) {
 	if err := b.Put(ctx, s.Paths.Copy(p), encoded(t, other)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.ReadCopy(ctx, p); sabot.KindOf(err) != sabot.Corrupt {
+	if _, err := s.ReadCopy(ctx, p); base.KindOf(err) != base.Corrupt {
 		t.Errorf("another root in the copy's place: %v", err)
 	}
 	later := &pb.Pin{Id: "later", Term: root.Term + 1, Epoch: 9}

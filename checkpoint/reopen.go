@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Reopened returns the root of a finished job in a form in which its input can go on.
@@ -14,7 +14,7 @@ import (
 // Event time continues where the sources had left it. The end of the input had emitted all windows,
 // and they stay closed: rows that belong to them are late. For a root of an earlier version, which does
 // not record the latest row of its windows, this is assumed to be latest.
-func Reopened(old *pb.Root, latest event.Time) *pb.Root {
+func Reopened(old *pb.Root, latest base.Time) *pb.Root {
 	root := proto.Clone(old).(*pb.Root)
 	root.Ended, root.FinishedUs = false, 0
 	for _, g := range root.Groups {
@@ -26,14 +26,14 @@ func Reopened(old *pb.Root, latest event.Time) *pb.Root {
 	}
 	for _, st := range root.Stages {
 		for _, p := range st.Partitions {
-			SetInputWatermarks(p, []event.Time{low})
+			SetInputWatermarks(p, []base.Time{low})
 		}
 	}
 	for _, o := range root.Operators {
 		switch {
 		case o.LatestUs != nil:
 			o.ClosedUs = proto.Int64(*o.LatestUs)
-		case o.ClosedUs == nil && latest != event.NoTime:
+		case o.ClosedUs == nil && latest != base.NoTime:
 			o.ClosedUs = proto.Int64(int64(latest))
 		}
 	}
@@ -41,8 +41,8 @@ func Reopened(old *pb.Root, latest event.Time) *pb.Root {
 }
 
 // LastTime returns the watermark that the sources had reached at the end of the input, or have reached so far.
-func LastTime(root *pb.Root) event.Time {
-	low := event.EndOfTime
+func LastTime(root *pb.Root) base.Time {
+	low := base.EndOfTime
 	for _, src := range root.Sources {
 		low = min(low, highest(src))
 	}
@@ -54,14 +54,14 @@ func LastTime(root *pb.Root) event.Time {
 // first root of a term and is modified in place.
 func (f Flow) Reopen(root *pb.Root) {
 	for _, st := range root.Stages { // upstream stages come first
-		feeds := make([]event.Time, len(f[st.Id]))
+		feeds := make([]base.Time, len(f[st.Id]))
 		for i, feed := range f[st.Id] {
 			feeds[i], _ = feed.Watermark(root)
 		}
 		for _, p := range st.Partitions {
 			inputs := InputWatermarks(p, len(feeds))
 			for i, w := range feeds {
-				if w == event.EndOfTime || inputs[i] != event.EndOfTime {
+				if w == base.EndOfTime || inputs[i] != base.EndOfTime {
 					continue
 				}
 				inputs[i] = max(w, closeReaders(root, st.Id, p, uint32(i)))
@@ -76,13 +76,13 @@ func (f Flow) Reopen(root *pb.Root) {
 
 // closeReaders marks the operators that read an input and have seen the end of time as closed. It
 // returns the highest watermark of the input's other readers, which must not fall.
-func closeReaders(root *pb.Root, stage uint32, p *pb.Partition, input uint32) event.Time {
-	floor := event.NoTime
+func closeReaders(root *pb.Root, stage uint32, p *pb.Partition, input uint32) base.Time {
+	floor := base.NoTime
 	for _, t := range root.Tables {
 		if t.Stage != stage || !Reads(t, input) {
 			continue
 		}
-		if w := InputWatermark(p, t.Inputs...); w != event.EndOfTime {
+		if w := InputWatermark(p, t.Inputs...); w != base.EndOfTime {
 			floor = max(floor, w)
 			continue
 		}
@@ -112,7 +112,7 @@ func Closing(root *pb.Root) bool {
 		}
 	}
 	for _, p := range Partitions(root) {
-		if WatermarkOf(p) == event.EndOfTime {
+		if WatermarkOf(p) == base.EndOfTime {
 			return true
 		}
 	}
@@ -121,11 +121,11 @@ func Closing(root *pb.Root) bool {
 
 // ClosedOf returns the time up to which earlier input had ended for an operator, as operators.Lane
 // describes it, or nil if its input has never ended.
-func ClosedOf(root *pb.Root, operator string) *event.Time {
+func ClosedOf(root *pb.Root, operator string) *base.Time {
 	i := slices.IndexFunc(root.Operators, func(o *pb.OperatorCounts) bool { return o.Name == operator })
 	if i < 0 || root.Operators[i].ClosedUs == nil {
 		return nil
 	}
-	closed := event.Time(root.Operators[i].GetClosedUs())
+	closed := base.Time(root.Operators[i].GetClosedUs())
 	return &closed
 }

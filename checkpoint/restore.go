@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -39,13 +39,13 @@ type Repeated struct {
 // published are gone.
 func Restored(current, copied *pb.Root, pin *pb.Pin) (*pb.Root, Repeated, error) {
 	if copied.Run != current.Run {
-		return nil, Repeated{}, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return nil, Repeated{}, base.WithKind(base.Invalid, fmt.Errorf(
 			"it belongs to run %s of job %s, whose outputs were removed when run %s was started afresh; "+
 				"start a new job from it with --as",
 			copied.Run, current.Job, current.Run))
 	}
 	if pin.Abandoned {
-		return nil, Repeated{}, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return nil, Repeated{}, base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s has since gone back to a checkpoint before %d and published the rows in between again; "+
 				"start a new job from it with --as",
 			current.Job, pin.Epoch))
@@ -105,12 +105,12 @@ func Restored(current, copied *pb.Root, pin *pb.Pin) (*pb.Root, Repeated, error)
 func Cloned(copied *pb.Root, job, run string, now time.Time) (*pb.Root, error) {
 	var plan plan.Plan
 	if err := json.Unmarshal(copied.Plan, &plan); err != nil {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode the plan of job %s: %w", copied.Job, err))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", copied.Job, err))
 	}
 	plan.Job = job
 	b, err := json.Marshal(&plan)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Internal, fmt.Errorf("encode the plan: %w", err))
+		return nil, base.WithKind(base.Internal, fmt.Errorf("encode the plan: %w", err))
 	}
 	root := withoutCommit(copied)
 	root.Job, root.Run, root.Plan, root.Term, root.StartedUs = job, run, b, 1, now.UnixMicro()

@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -112,7 +112,7 @@ func TestRestoredFromAnEarlierRun(t *testing.T) {
 	copied, current := savedAndCurrent(t)
 	MarkWritten(current, "p1")
 	fresh := FreshRoot(current, Start{Job: "job", Run: "run2", Now: pinTime})
-	if root, _, err := Restored(fresh, copied, PinOf(current, "p1")); sabot.KindOf(err) != sabot.Invalid {
+	if root, _, err := Restored(fresh, copied, PinOf(current, "p1")); base.KindOf(err) != base.Invalid {
 		t.Errorf("root %v, %v; what that run published is removed", root, err)
 	}
 }
@@ -172,7 +172,7 @@ func TestRestoredFromAnAbandonedBranch(t *testing.T) {
 	if PinOf(root, "r2") != nil || PinOf(root, "p1").Abandoned || !PinOf(root, "p2").Abandoned {
 		t.Errorf("pins %v: want r2 gone, and p2 abandoned", root.Pins)
 	}
-	if back, _, err := Restored(root, later, PinOf(root, "p2")); sabot.KindOf(err) != sabot.Invalid {
+	if back, _, err := Restored(root, later, PinOf(root, "p2")); base.KindOf(err) != base.Invalid {
 		t.Errorf("went back to %v, %v", back, err)
 	}
 }

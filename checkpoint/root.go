@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Format is the newest format of roots that this package reads. A root is written in the lowest
@@ -96,7 +96,7 @@ func EncodeRoot(root *pb.Root) ([]byte, error) {
 // error is Corrupt; if its format is newer than Format, the error is Invalid.
 func DecodeRoot(b []byte) (*pb.Root, error) {
 	corrupt := func(format string, args ...any) (*pb.Root, error) {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("root is corrupt: "+format, args...))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("root is corrupt: "+format, args...))
 	}
 	if len(b) < headerSize {
 		return corrupt("%d bytes are too short for a header", len(b))
@@ -114,7 +114,7 @@ func DecodeRoot(b []byte) (*pb.Root, error) {
 		return corrupt("checksum %08x, want %08x", got, want)
 	}
 	if f := binary.LittleEndian.Uint32(b[8:]); f > Format {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
 			f, Format))
 	}

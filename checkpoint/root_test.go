@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // sampleRoot returns a root with an example of everything: epoch 4, two partitions of one stage,
@@ -91,18 +91,18 @@ func TestRootRoundTrip(t *testing.T) {
 func TestDecodeRootRefusesDamage(t *testing.T) {
 	b := encoded(t, sampleRoot())
 	for n := range b {
-		if _, err := DecodeRoot(b[:n]); sabot.KindOf(err) != sabot.Corrupt {
+		if _, err := DecodeRoot(b[:n]); base.KindOf(err) != base.Corrupt {
 			t.Fatalf("%d of %d bytes: error %v, want a Corrupt one", n, len(b), err)
 		}
 	}
 	for i := range b {
 		bad := bytes.Clone(b)
 		bad[i] ^= 1 << (i % 8)
-		if _, err := DecodeRoot(bad); sabot.KindOf(err) != sabot.Corrupt {
+		if _, err := DecodeRoot(bad); base.KindOf(err) != base.Corrupt {
 			t.Fatalf("bit %d of byte %d flipped: error %v, want a Corrupt one", i%8, i, err)
 		}
 	}
-	if _, err := DecodeRoot(append(bytes.Clone(b), 0)); sabot.KindOf(err) != sabot.Corrupt {
+	if _, err := DecodeRoot(append(bytes.Clone(b), 0)); base.KindOf(err) != base.Corrupt {
 		t.Errorf("a byte more: error %v, want a Corrupt one", err)
 	}
 }
@@ -110,7 +110,7 @@ func TestDecodeRootRefusesDamage(t *testing.T) {
 func TestDecodeRootOfNewerFormat(t *testing.T) {
 	b := reseal(append(bytes.Clone(encoded(t, sampleRoot())[:headerSize]), "anything"...), 7)
 	_, err := DecodeRoot(b)
-	if sabot.KindOf(err) != sabot.Invalid || err == nil ||
+	if base.KindOf(err) != base.Invalid || err == nil ||
 		!strings.Contains(err.Error(), "format 7; this one reads up to 5") {
 		t.Errorf("error %v", err)
 	}
@@ -209,7 +209,7 @@ func FuzzDecodeRoot(f *testing.F) {
 		}
 		root, err := DecodeRoot(b)
 		if err != nil {
-			if k := sabot.KindOf(err); k != sabot.Corrupt && k != sabot.Invalid {
+			if k := base.KindOf(err); k != base.Corrupt && k != base.Invalid {
 				t.Fatalf("error of kind %v: %v", k, err)
 			}
 			return

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -43,7 +43,7 @@ func (s Store) Read(ctx context.Context) (*pb.Root, objstore.Version, error) {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
 	if root.Job != s.Paths.Job() {
-		return nil, objstore.Absent, sabot.WithKind(sabot.Corrupt, fmt.Errorf(
+		return nil, objstore.Absent, base.WithKind(base.Corrupt, fmt.Errorf(
 			"read %s: it holds the root of another job, %q", key, root.Job))
 	}
 	return root, v, nil
@@ -66,7 +66,7 @@ func (s Store) Commit(ctx context.Context, body *pb.Root, expected objstore.Vers
 	body.CommittedUs = s.Clock.Now().UnixMicro()
 	b, err := EncodeRoot(body)
 	if err != nil {
-		return objstore.Absent, sabot.WithKind(sabot.Internal, err)
+		return objstore.Absent, base.WithKind(base.Internal, err)
 	}
 	c := commit{Store: s, body: body, bytes: b, expected: expected, began: s.Clock.Now()}
 	v, err := c.run(ctx)
@@ -94,7 +94,7 @@ func (c *commit) run(ctx context.Context) (objstore.Version, error) {
 		switch {
 		case err == nil:
 			return v, nil
-		case sabot.KindOf(err) == sabot.Invalid:
+		case base.KindOf(err) == base.Invalid:
 			return objstore.Absent, err
 		case errors.Is(err, objstore.ErrConflict): // it had no effect: send it again
 		default:
@@ -120,14 +120,14 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 		case err == nil && at == c.expected:
 			return objstore.Absent, false, nil
 		case err == nil:
-			return objstore.Absent, false, sabot.WithKind(sabot.Fenced, fmt.Errorf(
+			return objstore.Absent, false, base.WithKind(base.Fenced, fmt.Errorf(
 				"another process has taken over the job (it is at term %d, epoch %d): %w", cur.Term, cur.Epoch, cause))
 		case errors.Is(err, objstore.ErrNotFound) && c.expected == objstore.Absent:
 			return objstore.Absent, false, nil
 		case errors.Is(err, objstore.ErrNotFound):
-			return objstore.Absent, false, sabot.WithKind(sabot.Corrupt, fmt.Errorf(
+			return objstore.Absent, false, base.WithKind(base.Corrupt, fmt.Errorf(
 				"the root was deleted while the job was running: %w", err))
-		case sabot.KindOf(err) == sabot.Corrupt || sabot.KindOf(err) == sabot.Invalid:
+		case base.KindOf(err) == base.Corrupt || base.KindOf(err) == base.Invalid:
 			return objstore.Absent, false, err
 		}
 		if err := c.wait(ctx, err); err != nil {
@@ -144,7 +144,7 @@ func (c *commit) wait(ctx context.Context, cause error) error {
 		patience = defaultPatience
 	}
 	if patience > 0 && c.Clock.Now().Sub(c.began) >= patience {
-		return sabot.WithKind(sabot.Retry, fmt.Errorf(
+		return base.WithKind(base.Retry, fmt.Errorf(
 			"gave up after %v, and the effect of the last request is unknown: %w", patience, cause))
 	}
 	d := min(minBackoff<<min(c.waits, 10), maxBackoff)
@@ -153,7 +153,7 @@ func (c *commit) wait(ctx context.Context, cause error) error {
 		c.Log.Warn("commit not confirmed, retrying", "epoch", c.body.Epoch, "wait", d, "error", cause)
 	}
 	if err := c.Clock.Sleep(ctx, d); err != nil {
-		return sabot.WithKind(sabot.Retry, fmt.Errorf(
+		return base.WithKind(base.Retry, fmt.Errorf(
 			"interrupted, and the effect of the last request is unknown: %w", errors.Join(err, cause)))
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -47,7 +47,7 @@ type scripted struct {
 var faults = map[string]error{
 	"conflict":     objstore.ErrConflict,
 	"precondition": objstore.ErrPrecondition,
-	"invalid":      sabot.WithKind(sabot.Invalid, errors.New("denied")),
+	"invalid":      base.WithKind(base.Invalid, errors.New("denied")),
 	"before":       objstore.ErrAmbiguous,
 	"after":        objstore.ErrAmbiguous,
 	"unknown":      errors.New("reset by peer"),
@@ -86,14 +86,14 @@ func (b *scripted) Get(ctx context.Context, key string) ([]byte, objstore.Versio
 }
 
 func TestCommit(t *testing.T) {
-	fenced, retry, invalid := sabot.Fenced, sabot.Retry, sabot.Invalid
+	fenced, retry, invalid := base.Fenced, base.Retry, base.Invalid
 	for _, c := range []struct {
 		name        string
 		puts, gets  []string
 		other       bool // another process commits before the first request
 		tries       int
 		reads       int
-		err         *sabot.Kind
+		err         *base.Kind
 		lateFirst   bool // the first request takes effect during the first wait
 		patienceOut bool
 	}{
@@ -117,7 +117,7 @@ func TestCommit(t *testing.T) {
 			ctx, clk, inner := context.Background(), newStill(), mem.New()
 			b := &scripted{Bucket: inner}
 			s := Store{Bucket: b, Paths: NewPaths("job"), Clock: clk}
-			base, err := s.Commit(ctx, sampleRoot(), objstore.Absent)
+			origin, err := s.Commit(ctx, sampleRoot(), objstore.Absent)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -127,20 +127,20 @@ func TestCommit(t *testing.T) {
 			if c.other {
 				rival := sampleRoot()
 				rival.Nonce, rival.Term = "rival", 4
-				if _, err := inner.PutIf(ctx, "job/CURRENT", encoded(t, rival), base); err != nil {
+				if _, err := inner.PutIf(ctx, "job/CURRENT", encoded(t, rival), origin); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if c.lateFirst {
 				clk.asleep = func() {
-					if _, err := inner.PutIf(ctx, "job/CURRENT", b.bodies[0], base); err != nil {
+					if _, err := inner.PutIf(ctx, "job/CURRENT", b.bodies[0], origin); err != nil {
 						t.Fatal(err)
 					}
 				}
 			}
-			v, err := s.Commit(ctx, body, base)
+			v, err := s.Commit(ctx, body, origin)
 			if c.err != nil {
-				if err == nil || sabot.KindOf(err) != *c.err {
+				if err == nil || base.KindOf(err) != *c.err {
 					t.Fatalf("error %v, want one of kind %v", err, *c.err)
 				}
 			} else if err != nil {
@@ -199,7 +199,7 @@ func TestCommitOfVanishedRoot(t *testing.T) {
 	if err := s.Bucket.Delete(ctx, "job/CURRENT"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Commit(ctx, sampleRoot(), v); sabot.KindOf(err) != sabot.Corrupt {
+	if _, err := s.Commit(ctx, sampleRoot(), v); base.KindOf(err) != base.Corrupt {
 		t.Errorf("error %v, want a Corrupt one", err)
 	}
 }
@@ -213,7 +213,7 @@ func TestRead(t *testing.T) {
 	if err := s.Bucket.Put(ctx, "other/CURRENT", encoded(t, sampleRoot())); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := s.Read(ctx); sabot.KindOf(err) != sabot.Corrupt {
+	if _, _, err := s.Read(ctx); base.KindOf(err) != base.Corrupt {
 		t.Errorf("the root of another job: %v", err)
 	}
 }

@@ -2,7 +2,7 @@ package checkpoint
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -12,37 +12,37 @@ type marked interface {
 	GetWatermarkUs() int64
 }
 
-// WatermarkOf returns the watermark of a split, partition or lane, or event.NoTime if it has none
+// WatermarkOf returns the watermark of a split, partition or lane, or base.NoTime if it has none
 // yet.
-func WatermarkOf(x marked) event.Time {
+func WatermarkOf(x marked) base.Time {
 	if !x.GetHasWatermark() {
-		return event.NoTime
+		return base.NoTime
 	}
-	return event.Time(x.GetWatermarkUs())
+	return base.Time(x.GetWatermarkUs())
 }
 
 // StoredWatermark returns a watermark as the fields of a message.
-func StoredWatermark(low event.Time) (us int64, has bool) {
-	if low == event.NoTime {
+func StoredWatermark(low base.Time) (us int64, has bool) {
+	if low == base.NoTime {
 		return 0, false
 	}
 	return int64(low), true
 }
 
-// SourceWatermark returns the lowest watermark of some sources, or event.EndOfTime if all have ended.
+// SourceWatermark returns the lowest watermark of some sources, or base.EndOfTime if all have ended.
 // It ignores idle sources that have never had a watermark. If only such sources remain, low is
-// event.NoTime and idle is true.
-func SourceWatermark(sources ...*pb.Source) (low event.Time, idle bool) {
-	low = event.EndOfTime
+// base.NoTime and idle is true.
+func SourceWatermark(sources ...*pb.Source) (low base.Time, idle bool) {
+	low = base.EndOfTime
 	for _, src := range sources {
-		if w := summarize(src).Watermark(); w == event.NoTime && idles(src) {
+		if w := summarize(src).Watermark(); w == base.NoTime && idles(src) {
 			idle = true
 		} else {
 			low = min(low, w)
 		}
 	}
-	if idle && low == event.EndOfTime {
-		return event.NoTime, true
+	if idle && low == base.EndOfTime {
+		return base.NoTime, true
 	}
 	return low, false
 }
@@ -62,7 +62,7 @@ func splitTime(s *pb.Split) timers.Split {
 }
 
 // remains reports whether a source can still have rows. A live one always can.
-func remains(src *pb.Source) bool { return summarize(src).Watermark() != event.EndOfTime }
+func remains(src *pb.Source) bool { return summarize(src).Watermark() != base.EndOfTime }
 
 // Holds reports whether a split counts for the watermark of its source, see timers.Split.Open.
 func Holds(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open(src.Live) }
@@ -84,7 +84,7 @@ func raiseIdle(root *pb.Root) {
 		if src.Component == "" || !remains(src) || !idles(src) {
 			continue
 		}
-		low, high, reading := event.EndOfTime, WatermarkOf(src), false
+		low, high, reading := base.EndOfTime, WatermarkOf(src), false
 		for _, other := range root.Sources {
 			switch {
 			case other.Component != src.Component || !remains(other):
@@ -109,9 +109,9 @@ func idles(src *pb.Source) bool {
 	return !sum.Active() && (sum.Open() || src.Idle)
 }
 
-// highest returns the watermark that keepHighest records. It is never event.EndOfTime, because a
+// highest returns the watermark that keepHighest records. It is never base.EndOfTime, because a
 // later run may find more input.
-func highest(src *pb.Source, added ...*pb.Split) event.Time {
+func highest(src *pb.Source, added ...*pb.Split) base.Time {
 	sum := summarize(src)
 	for _, s := range added {
 		sum.Add(splitTime(s))
@@ -121,8 +121,8 @@ func highest(src *pb.Source, added ...*pb.Split) event.Time {
 
 // StageWatermark returns the lowest watermark of the given inputs of a keyed stage, over all of its
 // partitions. Without arguments, it covers all inputs.
-func StageWatermark(st *pb.Stage, inputs ...uint32) event.Time {
-	low := event.EndOfTime
+func StageWatermark(st *pb.Stage, inputs ...uint32) base.Time {
+	low := base.EndOfTime
 	for _, p := range st.GetPartitions() {
 		low = min(low, InputWatermark(p, inputs...))
 	}
@@ -131,12 +131,12 @@ func StageWatermark(st *pb.Stage, inputs ...uint32) event.Time {
 
 // Watermark returns the watermark of a job: the lowest one of its keyed stages, or that of its
 // sources if it has none.
-func Watermark(root *pb.Root) event.Time {
+func Watermark(root *pb.Root) base.Time {
 	if len(root.Stages) == 0 {
 		low, _ := SourceWatermark(root.Sources...)
 		return low
 	}
-	low := event.EndOfTime
+	low := base.EndOfTime
 	for _, st := range root.Stages {
 		low = min(low, StageWatermark(st))
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestSourceWatermark(t *testing.T) {
@@ -13,17 +13,17 @@ func TestSourceWatermark(t *testing.T) {
 	over := &pb.Split{HasWatermark: true, WatermarkUs: 1, Ended: true}
 	for name, c := range map[string]struct {
 		splits []*pb.Split
-		low    event.Time
+		low    base.Time
 		idle   bool
 	}{
 		"lowest":              {[]*pb.Split{at(30), at(20)}, 20, false},
-		"one without rows":    {[]*pb.Split{at(30), {}}, event.NoTime, false},
+		"one without rows":    {[]*pb.Split{at(30), {}}, base.NoTime, false},
 		"idle is left out":    {[]*pb.Split{at(30), idle(20)}, 30, false},
 		"all idle":            {[]*pb.Split{idle(30), idle(20), over}, 30, false},
-		"idle from the start": {[]*pb.Split{{Idle: true}}, event.NoTime, true},
+		"idle from the start": {[]*pb.Split{{Idle: true}}, base.NoTime, true},
 		"ended is left out":   {[]*pb.Split{at(30), over}, 30, false},
-		"all ended":           {[]*pb.Split{over, over}, event.EndOfTime, false},
-		"no splits":           {nil, event.EndOfTime, false},
+		"all ended":           {[]*pb.Split{over, over}, base.EndOfTime, false},
+		"no splits":           {nil, base.EndOfTime, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var sources []*pb.Source // the rule holds for several sources as for one
@@ -47,7 +47,7 @@ func TestSourceWatermark(t *testing.T) {
 // Sources that meet wait for one that has not begun, unless it has been idle for its timeout.
 func TestWatermarkBeforeFirstSplit(t *testing.T) {
 	reading := &pb.Source{Live: true, Splits: []*pb.Split{{HasWatermark: true, WatermarkUs: 30}}}
-	for idle, want := range map[bool]event.Time{false: event.NoTime, true: 30} {
+	for idle, want := range map[bool]base.Time{false: base.NoTime, true: 30} {
 		if low, none := SourceWatermark(&pb.Source{Live: true, Idle: idle}, reading); low != want || none {
 			t.Errorf("idle %v: the watermark is %d, %v, want %d", idle, low, none, want)
 		}
@@ -74,7 +74,7 @@ func TestRaiseIdle(t *testing.T) {
 	over.Live = false
 	for name, c := range map[string]struct {
 		sources []*pb.Source
-		want    event.Time // the watermark of the first source
+		want    base.Time // the watermark of the first source
 	}{
 		"the lowest that has rows":   {[]*pb.Source{source("a", idle(10)), source("a", at(40), at(30)), source("a", at(50))}, 30},
 		"without any row yet":        {[]*pb.Source{source("a", &pb.Split{Idle: true}), source("a", at(30))}, 30},
@@ -107,7 +107,7 @@ func TestWatermarkOfKeyedJob(t *testing.T) {
 		t.Errorf("watermark %d, want 7, the lowest of all partitions", low)
 	}
 	root.Stages[1].Partitions[0] = &pb.Partition{}
-	if low := Watermark(root); low != event.NoTime {
+	if low := Watermark(root); low != base.NoTime {
 		t.Errorf("watermark %d, want none as long as a partition has none", low)
 	}
 }

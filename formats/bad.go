@@ -7,8 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // keepRaw is the size of the part of a bad message that is kept.
@@ -34,8 +34,8 @@ func AsBad(err error) *Bad {
 }
 
 // Record returns the record for the dead letters. Position is for people: "partition 3, offset 17".
-func (b *Bad) Record(message []byte, position string) connector.BadRecord {
-	return connector.BadRecord{
+func (b *Bad) Record(message []byte, position string) connectors.BadRecord {
+	return connectors.BadRecord{
 		Raw:      slices.Clone(message[:min(len(message), keepRaw)]),
 		Position: position,
 		Reason:   b.Reason,
@@ -45,14 +45,14 @@ func (b *Bad) Record(message []byte, position string) connector.BadRecord {
 }
 
 // Refusal returns the refusal of the row, by its index, that could not be encoded.
-func (b *Bad) Refusal(row int) connector.Refusal {
-	return connector.Refusal{Row: row, Reason: b.Reason, Column: b.Column, Remedy: b.Remedy}
+func (b *Bad) Refusal(row int) connectors.Refusal {
+	return connectors.Refusal{Row: row, Reason: b.Reason, Column: b.Column, Remedy: b.Remedy}
 }
 
 // Unencodable returns the error of an Encoder for a value that the schema of a format cannot hold.
 // It wraps a *Bad and is of kind Invalid.
 func Unencodable(format, column string, cause error) error {
-	return sabot.WithKind(sabot.Invalid, &Bad{
+	return base.WithKind(base.Invalid, &Bad{
 		Reason: fmt.Sprintf("encode column %q as %s: %v", column, format, cause),
 		Column: column,
 		Remedy: "change the schema, or convert the value in a select",

@@ -9,10 +9,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/jsonl"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // CSV is the format of messages that are one CSV record each (RFC 4180), without a header. Its
@@ -26,7 +25,7 @@ type CSV struct {
 // Validate implements Format.
 func (f CSV) Validate() error {
 	if c := f.Comma; c < 0 || c >= utf8.RuneSelf || c == '"' || c == '\n' || c == '\r' {
-		return sabot.WithKind(sabot.Invalid,
+		return base.WithKind(base.Invalid,
 			fmt.Errorf("%q cannot separate fields; set Comma (comma in a job file) to another ASCII character",
 				c))
 	}
@@ -47,7 +46,7 @@ func (f CSV) Describe(_ context.Context, t Topic) (*arrow.Schema, error) { retur
 // NewDecoder implements Format. Columns that are not among those of the topic are null.
 func (f CSV) NewDecoder(_ context.Context, t Topic, columns []Column) (Decoder, error) {
 	if t.Columns == nil {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New("decode CSV: the order of the columns is not known"))
+		return nil, base.WithKind(base.Invalid, errors.New("decode CSV: the order of the columns is not known"))
 	}
 	d := &csvDecoder{format: f, columns: columns, width: t.Columns.NumFields()}
 	for _, c := range columns {
@@ -62,7 +61,7 @@ type csvDecoder struct {
 	columns []Column
 	fieldOf []int // by column: its field, or -1
 	width   int   // number of fields of a record
-	fields  []syntax.Field
+	fields  []text.CSVField
 }
 
 // Decode implements Decoder.
@@ -70,10 +69,10 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 	if message == nil {
 		return appendNulls(to, d.columns)
 	}
-	if !syntax.ValidText(message) {
+	if !text.ValidUTF8(message) {
 		return errNotText
 	}
-	fields, err := syntax.SplitCSV(message, d.format.Separator(), d.fields[:0])
+	fields, err := text.SplitCSV(message, d.format.Separator(), d.fields[:0])
 	if err != nil {
 		return &Bad{Reason: err.Error()}
 	}
@@ -97,11 +96,11 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 
 // isNull reports whether a field stands for null. Quotes matter only for text: in records that
 // quote every field, "" in a numeric column is a missing number.
-func (f CSV) isNull(v syntax.Field, t arrow.DataType) bool {
+func (f CSV) isNull(v text.CSVField, t arrow.DataType) bool {
 	if v.Quoted && (t.ID() == arrow.STRING || t.ID() == arrow.BINARY) {
 		return false
 	}
-	return len(v.Text) == 0 || slices.Contains(f.Null, syntax.String(v.Text))
+	return len(v.Text) == 0 || slices.Contains(f.Null, text.UnsafeString(v.Text))
 }
 
 // NewEncoder implements Format.
@@ -113,9 +112,9 @@ type csvEncoder struct{ comma byte }
 
 // Encode implements Encoder.
 func (e csvEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
-	texts := make([]jsonl.Values, rows.NumCols())
+	texts := make([]text.Formatter, rows.NumCols())
 	for k, c := range rows.Columns() {
-		texts[k] = jsonl.TextsOf(c)
+		texts[k] = text.PlainFormatter(c)
 	}
 	for i := range int(rows.NumRows()) {
 		for k, c := range rows.Columns() {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestCSV(t *testing.T) {
@@ -24,7 +24,7 @@ func TestCSV(t *testing.T) {
 	wantLines(t, "messages", encode(t, f, topic, rows), `1;"a;""b""";0.5`, `2;;`, `3;"";`, `4;;1`, `;;`)
 
 	for _, comma := range []rune{'"', '\n', 'ä'} {
-		if err := (formats.CSV{Comma: comma}).Validate(); sabot.KindOf(err) != sabot.Invalid {
+		if err := (formats.CSV{Comma: comma}).Validate(); base.KindOf(err) != base.Invalid {
 			t.Errorf("the separator %q is accepted (%v)", comma, err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // envelopeDepth is how many levels of nested objects are searched for misplaced columns.
@@ -53,7 +53,7 @@ func (d *jsonDecoder) connectParts(m []byte) (schema, payload []byte) {
 		return nil, nil
 	}
 	others := false
-	syntax.Members(m, func(name []byte, first byte, value []byte) {
+	text.Members(m, func(name []byte, first byte, value []byte) {
 		switch object := first == '{' || first == 'n'; {
 		case object && string(name) == "schema":
 			schema = value
@@ -74,7 +74,7 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 	if !bytes.Contains(schema, []byte("org.apache.kafka.connect.data.Decimal")) {
 		return nil
 	}
-	syntax.Members(payload, func(name []byte, first byte, _ []byte) {
+	text.Members(payload, func(name []byte, first byte, _ []byte) {
 		if c := d.members[d.index[string(name)]].column; c >= 0 && first == '"' && arrow.IsDecimal(d.columns[c].Type.ID()) {
 			err = &Bad{
 				Reason: fmt.Sprintf("column %q: the Kafka Connect payload encodes decimals in base64", name),
@@ -89,8 +89,8 @@ func (d *jsonDecoder) checkDecimals(schema, payload []byte) (err error) {
 // findColumns reports whether an object has a declared column within depth levels of nesting. Parent
 // is the member that contains the column, or empty if the object itself has one.
 func (d *jsonDecoder) findColumns(m []byte, depth int) (parent string, ok bool) {
-	syntax.Members(m, func(name []byte, first byte, value []byte) {
-		if d.declared.HasField(syntax.String(name)) {
+	text.Members(m, func(name []byte, first byte, value []byte) {
+		if d.declared.HasField(text.UnsafeString(name)) {
 			parent, ok = "", true
 		} else if !ok && first == '{' && depth > 0 {
 			if _, ok = d.findColumns(value, depth-1); ok {

@@ -7,9 +7,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 var (
@@ -143,7 +143,7 @@ func TestJSON(t *testing.T) {
 
 func TestJSONNeedsColumns(t *testing.T) {
 	_, err := formats.JSON{}.Describe(t.Context(), formats.Topic{Name: "orders"})
-	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "declare them") {
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "declare them") {
 		t.Errorf("the error is %v, want one of kind Invalid that says what to declare", err)
 	}
 }

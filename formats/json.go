@@ -6,9 +6,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // JSON is the format of messages that are JSON objects, whose members are columns. A text column
@@ -26,7 +26,7 @@ func (JSON) Describe(_ context.Context, t Topic) (*arrow.Schema, error) { return
 // declared returns the columns that the user has declared, for formats without a schema.
 func (t Topic) declared(format string) (*arrow.Schema, error) {
 	if t.Columns == nil || t.Columns.NumFields() == 0 {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New(format+" messages do not name the types of their columns: "+
+		return nil, base.WithKind(base.Invalid, errors.New(format+" messages do not name the types of their columns: "+
 			"declare them (columns in a job file, Schema or Like in Go)"))
 	}
 	return batch.NormalizeSchema(t.Columns), nil
@@ -46,7 +46,7 @@ type jsonEncoder struct{}
 
 // Encode implements Encoder.
 func (jsonEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
-	row, err := jsonl.NewRows(rows)
+	row, err := text.NewJSONRows(rows)
 	if err != nil {
 		return err
 	}

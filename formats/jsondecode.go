@@ -8,8 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/jsonl"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // jsonDecoder appends the members of objects to columns as it finds them. Producers write the same
@@ -108,7 +107,7 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 	if len(m) > schemaHeader && m[0] == 0 {
 		m = m[schemaHeader:]
 	}
-	if !syntax.ValidText(m) {
+	if !text.ValidUTF8(m) {
 		return errNotText
 	}
 	d.message++
@@ -133,36 +132,36 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 
 // object appends the members of the message. It returns the number of columns that it has filled.
 func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error) {
-	at := syntax.SkipSpace(m, 0)
+	at := text.SkipSpace(m, 0)
 	if at >= len(m) || m[at] != '{' {
 		return 0, notObject(m, at)
 	}
-	at = syntax.SkipSpace(m, at+1)
+	at = text.SkipSpace(m, at+1)
 	if at < len(m) && m[at] == '}' {
 		return 0, ended(m, at+1)
 	}
 	for before := 0; ; {
 		k := d.members[before].next
-		if f := &d.members[k]; k > 0 && syntax.HasWord(m, at, f.name) {
+		if f := &d.members[k]; k > 0 && text.HasWord(m, at, f.name) {
 			at += len(f.name)
 		} else if k, at = d.lookup(m, at); at < 0 {
 			return 0, invalidJSON(m, at)
 		}
 		f := &d.members[k]
 		d.members[before].next, before = k, k
-		at = syntax.SkipSpace(m, at)
+		at = text.SkipSpace(m, at)
 		if f.stray != "" {
 			f.count++
 		}
 		if f.column < 0 || d.filled[f.column] == d.message { // of two members with one name, the first counts
-			at = syntax.SkipValue(m, at, 1)
+			at = text.SkipValue(m, at, 1)
 		} else {
 			d.filled[f.column] = d.message
 			found++
 			at, err = d.value(to, f, m, at)
 		}
 		if err != nil {
-			if end := syntax.SkipValue(m, syntax.SkipSpace(m, 0), 0); end < 0 {
+			if end := text.SkipValue(m, text.SkipSpace(m, 0), 0); end < 0 {
 				return 0, invalidJSON(m, end) // which explains the wrong value, too
 			}
 			return 0, err
@@ -170,10 +169,10 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 		if at < 0 {
 			return 0, invalidJSON(m, at)
 		}
-		at = syntax.SkipSpace(m, at)
+		at = text.SkipSpace(m, at)
 		switch {
 		case at < len(m) && m[at] == ',':
-			at = syntax.SkipSpace(m, at+1)
+			at = text.SkipSpace(m, at+1)
 		case at < len(m) && m[at] == '}':
 			return found, ended(m, at+1)
 		default:
@@ -187,23 +186,23 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 	if at >= len(m) || m[at] != '"' {
 		return 0, ^at
 	}
-	end, escaped := syntax.SkipString(m, at)
+	end, escaped := text.SkipString(m, at)
 	if end < 0 {
 		return 0, end
 	}
 	quoted := m[at:end]
-	if end = syntax.SkipSpace(m, end); end >= len(m) || m[end] != ':' {
+	if end = text.SkipSpace(m, end); end >= len(m) || m[end] != ':' {
 		return 0, ^end
 	}
 	name := quoted[1 : len(quoted)-1]
 	if escaped {
-		d.text = syntax.Unescape(d.text[:0], name)
+		d.text = text.Unescape(d.text[:0], name)
 		name = d.text
 	}
 	k, ok := d.index[string(name)]
 	if !ok && len(name) > maxName && !d.known[string(name)] {
 		name = append(bytes.ToValidUTF8(name[:maxName], nil), "..."...)
-		quoted = jsonl.AppendString(nil, string(name))
+		quoted = text.AppendJSONString(nil, string(name))
 		k, ok = d.index[string(name)]
 	}
 	if !ok {
@@ -229,13 +228,13 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int, error) {
 	switch f.kind {
 	case integer64:
-		if v, end := syntax.ShortInteger(m, at); end > 0 {
+		if v, end := text.ShortInteger(m, at); end > 0 {
 			to.AppendInt(f.at, v)
 			return end, nil
 		}
 	case plainText:
 		if at < len(m) && m[at] == '"' {
-			if end := syntax.StringStop(m, at+1); end < len(m) && m[end] == '"' {
+			if end := text.StringStop(m, at+1); end < len(m) && m[end] == '"' {
 				to.AppendBytes(f.at, m[at+1:end])
 				return end + 1, nil
 			}
@@ -247,21 +246,21 @@ func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int
 // anyValue appends a value to a column of any type.
 func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (int, error) {
 	if at < len(m) && m[at] == '"' {
-		end, escaped := syntax.SkipString(m, at)
+		end, escaped := text.SkipString(m, at)
 		if end < 0 {
 			return end, nil
 		}
-		text := m[at+1 : end-1]
+		raw := m[at+1 : end-1]
 		if escaped {
-			d.text = syntax.Unescape(d.text[:0], text)
-			text = d.text
+			d.text = text.Unescape(d.text[:0], raw)
+			raw = d.text
 		}
 		if id := c.Type.ID(); arrow.IsInteger(id) || arrow.IsFloating(id) || id == arrow.BOOL {
-			return end, mismatch(c.Field, string(text))
+			return end, mismatch(c.Field, string(raw))
 		}
-		return end, AppendText(to, c, text)
+		return end, AppendText(to, c, raw)
 	}
-	end := syntax.SkipValue(m, at, 1)
+	end := text.SkipValue(m, at, 1)
 	if end < 0 {
 		return end, nil
 	}
@@ -288,12 +287,12 @@ func appendCompact(dst, value []byte) []byte {
 	for at := 0; at < len(value); {
 		switch c := value[at]; {
 		case c == '"':
-			end, _ := syntax.SkipString(value, at)
-			text := value[at+1 : end-1]
-			if bytes.IndexByte(text, '\\') >= 0 {
-				text = syntax.Unescape(nil, text)
+			end, _ := text.SkipString(value, at)
+			raw := value[at+1 : end-1]
+			if bytes.IndexByte(raw, '\\') >= 0 {
+				raw = text.Unescape(nil, raw)
 			}
-			dst = jsonl.AppendString(dst, syntax.String(text))
+			dst = text.AppendJSONString(dst, text.UnsafeString(raw))
 			at = end
 		case c > ' ':
 			dst = append(dst, c)
@@ -316,14 +315,14 @@ func appendNulls(to *batch.Builder, columns []Column) error {
 
 // ended returns an error if anything but white space follows.
 func ended(m []byte, at int) error {
-	if at = syntax.SkipSpace(m, at); at < len(m) {
+	if at = text.SkipSpace(m, at); at < len(m) {
 		return invalidJSON(m, ^at)
 	}
 	return nil
 }
 
 func notObject(m []byte, at int) error {
-	end := syntax.SkipValue(m, at, 0)
+	end := text.SkipValue(m, at, 0)
 	if end < 0 {
 		return invalidJSON(m, end)
 	}

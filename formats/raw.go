@@ -7,10 +7,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/jsonl"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Raw is the format of messages that are one value each. A binary column has the bytes of the
@@ -34,7 +33,7 @@ func oneColumn(s *arrow.Schema) error {
 	if s.NumFields() == 1 {
 		return nil
 	}
-	return sabot.WithKind(sabot.Invalid,
+	return base.WithKind(base.Invalid,
 		fmt.Errorf("a raw message is a single value, but there are %d columns: use one column, or another format",
 			s.NumFields()))
 }
@@ -55,7 +54,7 @@ func (d rawDecoder) Decode(_ context.Context, to *batch.Builder, message []byte)
 			return AppendNull(to, c)
 		case id == arrow.BINARY:
 			to.AppendBytes(c.At, message)
-		case !syntax.ValidText(message):
+		case !text.ValidUTF8(message):
 			return &Bad{Reason: "it is not valid UTF-8", Column: c.Name, Remedy: "declare the column as binary"}
 		default:
 			return AppendText(to, c, message)
@@ -74,7 +73,7 @@ type rawEncoder struct{}
 // Encode implements Encoder.
 func (rawEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
 	c := rows.Column(0)
-	texts := jsonl.TextsOf(c)
+	texts := text.PlainFormatter(c)
 	if b, ok := c.(*array.Binary); ok {
 		texts = func(dst []byte, i int) ([]byte, error) { return append(dst, b.Value(i)...), nil }
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // AppendNull appends a null to a column, if it may have any.
@@ -23,11 +23,11 @@ func AppendNull(to *batch.Builder, c *Column) error {
 
 // AppendText appends a value in its text form. Times without a zone are UTC, and binary values are
 // base64.
-func AppendText(to *batch.Builder, c *Column, text []byte) error {
-	s := syntax.String(text)
+func AppendText(to *batch.Builder, c *Column, raw []byte) error {
+	s := text.UnsafeString(raw)
 	switch t := c.Type.(type) {
 	case *arrow.StringType:
-		to.AppendBytes(c.At, text)
+		to.AppendBytes(c.At, raw)
 		return nil
 	case *arrow.BinaryType:
 		v, err := base64.StdEncoding.DecodeString(s)
@@ -51,9 +51,9 @@ func AppendText(to *batch.Builder, c *Column, text []byte) error {
 		to.AppendBool(c.At, v)
 		return nil
 	case *arrow.TimestampType:
-		v, ok := syntax.ParseMicros(s)
+		v, ok := text.ParseMicros(s)
 		if !ok {
-			v, ok = syntax.ParseInfinity(s, syntax.InfiniteTime)
+			v, ok = text.ParseInfinity(s, text.InfiniteTime)
 		}
 		if !ok {
 			return mismatch(c.Field, s)
@@ -61,7 +61,7 @@ func AppendText(to *batch.Builder, c *Column, text []byte) error {
 		to.AppendInt(c.At, v)
 		return nil
 	case *arrow.Date32Type:
-		if v, ok := syntax.ParseInfinity(s, syntax.InfiniteDate); ok {
+		if v, ok := text.ParseInfinity(s, text.InfiniteDate); ok {
 			to.AppendInt(c.At, v)
 			return nil
 		}

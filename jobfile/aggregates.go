@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/exprtext"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // aggregateFuncs has the functions of one column.
@@ -63,7 +63,7 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 		return out
 	}
 	for _, e := range r.entries(n, "aggregate") {
-		c, err := exprtext.ParseAggregate(r.scalar(e.value, "an aggregate"))
+		c, err := parser.ParseAggregate(r.scalar(e.value, "an aggregate"))
 		if err != nil {
 			r.problem(e.value, "aggregate %q: %w", e.value.Value, err)
 			out.all = append(out.all, sabot.Count().As(e.key)) // so that no other problem follows
@@ -85,7 +85,7 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 
 // aggregate returns an aggregate without its condition. Of an invalid one, it returns a count, so that no other
 // problem follows.
-func (r *reader) aggregate(n *yaml.Node, c exprtext.Aggregate) plan.Agg {
+func (r *reader) aggregate(n *yaml.Node, c parser.Aggregate) plan.Agg {
 	one, two := aggregateFuncs[c.Name], rankedFuncs[c.Name]
 	switch {
 	case c.Name == "quantile" && len(c.Args) == 1 && len(c.Numbers) == 1:

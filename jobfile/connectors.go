@@ -11,19 +11,19 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/internal/exprtext"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // sources has the connectors that a source can name, each with the reader of its options.
 var sources = []struct {
 	key  string
-	read func(*reader, *yaml.Node) connector.Source
+	read func(*reader, *yaml.Node) connectors.Source
 }{
-	{"file", func(r *reader, n *yaml.Node) connector.Source { return r.files(n) }},
+	{"file", func(r *reader, n *yaml.Node) connectors.Source { return r.files(n) }},
 	{"kafka", (*reader).kafkaSource},
 	{"postgres", (*reader).postgresSource},
 	{"http", (*reader).httpSource},
@@ -33,7 +33,7 @@ var sources = []struct {
 // sinks has the connectors that a committed sink can name.
 var sinks = []struct {
 	key  string
-	read func(*reader, *yaml.Node) connector.Sink
+	read func(*reader, *yaml.Node) connectors.Sink
 }{
 	{"file", (*reader).fileSink},
 	{"kafka", (*reader).kafkaSink},
@@ -84,7 +84,7 @@ func inputKeys() []string {
 
 // input returns the connector among the entries of a source, followed by the one of then, if any. It
 // returns nil if one of them is missing.
-func (r *reader) input(e entry, es []entry) (in connector.Source) {
+func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 	for _, c := range sources {
 		if n := find(es, c.key); n != nil && in == nil {
 			in = c.read(r, n)
@@ -198,9 +198,9 @@ func (r *reader) columns(n *yaml.Node) *arrow.Schema {
 	var fields []arrow.Field
 	for _, e := range r.entries(n, "a list of columns") {
 		name := r.scalar(e.value, "a column's type")
-		t := exprtext.TypeNamed(name)
+		t := parser.TypeNamed(name)
 		if t == nil {
-			r.problem(e.value, "column %q: unknown type %q: use one of %s", e.key, name, exprtext.TypeNames)
+			r.problem(e.value, "column %q: unknown type %q: use one of %s", e.key, name, parser.TypeNames)
 			continue
 		}
 		fields = append(fields, arrow.Field{Name: e.key, Type: t, Nullable: true})
@@ -239,8 +239,8 @@ func sinkKeys() []string {
 }
 
 // committed returns the committed sink defined by the entries, or nil if they are invalid.
-func (r *reader) committed(es []entry, at *yaml.Node) connector.Sink {
-	var s connector.Sink
+func (r *reader) committed(es []entry, at *yaml.Node) connectors.Sink {
+	var s connectors.Sink
 	for _, c := range sinks {
 		if n := find(es, c.key); n != nil && s == nil {
 			s = c.read(r, n)
@@ -254,7 +254,7 @@ func (r *reader) committed(es []entry, at *yaml.Node) connector.Sink {
 	return s
 }
 
-func (r *reader) fileSink(n *yaml.Node) connector.Sink {
+func (r *reader) fileSink(n *yaml.Node) connectors.Sink {
 	var s file.Sink
 	for _, e := range r.entries(shorthand(n, "url"), "file", "url", "format", "partition_by", "roll_bytes", "roll_age") {
 		switch e.key {
@@ -297,13 +297,13 @@ func (r *reader) percentage(n *yaml.Node) float64 {
 	return x / 100
 }
 
-func (r *reader) postgresSource(n *yaml.Node) connector.Source {
+func (r *reader) postgresSource(n *yaml.Node) connectors.Source {
 	var s postgres.Source
 	r.postgres(n, &s)
 	return s
 }
 
-func (r *reader) postgresSink(n *yaml.Node) connector.Sink {
+func (r *reader) postgresSink(n *yaml.Node) connectors.Sink {
 	s := &postgres.Sink{}
 	r.postgres(n, s)
 	return s

@@ -12,8 +12,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/jsonl"
 )
 
 var codeBlock = regexp.MustCompile("(?s)```(\\w+)\n(.*?)```\n")
@@ -77,7 +77,7 @@ func printed(t *testing.T, f formats.Format, topic formats.Topic, messages strin
 	rows := array.NewRecordBatch(schema, to.Build(), n)
 	defer rows.Release()
 	var out bytes.Buffer
-	if err := jsonl.Encode(&out, rows); err != nil {
+	if err := text.WriteJSONLines(&out, rows); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()

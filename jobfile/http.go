@@ -5,11 +5,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/http"
 )
 
-func (r *reader) httpSource(n *yaml.Node) connector.Source {
+func (r *reader) httpSource(n *yaml.Node) connectors.Source {
 	var s http.Source
 	for _, e := range r.entries(n, "http", "listen", "path", "format", "columns", "token_file", "cert_file", "key_file",
 		"id_header", "id_retention", "max_body") {
@@ -39,7 +39,7 @@ func (r *reader) httpSource(n *yaml.Node) connector.Source {
 	return s
 }
 
-func (r *reader) httpSink(n *yaml.Node) connector.Sink {
+func (r *reader) httpSink(n *yaml.Node) connectors.Sink {
 	var s http.Sink
 	for _, e := range r.entries(n, "http", "url", "format", "rows", "headers", "token_file", "timeout") {
 		switch e.key {

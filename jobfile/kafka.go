@@ -9,11 +9,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 )
 
-func (r *reader) kafkaSource(n *yaml.Node) connector.Source {
+func (r *reader) kafkaSource(n *yaml.Node) connectors.Source {
 	var s kafka.Source
 	for _, e := range r.entries(n, "kafka", "brokers", "tls", "sasl", "topic", "pattern", "format", "columns", "start",
 		"isolation", "tombstones", "group", "discover") {
@@ -47,7 +47,7 @@ func (r *reader) kafkaSource(n *yaml.Node) connector.Source {
 	return s
 }
 
-func (r *reader) kafkaSink(n *yaml.Node) connector.Sink { return r.kafkaTopic(n) }
+func (r *reader) kafkaSink(n *yaml.Node) connectors.Sink { return r.kafkaTopic(n) }
 
 // immediate reports whether a sink writes rows as they are produced.
 func (r *reader) immediate(n *yaml.Node) bool {

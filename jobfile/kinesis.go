@@ -5,11 +5,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/kinesis"
 )
 
-func (r *reader) kinesisSource(n *yaml.Node) connector.Source {
+func (r *reader) kinesisSource(n *yaml.Node) connectors.Source {
 	var s kinesis.Source
 	for _, e := range r.entries(n, "kinesis", "stream", "region", "endpoint", "format", "columns", "start", "poll",
 		"fan_out", "create") {
@@ -46,7 +46,7 @@ func (r *reader) fanOut(n *yaml.Node) (on bool, consumer string) {
 	return text != "", text
 }
 
-func (r *reader) kinesisSink(n *yaml.Node) connector.Sink {
+func (r *reader) kinesisSink(n *yaml.Node) connectors.Sink {
 	s := &kinesis.Sink{}
 	for _, e := range r.entries(n, "kinesis", "stream", "region", "endpoint", "format", "key", "no_id", "create") {
 		switch e.key {

@@ -6,11 +6,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // lookupMethod is the method of a stream that looks its rows up in a table.
-type lookupMethod func(s *sabot.Stream, name string, table connector.Table, opts ...sabot.JoinOption) *sabot.Stream
+type lookupMethod func(s *sabot.Stream, name string, table connectors.Table, opts ...sabot.JoinOption) *sabot.Stream
 
 // lookups has the types of join whose second input is a table.
 var lookups = map[string]lookupMethod{

@@ -10,10 +10,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/exprtext"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // reader builds one job.
@@ -36,7 +36,7 @@ func (r *reader) problem(n *yaml.Node, format string, args ...any) {
 // sourceUse is the way in which the operators of the file read a source.
 type sourceUse struct {
 	stream, table bool
-	input         connector.Source // of a table
+	input         connectors.Source // of a table
 }
 
 // entry is a key of a mapping with its value.
@@ -74,7 +74,7 @@ func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []en
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		e := entry{n.Content[i].Value, n.Content[i], n.Content[i+1]}
 		if len(allowed) > 0 && !slices.Contains(allowed, e.key) {
-			hint := row.DidYouMean(e.key, allowed)
+			hint := base.DidYouMean(e.key, allowed)
 			home := homes[e.key]
 			for _, c := range []string{"kafka", "postgres", "http", "kinesis"} {
 				if home == "file" && find(mapped(n), c) != nil {
@@ -174,7 +174,7 @@ func (r *reader) list(n *yaml.Node, what string) (out []string) {
 // duration parses a duration such as 90s, 1h30m or 7d. Of an invalid one, it returns a second, so that no other
 // problem follows.
 func (r *reader) duration(n *yaml.Node) time.Duration {
-	d, err := exprtext.Duration(r.scalar(n, "a duration"))
+	d, err := parser.Duration(r.scalar(n, "a duration"))
 	if err != nil {
 		r.problem(n, "%w", err)
 		return time.Second
@@ -183,7 +183,7 @@ func (r *reader) duration(n *yaml.Node) time.Duration {
 }
 
 func (r *reader) expr(n *yaml.Node) plan.Expr {
-	e, err := exprtext.Parse(r.scalar(n, "an expression"))
+	e, err := parser.Parse(r.scalar(n, "an expression"))
 	if err != nil {
 		r.problem(n, "expression %q: %w", n.Value, err)
 		return plan.Lit(nil)
@@ -196,7 +196,7 @@ func (r *reader) stream(n *yaml.Node, name string) *sabot.Stream {
 	s := r.streams[name]
 	if s == nil && !r.failed[name] {
 		r.problem(n, "there is no source or operator %q above this line%s; an operator must come after its inputs", name,
-			row.DidYouMean(name, slices.Sorted(maps.Keys(r.streams))))
+			base.DidYouMean(name, slices.Sorted(maps.Keys(r.streams))))
 	}
 	return s
 }

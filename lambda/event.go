@@ -3,7 +3,7 @@ package lambda
 import (
 	"encoding/json"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // event has the members by which the events of SQS, S3 and EventBridge can be told apart.
@@ -28,13 +28,13 @@ type record struct {
 
 // messagesOf returns the messages of an event, or none if it only wakes the function, as a schedule does.
 // The id of a message stays the same if AWS delivers it again.
-func messagesOf(payload []byte) (messages []connector.Message) {
+func messagesOf(payload []byte) (messages []connectors.Message) {
 	var e event
 	if json.Unmarshal(payload, &e) != nil { // whoever invokes a function may send anything
 		return nil
 	}
 	if e.DetailType != "" && e.DetailType != "Scheduled Event" {
-		return []connector.Message{{ID: e.ID, Body: payload}}
+		return []connectors.Message{{ID: e.ID, Body: payload}}
 	}
 	for _, raw := range e.Records {
 		var r record
@@ -47,10 +47,10 @@ func messagesOf(payload []byte) (messages []connector.Message) {
 				messages = append(messages, inner...)
 				continue
 			}
-			messages = append(messages, connector.Message{ID: r.MessageID, Body: []byte(r.Body)})
+			messages = append(messages, connectors.Message{ID: r.MessageID, Body: []byte(r.Body)})
 		case "aws:s3":
 			id := r.Response.RequestID + " " + r.S3.Object.Key + " " + r.S3.Object.Sequencer
-			messages = append(messages, connector.Message{ID: id, Body: raw})
+			messages = append(messages, connectors.Message{ID: id, Body: raw})
 		}
 	}
 	return messages

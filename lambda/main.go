@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-lambda-go/lambda/messages"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -94,8 +94,8 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 	if f.err != nil {
 		return Reply{}, reported(f.err)
 	}
-	job, mail := f.job(), &connector.Mail{Messages: messagesOf(event)}
-	res, err := run.Turn(connector.WithMail(ctx, mail), job, f.opt)
+	job, mail := f.job(), &connectors.Mail{Messages: messagesOf(event)}
+	res, err := run.Turn(connectors.WithMail(ctx, mail), job, f.opt)
 	if err != nil {
 		return Reply{}, reported(err)
 	}

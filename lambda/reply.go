@@ -4,7 +4,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/cloudwatch"
+	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/run"
 )
 

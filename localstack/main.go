@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -12,13 +12,13 @@ import (
 // Advance raises the watermark. It calls due for each row whose time the watermark has reached, and
 // drops the rows that are gone. due may change the rows of its key, and its slots are valid during the
 // call only. Rows come in order of time, but if they do not fit into memory, only within each key.
-func (t *TimedEntries) Advance(low event.Time, due func(slot, row uint32) error) error {
+func (t *TimedEntries) Advance(low base.Time, due func(slot, row uint32) error) error {
 	return t.AdvanceHolding(low, due, func() error { return nil })
 }
 
 // AdvanceHolding is Advance for an operator that holds the slots of keys until release is called. If
 // release is nil, all rows come in order of time, and all their keys must fit into memory.
-func (t *TimedEntries) AdvanceHolding(low event.Time, due func(slot, row uint32) error, release func() error) error {
+func (t *TimedEntries) AdvanceHolding(low base.Time, due func(slot, row uint32) error, release func() error) error {
 	if !t.k.begun {
 		t.k.begin()
 	}
@@ -36,8 +36,8 @@ func (t *TimedEntries) AdvanceHolding(low event.Time, due func(slot, row uint32)
 
 // reach finds the stored rows of the periods that a watermark reaches. For keys that are not in
 // memory it notes only the times. If even that is too much, it sweeps the rows that are due.
-func (t *TimedEntries) reach(low event.Time, due func(slot, row uint32) error, release func() error) error {
-	from, next := max(t.reached, min(t.passed, event.EndOfTime-1)+1), min(low, event.EndOfTime-1)+1
+func (t *TimedEntries) reach(low base.Time, due func(slot, row uint32) error, release func() error) error {
+	from, next := max(t.reached, min(t.passed, base.EndOfTime-1)+1), min(low, base.EndOfTime-1)+1
 	until, rows := t.h.reached(from, next)
 	if release != nil && rows > t.k.s.RowBudget() {
 		until = t.h.horizon(from, until)
@@ -48,7 +48,7 @@ func (t *TimedEntries) reach(low event.Time, due func(slot, row uint32) error, r
 	if until < next {
 		return t.sweep(from, low, due, release)
 	}
-	return t.h.scanTimes(from, until, func(hash uint64, key []byte, at event.Time) error {
+	return t.h.scanTimes(from, until, func(hash uint64, key []byte, at base.Time) error {
 		t.note(hash, key, at)
 		return t.k.s.check()
 	})
@@ -56,7 +56,7 @@ func (t *TimedEntries) reach(low event.Time, due func(slot, row uint32) error, r
 
 // reached returns the end of the periods that overlap [from,to), or to if that is later, and their
 // number of rows.
-func (h handle) reached(from, to event.Time) (until event.Time, rows int64) {
+func (h handle) reached(from, to base.Time) (until base.Time, rows int64) {
 	until = to
 	for _, c := range clusters(h.periods()) {
 		if c.Lo < to && c.Hi > from {
@@ -70,7 +70,7 @@ func (h handle) reached(from, to event.Time) (until event.Time, rows int64) {
 }
 
 // scanTimes yields the key and time of each stored row in [from,until). A key's rows are adjacent.
-func (h handle) scanTimes(from, until event.Time, yield func(hash uint64, key []byte, at event.Time) error) error {
+func (h handle) scanTimes(from, until base.Time, yield func(hash uint64, key []byte, at base.Time) error) error {
 	return h.scanFrom(0, from, until-1, func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
 		if at := h.p.Time(suffix); at >= from && at < until {
 			return yield(hash, key, at)
@@ -80,16 +80,16 @@ func (h handle) scanTimes(from, until event.Time, yield func(hash uint64, key []
 }
 
 // horizon lowers until so that the stored rows in [from,until) are within the row budget.
-func (h handle) horizon(from, until event.Time) event.Time {
+func (h handle) horizon(from, until base.Time) base.Time {
 	most := int(h.s.RowBudget())
-	var times []event.Time
+	var times []base.Time
 	narrow := func() {
 		if len(times) > most {
 			slices.Sort(times)
 			until, times = times[most], times[:most]
 		}
 	}
-	_ = h.scanTimes(from, until, func(_ uint64, _ []byte, at event.Time) error {
+	_ = h.scanTimes(from, until, func(_ uint64, _ []byte, at base.Time) error {
 		if at < until {
 			if times = append(times, at); len(times) == 2*most {
 				narrow()
@@ -104,7 +104,7 @@ func (h handle) horizon(from, until event.Time) event.Time {
 // sweep fires the due rows of keys that have no slot, a few keys at a time, and evicts these keys
 // again. Keys with a slot are left to the caller: firing deletes nothing in segments, so a key that
 // fired and lost its slot before the scan reached it would fire twice.
-func (t *TimedEntries) sweep(from, low event.Time, due func(slot, row uint32) error, release func() error) error {
+func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) error, release func() error) error {
 	k, passed := t.k, t.passed
 	var swept []uint32 // keys that have fired and are still in memory
 	var last []byte
@@ -120,7 +120,7 @@ func (t *TimedEntries) sweep(from, low event.Time, due func(slot, row uint32) er
 		t.passed = passed
 		return err
 	}
-	err := t.h.scanTimes(from, t.reached, func(hash uint64, key []byte, at event.Time) error {
+	err := t.h.scanTimes(from, t.reached, func(hash uint64, key []byte, at base.Time) error {
 		if rows >= min(maxWants, k.s.RowBudget()) && !bytes.Equal(key, last) {
 			if err := step(); err != nil {
 				return err
@@ -142,12 +142,12 @@ func (t *TimedEntries) sweep(from, low event.Time, due func(slot, row uint32) er
 }
 
 // fireMissing reads the missing keys, and handles their events up to a watermark, but no others.
-func (t *TimedEntries) fireMissing(low event.Time, due func(slot, row uint32) error) error {
+func (t *TimedEntries) fireMissing(low base.Time, due func(slot, row uint32) error) error {
 	others := t.events
 	t.events = timers.NewSet()
 	t.k.read()
 	err := t.fire(low, due)
-	t.events.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) { others.Add(x) })
+	t.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { others.Add(x) })
 	t.events = others
 	return err
 }

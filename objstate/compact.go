@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -224,7 +224,7 @@ func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
 			return nil, err
 		}
 		if got := segment.Checksum(b); got != r.CRC {
-			return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
 		}
 		return segment.OpenBytes(b)
 	}

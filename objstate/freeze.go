@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -14,36 +14,36 @@ import (
 // expired.
 type Expiry struct {
 	Table  string
-	Before event.Time
+	Before base.Time
 }
 
 // Frozen holds the changes of a lane's state between two barriers.
 type Frozen struct {
 	s         *Store
-	watermark event.Time
-	dead      []event.Time // by part: end of the last period that has expired, or NoTime
-	frames    []*Frame     // by part; nil: no changes
+	watermark base.Time
+	dead      []base.Time // by part: end of the last period that has expired, or NoTime
+	frames    []*Frame    // by part; nil: no changes
 }
 
 // Freeze notes the rows that have changed since the last barrier. The lane calls it at the barrier of a cut,
 // with its watermark, and afterwards Copy.
-func (s *Store) Freeze(w event.Time, cut uint64) *Frozen { return s.freeze(w, cut, true) }
+func (s *Store) Freeze(w base.Time, cut uint64) *Frozen { return s.freeze(w, cut, true) }
 
 // FreezeEarly is Freeze ahead of the barrier of a cut. Nothing expires, since only the barrier knows
 // the watermark that will be committed.
-func (s *Store) FreezeEarly(w event.Time, cut uint64) *Frozen { return s.freeze(w, cut, false) }
+func (s *Store) FreezeEarly(w base.Time, cut uint64) *Frozen { return s.freeze(w, cut, false) }
 
-func (s *Store) freeze(w event.Time, cut uint64, expire bool) *Frozen {
+func (s *Store) freeze(w base.Time, cut uint64, expire bool) *Frozen {
 	for _, add := range s.before {
 		add()
 	}
-	f := &Frozen{s: s, watermark: w, dead: make([]event.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
+	f := &Frozen{s: s, watermark: w, dead: make([]base.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
 	committed := s.committed(cut)
 	for _, k := range s.keys {
 		k.tidy()
 	}
 	for i, p := range s.parts {
-		if f.dead[i] = event.NoTime; expire {
+		if f.dead[i] = base.NoTime; expire {
 			f.dead[i] = p.deadAt(w)
 		}
 		if !p.touched {
@@ -71,14 +71,14 @@ func (s *Store) freeze(w event.Time, cut uint64, expire bool) *Frozen {
 
 // deadAt returns the time up to which the part's periods have expired, at a barrier with
 // watermark w.
-func (p *part) deadAt(w event.Time) event.Time {
+func (p *part) deadAt(w base.Time) base.Time {
 	switch {
 	case p.Earliest != nil && p.touched:
 		return p.Earliest()
-	case p.Before != nil && w != event.NoTime:
+	case p.Before != nil && w != base.NoTime:
 		return p.Before(w)
 	}
-	return event.NoTime
+	return base.NoTime
 }
 
 // committed returns the number of the last committed cut, at the barrier of the given cut.
@@ -93,7 +93,7 @@ func (s *Store) committed(cut uint64) uint64 {
 func (f *Frozen) Expired() []Expiry {
 	var out []Expiry
 	for i, p := range f.s.parts {
-		if f.dead[i] != event.NoTime {
+		if f.dead[i] != base.NoTime {
 			out = append(out, Expiry{p.Name, f.dead[i]})
 		}
 	}
@@ -129,7 +129,7 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 }
 
 // encodePart encodes the rows of one part.
-func (f *Frozen) encodePart(p *part, dead event.Time, fr *Frame, add func([]byte, Meta) error) error {
+func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte, Meta) error) error {
 	deletes := fr.addDeletes()
 	if fr.rows.Len() == 0 { // all loose rows have expired since they were listed
 		return nil
@@ -167,7 +167,7 @@ type periodRows struct {
 }
 
 // byPeriod divides rows by their periods, of which there are few.
-func (f *Frozen) byPeriod(p *part, dead event.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
+func (f *Frozen) byPeriod(p *part, dead base.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
 	in := 0 // the range of the row's hash
 	for i, row := range order.Rows {
 		for uint64(order.Hashes[i]) >= f.s.o.Ranges[in].Hi {
@@ -214,8 +214,8 @@ func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
 // period returns the live period of row i, which is in the k-th range, and opens one for a put that has none. Ok is false
 // for a delete that has none: the period with the row's earlier version has expired, so there is
 // nothing left to delete.
-func (f *Frozen) period(p *part, k int, dead event.Time, fr *Frame, i int) (b Period, ok bool) {
-	t := event.Time(fr.times[i])
+func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Period, ok bool) {
+	t := base.Time(fr.times[i])
 	for _, l := range p.live[k] {
 		if l.Contains(t) {
 			return l, true
@@ -230,8 +230,8 @@ func (f *Frozen) period(p *part, k int, dead event.Time, fr *Frame, i int) (b Pe
 	if p.Earliest != nil {
 		reference = dead
 	}
-	if reference == event.NoTime || reference == event.EndOfTime {
-		reference = event.Time(slices.Min(fr.times))
+	if reference == base.NoTime || reference == base.EndOfTime {
+		reference = base.Time(slices.Min(fr.times))
 	}
 	b = periodOf(t, reference, p.Base, p.live[k])
 	p.live[k] = append(p.live[k], b)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -145,12 +145,12 @@ func (k *Keys) read() {
 	k.wants = k.wanted(k.wants, nil)
 	for _, h := range k.parts {
 		if !h.p.lazy {
-			h.lookup(k.wants, event.NoTime)
+			h.lookup(k.wants, base.NoTime)
 		}
 	}
 	for _, t := range k.timers {
 		if t.front != nil {
-			t.h.lookup(k.wants, event.NoTime)
+			t.h.lookup(k.wants, base.NoTime)
 		}
 	}
 	if k.tail != nil {
@@ -362,7 +362,7 @@ func (k *Keys) Check() error {
 			}
 		}
 		if e.timed != nil {
-			e.timed.events.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) {
+			e.timed.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) {
 				if x.ID == keyDue {
 					holds[x.Slot]++
 				}
@@ -370,7 +370,7 @@ func (k *Keys) Check() error {
 		}
 	}
 	for _, t := range k.timers {
-		t.set.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) { holds[x.Slot]++ })
+		t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { holds[x.Slot]++ })
 	}
 	for slot, n := range holds {
 		s := uint32(slot)

@@ -2,7 +2,7 @@ package objstate
 
 import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -45,7 +45,7 @@ func (s *KeyScan) Next(n int) (slots []uint32) {
 			return nil
 		}
 		r := &s.ranges[0]
-		r.Lo, s.rows = k.parts[0].slice(r.Lo, r.Hi, event.NoTime)
+		r.Lo, s.rows = k.parts[0].slice(r.Lo, r.Hi, base.NoTime)
 		if s.row = 0; r.Lo == r.Hi {
 			s.ranges = s.ranges[1:]
 		}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -26,7 +26,7 @@ func (r Ref) span(off, n int64) Span { return Span{r.Object, r.Offset + off, n, 
 func (r Ref) checkRange(off, n int64) error {
 	if off < 0 || n < 0 || off > r.Length-n {
 		err := fmt.Errorf("bytes %d to %d are outside of the segment, which has %d", off, off+n, r.Length)
-		return sabot.WithKind(sabot.Corrupt, err)
+		return base.WithKind(base.Corrupt, err)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (h handle) retryRead(f func() error) {
 			continue
 		}
 		if errors.Is(err, objstore.ErrNotFound) { // the newest known root still names the object
-			err = sabot.WithKind(sabot.Corrupt, err)
+			err = base.WithKind(base.Corrupt, err)
 		}
 		panic(&StorageError{h.p.Name, err})
 	}
@@ -208,9 +208,9 @@ func (h handle) readOnce(f func() error) {
 		return
 	case !errors.Is(err, objstore.ErrNotFound):
 	case h.s.o.Refs().Version != v:
-		err = sabot.WithKind(sabot.Retry, err)
+		err = base.WithKind(base.Retry, err)
 	default:
-		err = sabot.WithKind(sabot.Corrupt, err)
+		err = base.WithKind(base.Corrupt, err)
 	}
 	panic(&StorageError{h.p.Name, err})
 }
@@ -219,7 +219,7 @@ func (h handle) readOnce(f func() error) {
 func project(rows *segment.Rows, have, want segment.Schema) (*segment.Rows, error) {
 	rows, err := segment.Project(rows, have, want)
 	if err != nil {
-		err = sabot.WithKind(sabot.Invalid, err)
+		err = base.WithKind(base.Invalid, err)
 	}
 	return rows, err
 }

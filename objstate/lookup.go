@@ -9,7 +9,7 @@ import (
 	"sort"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -48,9 +48,9 @@ const maxWants = 4096
 
 // lookup finds the wanted keys in the part's segments and passes their rows to the part's Load.
 // Rows of one key come oldest first; if the part has a single row per key, only the newest one is
-// loaded. At selects the period; event.NoTime selects all. lookup panics with a
+// loaded. At selects the period; base.NoTime selects all. lookup panics with a
 // *StorageError if segments cannot be read.
-func (h handle) lookup(wants []Want, at event.Time) {
+func (h handle) lookup(wants []Want, at base.Time) {
 	for len(wants) > 0 {
 		n := min(len(wants), maxWants)
 		h.s.query.sort(wants[:n])
@@ -112,7 +112,7 @@ func (q *query) sort(wants []Want) {
 // If small reads are cheap, it reads level by level, so that a key found in a new segment is not
 // looked for in older ones. On a remote bucket latency dominates, and the blocks of all levels are
 // fetched together.
-func (s *Store) lookup(p *part, at event.Time) error {
+func (s *Store) lookup(p *part, at base.Time) error {
 	levels, err := s.levels(p)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (s *Store) lookup(p *part, at event.Time) error {
 		if p.Single { // newest first: a row that is found hides all older ones
 			i = len(levels) - 1 - k
 		}
-		if l := &levels[i]; p.Base > 0 && at != event.NoTime && !l.Period.Contains(at) {
+		if l := &levels[i]; p.Base > 0 && at != base.NoTime && !l.Period.Contains(at) {
 			continue
 		}
 		q.plan(i, &levels[i])

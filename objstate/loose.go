@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -15,7 +15,7 @@ type LooseRows struct {
 	Hashes []uint64      // of the keys
 	Keys   rowkey.Column // of the stream
 	Rows   []int32       // the keys that rows have, by row
-	Times  []event.Time  // by row
+	Times  []base.Time   // by row
 	Number uint64        // of the row whose key has the number 0; see Reserve
 	Cols   []Column      // the rows lie in the slots from 0 on
 
@@ -45,7 +45,7 @@ func (t *TimedEntries) Loose(log LooseLog) { t.loose = log }
 
 // Recall returns a loose row as one in memory, after a cut has written it, or NoSlot if it is gone. Its values
 // must be set to those written.
-func (t *TimedEntries) Recall(slot uint32, at event.Time, number uint64) (row uint32) {
+func (t *TimedEntries) Recall(slot uint32, at base.Time, number uint64) (row uint32) {
 	if t.isGone(at) {
 		return NoSlot
 	}
@@ -55,7 +55,7 @@ func (t *TimedEntries) Recall(slot uint32, at event.Time, number uint64) (row ui
 	return row
 }
 
-func looseSuffix(dst []byte, at event.Time, number uint64) []byte {
+func looseSuffix(dst []byte, at base.Time, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(at)^1<<63), number)
 }
 

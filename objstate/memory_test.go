@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // memoryRun is a store with little memory, whose cuts are committed at once.
@@ -22,7 +22,7 @@ func newMemoryRun(t *testing.T, limit int64) *memoryRun {
 	s, err := NewStore(Options{
 		Ranges:    rowkey.Even(1),
 		KeyFields: keyFields,
-		Watermark: event.NoTime,
+		Watermark: base.NoTime,
 		Memory:    NewMemory(limit),
 		Committed: func() uint64 { return r.cut },
 		Refs:      func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} },
@@ -54,7 +54,7 @@ func (r *memoryRun) change(from, to int) {
 
 // commit commits all changes, and evicts. It returns the number of evicted keys.
 func (r *memoryRun) commit() int64 {
-	f := r.store.Freeze(event.NoTime, r.cut+1)
+	f := r.store.Freeze(base.NoTime, r.cut+1)
 	if err := f.Encode(func([]byte, Meta) error { return nil }); err != nil {
 		r.t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestSpillingBoundsChanges(t *testing.T) {
 	r := newMemoryRun(t, limit)
 	written := 0
 	spill := func() error {
-		return r.store.FreezeEarly(event.NoTime, 1).Encode(func(_ []byte, m Meta) error {
+		return r.store.FreezeEarly(base.NoTime, 1).Encode(func(_ []byte, m Meta) error {
 			written += m.Info.Rows
 			return nil
 		})
@@ -111,7 +111,7 @@ func TestBusyKeysCountOnce(t *testing.T) {
 	if got := r.keys.busy(); got != keys {
 		t.Errorf("%d keys are busy before the barrier, want %d", got, keys)
 	}
-	r.store.Freeze(event.NoTime, 1)
+	r.store.Freeze(base.NoTime, 1)
 	if got := r.keys.busy(); got != keys {
 		t.Errorf("%d keys are busy after the barrier, want %d", got, keys)
 	}

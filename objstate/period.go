@@ -3,22 +3,22 @@ package objstate
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Period is a period: the times from Lo up to but excluding Hi. A table without periods
 // uses the zero Period.
-type Period struct{ Lo, Hi event.Time }
+type Period struct{ Lo, Hi base.Time }
 
 // Contains reports whether t lies in the interval.
-func (i Period) Contains(t event.Time) bool { return t >= i.Lo && t < i.Hi }
+func (i Period) Contains(t base.Time) bool { return t >= i.Lo && t < i.Hi }
 
 // endOfTime is the period of rows that are due at sabot.EndOfTime.
-var endOfTime = Period{event.EndOfTime - 1, event.EndOfTime}
+var endOfTime = Period{base.EndOfTime - 1, base.EndOfTime}
 
 // farthest limits the times for which periods are aligned. All times beyond it share one period on
 // each side.
-const farthest = event.Time(1) << 60
+const farthest = base.Time(1) << 60
 
 // periodOf returns the period for t. If a live period contains t, it is that one.
 //
@@ -26,29 +26,29 @@ const farthest = event.Time(1) << 60
 // multiple of base that is at most a quarter of t's distance from the reference, and at least base.
 // It is halved until the period overlaps no live one. All live periods must come from this function
 // with the same base; then a period of width base always fits.
-func periodOf(t, reference event.Time, base int64, live []Period) Period {
+func periodOf(t, reference base.Time, origin int64, live []Period) Period {
 	for _, l := range live {
 		if l.Contains(t) {
 			return l
 		}
 	}
 	switch {
-	case t >= event.EndOfTime-1:
+	case t >= base.EndOfTime-1:
 		return endOfTime
 	case t >= farthest:
-		return Period{farthest, event.EndOfTime - 1}
+		return Period{farthest, base.EndOfTime - 1}
 	case t < -farthest:
-		return Period{event.NoTime, -farthest}
+		return Period{base.NoTime, -farthest}
 	}
 	distance := int64(max(0, t-max(reference, -farthest)))
-	width := base
+	width := origin
 	for width <= distance/8 && width < int64(farthest)/4 {
 		width *= 2
 	}
 	for {
 		lo := t - mod(t, width)
-		i := Period{max(lo, -farthest), min(lo+event.Time(width), farthest)}
-		if width <= base || !slices.ContainsFunc(live, func(l Period) bool { return l.Lo < i.Hi && l.Hi > i.Lo }) {
+		i := Period{max(lo, -farthest), min(lo+base.Time(width), farthest)}
+		if width <= origin || !slices.ContainsFunc(live, func(l Period) bool { return l.Lo < i.Hi && l.Hi > i.Lo }) {
 			return i
 		}
 		width /= 2
@@ -56,10 +56,10 @@ func periodOf(t, reference event.Time, base int64, live []Period) Period {
 }
 
 // mod returns t modulo width, which is never negative.
-func mod(t event.Time, width int64) event.Time {
-	m := t % event.Time(width)
+func mod(t base.Time, width int64) base.Time {
+	m := t % base.Time(width)
 	if m < 0 {
-		m += event.Time(width)
+		m += base.Time(width)
 	}
 	return m
 }

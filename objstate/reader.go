@@ -1,7 +1,7 @@
 package objstate
 
 import (
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -25,7 +25,7 @@ func (s *Store) Reader(spec Spec) *Reader {
 func (r *Reader) Find(wants []Want, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
 	defer recoverStorage(&err)
 	r.yield = yield
-	r.h.lookup(wants, event.NoTime)
+	r.h.lookup(wants, base.NoTime)
 	return nil
 }
 
@@ -33,7 +33,7 @@ func (r *Reader) Find(wants []Want, yield func(key, suffix []byte, rows *segment
 // during the call of yield only.
 func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) error) (err error) {
 	defer recoverStorage(&err)
-	return r.h.scan(event.NoTime, func(_ uint64, key, suffix []byte, rows *segment.Rows, i int) error {
+	return r.h.scan(base.NoTime, func(_ uint64, key, suffix []byte, rows *segment.Rows, i int) error {
 		return yield(key, suffix, rows, i)
 	})
 }
@@ -42,7 +42,7 @@ func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) 
 // most hi, so that the rows fit into memory.
 func (r *Reader) Slice(lo, hi uint64) (rows *segment.Rows, end uint64, err error) {
 	defer recoverStorage(&err)
-	end, rows = r.h.slice(lo, hi, event.NoTime)
+	end, rows = r.h.slice(lo, hi, base.NoTime)
 	return rows, end, nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -23,10 +23,10 @@ type rowFunc func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) er
 //
 // scan ignores the part's tables in memory: the caller must skip keys that it holds there. It returns
 // the error of yield, and panics with a *StorageError if segments cannot be read.
-func (h handle) scan(at event.Time, yield rowFunc) error { return h.scanFrom(0, at, at, yield) }
+func (h handle) scan(at base.Time, yield rowFunc) error { return h.scanFrom(0, at, at, yield) }
 
 // scanFrom is scan from a hash32 on, for all periods that overlap the times [first,last].
-func (h handle) scanFrom(hash uint64, first, last event.Time, yield rowFunc) (failed error) {
+func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (failed error) {
 	for _, rng := range h.s.o.Ranges {
 		if rng.Lo = max(rng.Lo, hash); rng.Lo >= rng.Hi {
 			continue
@@ -69,7 +69,7 @@ func (h handle) scanFrom(hash uint64, first, last event.Time, yield rowFunc) (fa
 
 // slice returns a copy of the rows whose hashes lie in [lo,end). It chooses end, at most hi, so that
 // they take about scanBytes.
-func (h handle) slice(lo, hi uint64, at event.Time) (end uint64, out *segment.Rows) {
+func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Rows) {
 	h.retryRead(func() error {
 		cursors, err := h.cursors(rowkey.Range{Lo: lo, Hi: hi}, at, at)
 		if err != nil {
@@ -101,7 +101,7 @@ func (h handle) slice(lo, hi uint64, at event.Time) (end uint64, out *segment.Ro
 var errEnough = errors.New("the scan has read enough")
 
 // cursors returns a cursor for each segment that may have rows of the given hashes and times.
-func (h handle) cursors(rng rowkey.Range, first, last event.Time) ([]*segment.Cursor, error) {
+func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cursor, error) {
 	levels, err := h.s.levels(h.p)
 	if err != nil {
 		return nil, err

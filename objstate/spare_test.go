@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // managedTable is a plain part that is subject to the memory limit.
@@ -28,7 +28,7 @@ func cutOf(t *testing.T, s *Store, p *plain, cut uint64, keys int) {
 		tab.Touch(slot)
 	}
 	rows := 0
-	err := s.Freeze(event.NoTime, cut).Encode(func(_ []byte, m Meta) error {
+	err := s.Freeze(base.NoTime, cut).Encode(func(_ []byte, m Meta) error {
 		rows += m.Info.Rows
 		return nil
 	})
@@ -43,7 +43,7 @@ func (managedTable) page() {}
 // is released when memory is short or a cut needs little of it.
 func TestSpareFrames(t *testing.T) {
 	memory := NewMemory(64 << 20)
-	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: event.NoTime, Memory: memory,
+	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: memory,
 		Refs: func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestSpareFrames(t *testing.T) {
 		t.Errorf("with short memory %d bytes are in use and %d are kept, want %d and 0", got, s.spare.bytes(), tables)
 	}
 	cutOf(t, s, p, 5, 10_000)
-	if f := s.Freeze(event.NoTime, 6); f.frames[0] != nil || s.spare.bytes() != 0 {
+	if f := s.Freeze(base.NoTime, 6); f.frames[0] != nil || s.spare.bytes() != 0 {
 		t.Errorf("%d bytes are kept after a cut without changes", s.spare.bytes())
 	}
 }

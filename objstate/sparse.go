@@ -3,7 +3,7 @@ package objstate
 import (
 	"encoding/binary"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -35,7 +35,7 @@ func (e *Entries) readRows() {
 		wants = append(wants, Want{hash, key, suffix})
 	}
 	e.k.wants = wants
-	e.h.lookup(wants, event.NoTime)
+	e.h.lookup(wants, base.NoTime)
 	e.t.filled()
 }
 
@@ -64,7 +64,7 @@ func (e *Entries) forget(row uint32) {
 
 // streamDue calls due for the rows of a sparse table that a watermark reaches and that are only in
 // segments. Each row is in memory only during its call.
-func (t *TimedEntries) streamDue(low event.Time, due func(slot, row uint32) error) error {
+func (t *TimedEntries) streamDue(low base.Time, due func(slot, row uint32) error) error {
 	return t.h.scanFrom(0, t.passed, low, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
 		if at := SuffixTime(suffix); at <= t.passed || at > low {
 			return nil

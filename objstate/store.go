@@ -7,9 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -46,7 +45,7 @@ func (e *StorageError) Unwrap() error { return e.Err }
 // Options configures a lane's Store.
 type Options struct {
 	Ranges    []rowkey.Range  // hash ranges of the lane's partitions, ascending
-	Watermark event.Time      // committed watermark; NoTime: none
+	Watermark base.Time       // committed watermark; NoTime: none
 	KeyFields []arrow.Field   // columns of the stage's key
 	Refs      func() Snapshot // returns the committed references; called whenever segments are read
 	Committed func() uint64   // returns the last committed cut; nil: Freeze commits all earlier ones
@@ -84,13 +83,13 @@ type Spec struct {
 	Base   int64 // width of the narrowest period in microseconds; 0: no periods
 	// Before returns the time up to which periods have expired at watermark w. It is nil if
 	// the table does not expire by event time.
-	Before func(w event.Time) (dead event.Time)
+	Before func(w base.Time) (dead base.Time)
 	// Earliest returns, at a barrier, a time before which the part has no live row, or NoTime if it
 	// does not know. Periods that end at or before it have expired. It is for tables that
 	// expire by another clock than event time; if it is nil, Before decides.
-	Earliest func() event.Time
+	Earliest func() base.Time
 	// Time returns the time of the row with this suffix, for tables with periods.
-	Time func(suffix []byte) (t event.Time)
+	Time func(suffix []byte) (t base.Time)
 	// Single states that each key has a single row without a suffix, and the table has no
 	// periods. The newest row of a key is then all there is to read.
 	Single bool
@@ -158,7 +157,7 @@ func (s *Store) ordinals(n int) []int32 {
 }
 
 // Watermark returns the committed watermark with which the store was opened.
-func (s *Store) Watermark() event.Time { return s.o.Watermark }
+func (s *Store) Watermark() base.Time { return s.o.Watermark }
 
 // Add registers a part that is not one of this package's tables, and is in use from now on.
 func (s *Store) Add(spec Spec, p Part) { s.register(spec, p).touch() }
@@ -224,9 +223,9 @@ func (h handle) touch() bool {
 }
 
 // dead returns the time up to which periods and rows had expired when the store was opened.
-func (h handle) dead() event.Time {
-	if h.p.Before == nil || h.s.o.Watermark == event.NoTime {
-		return event.NoTime
+func (h handle) dead() base.Time {
+	if h.p.Before == nil || h.s.o.Watermark == base.NoTime {
+		return base.NoTime
 	}
 	return h.p.Before(h.s.o.Watermark)
 }
@@ -286,7 +285,7 @@ func (h handle) load(periods ...Period) {
 const loadBytes = 32 << 20
 
 // load reads whole segments, oldest first in each partition.
-func (s *Store) load(p *part, refs []Ref, dead event.Time) error {
+func (s *Store) load(p *part, refs []Ref, dead base.Time) error {
 	for len(refs) > 0 {
 		var spans []Span
 		total := int64(0)
@@ -310,9 +309,9 @@ func (s *Store) load(p *part, refs []Ref, dead event.Time) error {
 	return nil
 }
 
-func (s *Store) loadRef(p *part, r Ref, b []byte, dead event.Time) error {
+func (s *Store) loadRef(p *part, r Ref, b []byte, dead base.Time) error {
 	if got := segment.Checksum(b); got != r.CRC {
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+		return base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
 	}
 	seg, err := segment.OpenBytes(b)
 	if err != nil {
@@ -337,7 +336,7 @@ func (s *Store) loadRef(p *part, r Ref, b []byte, dead event.Time) error {
 	return nil
 }
 
-func (s *Store) apply(p *part, rows *segment.Rows, dead event.Time) error {
+func (s *Store) apply(p *part, rows *segment.Rows, dead base.Time) error {
 	for i := range rows.Len() {
 		k := rows.Key(i)[4:]
 		n, err := s.decoder.Len(k)

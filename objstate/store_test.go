@@ -10,9 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // TestStoreAgainstPlainMap compares a store with a map through random changes, cuts, compactions,
@@ -101,7 +100,7 @@ func (expiredLog) Freeze() []func() LooseRows {
 
 // TestExpiredLooseRowsWriteNothing checks a cut whose only changes are loose rows that have all expired.
 func TestExpiredLooseRowsWriteNothing(t *testing.T) {
-	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: event.NoTime, Memory: NewMemory(0),
+	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: NewMemory(0),
 		Refs: func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +140,7 @@ func TestDamagedSegments(t *testing.T) {
 			defer func() {
 				err, ok := recover().(error)
 				var se *StorageError
-				if !ok || !errors.As(err, &se) || sabot.KindOf(err) != sabot.Corrupt ||
+				if !ok || !errors.As(err, &se) || base.KindOf(err) != base.Corrupt ||
 					!strings.Contains(err.Error(), ref.Object) {
 					t.Errorf("got %v, want a StorageError of kind Corrupt that names %s", err, ref.Object)
 				}
@@ -157,32 +156,32 @@ func TestDamagedSegments(t *testing.T) {
 func TestPeriods(t *testing.T) {
 	r := rand.New(rand.NewPCG(4, 4))
 	for range 200 {
-		base := int64(1 + r.IntN(100))
+		origin := int64(1 + r.IntN(100))
 		var live []Period
-		low := event.Time(r.Int64N(1e6) - 5e5)
+		low := base.Time(r.Int64N(1e6) - 5e5)
 		for range 300 {
-			at := low + event.Time(r.Int64N(1<<r.IntN(40)))
+			at := low + base.Time(r.Int64N(1<<r.IntN(40)))
 			if r.IntN(50) == 0 {
-				at = []event.Time{event.EndOfTime, event.EndOfTime - 5, low, -1 << 61}[r.IntN(4)]
+				at = []base.Time{base.EndOfTime, base.EndOfTime - 5, low, -1 << 61}[r.IntN(4)]
 			}
-			i := periodOf(min(at, event.EndOfTime-1), low, base, live)
-			if !i.Contains(min(at, event.EndOfTime-1)) {
-				t.Fatalf("base %d: %v does not contain %d", base, i, at)
+			i := periodOf(min(at, base.EndOfTime-1), low, origin, live)
+			if !i.Contains(min(at, base.EndOfTime-1)) {
+				t.Fatalf("base %d: %v does not contain %d", origin, i, at)
 			}
 			if slices.Contains(live, i) {
 				continue
 			}
 			for _, l := range live {
 				if l.Lo < i.Hi && l.Hi > i.Lo {
-					t.Fatalf("base %d: %v overlaps %v", base, i, l)
+					t.Fatalf("base %d: %v overlaps %v", origin, i, l)
 				}
 			}
 			live = append(live, i)
 			if len(live) > 120 { // four per doubling of the distance
-				t.Fatalf("base %d: %d live periods", base, len(live))
+				t.Fatalf("base %d: %d live periods", origin, len(live))
 			}
 			if r.IntN(20) == 0 {
-				low += event.Time(r.Int64N(1000))
+				low += base.Time(r.Int64N(1000))
 				live = slices.DeleteFunc(live, func(l Period) bool { return l.Hi <= low })
 			}
 		}

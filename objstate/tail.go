@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -90,7 +90,7 @@ func (t *Tail) Load() {
 	for _, slot := range t.slots {
 		keys.wants = append(keys.wants, Want{Hash: keys.Hash(slot), Key: keys.Key(slot)})
 	}
-	t.e.h.lookup(keys.wants, event.NoTime)
+	t.e.h.lookup(keys.wants, base.NoTime)
 	for _, slot := range t.slots {
 		k := t.of(slot)
 		*k = keyTail{cut: k.least > math.MinInt64, floor: k.least, safe: k.need}

@@ -3,7 +3,7 @@ package objstate
 import (
 	"encoding/binary"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -15,16 +15,16 @@ import (
 // allowed lateness. Rows that are gone are never deleted one by one.
 type TimedEntries struct {
 	*Entries
-	lateness event.Time
-	passed   event.Time // rows up to this time have been due
+	lateness base.Time
+	passed   base.Time // rows up to this time have been due
 	// reached is above the times of all stored rows that are known to events. A stored row at or
 	// after it is found when the watermark reaches its period.
-	reached event.Time
+	reached base.Time
 	events  *timers.Set
-	times   []event.Time // by row
-	behind  []uint32     // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
-	loose   LooseLog     // nil: there are none
-	suffix  []byte       // scratch of Put
+	times   []base.Time // by row
+	behind  []uint32    // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
+	loose   LooseLog    // nil: there are none
+	suffix  []byte      // scratch of Put
 	ahead   rowsAhead
 }
 
@@ -37,23 +37,23 @@ const (
 
 // TimedEntries adds a table. Spec describes its rows. Width is the width of its narrowest
 // periods: a fraction of the time for which rows stay, such as an eighth of a session's gap.
-func (k *Keys) TimedEntries(spec Spec, width, lateness event.Time) *TimedEntries {
+func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
 	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: timers.NewSet()}
 	spec.Base, spec.Time = int64(width), SuffixTime
-	spec.Before = func(low event.Time) event.Time { return GoneAt(low, lateness) + 1 }
+	spec.Before = func(low base.Time) base.Time { return GoneAt(low, lateness) + 1 }
 	t.Entries = k.Entries(spec)
 	t.Entries.timed = t
 	return t
 }
 
 // OutliveInput keeps the stored rows at the end of the input, for a later run that finds more input.
-// The caller must not advance the table to event.EndOfTime. If that run resumes at a lower watermark,
+// The caller must not advance the table to base.EndOfTime. If that run resumes at a lower watermark,
 // rows that had expired may reappear.
 func (t *TimedEntries) OutliveInput() {
 	before := t.h.p.Before
-	t.h.p.Before = func(low event.Time) event.Time {
-		if low == event.EndOfTime {
-			return event.NoTime
+	t.h.p.Before = func(low base.Time) base.Time {
+		if low == base.EndOfTime {
+			return base.NoTime
 		}
 		return before(low)
 	}
@@ -61,14 +61,14 @@ func (t *TimedEntries) OutliveInput() {
 
 // begin is called at the first use of the keys. If they are complete, all rows are in memory.
 func (t *TimedEntries) begin() {
-	if t.reached = event.EndOfTime; t.k.partial {
+	if t.reached = base.EndOfTime; t.k.partial {
 		t.reached = t.passed
 	}
 }
 
 // Put returns the row of a key at a time, which is new if there was none, and marks it as changed.
 // More distinguishes rows of equal time. Put returns NoSlot if such a row is gone.
-func (t *TimedEntries) Put(slot uint32, at event.Time, more []byte) (row uint32) {
+func (t *TimedEntries) Put(slot uint32, at base.Time, more []byte) (row uint32) {
 	if t.isGone(at) {
 		return NoSlot
 	}
@@ -82,7 +82,7 @@ func (t *TimedEntries) Put(slot uint32, at event.Time, more []byte) (row uint32)
 
 // Add returns a new row of a key at a time, or NoSlot if such a row is gone. A number distinguishes it from
 // other rows of that time.
-func (t *TimedEntries) Add(slot uint32, at event.Time) (row uint32) {
+func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
 	for {
 		t.serial++
 		// With three bytes of the number, the row's own key fits into a narrow cell of the index.
@@ -99,10 +99,10 @@ func (t *TimedEntries) Add(slot uint32, at event.Time) (row uint32) {
 }
 
 // Time returns the time of a row.
-func (t *TimedEntries) Time(row uint32) event.Time { return t.times[row] }
+func (t *TimedEntries) Time(row uint32) base.Time { return t.times[row] }
 
 // Move gives a row another time, which must not be gone, and returns its slot, which may be new.
-func (t *TimedEntries) Move(row uint32, at event.Time) uint32 {
+func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 	if t.Time(row) == at {
 		t.Touch(row)
 		return row
@@ -125,7 +125,7 @@ func (t *TimedEntries) Move(row uint32, at event.Time) uint32 {
 }
 
 // stays reports whether a row keeps its place among those of its key if it gets another time, which no other row has.
-func (t *TimedEntries) stays(row uint32, at event.Time) bool {
+func (t *TimedEntries) stays(row uint32, at base.Time) bool {
 	later, earlier := t.prev[row], t.next[row]
 	return (later == 0 || t.times[later-1] > at) && (earlier == 0 || t.times[earlier-1] < at)
 }
@@ -144,7 +144,7 @@ const maxBehind = 1 << 14
 
 // Postpone is Move for a row that is due. The row keeps its slot, and its suffix until the next cut, because many rows are
 // postponed again and again. Other rows of the key must never have had the same time.
-func (t *TimedEntries) Postpone(row uint32, at event.Time) {
+func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 	if t.k.partial || !t.stays(row, at) {
 		t.Move(row, at)
 		return
@@ -172,12 +172,12 @@ func (t *TimedEntries) catchUp() {
 	t.behind = t.behind[:0]
 }
 
-func (t *TimedEntries) isGone(at event.Time) bool { return at <= GoneAt(t.passed, t.lateness) }
+func (t *TimedEntries) isGone(at base.Time) bool { return at <= GoneAt(t.passed, t.lateness) }
 
 // fire handles the events up to a watermark, in order of time.
-func (t *TimedEntries) fire(low event.Time, due func(slot, row uint32) error) error {
+func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) error {
 	until := low // the set's times are exclusive
-	if low != event.EndOfTime {
+	if low != base.EndOfTime {
 		until++
 	}
 	for {
@@ -224,12 +224,12 @@ func (t *TimedEntries) drop(row uint32) {
 }
 
 // end returns the time at which a row of time at is gone.
-func (t *TimedEntries) end(at event.Time) event.Time {
-	return min(at, event.EndOfTime-t.lateness) + t.lateness
+func (t *TimedEntries) end(at base.Time) base.Time {
+	return min(at, base.EndOfTime-t.lateness) + t.lateness
 }
 
 // note schedules the reading of a key that has a row at a time, unless the key is in memory.
-func (t *TimedEntries) note(hash uint64, key []byte, at event.Time) {
+func (t *TimedEntries) note(hash uint64, key []byte, at base.Time) {
 	slot, fresh := t.k.addHollow(hash, key)
 	if (fresh || t.k.isHollow(slot)) && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
 		t.k.hold(slot)
@@ -237,7 +237,7 @@ func (t *TimedEntries) note(hash uint64, key []byte, at event.Time) {
 }
 
 // readDue reads the rows of a key that are due, and those of other keys that are due soon.
-func (t *TimedEntries) readDue(x timers.Timer, low event.Time) {
+func (t *TimedEntries) readDue(x timers.Timer, low base.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
 		t.events.Within(x.At, soonAfter(x.At, low), func(y timers.Timer, _ bool) {
 			if y.ID == keyDue {
@@ -271,7 +271,7 @@ func (t *TimedEntries) unlinked(row uint32) {
 }
 
 // evicted is called when a row has been evicted.
-func (t *TimedEntries) evicted(slot uint32, at event.Time) {
+func (t *TimedEntries) evicted(slot uint32, at base.Time) {
 	if at > t.passed && at < t.reached && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
 		t.k.hold(slot)
 	}

@@ -2,7 +2,7 @@ package objstate
 
 import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -11,11 +11,11 @@ import (
 // timers are read and evicted together with their keys. The frontier moves with the clock, by a row
 // budget at a time, and through timers of equal time in order of hash.
 type frontier struct {
-	at   event.Time
+	at   base.Time
 	hash uint64 // timers of time at are before the frontier if their hash32 is lower
 }
 
-func (f *frontier) covers(at event.Time, hash uint64) bool {
+func (f *frontier) covers(at base.Time, hash uint64) bool {
 	at = timerTime(at)
 	return at < f.at || at == f.at && uint64(rowkey.Hash32(hash)) < f.hash
 }
@@ -26,7 +26,7 @@ func (t *Timers) page() bool {
 	if t.front != nil || t.firing {
 		return false
 	}
-	t.set.Within(event.NoTime, event.EndOfTime, func(x timers.Timer, _ bool) { t.k.release(x.Slot) })
+	t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { t.k.release(x.Slot) })
 	t.set, t.stored, t.front = timers.NewSet(), nil, &frontier{at: t.passed}
 	return true
 }
@@ -47,7 +47,7 @@ func (t *Timers) purge() {
 		return
 	}
 	var evicted []timers.Timer
-	t.set.Within(t.front.at, event.EndOfTime, func(x timers.Timer, _ bool) {
+	t.set.Within(t.front.at, base.EndOfTime, func(x timers.Timer, _ bool) {
 		if t.k.isHollow(x.Slot) && !t.front.covers(x.At, t.k.Hash(x.Slot)) {
 			evicted = append(evicted, x)
 		}
@@ -59,7 +59,7 @@ func (t *Timers) purge() {
 }
 
 // unread returns the earliest time at which a timer may be stored that is not in memory.
-func (t *Timers) unread() (at event.Time, ok bool) {
+func (t *Timers) unread() (at base.Time, ok bool) {
 	if t.front != nil {
 		if v := t.k.s.o.Refs().Version; v != t.version { // the lane asks after every event
 			t.version, t.periods = v, t.h.periods()
@@ -72,11 +72,11 @@ func (t *Timers) unread() (at event.Time, ok bool) {
 	} else if len(t.stored) > 0 {
 		return t.stored[0].Lo, true
 	}
-	return event.EndOfTime, false
+	return base.EndOfTime, false
 }
 
 // advance moves the frontier until the earliest timer that is due is in memory.
-func (t *Timers) advance(now event.Time) {
+func (t *Timers) advance(now base.Time) {
 	for f := t.front; f.at < now; {
 		if at, ok := t.set.Next(); ok && f.covers(at, 0) {
 			return
@@ -97,7 +97,7 @@ func (t *Timers) advance(now event.Time) {
 
 // readUntil reads the timers from the frontier to a time, and returns the new frontier. If that is
 // the time of the frontier itself, it reads the next portion of the timers of this time.
-func (t *Timers) readUntil(until event.Time) (next frontier) {
+func (t *Timers) readUntil(until base.Time) (next frontier) {
 	from, left, last := *t.front, t.k.s.RowBudget(), uint64(0)
 	next = frontier{at: max(until, from.at+1)}
 	visit := func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {

@@ -3,7 +3,7 @@ package objstate
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -19,10 +19,10 @@ type Timers struct {
 	ahead   map[timers.Timer]bool // while a cluster is read: timers set in it before, and whether a cut has them
 	removed []removedTimer        // timers whose stored rows the next cut deletes
 
-	front   *frontier  // nil: timers stay in memory once they are read
-	passed  event.Time // earlier timers of event time have fired
-	firing  bool       // the last call of pop has returned a timer
-	version any        // of the references from which periods is
+	front   *frontier // nil: timers stay in memory once they are read
+	passed  base.Time // earlier timers of event time have fired
+	firing  bool      // the last call of pop has returned a timer
+	version any       // of the references from which periods is
 	periods []Period
 }
 
@@ -46,12 +46,12 @@ func (k *Keys) Timers(name string, wall bool) *Timers {
 	spec := Spec{
 		Name: name,
 		Base: timerBase,
-		Time: func(suffix []byte) event.Time { return timerTime(SuffixTime(suffix)) },
+		Time: func(suffix []byte) base.Time { return timerTime(SuffixTime(suffix)) },
 	}
 	if wall {
 		spec.Earliest = t.earliest
 	} else {
-		spec.Before = func(low event.Time) event.Time { return low }
+		spec.Before = func(low base.Time) base.Time { return low }
 	}
 	t.h = k.s.register(spec, (*timerRows)(t))
 	t.passed = t.h.dead()
@@ -60,8 +60,8 @@ func (k *Keys) Timers(name string, wall bool) *Timers {
 }
 
 // timerTime returns the time that determines a timer's period. It keeps timers at
-// event.EndOfTime within the last period, whose end is exclusive.
-func timerTime(at event.Time) event.Time { return min(at, event.EndOfTime-1) }
+// base.EndOfTime within the last period, whose end is exclusive.
+func timerTime(at base.Time) base.Time { return min(at, base.EndOfTime-1) }
 
 // begin finds the stored clusters. It reads no rows.
 func (t *Timers) begin() {
@@ -111,7 +111,7 @@ func (t *Timers) Undo(x timers.Timer) {
 }
 
 // Next returns the earliest time at which a timer may be due; ok is false if none is set.
-func (t *Timers) Next() (at event.Time, ok bool) {
+func (t *Timers) Next() (at base.Time, ok bool) {
 	t.begin()
 	at, ok = t.set.Next()
 	if first, some := t.unread(); some && (!ok || first < at) {
@@ -124,8 +124,8 @@ func (t *Timers) Next() (at event.Time, ok bool) {
 func (t *Timers) Unread() bool { return len(t.stored) > 0 }
 
 // Pop removes and returns the earliest timer that is due: set for a time before now or, if now is
-// event.EndOfTime, for any time. The state of its key is in memory then.
-func (t *Timers) Pop(now event.Time) (x timers.Timer, ok bool) {
+// base.EndOfTime, for any time. The state of its key is in memory then.
+func (t *Timers) Pop(now base.Time) (x timers.Timer, ok bool) {
 	if !t.k.begun {
 		t.k.begin()
 	}
@@ -138,7 +138,7 @@ func (t *Timers) Pop(now event.Time) (x timers.Timer, ok bool) {
 	return x, ok
 }
 
-func (t *Timers) pop(now event.Time) (x timers.Timer, ok bool) {
+func (t *Timers) pop(now base.Time) (x timers.Timer, ok bool) {
 	for len(t.stored) > 0 && t.stored[0].Lo <= now {
 		t.open(0)
 	}
@@ -163,12 +163,12 @@ func (t *Timers) pop(now event.Time) (x timers.Timer, ok bool) {
 const readAhead = 1_000_000
 
 // soonAfter returns the time up to which keys are read ahead. It does not overflow at the end of time.
-func soonAfter(at, now event.Time) event.Time {
-	return min(now, min(at, event.EndOfTime-readAhead)+readAhead)
+func soonAfter(at, now base.Time) base.Time {
+	return min(now, min(at, base.EndOfTime-readAhead)+readAhead)
 }
 
 // readDue reads the state of a due timer's key, and that of other keys whose timers are due soon.
-func (t *Timers) readDue(x timers.Timer, now event.Time) {
+func (t *Timers) readDue(x timers.Timer, now base.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
 		if t.front != nil { // in firing order, or keys would be evicted again before their turn
 			t.set.Coming(maxAhead, func(y timers.Timer) {
@@ -185,7 +185,7 @@ func (t *Timers) readDue(x timers.Timer, now event.Time) {
 // Clear drops all timers, and returns their number.
 func (t *Timers) Clear() (n int) {
 	for {
-		if _, ok := t.pop(event.EndOfTime); !ok {
+		if _, ok := t.pop(base.EndOfTime); !ok {
 			return n
 		}
 		n++
@@ -212,10 +212,10 @@ func (t *Timers) open(i int) {
 }
 
 // earliest returns a time before which no timer is set.
-func (t *Timers) earliest() event.Time {
+func (t *Timers) earliest() base.Time {
 	at, ok := t.Next()
 	if !ok {
-		return event.EndOfTime
+		return base.EndOfTime
 	}
 	return timerTime(at)
 }

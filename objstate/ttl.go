@@ -5,7 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -13,13 +13,13 @@ import (
 type TTL struct {
 	Value  string // name of the column that expires
 	Used   string // name of the column with the time of its last use, in microseconds
-	Length event.Time
+	Length base.Time
 	Wall   bool // measured in processing time, not event time
 }
 
 // Passed holds the time that has passed by each clock: all later reads of the state happen at or
 // after it. If a time is unknown (NoTime) or the end of time, nothing expires by that clock.
-type Passed struct{ Event, Wall event.Time }
+type Passed struct{ Event, Wall base.Time }
 
 // expiry decides which rows hold nothing but expired values.
 type expiry struct {
@@ -47,7 +47,7 @@ func newExpiry(schema segment.Schema, ttls []TTL, p Passed) *expiry {
 			if t.Wall {
 				now = p.Wall
 			}
-			if t.Value != f.Name || at(t.Used) < 0 || now == event.NoTime || now == event.EndOfTime {
+			if t.Value != f.Name || at(t.Used) < 0 || now == base.NoTime || now == base.EndOfTime {
 				continue
 			}
 			n := len(e.used) - 1

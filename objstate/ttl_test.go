@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -71,8 +71,8 @@ func TestCompactDropsWhatHasExpired(t *testing.T) {
 	}{
 		{"both clocks", true, ttls, Passed{100, 1000}, []uint32{1, 3, 5, 6}},
 		{"not at the bottom", false, ttls, Passed{100, 1000}, []uint32{0, 1, 2, 3, 4, 5, 6}},
-		{"unknown event time", true, ttls, Passed{event.NoTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
-		{"end of time", true, ttls, Passed{event.EndOfTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
+		{"unknown event time", true, ttls, Passed{base.NoTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
+		{"end of time", true, ttls, Passed{base.EndOfTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
 		{"one column", true, ttls[:1], Passed{100, 1000}, []uint32{1, 2, 3, 4, 5, 6}},
 		{"missing columns", true, []TTL{{"a", "x", 10, false}, {"y", "a.used", 10, false}}, Passed{1000, 1000},
 			[]uint32{0, 1, 2, 3, 4, 5, 6}},

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -16,13 +16,13 @@ type Windows struct {
 	s        *Store
 	h        handle
 	schema   segment.Schema
-	slide    event.Time
-	lateness event.Time
-	low      event.Time // watermark
+	slide    base.Time
+	lateness base.Time
+	low      base.Time // watermark
 	begun    bool
 
-	open    map[event.Time]*Table
-	ends    []event.Time     // of open windows, ascending
+	open    map[base.Time]*Table
+	ends    []base.Time      // of open windows, ascending
 	spare   []*Table         // empty tables for new windows
 	stored  []*storedWindows // windows that were in segments at the start, ascending
 	wants   []Want           // scratch of fill
@@ -36,48 +36,48 @@ type Windows struct {
 type storedWindows struct {
 	cluster
 	opened  bool
-	partial bool         // read key by key
-	ends    []event.Time // if partial: ends of its windows that are not due yet, ascending
+	partial bool        // read key by key
+	ends    []base.Time // if partial: ends of its windows that are not due yet, ascending
 }
 
 // Windows adds the state of windows that end at multiples of slide. Spec describes the rows of a
 // key in a window.
-func (s *Store) Windows(spec Spec, slide, lateness event.Time) *Windows {
+func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 	w := &Windows{
 		s:        s,
 		schema:   spec.Schema,
 		slide:    slide,
 		lateness: lateness,
 		low:      s.Watermark(),
-		open:     map[event.Time]*Table{},
+		open:     map[base.Time]*Table{},
 		scratch:  newTable(spec.Schema),
 	}
 	spec.Base, spec.Time = int64(slide), SuffixTime
-	spec.Before = func(low event.Time) event.Time { return w.closed(low) + 1 }
+	spec.Before = func(low base.Time) base.Time { return w.closed(low) + 1 }
 	w.h = s.register(spec, (*windowRows)(w))
 	return w
 }
 
 // TimeSuffix returns a time as the beginning of a row's suffix, in order-preserving form.
-func TimeSuffix(t event.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t)^1<<63) }
+func TimeSuffix(t base.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t)^1<<63) }
 
 // SuffixTime returns the time at the beginning of a row's suffix.
-func SuffixTime(suffix []byte) event.Time {
-	return event.Time(binary.BigEndian.Uint64(suffix) ^ 1<<63)
+func SuffixTime(suffix []byte) base.Time {
+	return base.Time(binary.BigEndian.Uint64(suffix) ^ 1<<63)
 }
 
 // closed returns the greatest end of a window that is gone at a watermark.
-func (w *Windows) closed(low event.Time) event.Time { return GoneAt(low, w.lateness) }
+func (w *Windows) closed(low base.Time) base.Time { return GoneAt(low, w.lateness) }
 
 // GoneAt returns the greatest time whose rows are gone at a watermark.
-func GoneAt(low, lateness event.Time) event.Time {
+func GoneAt(low, lateness base.Time) base.Time {
 	switch low {
-	case event.NoTime:
-		return event.NoTime
-	case event.EndOfTime:
+	case base.NoTime:
+		return base.NoTime
+	case base.EndOfTime:
 		return low - 1
 	}
-	return max(low, event.NoTime+lateness) - lateness
+	return max(low, base.NoTime+lateness) - lateness
 }
 
 // begin finds the periods that hold stored windows. It reads no rows.
@@ -91,18 +91,18 @@ func (w *Windows) begin() {
 }
 
 // StoredUntil returns a time after which no window had rows in segments at the start, or NoTime if none had.
-func (w *Windows) StoredUntil() event.Time {
+func (w *Windows) StoredUntil() base.Time {
 	if !w.begun {
 		w.begin()
 	}
 	if len(w.stored) == 0 {
-		return event.NoTime
+		return base.NoTime
 	}
 	return w.stored[len(w.stored)-1].Hi
 }
 
 // Has reports whether there is a table of the window that ends at end, or may be rows of it in segments.
-func (w *Windows) Has(end event.Time) bool {
+func (w *Windows) Has(end base.Time) bool {
 	if !w.begun {
 		w.begin()
 	}
@@ -111,11 +111,11 @@ func (w *Windows) Has(end event.Time) bool {
 
 // At returns the table of the window that ends at end, or nil if the window is gone. The table is
 // valid until the next call of Advance.
-func (w *Windows) At(end event.Time) *Table {
+func (w *Windows) At(end base.Time) *Table {
 	if !w.begun {
 		w.begin()
 	}
-	if end <= w.closed(w.low) && w.low != event.NoTime {
+	if end <= w.closed(w.low) && w.low != base.NoTime {
 		return nil
 	}
 	if t := w.open[end]; t != nil {
@@ -132,7 +132,7 @@ func (w *Windows) At(end event.Time) *Table {
 }
 
 // make returns the table of a window, and creates it if there is none.
-func (w *Windows) make(end event.Time, partial bool) *Table {
+func (w *Windows) make(end base.Time, partial bool) *Table {
 	if t := w.open[end]; t != nil {
 		return t
 	}
@@ -153,7 +153,7 @@ func (w *Windows) make(end event.Time, partial bool) *Table {
 }
 
 // fill reads the rows of the keys that are missing in a window's table.
-func (w *Windows) fill(t *Table, end event.Time) {
+func (w *Windows) fill(t *Table, end base.Time) {
 	w.wants = t.wanted(w.wants, TimeSuffix(end))
 	w.h.lookup(w.wants, end)
 	t.filled()
@@ -182,7 +182,7 @@ func (w *Windows) openStored(c *storedWindows) {
 const fewWindows = 64
 
 // endsOf returns the ends of a cluster's windows that are not gone, in ascending order.
-func (w *Windows) endsOf(c *storedWindows) (ends []event.Time) {
+func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 	closed := w.closed(w.low)
 	if (c.Hi-c.Lo)/w.slide <= fewWindows {
 		for end := c.Lo - c.Lo%w.slide; end < c.Hi; end += w.slide {
@@ -192,7 +192,7 @@ func (w *Windows) endsOf(c *storedWindows) (ends []event.Time) {
 		}
 		return ends
 	}
-	found := map[event.Time]bool{}
+	found := map[base.Time]bool{}
 	for _, b := range c.Periods {
 		_ = w.h.scan(b.Lo, func(_ uint64, _, suffix []byte, _ *segment.Rows, _ int) error {
 			if end := SuffixTime(suffix); end > closed {
@@ -207,7 +207,7 @@ func (w *Windows) endsOf(c *storedWindows) (ends []event.Time) {
 // Advance raises the watermark. It calls due for the rows of each window whose end the watermark has
 // reached, in the order of the windows, and then drops the windows that are gone. The rows of a window
 // may come in several calls. Their slots are valid during the call only, and due may overwrite the slice.
-func (w *Windows) Advance(low event.Time, due func(end event.Time, t *Table, slots []uint32) error) error {
+func (w *Windows) Advance(low base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
 	if !w.begun {
 		w.begin()
 	}
@@ -222,7 +222,7 @@ func (w *Windows) Advance(low event.Time, due func(end event.Time, t *Table, slo
 	n := 0
 	for ; n < len(w.ends) && w.ends[n] <= low; n++ {
 		end := w.ends[n]
-		if was == event.NoTime || end > was { // otherwise it was due at an earlier watermark
+		if was == base.NoTime || end > was { // otherwise it was due at an earlier watermark
 			if err := w.rows(end, due); err != nil {
 				return err
 			}
@@ -238,7 +238,7 @@ func (w *Windows) Advance(low event.Time, due func(end event.Time, t *Table, slo
 }
 
 // openDue opens the stored windows that a watermark reaches.
-func (w *Windows) openDue(low event.Time) {
+func (w *Windows) openDue(low base.Time) {
 	for _, c := range w.stored {
 		if c.Lo > low {
 			break
@@ -254,7 +254,7 @@ func (w *Windows) openDue(low event.Time) {
 }
 
 // close drops a window's table. Its rows in segments expire with their period.
-func (w *Windows) close(end event.Time) {
+func (w *Windows) close(end base.Time) {
 	t := w.open[end]
 	t.reset()
 	if len(w.spare) < 64 && !w.s.bounded() {
@@ -265,7 +265,7 @@ func (w *Windows) close(end event.Time) {
 
 // rows calls yield for the rows of a window: first for rows that are only in segments, one by one, then for
 // those in memory.
-func (w *Windows) rows(end event.Time, yield func(end event.Time, t *Table, slots []uint32) error) error {
+func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots []uint32) error) error {
 	t := w.open[end]
 	t.keepAll() // yield may change rows
 	if t.partial {

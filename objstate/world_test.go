@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -53,7 +53,7 @@ func (p *plain) slot(h handle, at int64, key []byte) (*Table, uint32) {
 	t := p.table(at)
 	slot, _ := t.upsert(rowkey.HashOf(key), key)
 	if len(t.missing) > 0 {
-		h.lookup(t.wanted(nil, p.suffix(at)), event.Time(at))
+		h.lookup(t.wanted(nil, p.suffix(at)), base.Time(at))
 		t.filled()
 	}
 	return t, slot
@@ -65,8 +65,8 @@ func (p *plain) Freeze(f *Frame) {
 	}
 }
 
-func suffixTime(suffix []byte) event.Time {
-	return event.Time(binary.BigEndian.Uint64(suffix) ^ 1<<63)
+func suffixTime(suffix []byte) base.Time {
+	return base.Time(binary.BigEndian.Uint64(suffix) ^ 1<<63)
 }
 
 func (p *plain) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
@@ -86,7 +86,7 @@ type world struct {
 	refs    map[rowkey.Range]map[string][]Ref // by partition and table
 	model   map[string]string                 // committed state: time/key -> value
 	now     map[string]string                 // state with uncommitted changes
-	low     event.Time
+	low     base.Time
 
 	partial   bool   // lanes look up missing keys, and evict
 	version   int    // of refs
@@ -175,7 +175,7 @@ func (w *world) lanes(n int) []*lane {
 			Schema: schema,
 			Base:   10,
 			Time:   suffixTime,
-			Before: func(low event.Time) event.Time { return low },
+			Before: func(low base.Time) base.Time { return low },
 		}, l.timed)
 		out = append(out, l)
 	}
@@ -249,11 +249,11 @@ func (w *world) cut(lanes []*lane) {
 
 // freeze freezes all lanes at a new watermark.
 func (w *world) freeze(lanes []*lane) {
-	w.low += event.Time(w.r.IntN(30))
+	w.low += base.Time(w.r.IntN(30))
 	w.cuts++
 	for _, l := range lanes {
 		for at := range l.timed.tables {
-			if event.Time(at) < w.low {
+			if base.Time(at) < w.low {
 				delete(l.timed.tables, at) // the window has fired, which writes nothing
 			}
 		}
@@ -299,7 +299,7 @@ func (w *world) commit(lanes []*lane) {
 // expire removes the windows that the watermark has passed from the model.
 func (w *world) expire() {
 	for id := range w.now {
-		if at := timeOf(id); at != 0 && event.Time(at) < w.low {
+		if at := timeOf(id); at != 0 && base.Time(at) < w.low {
 			delete(w.now, id)
 		}
 	}
@@ -428,7 +428,7 @@ func (w *world) scanned(lanes []*lane) map[string]string {
 					at := int64(0)
 					if p.timed {
 						at = int64(suffixTime(suffix))
-						if event.Time(at) < w.low {
+						if base.Time(at) < w.low {
 							return nil
 						}
 					}

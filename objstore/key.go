@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // maxKey is the length of the longest key that every store accepts.
@@ -15,7 +15,7 @@ const maxKey = 900
 // control characters and no backslashes, and no element begins with a dot.
 func CheckKey(key string) error {
 	bad := func(why string) error {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("object key %q: %s", key, why))
+		return base.WithKind(base.Invalid, fmt.Errorf("object key %q: %s", key, why))
 	}
 	if key == "" || len(key) > maxKey {
 		return bad(fmt.Sprintf("its length must be 1 to %d bytes", maxKey))

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Version identifies one content of one object, as reported by the store: an ETag, a generation or
@@ -29,10 +29,10 @@ var (
 // MayPass reports whether the operation that returned err may succeed if it is retried. It does not
 // consider the caller's context.
 func MayPass(err error) bool {
-	switch sabot.KindOf(err) {
-	case sabot.Retry:
+	switch base.KindOf(err) {
+	case base.Retry:
 		return true
-	case sabot.Internal:
+	case base.Internal:
 		return errors.Is(err, ErrAmbiguous) || errors.Is(err, ErrConflict) || errors.Is(err, context.DeadlineExceeded)
 	}
 	return false

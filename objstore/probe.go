@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // probers is the number of goroutines that race in a probe.
@@ -69,7 +69,7 @@ type prober struct {
 }
 
 func (p prober) refuse(operation, what string) error {
-	return sabot.WithKind(sabot.Invalid,
+	return base.WithKind(base.Invalid,
 		fmt.Errorf("this store does not guarantee safe commits, choose another one: %s: %s", operation, what))
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -104,8 +104,8 @@ func TestProbeRefusesStores(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Fatalf("the probe says %v, want %q", err, c.says)
 			}
-			if sabot.KindOf(err) != sabot.Invalid {
-				t.Errorf("its kind is %s, want invalid", sabot.KindOf(err))
+			if base.KindOf(err) != base.Invalid {
+				t.Errorf("its kind is %s, want invalid", base.KindOf(err))
 			}
 		})
 	}

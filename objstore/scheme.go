@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Scheme opens the buckets whose URLs begin with its name. Every driver offers one, and a program
@@ -31,7 +31,7 @@ func (s Scheme) OpenURL(ctx context.Context, raw string) (Bucket, error) {
 	path, query, _ := strings.Cut(raw, "?")
 	bad := func(err error) (Bucket, error) {
 		// The query is left out of the message, because it may hold secrets.
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket %q: %w", path, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %q: %w", path, err))
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Settings describes the rules by which a store deletes or retains objects on its own.
@@ -61,7 +61,7 @@ func (s Settings) Check(job, expendable string) (warnings []string, err error) {
 			if r.Prefix != "" {
 				which = fmt.Sprintf("objects below %q", r.Prefix)
 			}
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+			return nil, base.WithKind(base.Invalid, fmt.Errorf(
 				"lifecycle rule %q of %s deletes %s after %s, including the state of this job, which is below %q: "+
 					"limit the rule to other objects, or choose another --bucket or prefix",
 				r.Name, s.Bucket, which, r.After, job))

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -34,7 +34,7 @@ func TestSettings(t *testing.T) {
 	} {
 		s := objstore.Settings{Bucket: "bucket b", Prefix: "team/", Rules: c.rules, Versions: c.versions}
 		warnings, err := s.Check("flights/", "flights/dead/")
-		if (sabot.KindOf(err) == sabot.Invalid && strings.Contains(err.Error(), "--bucket")) != c.refused ||
+		if (base.KindOf(err) == base.Invalid && strings.Contains(err.Error(), "--bucket")) != c.refused ||
 			(len(warnings) > 0) != c.warned {
 			t.Errorf("%s: warnings %q, error %v", name, warnings, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -15,7 +16,7 @@ import (
 // shows the accumulator, whose type begins the shape.
 func (a *shownAggregate) custom(spec plan.Agg) (err error) {
 	name, _, _ := strings.Cut(spec.Shape, " ")
-	if a.typ, err = TypeNamed(name); err == nil && a.typ.ID() == arrow.BINARY {
+	if a.typ, err = types.FromArrowName(name); err == nil && a.typ.ID() == arrow.BINARY {
 		a.shape = spec.Shape
 	}
 	return err

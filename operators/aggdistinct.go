@@ -7,9 +7,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -156,7 +156,7 @@ func (d *distinctValues) update(g *aggregates, cols []objstate.Column, rows []in
 		for _, k := range all {
 			g.all[k].update(g.of(k, cols), d.rows[i], d.slots[i])
 			if c := g.checked[k]; c != nil && !c.inRange() {
-				return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+				return base.WithKind(base.Invalid, fmt.Errorf(
 					"the sum of the distinct values of column %q overflows: convert it to a decimal or a float", d.column))
 			}
 		}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -160,7 +160,7 @@ func (g *aggregates) updateEach(b *batch.Batch, cols []objstate.Column, rows []i
 		}
 		reason := fmt.Sprintf("the sum of column %q overflows", g.overflowing(cols, row, slots[k]))
 		if g.changelog || b.Signs != nil { // the row, or the one that it retracts, must count later
-			return nil, nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s: convert it to a decimal or a float, or correct the "+
+			return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("%s: convert it to a decimal or a float, or correct the "+
 				"rows of a captured table and start the job with --resnapshot SOURCE", reason))
 		}
 		if err := out.Dead(b, int(row), reason); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -121,7 +121,7 @@ func (c *collect) results(of []accumulator, out *batch.Builder, col int) {
 	values := c.last(c.all)
 	defer values.Release()
 	clear(c.all) // so that they can be freed
-	i, next := 0, jsonl.ValuesOf(values)
+	i, next := 0, text.JSONFormatter(values)
 	for _, l := range of {
 		n := len(l.(*valueList).values)
 		if n == 0 {

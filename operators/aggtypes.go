@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -45,7 +45,7 @@ func aggregateType(a plan.Agg, in RowType) (arrow.DataType, error) {
 	if a.Filter != nil {
 		t, _, err := in.typeOf(*a.Filter)
 		if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
-			err = fmt.Errorf("it has type %s, but must be bool", typename.Of(t))
+			err = fmt.Errorf("it has type %s, but must be bool", types.Name(t))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the condition of aggregate %q: %w", a.Name, err)
@@ -65,7 +65,7 @@ func aggregateType(a plan.Agg, in RowType) (arrow.DataType, error) {
 		if by, err := in.column(a.By); err != nil {
 			return nil, err
 		} else if resultType(plan.MinAgg, by.Type) == nil {
-			return nil, fmt.Errorf("%s cannot order rows by column %q of type %s", a.Func, a.By, typename.Of(by.Type))
+			return nil, fmt.Errorf("%s cannot order rows by column %q of type %s", a.Func, a.By, types.Name(by.Type))
 		}
 	}
 	if in.Changelog && (a.Func == plan.QuantileAgg || a.Func == plan.ApproxDistinctAgg) {
@@ -78,7 +78,7 @@ func aggregateType(a plan.Agg, in RowType) (arrow.DataType, error) {
 	if t := resultType(a.Func, f.Type); t != nil {
 		return t, nil
 	}
-	return nil, fmt.Errorf("%s does not support column %q of type %s", a.Func, a.Column, typename.Of(f.Type))
+	return nil, fmt.Errorf("%s does not support column %q of type %s", a.Func, a.Column, types.Name(f.Type))
 }
 
 // customType returns the type of a user-defined aggregate.

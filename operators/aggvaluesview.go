@@ -7,8 +7,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -67,7 +68,7 @@ func rankedBy(of *pb.Aggregate) ([]arrow.Field, error) {
 // aggregatedFields returns columns, given their names and types in turn.
 func aggregatedFields(columns ...string) (out []arrow.Field, err error) {
 	for i := 0; i < len(columns); i += 2 {
-		t, err := TypeNamed(columns[i+1])
+		t, err := types.FromArrowName(columns[i+1])
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +78,7 @@ func aggregatedFields(columns ...string) (out []arrow.Field, err error) {
 }
 
 // Dead implements RowView.
-func (k seenValues) Dead(Instant) event.Time { return event.NoTime }
+func (k seenValues) Dead(Instant) base.Time { return base.NoTime }
 
 // Suffix implements RowView.
 func (k seenValues) Suffix(any) []byte { return nil }

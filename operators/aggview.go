@@ -7,11 +7,11 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -30,13 +30,13 @@ func (t *stored) viewGroups(aggs []plan.Agg) (*View, error) {
 		return nil, err
 	}
 	if k.rows < 0 {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("the column %q of table %q is missing", rowsColumn, t.Name))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("the column %q of table %q is missing", rowsColumn, t.Name))
 	}
 	return &View{Values: k.aggs.fields(), Rows: k}, nil
 }
 
 // Dead implements RowView.
-func (k groupRows) Dead(Instant) event.Time { return event.NoTime }
+func (k groupRows) Dead(Instant) base.Time { return base.NoTime }
 
 // Suffix implements RowView.
 func (k groupRows) Suffix(any) []byte { return nil }
@@ -105,7 +105,7 @@ func (t *stored) aggregate(i int, spec plan.Agg) (a shownAggregate, err error) {
 	at := func(name string) int {
 		c := t.columnOf(fmt.Sprintf("%d.%s", i, name))
 		if c < 0 && err == nil {
-			err = sabot.WithKind(sabot.Corrupt,
+			err = base.WithKind(base.Corrupt,
 				fmt.Errorf("column \"%d.%s\" of aggregate %q is missing", i, name, spec.Name))
 		}
 		return c
@@ -120,7 +120,7 @@ func (t *stored) aggregate(i int, spec plan.Agg) (a shownAggregate, err error) {
 		if spec.Func == plan.SumAgg || spec.Func == plan.AvgAgg {
 			a.second = at("n")
 		}
-		in, bad := TypeNamed(t.Columns[c].Aggregate.GetType())
+		in, bad := types.FromArrowName(t.Columns[c].Aggregate.GetType())
 		of, ok := in.(*arrow.Decimal128Type)
 		if err = errors.Join(err, bad); err != nil || !ok {
 			return a, err
@@ -159,7 +159,7 @@ func (t *stored) aggregate(i int, spec plan.Agg) (a shownAggregate, err error) {
 			break
 		}
 		if a.first = at("value"); err == nil {
-			a.typ, err = TypeNamed(t.Columns[a.first].Aggregate.GetType())
+			a.typ, err = types.FromArrowName(t.Columns[a.first].Aggregate.GetType())
 		}
 	}
 	return a, err
@@ -272,7 +272,7 @@ func (t *stored) object(i int, spec plan.Agg) (*objectAgg, arrow.DataType, error
 		if c < 0 || spec.Func == plan.CustomAgg {
 			continue
 		}
-		typ, err := TypeNamed(t.Columns[c].Aggregate.GetType())
+		typ, err := types.FromArrowName(t.Columns[c].Aggregate.GetType())
 		if err != nil {
 			return nil, nil, err
 		}

@@ -4,7 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -16,15 +16,15 @@ import (
 type asOf struct {
 	*joinPlan
 	keys   *objstate.Keys
-	low    event.Time // watermark
+	low    base.Time // watermark
 	inputs [2]datedRows
 	latest datedRows
-	order  *rowOrder  // of rows of equal time
-	age    event.Time // -1: no limit
-	key    []int      // columns of the key in the second input
+	order  *rowOrder // of rows of equal time
+	age    base.Time // -1: no limit
+	key    []int     // columns of the key in the second input
 	// reached is the time up to which results are final or matches may have expired. closed is its
-	// value when earlier input ended, or event.NoTime.
-	reached, closed event.Time
+	// value when earlier input ended, or base.NoTime.
+	reached, closed base.Time
 
 	due     dueRows
 	columns pairColumns
@@ -64,7 +64,7 @@ func newAsOf(n *Node, lane Lane) (Operator, error) {
 	}
 	a := &asOf{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), age: p.age(),
 		key: columnsAt(n.In[1].Columns, n.In[1].Key)}
-	a.reached, a.closed = event.NoTime+1, lane.closed() // an end counts even if the first input was empty
+	a.reached, a.closed = base.NoTime+1, lane.closed() // an end counts even if the first input was empty
 	t := p.asOfTables(n)
 	for i, table := range []joinTable{t.left, t.right} {
 		if a.inputs[i], err = a.open(table, true, 0); err != nil {
@@ -88,7 +88,7 @@ func newAsOf(n *Node, lane Lane) (Operator, error) {
 }
 
 // open returns a table. The rows of a timed one stay for about the given time.
-func (a *asOf) open(t joinTable, timed bool, stay event.Time) (datedRows, error) {
+func (a *asOf) open(t joinTable, timed bool, stay base.Time) (datedRows, error) {
 	out := datedRows{storedRows: t.rows}
 	stored, err := storedOf(t.Table)
 	if err != nil {
@@ -99,7 +99,7 @@ func (a *asOf) open(t joinTable, timed bool, stay event.Time) (datedRows, error)
 		out.entries = a.keys.Entries(spec)
 		return out, nil
 	}
-	out.timed = a.keys.TimedEntries(spec, max(stay/8, event.Time(1_000_000)), 0)
+	out.timed = a.keys.TimedEntries(spec, max(stay/8, base.Time(1_000_000)), 0)
 	out.entries = out.timed.Entries
 	return out, nil
 }
@@ -126,8 +126,8 @@ func (a *asOf) Batch(in int, b *batch.Batch, out Collector) error {
 		if isNull != nil && isNull(row) {
 			continue // nothing is equal to null
 		}
-		at := event.Time(b.Times[row]) + 1 // when the watermark has passed the row
-		if at <= objstate.GoneAt(a.low, 0) || a.closed != event.NoTime && a.behindEnd(in, slot, at-1) {
+		at := base.Time(b.Times[row]) + 1 // when the watermark has passed the row
+		if at <= objstate.GoneAt(a.low, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
 			late = append(late, row)
 			continue
 		}
@@ -151,8 +151,8 @@ func (a *asOf) Batch(in int, b *batch.Batch, out Collector) error {
 
 // behindEnd reports whether a row is late because earlier input has ended. That end emitted all rows
 // of the first input, and discarded all rows of the second one except the latest of each key.
-func (a *asOf) behindEnd(in int, slot uint32, at event.Time) bool {
-	kept := event.NoTime
+func (a *asOf) behindEnd(in int, slot uint32, at base.Time) bool {
+	kept := base.NoTime
 	if e := a.latest.entries.First(slot); e != objstate.NoSlot {
 		kept = a.timeOfLatest(e)
 	}
@@ -164,11 +164,11 @@ func (a *asOf) behindEnd(in int, slot uint32, at event.Time) bool {
 }
 
 // Latest implements Closer.
-func (a *asOf) Latest() event.Time { return a.reached }
+func (a *asOf) Latest() base.Time { return a.reached }
 
 // Watermark implements Operator. The order matters: rows of the first input need the earlier ones of the
 // second, of which only the latest remains afterwards.
-func (a *asOf) Watermark(low event.Time, out Collector) error {
+func (a *asOf) Watermark(low base.Time, out Collector) error {
 	a.low = low
 	left, right := &a.inputs[0], &a.inputs[1]
 	err := left.timed.AdvanceHolding(low, func(slot, e uint32) error {
@@ -190,7 +190,7 @@ func (a *asOf) Watermark(low event.Time, out Collector) error {
 			return nil
 		})
 	}
-	if err == nil && a.latest.timed != nil && low != event.EndOfTime {
+	if err == nil && a.latest.timed != nil && low != base.EndOfTime {
 		a.reached = max(a.reached, low-1)
 		err = a.latest.timed.Advance(low, func(uint32, uint32) error { return nil })
 	}
@@ -221,7 +221,7 @@ func (a *asOf) keepLatest(slot, e uint32) {
 	}
 }
 
-func (a *asOf) timeOfLatest(e uint32) event.Time { return event.Time(a.latest.entries.Cols[0].Ints[e]) }
+func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entries.Cols[0].Ints[e]) }
 
 // later reports whether x comes after y in the order of rows of equal time.
 func (a *asOf) later(x, y rowRef) bool { return a.order.compare(x, y) > 0 }
@@ -246,7 +246,7 @@ func copyValue(to *objstate.Column, at uint32, from *objstate.Column, e uint32) 
 // find returns the match of a row: one that is still among those of the second input, or the latest one
 // of those that the watermark had passed before. It is called for rows in descending order of time, so
 // that it passes each row of the second input once.
-func (a *asOf) find(slot uint32, at event.Time) (pending, latest uint32) {
+func (a *asOf) find(slot uint32, at base.Time) (pending, latest uint32) {
 	right := &a.inputs[1]
 	for int(slot) >= len(a.cursors) {
 		a.cursors = append(a.cursors, make([]cursor, len(a.cursors)+16)...)
@@ -288,7 +288,7 @@ func (a *asOf) match(out Collector) error {
 	a.serial++
 	pending, latest := make([]uint32, n), make([]uint32, n)
 	for i := n - 1; i >= 0; i-- {
-		pending[i], latest[i] = a.find(a.due.slots[i], event.Time(a.due.meta.Times[i]))
+		pending[i], latest[i] = a.find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
 	}
 	cols, meta := a.due.columns.Build(), a.due.meta
 	defer func() {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -28,11 +28,11 @@ func (g asOfRig) open() {
 func (g asOfRig) step(name string) {
 	g.t.Helper()
 	switch {
-	case g.water == event.EndOfTime:
+	case g.water == base.EndOfTime:
 	case g.r.IntN(4) == 0:
-		g.water = max(g.water, 0) + event.Time(g.r.Int64N(6)*joinUnit)
+		g.water = max(g.water, 0) + base.Time(g.r.Int64N(6)*joinUnit)
 		if g.r.IntN(40) == 0 {
-			g.water = event.EndOfTime
+			g.water = base.EndOfTime
 		}
 		if err := g.op.Watermark(g.water, g); err != nil {
 			g.t.Fatal(err)
@@ -49,7 +49,7 @@ func (g asOfRig) step(name string) {
 func (g asOfRig) want() map[string]int {
 	s, out := g.node.Spec.Join, map[string]int{}
 	for _, a := range g.present[0] {
-		if event.Time(a.t) >= g.water {
+		if base.Time(a.t) >= g.water {
 			continue
 		}
 		var match *joinRow
@@ -88,7 +88,7 @@ func TestAsOfHistories(t *testing.T) {
 		if n.Out, err = (asOfKind{}).Bind(n.Spec, n.In); err != nil {
 			t.Fatal(err)
 		}
-		g := &joinRig{t: t, r: r, node: n, water: event.NoTime, total: map[string]int{}, disk: newDisk(t, n.In[0].KeyFields())}
+		g := &joinRig{t: t, r: r, node: n, water: base.NoTime, total: map[string]int{}, disk: newDisk(t, n.In[0].KeyFields())}
 		g.feeds = [2]*feed{newFeed(t, in.Columns, 0), newFeed(t, in.Columns, 0)}
 		newHistory(r, g.disk, asOfRig{g}).run(fmt.Sprintf("seed %d (%+v)", seed, *s), 60)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -62,7 +62,7 @@ func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, e
 	case t.ID() == arrow.TIMESTAMP:
 		return p, nil
 	case t.ID() == arrow.DATE32:
-		return kernel.Compile(plan.Cast(e, timestampUS), columns)
+		return kernel.Compile(plan.Cast(e, types.Timestamp), columns)
 	case arrow.IsInteger(t.ID()) || arrow.IsFloating(t.ID()) || arrow.IsDecimal(t.ID()):
 		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
 			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
@@ -70,7 +70,7 @@ func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, e
 		return nil, fmt.Errorf("the event time %s is text: name its format, as in "+
 			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go", TimeName(spec))
 	default:
-		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), typename.Of(t))
+		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), types.Name(t))
 	}
 }
 

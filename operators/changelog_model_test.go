@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -210,10 +210,10 @@ type finalRig struct {
 	feed *feed
 	op   *final
 	log  *changelog
-	at   event.Time
+	at   base.Time
 }
 
-func (g *finalRig) low() event.Time { return g.at }
+func (g *finalRig) low() base.Time { return g.at }
 
 func (g *finalRig) open() {
 	op, err := finalKind{}.Open(g.node, Lane{Store: g.disk.resume(), Now: time.Now})
@@ -261,13 +261,13 @@ func TestFinal(t *testing.T) {
 			node: &Node{Spec: spec, In: []RowType{in}, Out: out, Key: f.keyFields()},
 			feed: f,
 			log:  &changelog{r: r, keys: 1 + r.IntN(300)},
-			at:   event.NoTime,
+			at:   base.NoTime,
 		}
 		h := newHistory(r, g.disk, g)
 		got := newTally(t, false)
 		for range 2 { // ends of the input
 			h.run(fmt.Sprint("seed ", seed), 40)
-			if err := g.op.Watermark(event.EndOfTime, got); err != nil {
+			if err := g.op.Watermark(base.EndOfTime, got); err != nil {
 				t.Fatal(err)
 			}
 			if err := g.op.Flush(got); err != nil {
@@ -275,7 +275,7 @@ func TestFinal(t *testing.T) {
 			}
 			same(t, fmt.Sprint("result of seed ", seed), got.text(), tallyOf(t, g.log.present, false).text())
 			h.commit()
-			g.disk.freeze(event.EndOfTime)()
+			g.disk.freeze(base.EndOfTime)()
 			g.disk.low = max(g.at, 0) // as checkpoint.Reopened sets it
 			g.open()
 			h.kept, h.saved = g.mark(), nil

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // clockWindows aggregates the rows of each key in tumbling windows of processing time.
@@ -18,11 +18,11 @@ type clockWindows struct {
 	now    func() time.Time
 	size   int64
 	least  int64 // no row belongs to a window that ends earlier
-	latest event.Time
+	latest base.Time
 }
 
 func newClockWindows(cfg WindowConfig, lane Lane) (Operator, error) {
-	w := &clockWindows{now: lane.Now, size: cfg.Spec.Size.Microseconds(), latest: event.NoTime}
+	w := &clockWindows{now: lane.Now, size: cfg.Spec.Size.Microseconds(), latest: base.NoTime}
 	if lane.Closed != nil {
 		w.least = w.endOf(int64(*lane.Closed)) + w.size
 	}
@@ -36,7 +36,7 @@ func (w *clockWindows) endOf(t int64) int64 { return t - (t%w.size+w.size)%w.siz
 
 // Batch implements Operator.
 func (w *clockWindows) Batch(_ int, b *batch.Batch, out Collector) error {
-	now := event.TimeOf(w.now())
+	now := base.TimeOf(w.now())
 	// Windows that are over give their results first, so that each key has one window at a time.
 	if err := w.due(now, out); err != nil {
 		b.Release()
@@ -48,12 +48,12 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out Collector) error {
 		return err
 	}
 	w.least = max(w.least, w.endOf(int64(now)))
-	w.latest = event.Time(w.least - 1)
+	w.latest = base.Time(w.least - 1)
 	from, to, begun := w.column(w.from), w.column(w.to), w.keys.Cols[w.from].Valid
 	for _, s := range w.slots {
 		if !begun[s] {
 			from[s], to[s], begun[s] = w.least-w.size, w.least, true
-			w.ends.Set(timerOf(s, event.Time(w.least-1)))
+			w.ends.Set(timerOf(s, base.Time(w.least-1)))
 		}
 	}
 	w.keys.Touch(w.slots...)
@@ -66,21 +66,21 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out Collector) error {
 }
 
 // Latest implements Closer. It returns a processing time, which only this operator reads.
-func (w *clockWindows) Latest() event.Time { return w.latest }
+func (w *clockWindows) Latest() base.Time { return w.latest }
 
 // Watermark implements Operator. At the end of input, all windows end.
-func (w *clockWindows) Watermark(low event.Time, out Collector) error {
-	if low != event.EndOfTime {
+func (w *clockWindows) Watermark(low base.Time, out Collector) error {
+	if low != base.EndOfTime {
 		return nil
 	}
 	return w.due(low, out)
 }
 
 // NextTick implements Ticker.
-func (w *clockWindows) NextTick() (event.Time, bool) {
+func (w *clockWindows) NextTick() (base.Time, bool) {
 	at, ok := w.ends.Next()
 	return at + 1, ok
 }
 
 // Tick implements Ticker.
-func (w *clockWindows) Tick(now event.Time, out Collector) error { return w.due(now, out) }
+func (w *clockWindows) Tick(now base.Time, out Collector) error { return w.due(now, out) }

@@ -4,19 +4,21 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/sabot-stream/sabot"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // TypeNamed knows every type that a job supports.
 func TestTypeNames(t *testing.T) {
-	for _, want := range append(plainTypes[:len(plainTypes):len(plainTypes)],
+	for _, want := range append(types.PlainTypes[:len(types.PlainTypes):len(types.PlainTypes)],
 		&arrow.Decimal128Type{Precision: 12, Scale: 3}) {
-		if got, err := TypeNamed(want.String()); err != nil || !arrow.TypeEqual(got, want) {
+		if got, err := types.FromArrowName(want.String()); err != nil || !arrow.TypeEqual(got, want) {
 			t.Errorf("%s is read as %v, %v", want, got, err)
 		}
 	}
 	for _, name := range []string{"", "int128", "decimal(1, 2) ", "decimal(x, 2)"} {
-		if got, err := TypeNamed(name); sabot.KindOf(err) != sabot.Invalid {
+		if got, err := types.FromArrowName(name); base.KindOf(err) != base.Invalid {
 			t.Errorf("%q is read as %v, %v", name, got, err)
 		}
 	}

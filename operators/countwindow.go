@@ -2,7 +2,7 @@ package operators
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // countWindows aggregates the rows of each key in windows of a fixed number of rows, in order of arrival.
@@ -29,7 +29,7 @@ func (w *countWindows) Batch(_ int, b *batch.Batch, out Collector) error {
 	for k, s := range w.slots {
 		w.keys.Touch(s)
 		if n[s] == 0 {
-			w.ends.Set(timerOf(s, event.EndOfTime))
+			w.ends.Set(timerOf(s, base.EndOfTime))
 		}
 		if n[s]++; n[s] < w.n {
 			continue
@@ -40,7 +40,7 @@ func (w *countWindows) Batch(_ int, b *batch.Batch, out Collector) error {
 		if done = k + 1; n[s] < w.n { // a row was a dead letter
 			continue
 		}
-		w.ends.Cancel(timerOf(s, event.EndOfTime))
+		w.ends.Cancel(timerOf(s, base.EndOfTime))
 		if err := w.end(s, out); err != nil {
 			return err
 		}
@@ -82,8 +82,8 @@ func (w *countWindows) add(b *batch.Batch, rows []int32, slots []uint32, out Col
 }
 
 // Watermark implements Operator. The end of input ends all windows.
-func (w *countWindows) Watermark(low event.Time, out Collector) error {
-	if low != event.EndOfTime {
+func (w *countWindows) Watermark(low base.Time, out Collector) error {
+	if low != base.EndOfTime {
 		return nil
 	}
 	return w.due(low, out)

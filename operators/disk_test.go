@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
@@ -28,7 +28,7 @@ type disk struct {
 	parts   []rowkey.Range
 	refs    []map[string][]objstate.Ref // by partition and table, oldest first
 	version int                         // increases with each change of refs
-	low     event.Time
+	low     base.Time
 	now     *objstate.Store
 	cut     uint64 // last frozen cut
 	done    uint64 // last committed cut
@@ -43,7 +43,7 @@ type disk struct {
 
 func newDisk(t testing.TB, keyFields []arrow.Field) *disk {
 	return &disk{t: t, fields: keyFields, objects: map[string][]byte{}, parts: rowkey.Even(1),
-		refs: []map[string][]objstate.Ref{{}}, low: event.NoTime}
+		refs: []map[string][]objstate.Ref{{}}, low: base.NoTime}
 }
 
 // resume returns a store that starts from the committed state.
@@ -108,7 +108,7 @@ func (d *disk) write(seg []byte) string {
 
 // freeze freezes the store at a barrier. The returned function encodes and commits the cut; it may
 // be called later.
-func (d *disk) freeze(low event.Time) (commit func()) {
+func (d *disk) freeze(low base.Time) (commit func()) {
 	d.cut++
 	cut, f := d.cut, d.now.Freeze(low, d.cut)
 	return func() {
@@ -171,9 +171,9 @@ func (d *disk) compact(r *rand.Rand) {
 		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Clip.Lo), Hi: max(clip.Hi, refs[i].Clip.Hi)}
 	}
 	bottom := !overlaps(refs[:run[0]], in[0], clip)
-	m := objstate.Merging{Inputs: in, Bottom: bottom, Passed: objstate.Passed{Event: d.low, Wall: event.NoTime}}
+	m := objstate.Merging{Inputs: in, Bottom: bottom, Passed: objstate.Passed{Event: d.low, Wall: base.NoTime}}
 	if d.clock != nil {
-		m.Passed.Wall = event.TimeOf(d.clock())
+		m.Passed.Wall = base.TimeOf(d.clock())
 	}
 	for _, spec := range d.now.Specs() {
 		if spec.Name == table {

@@ -2,7 +2,7 @@ package operators
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -16,7 +16,7 @@ type final struct {
 	due    *objstate.TimedEntries
 	rows   *rowSet
 	out    *signedRows
-	low    event.Time
+	low    base.Time
 	ended  bool // the rows have been emitted
 	slots  []uint32
 	sel    []int32
@@ -29,7 +29,7 @@ func newFinal(n *Node, lane Lane) *final {
 	f.due = f.keys.TimedEntries(rows.spec(n.Spec.Name, copiesColumn), 1, 0)
 	f.due.Sparse()
 	f.rows = newRowSet(rows, f.due.Entries, -1, objstate.TimeSuffix(lastDue))
-	f.ended = f.low == event.EndOfTime
+	f.ended = f.low == base.EndOfTime
 	return f
 }
 
@@ -66,7 +66,7 @@ func (f *final) Batch(_ int, b *batch.Batch, out Collector) error {
 }
 
 // Watermark implements Operator.
-func (f *final) Watermark(low event.Time, _ Collector) error {
+func (f *final) Watermark(low base.Time, _ Collector) error {
 	f.low = low
 	return nil
 }
@@ -80,7 +80,7 @@ func (f *final) FlushSome(Collector) (more bool, err error) { return false, nil 
 // Flush implements Flusher. Operators before this one may hold back changes until their own Flush, so
 // the result is complete only now.
 func (f *final) Flush(out Collector) error {
-	if f.ended || f.low != event.EndOfTime {
+	if f.ended || f.low != base.EndOfTime {
 		return nil
 	}
 	f.ended = true

@@ -6,8 +6,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -143,7 +143,7 @@ func (f *batchFunc) Batch(_ int, b *batch.Batch, out Collector) error {
 		defer got.Release()
 	}
 	if err := f.check(c, got); err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("func %q: %w", f.name, err))
+		return base.WithKind(base.Invalid, fmt.Errorf("func %q: %w", f.name, err))
 	}
 	if got == nil || got.NumRows() == 0 {
 		return nil

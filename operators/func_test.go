@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/solo"
+	"github.com/sabot-stream/sabot/internal/testutil/solo"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 

@@ -2,7 +2,7 @@ package operators
 
 import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -35,10 +35,10 @@ func newGlobalAggregate(r *running, store *objstate.Store) Operator {
 
 // NextTick implements Ticker. A new group asks for one tick, which causes a checkpoint even if no
 // row ever arrives.
-func (g *globalAggregate) NextTick() (at event.Time, ok bool) { return event.NoTime, !g.exists }
+func (g *globalAggregate) NextTick() (at base.Time, ok bool) { return base.NoTime, !g.exists }
 
 // Tick implements Ticker.
-func (g *globalAggregate) Tick(event.Time, Collector) error {
+func (g *globalAggregate) Tick(base.Time, Collector) error {
 	g.exists = true
 	return nil
 }

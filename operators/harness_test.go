@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // plainRow is a row of plain values: nil, bool, int64 (all signed integers, timestamps and dates),
@@ -23,7 +23,7 @@ type plainRow struct {
 	vals []any
 }
 
-func (r plainRow) String() string { return fmt.Sprint(event.Time(r.time), r.vals) }
+func (r plainRow) String() string { return fmt.Sprint(base.Time(r.time), r.vals) }
 
 // feed builds batches of rows with one schema, keyed by some of its columns, and counts the batches
 // that have not been released.
@@ -217,7 +217,7 @@ func (r *recorder) Dead(b *batch.Batch, i int, reason string) error {
 	return nil
 }
 
-func (r *recorder) DeadKey(key []byte, at event.Time, reason string) error {
+func (r *recorder) DeadKey(key []byte, at base.Time, reason string) error {
 	r.deadKeys = append(r.deadKeys, fmt.Sprintf("%x %d %s", key, at, reason))
 	return nil
 }

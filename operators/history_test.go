@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 var (
@@ -42,7 +42,7 @@ type rig interface {
 	open()               // creates the operator from the committed state
 	mark() (back func()) // back restores the model to its state at mark
 	step(name string)    // runs a random step on both and compares the results
-	low() event.Time     // watermark
+	low() base.Time      // watermark
 }
 
 // history runs a rig through everything that can happen between its steps: cuts, which may be

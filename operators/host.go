@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -71,11 +71,11 @@ func (h host) Emitted(text int) {
 }
 
 // Now implements udf.Host.
-func (h host) Now() event.Time { return h.p.now }
+func (h host) Now() base.Time { return h.p.now }
 
 // Watermark implements udf.Host. In time order, it must not show how far the input has been read, because
 // that depends on how the job runs.
-func (h host) Watermark() event.Time {
+func (h host) Watermark() base.Time {
 	if h.p.order != nil && !h.p.ticking {
 		return h.p.now
 	}
@@ -186,7 +186,7 @@ func (c *cell[T]) Get() (v T, ok bool) {
 			c.Clear()
 			return v, false
 		}
-		if c.ttl.onRead && now > event.Time(c.used(slot)) {
+		if c.ttl.onRead && now > base.Time(c.used(slot)) {
 			c.note(slot)
 			c.p.keys.Touch(slot)
 			c.p.keys.Cols[c.ttl.col].Ints[slot] = int64(now)

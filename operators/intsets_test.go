@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -126,7 +126,7 @@ func (r *intSetsRig) see(keys []int, values []int64, flags []uint64) {
 // commit takes a cut.
 func (r *intSetsRig) commit() {
 	r.sets.flush()
-	r.disk.freeze(event.NoTime)()
+	r.disk.freeze(base.NoTime)()
 }
 
 // Sets survive restarts and evictions, and a key has few rows of state, however many cuts there were.

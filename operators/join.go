@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -19,14 +19,14 @@ type join struct {
 	*joinPlan
 	keys      *objstate.Keys
 	state     [2]*joinState
-	timed     bool       // the rows have an event time
-	low       event.Time // watermark
+	timed     bool      // the rows have an event time
+	low       base.Time // watermark
 	tested    pairColumns
 	condition *kernel.Program // nil: equal keys are enough
 	tests     *pairTests      // the same condition, if it only compares numbers
 	emitter   *pairEmitter
-	closed    event.Time // see Lane.Closed
-	latest    event.Time // see Closer
+	closed    base.Time // see Lane.Closed
+	latest    base.Time // see Closer
 
 	// The current batch.
 	in      int
@@ -70,10 +70,10 @@ type joinState struct {
 type visit struct {
 	row   int32
 	slot  uint32
-	at    event.Time // until which the row is kept, or the end of the window
-	found int32      // number of matches
-	met   bool       // the other input has a row of the key
-	null  bool       // part of the key is null, so nothing is equal to it
+	at    base.Time // until which the row is kept, or the end of the window
+	found int32     // number of matches
+	met   bool      // the other input has a row of the key
+	null  bool      // part of the key is null, so nothing is equal to it
 }
 
 // The names of the columns that a join stores beside those of its input.
@@ -88,7 +88,7 @@ func newJoin(n *Node, lane Lane) (Operator, error) {
 		return nil, err
 	}
 	j := &join{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), timed: n.Out.Timed}
-	j.closed, j.latest = lane.closed(), event.NoTime
+	j.closed, j.latest = lane.closed(), base.NoTime
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
 			return nil, err
@@ -234,16 +234,16 @@ func (j *join) visit(out Collector) error {
 			}
 			continue
 		}
-		at := event.Time(0)
+		at := base.Time(0)
 		switch {
 		case e.window:
 			j.visitWindows(row, slot, null, horizon, out)
 			continue
 		case e.timed:
-			at = event.Time(b.Times[row]) + e.after + 1
+			at = base.Time(b.Times[row]) + e.after + 1
 		case e.until != "":
 			// A row whose time has passed before its own event time is not late: it just has no match.
-			at = max(event.Time(until[row]), event.Time(b.Times[row])) + 1
+			at = max(base.Time(until[row]), base.Time(b.Times[row])) + 1
 		}
 		if me.expires != nil && at <= gone {
 			j.late = append(j.late, row)
@@ -256,25 +256,25 @@ func (j *join) visit(out Collector) error {
 
 // see adds a visit. It fills it in place: the copy of a struct that has just been put together waits until the
 // processor has stored all its fields, which took longer than the rest of the loop.
-func (j *join) see(row int32, slot uint32, at event.Time, null bool) {
+func (j *join) see(row int32, slot uint32, at base.Time, null bool) {
 	j.visits = append(j.visits, visit{})
 	x := &j.visits[len(j.visits)-1]
 	x.row, x.slot, x.at, x.null = row, slot, at, null
 }
 
 // visitWindows lists a row once for each of its windows that end after the horizon.
-func (j *join) visitWindows(row int32, slot uint32, null bool, horizon event.Time, out Collector) {
+func (j *join) visitWindows(row int32, slot uint32, null bool, horizon base.Time, out Collector) {
 	size, slide := j.spec.Window.Size.Microseconds(), j.spec.Window.Slide.Microseconds()
 	n, t := len(j.visits), j.b.Times[row]
 	start := t - (t%slide+slide)%slide // of the last window
 	for end := start + slide; end <= start+size; end += slide {
-		if event.Time(end) > horizon {
-			j.see(row, slot, event.Time(end), null)
+		if base.Time(end) > horizon {
+			j.see(row, slot, base.Time(end), null)
 		}
 	}
 	if len(j.visits) == n {
 		j.late = append(j.late, row)
-	} else if event.Time(start+slide) <= horizon {
+	} else if base.Time(start+slide) <= horizon {
 		out.CountLate(1)
 	}
 }
@@ -296,7 +296,7 @@ func (j *join) inReach(x *visit, e uint32) bool {
 	case j.spec.Window != nil:
 		return other.expires.Time(e) == x.at
 	case j.bounded:
-		after := other.timeOf(e) - event.Time(j.b.Times[x.row]) // from this row to the other
+		after := other.timeOf(e) - base.Time(j.b.Times[x.row]) // from this row to the other
 		if j.in == 1 {
 			after = -after
 		}
@@ -330,20 +330,20 @@ func (j *join) open(t joinTable, i int, n *Node) (*joinState, error) {
 }
 
 // width returns the width of the narrowest periods of stored rows.
-func (j *join) width(e expiry) event.Time {
+func (j *join) width(e expiry) base.Time {
 	switch {
 	case e.window:
-		return event.Time(j.spec.Window.Slide.Microseconds())
+		return base.Time(j.spec.Window.Slide.Microseconds())
 	case e.timed && e.after > 0:
 		return max(1, e.after/8)
 	}
-	return event.Time(1_000_000)
+	return base.Time(1_000_000)
 }
 
 // timeOf returns the event time of a stored row.
-func (s *joinState) timeOf(e uint32) event.Time {
+func (s *joinState) timeOf(e uint32) base.Time {
 	if s.time >= 0 {
-		return event.Time(s.table.Cols[s.time].Ints[e])
+		return base.Time(s.table.Cols[s.time].Ints[e])
 	}
 	return s.expires.Time(e) - 1 - s.expiry.after
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -41,7 +42,7 @@ type joinRig struct {
 	feeds [2]*feed
 	op    Operator
 
-	water   event.Time
+	water   base.Time
 	present [2][]joinRow
 	total   map[string]int // rows in the output
 	every   int64          // distinguishes rows of a unique key
@@ -54,8 +55,8 @@ func joinSchema(note arrow.DataType) *arrow.Schema {
 	return arrow.NewSchema([]arrow.Field{
 		{Name: "k", Type: int64Type, Nullable: true},
 		{Name: "v", Type: int64Type},
-		{Name: "t", Type: timestampUS},
-		{Name: "until", Type: timestampUS},
+		{Name: "t", Type: types.Timestamp},
+		{Name: "until", Type: types.Timestamp},
 		{Name: "note", Type: note, Nullable: true},
 	}, nil)
 }
@@ -95,18 +96,18 @@ func (g *joinRig) mark() (back func()) {
 	}
 }
 
-func (g *joinRig) low() event.Time { return g.water }
+func (g *joinRig) low() base.Time { return g.water }
 
 const joinUnit = int64(time.Second / time.Microsecond)
 
 func (g *joinRig) step(name string) {
 	g.t.Helper()
 	switch {
-	case g.water == event.EndOfTime:
+	case g.water == base.EndOfTime:
 	case g.r.IntN(4) == 0:
-		g.water = max(g.water, 0) + event.Time(g.r.Int64N(6)*joinUnit)
+		g.water = max(g.water, 0) + base.Time(g.r.Int64N(6)*joinUnit)
 		if g.r.IntN(40) == 0 {
-			g.water = event.EndOfTime
+			g.water = base.EndOfTime
 		}
 		if err := g.op.Watermark(g.water, g); err != nil {
 			g.t.Fatal(err)
@@ -333,7 +334,7 @@ func (g *joinRig) Dead(_ *batch.Batch, i int, reason string) error {
 }
 
 // DeadKey implements Collector.
-func (g *joinRig) DeadKey([]byte, event.Time, string) error { return nil }
+func (g *joinRig) DeadKey([]byte, base.Time, string) error { return nil }
 
 // Dropped implements Collector.
 func (g *joinRig) Dropped(int) {}
@@ -432,7 +433,7 @@ func runJoin(t *testing.T, seed uint64, g *joinRig, spec *plan.Node, in [2]RowTy
 	if n.Out, err = (joinKind{}).Bind(spec, n.In); err != nil {
 		t.Fatal(err)
 	}
-	g.t, g.node, g.water, g.total, g.disk = t, n, event.NoTime, map[string]int{}, newDisk(t, n.In[0].KeyFields())
+	g.t, g.node, g.water, g.total, g.disk = t, n, base.NoTime, map[string]int{}, newDisk(t, n.In[0].KeyFields())
 	g.feeds = [2]*feed{newFeed(t, in[0].Columns, 0), newFeed(t, in[1].Columns, 0)}
 	newHistory(g.r, g.disk, g).run(fmt.Sprintf("seed %d (%+v)", seed, *spec.Join), 60)
 }

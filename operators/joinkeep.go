@@ -9,7 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -28,7 +28,7 @@ type joinPlan struct {
 	// bounded reports that the event times of a pair must be close. reach then holds, by input, how
 	// much later than a row its partner may be.
 	bounded bool
-	reach   [2]event.Time
+	reach   [2]base.Time
 }
 
 // joinSide says which rows of an input are kept, and for how long.
@@ -54,10 +54,10 @@ type joinSide struct {
 
 // expiry is how long rows of a join are kept. A row is kept forever if all fields are zero.
 type expiry struct {
-	window bool       // until the end of its window
-	timed  bool       // for a time
-	after  event.Time // that time
-	until  string     // until the time in this column has passed
+	window bool      // until the end of its window
+	timed  bool      // for a time
+	after  base.Time // that time
+	until  string    // until the time in this column has passed
 }
 
 func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
@@ -125,7 +125,7 @@ func (j *joinPlan) bound() error {
 		after, before = s.Within.After, s.Within.Before
 	}
 	j.bounded = s.Within != nil || s.Keep > 0
-	j.reach = [2]event.Time{event.Time(after.Microseconds()), event.Time(before.Microseconds())}
+	j.reach = [2]base.Time{base.Time(after.Microseconds()), base.Time(before.Microseconds())}
 	return nil
 }
 

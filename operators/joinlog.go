@@ -6,7 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -20,9 +20,9 @@ import (
 // input has been stored, they are taken once more, as if they had just arrived.
 type joinLog struct {
 	s       *joinState
-	after   event.Time // see expiry
-	low     event.Time // watermark
-	patient bool       // rows wait for the one row of their key
+	after   base.Time // see expiry
+	low     base.Time // watermark
+	patient bool      // rows wait for the one row of their key
 	batches []*loggedBatch
 	slots   []uint32
 	rows    []int32
@@ -31,11 +31,11 @@ type joinLog struct {
 // loggedBatch is a batch with rows in a log.
 type loggedBatch struct {
 	*batch.Batch
-	rows    []int32    // that are not entries; replaced, and never changed, since a cut may read them
-	last    event.Time // until which one of them is kept
-	asked   int        // number of rows that were searched for or, of patient ones, how often they were taken again
-	number  uint64     // of its first row
-	written bool       // by a cut
+	rows    []int32   // that are not entries; replaced, and never changed, since a cut may read them
+	last    base.Time // until which one of them is kept
+	asked   int       // number of rows that were searched for or, of patient ones, how often they were taken again
+	number  uint64    // of its first row
+	written bool      // by a cut
 }
 
 const (
@@ -58,8 +58,8 @@ func newJoinLog(j *join, i int) *joinLog {
 }
 
 // until returns the time until which a row is kept.
-func (l *joinLog) until(b *loggedBatch, row int32) event.Time {
-	return event.Time(b.Times[row]) + l.after + 1
+func (l *joinLog) until(b *loggedBatch, row int32) base.Time {
+	return base.Time(b.Times[row]) + l.after + 1
 }
 
 // add adds rows of a batch, which ascend.
@@ -73,7 +73,7 @@ func (l *joinLog) add(b *batch.Batch, rows []int32) {
 		d = batch.Compact(d) // frees the memory of the other rows
 		d.Sel = numbersBelow(d.N)
 	}
-	x := &loggedBatch{Batch: d, rows: d.Sel, last: event.NoTime, number: l.s.expires.Reserve(d.N)}
+	x := &loggedBatch{Batch: d, rows: d.Sel, last: base.NoTime, number: l.s.expires.Reserve(d.N)}
 	for _, r := range x.rows {
 		x.last = max(x.last, l.until(x, r))
 	}
@@ -134,7 +134,7 @@ func (l *joinLog) retry(j *join, out Collector) error {
 }
 
 // live returns the rows of a batch that have not expired.
-func (l *joinLog) live(x *loggedBatch, low event.Time) []int32 {
+func (l *joinLog) live(x *loggedBatch, low base.Time) []int32 {
 	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.GoneAt(low, 0) })
 }
 
@@ -167,7 +167,7 @@ func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 }
 
 // advance drops the batches whose rows have all expired.
-func (l *joinLog) advance(low event.Time) {
+func (l *joinLog) advance(low base.Time) {
 	l.low = low
 	l.drop(func(x *loggedBatch) bool { return x.last <= objstate.GoneAt(low, 0) })
 }
@@ -210,7 +210,7 @@ func (l *joinLog) Freeze() (out []func() objstate.LooseRows) {
 
 // loose returns rows as columns of state. They refer to the keys of the batch, so the caller releases it. The lane runs
 // at the same time, so loose reads nothing that the lane may change.
-func (l *joinLog) loose(b *loggedBatch, low event.Time) objstate.LooseRows {
+func (l *joinLog) loose(b *loggedBatch, low base.Time) objstate.LooseRows {
 	rows := l.live(b, low)
 	fields := make([]arrow.Field, 0, len(l.s.rows.fields))
 	for _, f := range l.s.rows.fields {

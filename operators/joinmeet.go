@@ -3,7 +3,7 @@ package operators
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -169,7 +169,7 @@ func (j *join) store(me *joinState) {
 // remove deletes the stored row that a retraction takes back. There is none if it was not kept.
 func (j *join) remove(me *joinState, x *visit) {
 	for e := me.table.First(x.slot); e != objstate.NoSlot; e = me.table.Next(e) {
-		if me.expires != nil && me.expires.Time(e) != x.at || me.time >= 0 && me.timeOf(e) != event.Time(j.b.Times[x.row]) {
+		if me.expires != nil && me.expires.Time(e) != x.at || me.time >= 0 && me.timeOf(e) != base.Time(j.b.Times[x.row]) {
 			continue
 		}
 		if me.rows.same(me.table.Cols, e, x.row) {
@@ -181,7 +181,7 @@ func (j *join) remove(me *joinState, x *visit) {
 
 // Watermark implements Operator. It drops the rows that no later row can meet, and emits those that have
 // waited for a match in vain.
-func (j *join) Watermark(low event.Time, out Collector) error {
+func (j *join) Watermark(low base.Time, out Collector) error {
 	j.low = low
 	for i, s := range j.state {
 		if s.expires == nil {
@@ -212,15 +212,15 @@ func (j *join) Watermark(low event.Time, out Collector) error {
 
 // horizon returns the event time before which a row of the current input may have lost a partner.
 // Stored rows expire with the watermark, and all of them expire at the end of the input.
-func (j *join) horizon() event.Time {
+func (j *join) horizon() base.Time {
 	other := j.sides[1-j.in].expiry
 	if !other.ends() {
-		return event.NoTime
+		return base.NoTime
 	}
 	closed := shifted(j.closed, other.after+1)
-	if other.window && j.closed != event.NoTime {
-		slide := event.Time(j.spec.Window.Slide.Microseconds())
-		closed = shifted(j.closed-(j.closed%slide+slide)%slide, event.Time(j.spec.Window.Size.Microseconds()))
+	if other.window && j.closed != base.NoTime {
+		slide := base.Time(j.spec.Window.Slide.Microseconds())
+		closed = shifted(j.closed-(j.closed%slide+slide)%slide, base.Time(j.spec.Window.Size.Microseconds()))
 	}
 	return max(closed, objstate.GoneAt(j.low, 0))
 }
@@ -229,13 +229,13 @@ func (j *join) horizon() event.Time {
 // probe. These rows still join the partners that remain, but are never emitted as unmatched.
 func (j *join) countMissed(out Collector) {
 	me, horizon := j.state[j.in], j.horizon()
-	if j.retried || me.expires == nil && horizon == event.NoTime {
+	if j.retried || me.expires == nil && horizon == base.NoTime {
 		return
 	}
 	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
 	for v := range j.visits {
 		x := &j.visits[v]
-		at := event.Time(j.b.Times[x.row])
+		at := base.Time(j.b.Times[x.row])
 		if latest = max(latest, at); until {
 			latest = max(latest, x.at-1)
 		}
@@ -255,4 +255,4 @@ func (j *join) countMissed(out Collector) {
 }
 
 // Latest implements Closer.
-func (j *join) Latest() event.Time { return j.latest }
+func (j *join) Latest() base.Time { return j.latest }

@@ -11,7 +11,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -43,8 +44,8 @@ func (p pairNames) schema() *arrow.Schema {
 		}
 	}
 	if p.bounds {
-		fields = append(fields, arrow.Field{Name: startColumn, Type: timestampUS},
-			arrow.Field{Name: endColumn, Type: timestampUS})
+		fields = append(fields, arrow.Field{Name: startColumn, Type: types.Timestamp},
+			arrow.Field{Name: endColumn, Type: types.Timestamp})
 	}
 	return arrow.NewSchema(fields, nil)
 }
@@ -86,7 +87,7 @@ func (p pairNames) find(name string) (pairColumn, error) {
 		return p.visible(pairColumn{1, name})
 	}
 	return pairColumn{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(all, ", "),
-		row.DidYouMean(name, all))
+		base.DidYouMean(name, all))
 }
 
 // visible returns c, or an error if the result has no values for it.

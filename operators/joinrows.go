@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -127,7 +128,7 @@ func (j *join) TakesDictionaries(int) (takes, passes bool) { return true, false 
 
 // timesBefore returns a column of times that are earlier than others by a distance.
 func timesBefore(times []int64, distance int64) arrow.Array {
-	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: timestampUS}}, nil))
+	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.Timestamp}}, nil))
 	for _, t := range times {
 		b.AppendInt(0, t-distance)
 	}

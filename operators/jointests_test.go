@@ -9,13 +9,14 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // Comparisons of numbers select the same pairs as the program for the whole condition, also where values are null.
 func TestPairTests(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "k", Type: int64Type}, {Name: "n", Type: int64Type, Nullable: true},
-		{Name: "t", Type: timestampUS, Nullable: true}}, nil)
+		{Name: "t", Type: types.Timestamp, Nullable: true}}, nil)
 	compare := []func(a, b plan.Expr) plan.Expr{
 		func(a, b plan.Expr) plan.Expr { return a.Eq(b) }, func(a, b plan.Expr) plan.Expr { return a.Ne(b) },
 		func(a, b plan.Expr) plan.Expr { return a.Lt(b) }, func(a, b plan.Expr) plan.Expr { return a.Le(b) },

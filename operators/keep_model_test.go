@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -22,11 +22,11 @@ type keepRig struct {
 	log    *changelog
 	m      *topModel
 	within int64
-	at     event.Time
+	at     base.Time
 	sink   map[string]int
 }
 
-func (g *keepRig) low() event.Time { return g.at }
+func (g *keepRig) low() base.Time { return g.at }
 
 func (g *keepRig) open() {
 	op, err := topKind{}.Open(g.node, Lane{Store: g.disk.resume(), Now: time.Now})
@@ -62,11 +62,11 @@ func (g *keepRig) step(name string) {
 		}
 	}
 	if g.log.r.IntN(3) == 0 {
-		g.pass(name, max(g.at, 0)+event.Time(g.log.r.IntN(9)))
+		g.pass(name, max(g.at, 0)+base.Time(g.log.r.IntN(9)))
 	}
 }
 
-func (g *keepRig) pass(name string, low event.Time) {
+func (g *keepRig) pass(name string, low base.Time) {
 	g.at = low
 	got := g.output()
 	if err := g.op.Watermark(low, got); err != nil {
@@ -81,7 +81,7 @@ func (g *keepRig) pass(name string, low event.Time) {
 	last := map[any]int64{}
 	var want []plainRow
 	for _, r := range rows {
-		if at, ok := last[r.vals[0]]; event.Time(r.time) < low && (!ok || g.within > 0 && r.time > at+g.within) {
+		if at, ok := last[r.vals[0]]; base.Time(r.time) < low && (!ok || g.within > 0 && r.time > at+g.within) {
 			last[r.vals[0]] = r.time
 			want = append(want, r)
 		}
@@ -130,11 +130,11 @@ func TestKeep(t *testing.T) {
 			log:    &changelog{r: r, keys: 1 + r.IntN(100), times: 30, appends: true},
 			m:      &topModel{spec: top, timed: true},
 			within: within,
-			at:     event.NoTime,
+			at:     base.NoTime,
 			sink:   map[string]int{},
 		}
 		newHistory(r, g.disk, g).run(fmt.Sprintf("seed %d, %+v", seed, top), 60)
-		g.pass(fmt.Sprint("end of seed ", seed), event.EndOfTime)
+		g.pass(fmt.Sprint("end of seed ", seed), base.EndOfTime)
 		if f.open != 0 {
 			t.Fatalf("seed %d: %d batches were not released", seed, f.open)
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -17,14 +17,14 @@ import (
 // is append-only, and does not depend on the order of arrival. Of two rows with equal times the one
 // with the smaller values counts. Rows without event times are taken in the order of arrival.
 type keepFirst struct {
-	within event.Time // 0: each key has one row
+	within base.Time // 0: each key has one row
 	timed  bool
 	keys   *objstate.Keys
 	rows   *storedRows
 	order  *rowOrder
 	wait   *objstate.TimedEntries // rows that the watermark has not passed
-	low    event.Time
-	swept  event.Time // the highest watermark by which keys were forgotten, even before the input ended
+	low    base.Time
+	swept  base.Time // the highest watermark by which keys were forgotten, even before the input ended
 	out    *signedRows
 	sel    []int32
 	now    []int32 // rows of the batch that are emitted at once
@@ -34,7 +34,7 @@ type keepFirst struct {
 	row    [1]int32
 }
 
-func firstColumns(within event.Time) segment.Schema {
+func firstColumns(within base.Time) segment.Schema {
 	if within == 0 {
 		return segment.Schema{lastColumn}
 	}
@@ -45,7 +45,7 @@ func firstColumns(within event.Time) segment.Schema {
 func firstTables(n *Node) []*pb.Table {
 	last := tableOf(n, string(firstForm), "", "last rows")
 	last.Evolution = pb.Evolution_FREE
-	last.Columns = columnsOf(firstColumns(event.Time(n.Spec.Top.Within)))
+	last.Columns = columnsOf(firstColumns(base.Time(n.Spec.Top.Within)))
 	if len(last.Columns) > 1 {
 		last.Columns[1].Role, last.Columns[1].Of = pb.Role_LAST_USE, lastColumn.Name
 	}
@@ -62,7 +62,7 @@ const waitingPart = "waiting"
 
 func newKeepFirst(n *Node, lane Lane) *keepFirst {
 	f := &keepFirst{
-		within: event.Time(n.Spec.Top.Within.Microseconds()),
+		within: base.Time(n.Spec.Top.Within.Microseconds()),
 		timed:  n.In[0].Timed,
 		keys:   lane.Store.Keys(),
 		low:    lane.Store.Watermark(),
@@ -85,7 +85,7 @@ func newKeepFirst(n *Node, lane Lane) *keepFirst {
 
 // memory is how long the time of a row is kept. A late row may follow an earlier one by up to the
 // limit, and be itself as far behind the watermark.
-func (f *keepFirst) memory() event.Time { return 2*f.within + 1 }
+func (f *keepFirst) memory() base.Time { return 2*f.within + 1 }
 
 // Batch implements Operator.
 func (f *keepFirst) Batch(_ int, b *batch.Batch, out Collector) error {
@@ -112,9 +112,9 @@ func (f *keepFirst) Batch(_ int, b *batch.Batch, out Collector) error {
 		case !f.timed:
 			f.emitted(slot, at)
 			f.now = append(f.now, row)
-		case f.within > 0 && shifted(event.Time(at), f.within) < max(f.low, f.swept):
+		case f.within > 0 && shifted(base.Time(at), f.within) < max(f.low, f.swept):
 			f.late = append(f.late, row)
-		case event.Time(at) >= f.low:
+		case base.Time(at) >= f.low:
 			f.hold(slot, row, at)
 		default:
 			f.emitted(slot, at)
@@ -155,7 +155,7 @@ func (f *keepFirst) emitted(slot uint32, at int64) {
 
 // hold keeps a row until the watermark has passed it, unless another one counts.
 func (f *keepFirst) hold(slot uint32, row int32, at int64) {
-	due := min(event.Time(at), lastDue-1) + 1
+	due := min(base.Time(at), lastDue-1) + 1
 	r := rowRef{at: uint32(row)}
 	for entry := range f.wait.Of(slot) {
 		if f.within > 0 && f.wait.Time(entry) != due {
@@ -173,7 +173,7 @@ func (f *keepFirst) hold(slot uint32, row int32, at int64) {
 }
 
 // Watermark implements Operator.
-func (f *keepFirst) Watermark(low event.Time, out Collector) error {
+func (f *keepFirst) Watermark(low base.Time, out Collector) error {
 	f.low = low
 	if !f.timed {
 		return nil
@@ -191,14 +191,14 @@ func (f *keepFirst) Watermark(low event.Time, out Collector) error {
 	if err != nil {
 		return err
 	}
-	if f.within > 0 && low != event.EndOfTime {
+	if f.within > 0 && low != base.EndOfTime {
 		f.swept = max(f.swept, low)
 		f.keys.Sweep(0, sweepSlots, func(slot uint32) bool {
-			return low-event.Time(f.keys.Cols[0].Ints[slot]) >= f.memory()
+			return low-base.Time(f.keys.Cols[0].Ints[slot]) >= f.memory()
 		})
 	}
 	return f.out.flush(out)
 }
 
 // Latest implements Closer.
-func (f *keepFirst) Latest() event.Time { return f.swept }
+func (f *keepFirst) Latest() base.Time { return f.swept }

@@ -2,7 +2,7 @@ package operators
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -12,14 +12,14 @@ import (
 // An entry holds each run that more rows can join. When the watermark has passed its last row by the limit,
 // the entry is gone, and the row stays in the result for good.
 type keepLast struct {
-	within event.Time
+	within base.Time
 	keys   *objstate.Keys
 	runs   *objstate.TimedEntries
 	rows   *storedRows
 	order  *rowOrder
-	low    event.Time
-	closed event.Time // rows up to this time may belong to a run that the end of earlier input closed
-	latest event.Time // see Closer
+	low    base.Time
+	closed base.Time // rows up to this time may belong to a run that the end of earlier input closed
+	latest base.Time // see Closer
 	out    *signedRows
 
 	held   rounds[*runsRound]
@@ -53,13 +53,13 @@ const firstOfRun, lastOfRun = 0, 1
 
 func newKeepLast(n *Node, lane Lane) *keepLast {
 	l := &keepLast{
-		within: event.Time(n.Spec.Top.Within.Microseconds()),
+		within: base.Time(n.Spec.Top.Within.Microseconds()),
 		keys:   lane.Store.Keys(),
 		rows:   newPackedRows(n.In[0].Columns.Fields(), 2),
 		low:    lane.Store.Watermark(),
 		out:    newSignedRows(n.Out),
 	}
-	l.closed, l.latest = shifted(lane.closed(), l.within), event.NoTime
+	l.closed, l.latest = shifted(lane.closed(), l.within), base.NoTime
 	table := l.rows.spec(n.Spec.Name, runColumn, timeColumn)
 	l.runs = l.keys.TimedEntries(table, max(1, l.within/8), 0)
 	l.order = newRowOrder(nil, l.rows, lastOfRun, true)
@@ -105,17 +105,17 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out Collector) error {
 // add adds a row to its run, which may unite two.
 func (l *keepLast) add(slot uint32, row int32, at int64, out Collector) {
 	run, before := l.near(slot, at)
-	due := min(event.Time(at), lastDue-1-l.within) + l.within + 1
+	due := min(base.Time(at), lastDue-1-l.within) + l.within + 1
 	if run == objstate.NoSlot && due <= objstate.GoneAt(l.low, 0) {
 		l.late = append(l.late, row)
 		return
 	}
 	// A late row that starts a run, or moves its start, might have continued an expired run.
-	if t := event.Time(at); (t < l.low || t <= l.closed) && before == objstate.NoSlot &&
+	if t := base.Time(at); (t < l.low || t <= l.closed) && before == objstate.NoSlot &&
 		(run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
 		out.CountLate(1)
 	}
-	l.latest = max(l.latest, event.Time(at))
+	l.latest = max(l.latest, base.Time(at))
 	if run == objstate.NoSlot {
 		l.note(slot)
 		run = l.runs.Put(slot, due, nil)
@@ -141,7 +141,7 @@ func (l *keepLast) add(slot uint32, row int32, at int64, out Collector) {
 }
 
 // Latest implements Closer.
-func (l *keepLast) Latest() event.Time { return l.latest }
+func (l *keepLast) Latest() base.Time { return l.latest }
 
 // set stores the last row of a run.
 func (l *keepLast) set(run uint32, row int32, at int64) {
@@ -187,7 +187,7 @@ func (l *keepLast) note(slot uint32) {
 }
 
 // Watermark implements Operator.
-func (l *keepLast) Watermark(low event.Time, out Collector) error {
+func (l *keepLast) Watermark(low base.Time, out Collector) error {
 	l.low = low
 	err := l.runs.Advance(low, func(slot, _ uint32) error {
 		if int(slot) >= len(l.places) || l.places[slot].round < l.held.oldest {

@@ -3,7 +3,7 @@ package operators
 import (
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // These columns stand before those of stored rows.
@@ -24,4 +24,4 @@ var (
 )
 
 // lastDue is the time of entries that are due at the end of the input.
-const lastDue = event.EndOfTime - 1
+const lastDue = base.EndOfTime - 1

@@ -9,9 +9,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -183,7 +183,7 @@ func duplicateKey(result string, key []string, rows *storedRows, row rowRef) err
 			values[i] += fmt.Sprintf(" = %d", v.i)
 		}
 	}
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("the result %q has several rows with the same key (%s), of which a "+
+	return base.WithKind(base.Invalid, fmt.Errorf("the result %q has several rows with the same key (%s), of which a "+
 		"sink could keep only one: use a key that identifies the rows, or correct them in a captured table and "+
 		"start the job with --resnapshot SOURCE", result, strings.Join(values, ", ")))
 }

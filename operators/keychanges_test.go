@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -84,7 +84,7 @@ func TestKeyChanges(t *testing.T) {
 		if err := op.Batch(0, twice, nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := op.(Flusher).Flush(nil); sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "key = 1") {
+		if err := op.(Flusher).Flush(nil); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "key = 1") {
 			t.Fatalf("two rows with one key: %v", err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -29,7 +29,7 @@ func (c *countRun) open() {
 	c.keys.Values(objstate.Spec{Name: "sums", Schema: segment.Schema{{Name: "sum", Type: int64Type}}})
 }
 
-func (c *countRun) low() event.Time { return event.NoTime }
+func (c *countRun) low() base.Time { return base.NoTime }
 
 func (c *countRun) mark() (back func()) {
 	kept := maps.Clone(c.model)

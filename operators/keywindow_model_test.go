@@ -3,7 +3,7 @@ package operators
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -51,9 +51,9 @@ func (m *keyWindowModel) tick() []plainRow {
 	return m.close(func(w *openWindow) bool { return m.clock() && w.end <= m.now })
 }
 
-func (m *keyWindowModel) watermark(low event.Time) (a answer) {
+func (m *keyWindowModel) watermark(low base.Time) (a answer) {
 	m.low = low
-	if low == event.EndOfTime {
+	if low == base.EndOfTime {
 		a.rows = m.close(func(*openWindow) bool { return true })
 	}
 	return a

@@ -6,7 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -73,7 +73,7 @@ func (w *keyWindow) column(c int) []int64 { return w.keys.Cols[c].Ints }
 // end emits the result of a key's window at event time at, and removes the window.
 func (w *keyWindow) end(slot uint32, out Collector) error {
 	if w.column(w.rows)[slot] > 0 {
-		bounds := windowBounds{event.Time(w.column(w.from)[slot]), event.Time(w.column(w.to)[slot])}
+		bounds := windowBounds{base.Time(w.column(w.from)[slot]), base.Time(w.column(w.to)[slot])}
 		err := w.results.add(w.keys.Key(slot), w.keys.Hash(slot), bounds, bounds.end, w.keys.Cols, slot, 0, out)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (w *keyWindow) end(slot uint32, out Collector) error {
 }
 
 // due ends the windows whose timers are due before now.
-func (w *keyWindow) due(now event.Time, out Collector) error {
+func (w *keyWindow) due(now base.Time, out Collector) error {
 	for n := 1; ; n++ {
 		if n%relieveEvery == 0 {
 			if err := w.keys.Relieve(); err != nil {
@@ -102,4 +102,4 @@ func (w *keyWindow) due(now event.Time, out Collector) error {
 }
 
 // timer returns the timer of a key's window.
-func timerOf(slot uint32, at event.Time) timers.Timer { return timers.Timer{At: at, Slot: slot} }
+func timerOf(slot uint32, at base.Time) timers.Timer { return timers.Timer{At: at, Slot: slot} }

@@ -3,8 +3,8 @@ package operators
 import (
 	"fmt"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -36,7 +36,7 @@ func (stateless) Tables(*Node) ([]*pb.Table, error) { return nil, nil }
 func (stateless) View(n *plan.Node, t *pb.Table) (*View, error) { return nil, unknownTable(n, t) }
 
 func unknownTable(n *plan.Node, t *pb.Table) error {
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("this version of sabot cannot read table %q, of kind %q, of the %s %q",
+	return base.WithKind(base.Invalid, fmt.Errorf("this version of sabot cannot read table %q, of kind %q, of the %s %q",
 		t.Name, t.Kind, n.Kind, n.Name))
 }
 

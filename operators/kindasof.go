@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -78,11 +78,11 @@ func (j *joinPlan) asOfTables(n *Node) (t asOfTables) {
 }
 
 // age returns how much older a match may be, or -1 if there is no limit.
-func (j *joinPlan) age() event.Time {
+func (j *joinPlan) age() base.Time {
 	if j.spec.Within == nil {
 		return -1
 	}
-	return event.Time(j.spec.Within.Before.Microseconds())
+	return base.Time(j.spec.Within.Before.Microseconds())
 }
 
 // Tables implements Kind.

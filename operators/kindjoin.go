@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -181,9 +181,9 @@ type joinView struct {
 }
 
 // Dead implements RowView.
-func (w joinView) Dead(at Instant) event.Time {
-	if !w.timed || at.Low == event.NoTime {
-		return event.NoTime
+func (w joinView) Dead(at Instant) base.Time {
+	if !w.timed || at.Low == base.NoTime {
+		return base.NoTime
 	}
 	return objstate.GoneAt(at.Low, 0) + 1
 }

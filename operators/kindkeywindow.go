@@ -6,8 +6,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -64,7 +65,7 @@ func (keyWindowKind) View(n *plan.Node, t *pb.Table) (*View, error) {
 		if k.aggs, err = s.aggregates(n.Window.Aggs); err != nil {
 			return nil, err
 		}
-		bounds := []arrow.Field{{Name: "window_start", Type: timestampUS}, {Name: "window_end", Type: timestampUS}}
+		bounds := []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
 		return &View{Values: append(bounds, k.aggs.fields()...), Rows: k}, nil
 	}
 	return nil, unknownTable(n, t)
@@ -77,7 +78,7 @@ type keyWindowRows struct {
 }
 
 // Dead implements RowView.
-func (k keyWindowRows) Dead(Instant) event.Time { return event.NoTime }
+func (k keyWindowRows) Dead(Instant) base.Time { return base.NoTime }
 
 // Live implements RowView.
 func (k keyWindowRows) Live([]byte, *segment.Rows, int, Instant) bool { return true }

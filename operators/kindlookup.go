@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -33,7 +34,7 @@ func TableOf(s *plan.LookupSpec) (RowType, error) {
 	}
 	fields := make([]arrow.Field, len(s.Columns))
 	for i, c := range s.Columns {
-		t, err := TypeNamed(c.Type)
+		t, err := types.FromArrowName(c.Type)
 		if err != nil {
 			return RowType{}, fmt.Errorf("column %q of its table: %w", c.Name, err)
 		}

@@ -6,24 +6,24 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // normalizeKind turns the upserts of a captured table into a changelog with retractions.
 type normalizeKind struct{}
 
-// Bind implements Kind. The last column of the input is connector.OpColumn, which the output lacks.
+// Bind implements Kind. The last column of the input is connectors.OpColumn, which the output lacks.
 func (normalizeKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 	fields := in[0].Columns.Fields()
 	out := RowType{
 		Columns: arrow.NewSchema(fields[:len(fields)-1], nil),
 		Timed:   in[0].Timed,
 		Traits:  Traits{Changelog: true, Time: in[0].Time, Placed: placed(in[0].Key)},
-		Reads:   [][]string{{connector.OpColumn}},
+		Reads:   [][]string{{connectors.OpColumn}},
 		Passes:  true,
 	}
 	if !n.Normalize.Duplicates {
@@ -80,6 +80,6 @@ func (a assertInserts) Batch(_ int, b *batch.Batch, out Collector) error {
 		return out.Emit(b)
 	}
 	b.Release()
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("a row of %q was updated or deleted, but its sink can only append: "+
+	return base.WithKind(base.Invalid, fmt.Errorf("a row of %q was updated or deleted, but its sink can only append: "+
 		"write the change log (changes: true on the sink, Changes in Go), or use a sink with a key", a.from))
 }

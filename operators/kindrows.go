@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -21,7 +21,7 @@ type filterKind struct{ stateless }
 func (filterKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 	t, reads, err := in[0].typeOf(*n.Filter)
 	if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
-		err = fmt.Errorf("the expression has type %s, but must be bool", typename.Of(t))
+		err = fmt.Errorf("the expression has type %s, but must be bool", types.Name(t))
 	}
 	out := RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{reads}, Passes: true}
 	out.Panes = out.Panes.after(reads)
@@ -171,7 +171,7 @@ func (unionKind) Bind(_ *plan.Node, in []RowType) (RowType, error) {
 		switch {
 		case !same:
 			return out, fmt.Errorf("the streams have different columns: %q has %s, but %q has %s", in[0].From,
-				in[0].columnsWith(typename.Of), t.From, t.columnsWith(typename.Of))
+				in[0].columnsWith(types.Name), t.From, t.columnsWith(types.Name))
 		case t.Timed != out.Timed:
 			return out, errors.New("some of its streams have an event time, but others do not")
 		case !slices.Equal(t.Key, out.Key):

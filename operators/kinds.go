@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -41,7 +41,7 @@ func KindOf(n *plan.Node) (Kind, error) {
 	if k := kinds[n.Kind]; k != nil {
 		return k, nil
 	}
-	return nil, sabot.WithKind(sabot.Invalid,
+	return nil, base.WithKind(base.Invalid,
 		fmt.Errorf("this version of sabot does not know the kind %q of operator %q", n.Kind, n.Name))
 }
 

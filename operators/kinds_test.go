@@ -10,12 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/testutil/kindtest"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
-	"github.com/sabot-stream/sabot/operators/kindtest"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sabottest"
 )
@@ -23,7 +23,7 @@ import (
 // The tables that a kind describes are those that its operator opens: a checkpoint names state that
 // nobody reads, or omits some, if they differ.
 func TestTablesAreThoseOpened(t *testing.T) {
-	rows, err := row.Schema(reflect.TypeFor[kindtest.Row]())
+	rows, err := structs.Schema(reflect.TypeFor[kindtest.Row]())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,11 +41,11 @@ func tablesAreThoseOpened(t *testing.T, name plan.NodeKind, sample kindtest.Samp
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := bind.Bind(p, map[string]*arrow.Schema{"rows": rows})
+	g, err := planner.Bind(p, map[string]*arrow.Schema{"rows": rows})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &g.Nodes[slices.IndexFunc(g.Nodes, func(n *bind.Node) bool { return n.Spec.Name == kindtest.Operator })].Node
+	n := &g.Nodes[slices.IndexFunc(g.Nodes, func(n *planner.Node) bool { return n.Spec.Name == kindtest.Operator })].Node
 	kind, err := operators.KindOf(n.Spec)
 	if err != nil || n.Spec.Kind != name {
 		t.Fatalf("the operator %q of the sample is of kind %q, %v", n.Spec.Name, n.Spec.Kind, err)
@@ -54,7 +54,7 @@ func tablesAreThoseOpened(t *testing.T, name plan.NodeKind, sample kindtest.Samp
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := objstate.NewStore(objstate.Options{Watermark: event.NoTime, KeyFields: n.In[0].KeyFields()})
+	store, err := objstate.NewStore(objstate.Options{Watermark: base.NoTime, KeyFields: n.In[0].KeyFields()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,8 +4,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -51,12 +52,12 @@ func (sessionKind) View(n *plan.Node, t *pb.Table) (*View, error) {
 	}
 	// A session's end moves with each row, so it cannot select one.
 	v.More, v.Values = nil, append([]arrow.Field{
-		{Name: "window_start", Type: timestampUS},
-		{Name: "window_end", Type: timestampUS},
+		{Name: "window_start", Type: types.Timestamp},
+		{Name: "window_end", Type: types.Timestamp},
 	}, v.Values[1:]...)
 	v.Rows = sessionRows{
 		windowRows: v.Rows.(windowRows),
-		gap:        event.Time(n.Window.Gap.Microseconds()),
+		gap:        base.Time(n.Window.Gap.Microseconds()),
 		first:      s.columnOf("first"),
 		last:       s.columnOf("last"),
 	}
@@ -66,13 +67,13 @@ func (sessionKind) View(n *plan.Node, t *pb.Table) (*View, error) {
 // sessionRows shows open sessions.
 type sessionRows struct {
 	windowRows
-	gap         event.Time
+	gap         base.Time
 	first, last int // columns
 }
 
 // Show implements RowView.
 func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, at Instant) error {
-	end := event.Time(rows.Cols[k.last].Ints[i]) + k.gap
+	end := base.Time(rows.Cols[k.last].Ints[i]) + k.gap
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, int64(end))
 	k.aggs.show(b, col+2, rows, i)

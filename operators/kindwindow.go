@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
@@ -34,8 +35,8 @@ func (windowKind) Bind(n *plan.Node, in []RowType) (RowType, error) {
 	}
 	err = errors.Join(err, rows.Panes.countedOnce(append(reads, rows.Key...)))
 	fields := append(rows.KeyFields(),
-		arrow.Field{Name: "window_start", Type: timestampUS},
-		arrow.Field{Name: "window_end", Type: timestampUS})
+		arrow.Field{Name: "window_start", Type: types.Timestamp},
+		arrow.Field{Name: "window_end", Type: types.Timestamp})
 	fields = append(fields, results...)
 	if n.Window.Lateness > 0 {
 		fields = append(fields, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -16,27 +16,27 @@ type Lane struct {
 	// Closed is the latest event time at which the input had ended before it went on. The windows that
 	// contain this time, or an earlier one, have emitted their results and stay closed. nil: the input
 	// has never ended.
-	Closed *event.Time
-	// Latest returns the latest event time of the job's input once it has ended, or event.NoTime if it is not known: with
+	Closed *base.Time
+	// Latest returns the latest event time of the job's input once it has ended, or base.NoTime if it is not known: with
 	// several groups, each knows only its own splits. nil: as if not known.
-	Latest func() event.Time
+	Latest func() base.Time
 	// Outside calls f with what it needs to reach something outside the job, such as a table in which
 	// rows are looked up. The context ends when the lane has to stop.
-	Outside func(f func(context.Context, connector.Env) error) error
+	Outside func(f func(context.Context, connectors.Env) error) error
 }
 
-// closed returns Closed, or event.NoTime if the input has never ended.
-func (l Lane) closed() event.Time {
+// closed returns Closed, or base.NoTime if the input has never ended.
+func (l Lane) closed() base.Time {
 	if l.Closed == nil {
-		return event.NoTime
+		return base.NoTime
 	}
 	return *l.Closed
 }
 
-// shifted returns t + d for d >= 0. It saturates at event.EndOfTime, and event.NoTime stays unchanged.
-func shifted(t, d event.Time) event.Time {
-	if t == event.NoTime {
+// shifted returns t + d for d >= 0. It saturates at base.EndOfTime, and base.NoTime stays unchanged.
+func shifted(t, d base.Time) base.Time {
+	if t == base.NoTime {
 		return t
 	}
-	return min(t, event.EndOfTime-d) + d
+	return min(t, base.EndOfTime-d) + d
 }

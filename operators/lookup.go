@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -101,20 +101,20 @@ func (l *lookupPlan) columnsFor(exprs []plan.Expr) lookupColumns {
 
 func newFinder(n *Node, p *lookupPlan, lane Lane) (finder, error) {
 	switch t := n.Spec.Impl.(type) {
-	case connector.WholeTable:
+	case connectors.WholeTable:
 		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, outside: lane.Outside}
 		if n.In[0].Changelog {
 			whole.version = p.spec.Version
 		}
 		return whole, nil
-	case connector.KeyedTable:
+	case connectors.KeyedTable:
 		key := slices.Clone(p.keys[0])
 		for i := range key {
 			key[i].Name = p.keys[1][i].Name
 		}
 		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, outside: lane.Outside}, nil
 	}
-	return nil, fmt.Errorf("the table is of type %T, which is neither a connector.WholeTable nor a connector.KeyedTable",
+	return nil, fmt.Errorf("the table is of type %T, which is neither a connectors.WholeTable nor a connectors.KeyedTable",
 		n.Spec.Impl)
 }
 
@@ -273,4 +273,4 @@ func (t *foundRows) retain() {
 }
 
 // outside is the type of Lane.Outside.
-type outside = func(func(context.Context, connector.Env) error) error
+type outside = func(func(context.Context, connectors.Env) error) error

@@ -7,9 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/sharing"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -22,7 +21,7 @@ func BenchmarkLookup(b *testing.B) {
 	in := newBenchInput(b, int64Type, 10_000, 20*time.Second, 0)
 	rows := RowType{Columns: in.feed.schema, Timed: true}
 	rows.All = rows.Names()
-	spec := &plan.Node{Kind: plan.KindLookup, Name: "l", Impl: connector.WholeTable{Source: table, MaxBytes: 1 << 30}}
+	spec := &plan.Node{Kind: plan.KindLookup, Name: "l", Impl: connectors.WholeTable{Source: table, MaxBytes: 1 << 30}}
 	spec.Lookup = &plan.LookupSpec{
 		How:     plan.InnerJoin,
 		Names:   [2]string{"rows", "t"},
@@ -39,9 +38,9 @@ func BenchmarkLookup(b *testing.B) {
 	if n.Out, err = (lookupKind{}).Bind(spec, n.In); err != nil {
 		b.Fatal(err)
 	}
-	var shared sharing.Values
-	op, err := newLookup(n, Lane{Outside: func(f func(context.Context, connector.Env) error) error {
-		return f(b.Context(), connector.Env{Share: shared.Of("t")})
+	var shared connectors.SharedClients
+	op, err := newLookup(n, Lane{Outside: func(f func(context.Context, connectors.Env) error) error {
+		return f(b.Context(), connectors.Env{Share: shared.Of("t")})
 	}})
 	if err != nil {
 		b.Fatal(err)
@@ -87,7 +86,7 @@ func BenchmarkAsOf(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				if err := op.Watermark(event.EndOfTime, &discard{}); err != nil {
+				if err := op.Watermark(base.EndOfTime, &discard{}); err != nil {
 					b.Fatal(err)
 				}
 			}

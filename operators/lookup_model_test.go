@@ -14,10 +14,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/sharing"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -35,16 +34,16 @@ type tableRows struct {
 	reads int
 }
 
-func (s *tableRows) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var splits []connector.Split
+func (s *tableRows) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var splits []connectors.Split
 	for i := 0; i < len(s.rows); i += 3 {
-		splits = append(splits, connector.Split{ID: connector.SplitID(fmt.Sprint(i)), Bounded: true})
+		splits = append(splits, connectors.Split{ID: connectors.SplitID(fmt.Sprint(i)), Bounded: true})
 	}
 	return tableSchema, splits, nil
 }
 
-func (s *tableRows) Open(_ context.Context, _ connector.Env, schema *arrow.Schema, split connector.Split, _ connector.Position) (
-	connector.Reader, error) {
+func (s *tableRows) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema, split connectors.Split, _ connectors.Position) (
+	connectors.Reader, error) {
 	s.reads++
 	i := 0
 	if _, err := fmt.Sscan(string(split.ID), &i); err != nil {
@@ -58,14 +57,14 @@ type tableSplit struct {
 	reads int
 }
 
-func (s *tableSplit) Read(context.Context) (connector.Chunk, error) {
+func (s *tableSplit) Read(context.Context) (connectors.Chunk, error) {
 	switch s.reads++; s.reads {
 	case 1:
-		return connector.Chunk{}, nil // none yet
+		return connectors.Chunk{}, nil // none yet
 	case 2:
-		return connector.Chunk{Rows: s.rows}, nil
+		return connectors.Chunk{Rows: s.rows}, nil
 	}
-	return connector.Chunk{}, io.EOF
+	return connectors.Chunk{}, io.EOF
 }
 
 func (s *tableSplit) Close() error { return nil }
@@ -87,12 +86,12 @@ type keyedRows struct {
 	t testing.TB
 }
 
-func (s keyedRows) Describe(context.Context, connector.Env) (*arrow.Schema, string, error) {
+func (s keyedRows) Describe(context.Context, connectors.Env) (*arrow.Schema, string, error) {
 	return tableSchema, "", nil
 }
 
-func (s keyedRows) Find(_ context.Context, _ connector.Env, keys arrow.RecordBatch, columns *arrow.Schema) (connector.Found, error) {
-	out := connector.Found{Bad: map[int32]string{}}
+func (s keyedRows) Find(_ context.Context, _ connectors.Env, keys arrow.RecordBatch, columns *arrow.Schema) (connectors.Found, error) {
+	out := connectors.Found{Bad: map[int32]string{}}
 	var rows []plainRow
 	seen := map[string]bool{}
 	for k := range int(keys.NumRows()) {
@@ -164,9 +163,9 @@ func openLookup(t testing.TB, spec *plan.Node, changelog bool) (Operator, error)
 	if n.Out, err = (lookupKind{}).Bind(spec, n.In); err != nil {
 		return nil, err
 	}
-	var shared sharing.Values
-	return lookupKind{}.Open(n, Lane{Outside: func(f func(context.Context, connector.Env) error) error {
-		return f(t.Context(), connector.Env{Now: time.Now, Log: slog.New(slog.DiscardHandler), Share: shared.Of("t")})
+	var shared connectors.SharedClients
+	return lookupKind{}.Open(n, Lane{Outside: func(f func(context.Context, connectors.Env) error) error {
+		return f(t.Context(), connectors.Env{Now: time.Now, Log: slog.New(slog.DiscardHandler), Share: shared.Of("t")})
 	}})
 }
 
@@ -182,7 +181,7 @@ func TestLookups(t *testing.T) {
 			table.rows = append(table.rows, row)
 		}
 		keyed := r.IntN(2) == 0
-		var impl any = connector.WholeTable{Source: table, MaxBytes: 1 << 20}
+		var impl any = connectors.WholeTable{Source: table, MaxBytes: 1 << 20}
 		if keyed {
 			impl = keyedRows{table, t}
 		}
@@ -238,18 +237,18 @@ func TestLookupRefusals(t *testing.T) {
 	}
 	volatile := spec(keyedRows{table, t})
 	volatile.Lookup.Version = ""
-	types := spec(connector.WholeTable{Source: table, MaxBytes: 1 << 20})
+	types := spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20})
 	types.Lookup.On = []plan.On{{Column: "n", Table: "name"}}
 	for want, err := range map[string]error{
-		"limit":                         ask(spec(connector.WholeTable{Source: table, MaxBytes: 100}), false),
-		"changed since the job began":   ask(spec(connector.WholeTable{Source: table, MaxBytes: 1 << 20}), true),
+		"limit":                         ask(spec(connectors.WholeTable{Source: table, MaxBytes: 100}), false),
+		"changed since the job began":   ask(spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20}), true),
 		"may be retracted":              ask(volatile, true),
 		"convert one of them with Cast": ask(types, false),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, and should contain %q", err, want)
 		}
-		if want == "limit" && sabot.KindOf(err) != sabot.Invalid {
+		if want == "limit" && base.KindOf(err) != base.Invalid {
 			t.Errorf("%v is not invalid", err)
 		}
 	}

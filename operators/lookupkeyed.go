@@ -8,14 +8,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // keyedFinder asks a table for the keys of each batch.
 type keyedFinder struct {
-	table       connector.KeyedTable
+	table       connectors.KeyedTable
 	key, schema *arrow.Schema
 	outside     outside
 
@@ -62,7 +62,7 @@ func (f *keyedFinder) find(l *lookup, b *batch.Batch, out Collector) (*foundRows
 }
 
 // ask asks the table for all distinct keys.
-func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connector.Found, err error) {
+func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connectors.Found, err error) {
 	if len(f.rows) == 0 {
 		return found, nil
 	}
@@ -73,7 +73,7 @@ func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connector.Found, err
 	}
 	keys := array.NewRecordBatch(f.key, cols, int64(len(f.rows)))
 	defer keys.Release()
-	err = f.outside(func(ctx context.Context, env connector.Env) error {
+	err = f.outside(func(ctx context.Context, env connectors.Env) error {
 		found, err = f.table.Find(ctx, env, keys, f.schema)
 		return err
 	})
@@ -90,11 +90,11 @@ func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connector.Found, err
 		n = found.Rows.NumRows()
 	}
 	if n != int64(len(found.Of)) {
-		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the table returned %d rows, but the keys of %d", n, len(found.Of)))
+		err = base.WithKind(base.Invalid, fmt.Errorf("the table returned %d rows, but the keys of %d", n, len(found.Of)))
 	}
 	for _, k := range found.Of {
 		if k < 0 || int(k) >= len(f.rows) {
-			return found, sabot.WithKind(sabot.Invalid, fmt.Errorf("the table returned a row of key %d of %d", k, len(f.rows)))
+			return found, base.WithKind(base.Invalid, fmt.Errorf("the table returned a row of key %d of %d", k, len(f.rows)))
 		}
 	}
 	return found, err
@@ -106,7 +106,7 @@ func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array,
 	if rec != nil {
 		defer rec.Release()
 		if rec.NumCols() != int64(schema.NumFields()) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("the table returned %d columns, not %d", rec.NumCols(),
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("the table returned %d columns, not %d", rec.NumCols(),
 				schema.NumFields()))
 		}
 	}
@@ -118,7 +118,7 @@ func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array,
 			continue
 		}
 		if got := rec.Column(i).DataType(); !arrow.TypeEqual(got, f.Type) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("the table returned column %q of type %s, but had declared %s",
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("the table returned column %q of type %s, but had declared %s",
 				f.Name, got, f.Type))
 		}
 		var err error

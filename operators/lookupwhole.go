@@ -13,15 +13,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // wholeFinder finds rows in a table that is in memory. All lanes of a process share the table.
 type wholeFinder struct {
-	table   connector.WholeTable
+	table   connectors.WholeTable
 	key     []arrow.Field
 	schema  *arrow.Schema // the columns in use
 	outside outside
@@ -41,7 +41,7 @@ func (f *wholeFinder) find(l *lookup, _ *batch.Batch, _ Collector) (*foundRows, 
 }
 
 // open reads the table, or waits until another lane has read it.
-func (f *wholeFinder) open(ctx context.Context, env connector.Env) error {
+func (f *wholeFinder) open(ctx context.Context, env connectors.Env) error {
 	t, err := env.Share("the whole table", func() (io.Closer, error) { return f.read(ctx, env) })
 	if err != nil {
 		return fmt.Errorf("read the table: %w", err)
@@ -51,13 +51,13 @@ func (f *wholeFinder) open(ctx context.Context, env connector.Env) error {
 }
 
 // read reads the table from its source.
-func (f *wholeFinder) read(ctx context.Context, env connector.Env) (io.Closer, error) {
+func (f *wholeFinder) read(ctx context.Context, env connectors.Env) (io.Closer, error) {
 	all, splits, version, err := f.table.Splits(ctx, env)
 	if err != nil {
 		return nil, err
 	}
 	if f.version != "" && version != f.version {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New("the table has changed since the job began, and rows that "+
+		return nil, base.WithKind(base.Invalid, errors.New("the table has changed since the job began, and rows that "+
 			"are retracted would find other rows than before: restore the table, use --resnapshot SOURCE "+
 			"if the rows come from a captured table, or start over with --fresh"))
 	}
@@ -93,22 +93,22 @@ func (r *tableReader) release() {
 const emptyWait = 10 * time.Millisecond
 
 // split reads a split to its end.
-func (r *tableReader) split(ctx context.Context, env connector.Env, from connector.Source, schema *arrow.Schema,
-	s connector.Split) error {
+func (r *tableReader) split(ctx context.Context, env connectors.Env, from connectors.Source, schema *arrow.Schema,
+	s connectors.Split) error {
 	at := s.Start
 	s.Start = ""
 	in, err := from.Open(ctx, env, schema, s, at)
 	if err != nil {
 		return fmt.Errorf("open split %q: %w", s.ID, err)
 	}
-	listener, _ := in.(connector.CommitListener)
+	listener, _ := in.(connectors.CommitListener)
 	for err == nil {
-		var c connector.Chunk
+		var c connectors.Chunk
 		if c, err = in.Read(ctx); err != nil {
 			break
 		}
 		if len(c.Bad) > 0 {
-			err = sabot.WithKind(sabot.Invalid, fmt.Errorf("%s: %s: correct the table, because a row that is missing "+
+			err = base.WithKind(base.Invalid, fmt.Errorf("%s: %s: correct the table, because a row that is missing "+
 				"would change results", c.Bad[0].Position, c.Bad[0].Reason))
 		}
 		if c.Rows != nil {
@@ -143,7 +143,7 @@ func (r *tableReader) add(rec arrow.RecordBatch) error {
 	defer rows.Release()
 	r.rows += int(rows.NumRows())
 	if r.size += batch.Bytes(rows.Columns()); r.size > r.limit {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("the table needs more than %d MiB of memory in each process, which is "+
+		return base.WithKind(base.Invalid, fmt.Errorf("the table needs more than %d MiB of memory in each process, which is "+
 			"its limit: raise it with TableLimit, or join the table as a stream", r.limit>>20))
 	}
 	for i, c := range rows.Columns() {

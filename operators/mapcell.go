@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -70,7 +70,7 @@ func textOfSuffix(suffix []byte) string {
 }
 
 // expired reports whether an entry has expired by a time.
-func (e *entries) expired(row uint32, now event.Time) bool {
+func (e *entries) expired(row uint32, now base.Time) bool {
 	return e.ttl.col >= 0 && e.ttl.expired(e.Cols[1].Ints[row], now)
 }
 
@@ -132,7 +132,7 @@ func (c *mapCell[K, V]) Get(k K) (v V, ok bool) {
 		if c.expired(row, now) {
 			return v, false
 		}
-		if c.ttl.onRead && now > event.Time(c.Cols[1].Ints[row]) {
+		if c.ttl.onRead && now > base.Time(c.Cols[1].Ints[row]) {
 			c.note(c.suffix, row)
 			c.Touch(row)
 			c.Cols[1].Ints[row] = int64(now)

@@ -7,8 +7,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -64,13 +64,13 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out Collector) error {
 		}
 		var err error
 		switch {
-		case op == connector.OpDelete:
+		case op == connectors.OpDelete:
 			err = x.retract(slot, out)
-		case event.Time(time) == event.NoTime: // the source has made the new row a dead letter
+		case base.Time(time) == base.NoTime: // the source has made the new row a dead letter
 			if !x.duplicates {
 				err = x.retract(slot, out)
 			}
-		case op == connector.OpUpdate && slices.ContainsFunc(x.rows.textIn, func(c int) bool { return x.unchanged(c, row) }):
+		case op == connectors.OpUpdate && slices.ContainsFunc(x.rows.textIn, func(c int) bool { return x.unchanged(c, row) }):
 			err = x.patch(slot, b, row, time, out)
 		default:
 			err = x.upsert(slot, row, time, out)
@@ -106,7 +106,7 @@ func (x *normalize) upsert(slot uint32, row int32, time int64, out Collector) er
 }
 
 func (x *normalize) unchanged(column int, row int32) bool {
-	return x.rows.in[column].text(int(row)) == connector.Unchanged
+	return x.rows.in[column].text(int(row)) == connectors.Unchanged
 }
 
 // patch is upsert for an update that lacks some values. It takes them from the stored row.

@@ -3,9 +3,8 @@ package operators
 import (
 	"errors"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Operator is one node of a plan in one lane. Only the lane's goroutine calls it. An error restarts
@@ -15,18 +14,18 @@ type Operator interface {
 	// one reference of b.
 	Batch(in int, b *batch.Batch, out Collector) error
 	// Watermark is called when the lowest watermark of the operator's inputs rises to w;
-	// event.EndOfTime is the end of input. The operator emits everything that is due before it
+	// base.EndOfTime is the end of input. The operator emits everything that is due before it
 	// returns, because the lane then passes w on.
-	Watermark(w event.Time, out Collector) error
+	Watermark(w base.Time, out Collector) error
 }
 
 // Ticker is implemented by operators that depend on processing time.
 type Ticker interface {
 	// NextTick returns the processing time at which the lane must call Tick; ok is false if the
 	// operator is not waiting for any.
-	NextTick() (at event.Time, ok bool)
+	NextTick() (at base.Time, ok bool)
 	// Tick is called when processing time has reached now.
-	Tick(now event.Time, out Collector) error
+	Tick(now base.Time, out Collector) error
 }
 
 // Flusher is implemented by operators that hold changes back, so that rows which change several times
@@ -61,8 +60,8 @@ type EmitsBareRows interface {
 // Closer is implemented by operators whose state the end of input closes for good, such as windows.
 type Closer interface {
 	// Latest returns the latest event time that the state has covered since the operator was opened,
-	// or event.NoTime. If the input continues after its end, that time becomes Lane.Closed.
-	Latest() event.Time
+	// or base.NoTime. If the input continues after its end, that time becomes Lane.Closed.
+	Latest() base.Time
 }
 
 // Collector receives an operator's output. Emit and Late run the operators downstream before they
@@ -81,7 +80,7 @@ type Collector interface {
 	// selection. The caller keeps its reference of b.
 	Dead(b *batch.Batch, i int, reason string) error
 	// DeadKey records a failed timer or sum, which belongs to a key but to no row, as a dead letter.
-	DeadKey(key []byte, at event.Time, reason string) error
+	DeadKey(key []byte, at base.Time, reason string) error
 	// Dropped counts timers of processing time that are dropped at the end of input.
 	Dropped(timers int)
 }
@@ -100,5 +99,5 @@ func refuseRetractions(b *batch.Batch) error {
 	if !b.Retracts() {
 		return nil
 	}
-	return sabot.WithKind(sabot.Invalid, errors.New("some of its rows retract earlier ones, but it can only add rows"))
+	return base.WithKind(base.Invalid, errors.New("some of its rows retract earlier ones, but it can only add rows"))
 }

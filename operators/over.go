@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -20,8 +20,8 @@ import (
 // for those of now.
 type over struct {
 	*top
-	before  int        // number of rows before the current one; 0: any number
-	within  event.Time // how much earlier they may be; 0: any time
+	before  int       // number of rows before the current one; 0: any number
+	within  base.Time // how much earlier they may be; 0: any time
 	aggs    *aggregates
 	columns *arrow.Schema       // of the input
 	acc     *savedRows          // accumulators by result
@@ -55,7 +55,7 @@ func newOver(n *Node, lane Lane) (Operator, error) {
 	o := &over{
 		top:     newTop(&plan.TopSpec{By: spec.By, N: math.MaxInt32}, n, lane, false),
 		before:  spec.Rows,
-		within:  event.Time(spec.Range.Microseconds()),
+		within:  base.Time(spec.Range.Microseconds()),
 		aggs:    aggs,
 		earlier: map[uint32][]uint32{},
 		columns: in.Columns,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -63,7 +63,7 @@ func TestOver(t *testing.T) {
 			log:  &changelog{r: r, keys: 5 + r.IntN(50), times: 1 + r.Int64N(50), appends: !in.Changelog},
 			m:    &topModel{spec: plan.TopSpec{By: spec.By}, timed: timed, over: &spec},
 			sink: map[string]int{},
-			at:   event.NoTime,
+			at:   base.NoTime,
 
 			round: r.IntN(2) * (1 + r.IntN(20)),
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -24,7 +24,7 @@ type pane struct {
 	slots []uint32        // by row of t: the slot of its key
 	row   []uint32        // by that slot: the row plus one, or 0
 	// The windows up to this end have the pane's rows. A pane gets no more rows once a window has them.
-	merged event.Time
+	merged base.Time
 	hashes []uint64 // of its keys, if it has been added to the state
 	keys   rowkey.Column
 	slides bool // the sliding window has it

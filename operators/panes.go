@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -17,8 +17,8 @@ type panes struct {
 	w     *window
 	able  bool // the order in which rows are added does not matter
 	begun bool
-	wait  bool       // rows of the current batch may wait in panes
-	exact event.Time // windows up to this end may have large sums, to which rows are added directly
+	wait  bool      // rows of the current batch may wait in panes
+	exact base.Time // windows up to this end may have large sums, to which rows are added directly
 	all   []*pane
 	spare []*pane
 	// sliding adds up panes for windows that have no other rows; nil: the aggregates do not allow it.
@@ -37,7 +37,7 @@ const maxPaneAdditions = 1 << 18
 const maxPaneRows = 4 << 20
 
 func newPanes(w *window, store *objstate.Store) *panes {
-	p := &panes{w: w, able: w.slide > 1 && w.slide < w.size, exact: event.NoTime, budget: store.RowBudget}
+	p := &panes{w: w, able: w.slide > 1 && w.slide < w.size, exact: base.NoTime, budget: store.RowBudget}
 	for _, a := range w.aggs.all {
 		_, ok := a.(unorderedAggregate)
 		p.able = p.able && ok
@@ -75,7 +75,7 @@ func (p *panes) beginSums() {
 
 // of returns the pane of the rows from a time on, or nil if they belong into their windows directly.
 func (p *panes) of(from int64) *pane {
-	first := event.Time(from + p.w.slide) // the end of the first window
+	first := base.Time(from + p.w.slide) // the end of the first window
 	if !p.wait || first <= p.w.low || first <= p.w.closed || first <= p.exact {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (p *panes) of(from int64) *pane {
 	} else {
 		x.t = objstate.NewTable(p.w.aggs.schema)
 	}
-	x.from, x.merged = from, event.NoTime
+	x.from, x.merged = from, base.NoTime
 	p.all = append(p.all, x)
 	return x
 }
@@ -116,7 +116,7 @@ func (p *panes) end(targets []target) {
 func (p *panes) settle() {
 	for _, x := range p.all {
 		for end := p.next(x); end <= p.w.lastEnd(x.from); end = p.next(x) {
-			p.merge(x, event.Time(end))
+			p.merge(x, base.Time(end))
 		}
 	}
 	p.drop()
@@ -124,7 +124,7 @@ func (p *panes) settle() {
 
 // next returns the end of the first window that does not have a pane yet. It may be after the pane's last one.
 func (p *panes) next(x *pane) int64 {
-	if x.merged == event.NoTime {
+	if x.merged == base.NoTime {
 		return x.from + p.w.slide
 	}
 	return int64(x.merged) + p.w.slide
@@ -132,7 +132,7 @@ func (p *panes) next(x *pane) int64 {
 
 // fire adds the panes to the windows whose ends a watermark reaches. It emits a window that consists of panes
 // alone. The state emits the others.
-func (p *panes) fire(low event.Time, out Collector) error {
+func (p *panes) fire(low base.Time, out Collector) error {
 	for {
 		first := int64(math.MaxInt64)
 		for _, x := range p.all {
@@ -140,7 +140,7 @@ func (p *panes) fire(low event.Time, out Collector) error {
 				first = min(first, end)
 			}
 		}
-		end := event.Time(first)
+		end := base.Time(first)
 		if first == math.MaxInt64 || end > low {
 			break
 		}
@@ -164,7 +164,7 @@ func (p *panes) fire(low event.Time, out Collector) error {
 }
 
 // emit emits a window that consists of panes alone.
-func (p *panes) emit(end event.Time, out Collector) error {
+func (p *panes) emit(end base.Time, out Collector) error {
 	p.sliding.move(p.all, p.keys.t, p.w.startOf(end), end)
 	return p.w.emit(end, p.keys.t, p.sliding.slots(), out)
 }
@@ -186,7 +186,7 @@ func (p *panes) drop() {
 }
 
 // merge adds a pane to the window with an end.
-func (p *panes) merge(x *pane, end event.Time) {
+func (p *panes) merge(x *pane, end base.Time) {
 	x.merged = end
 	if len(x.hashes) == 0 {
 		for _, slot := range x.slots {

@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -286,7 +286,7 @@ func (g *aggregates) mergeSums(b *batch.Batch, cols []objstate.Column, slots []u
 
 // deadSum makes a sum that overflows a dead letter of its key, because its original rows are not known here.
 func deadSum(b *batch.Batch, from []objstate.Column, row int32, column string, out Collector) error {
-	return out.DeadKey(b.Keys.At(int(row)), event.Time(b.Times[row]), fmt.Sprintf(
+	return out.DeadKey(b.Keys.At(int(row)), base.Time(b.Times[row]), fmt.Sprintf(
 		"the sum of column %q overflows with %d rows that were added up: convert it to a decimal or a float", column,
 		from[len(from)-1].Ints[row]))
 }

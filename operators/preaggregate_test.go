@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -70,7 +70,7 @@ func TestSumsForRows(t *testing.T) {
 					do(ops[1].Batch(0, b, got))
 				}
 				for op, out := range map[Operator]*recorder{ops[0]: want, ops[1]: got} {
-					do(op.Watermark(event.Time(w.at-40), out))
+					do(op.Watermark(base.Time(w.at-40), out))
 					if f, ok := op.(Flusher); ok {
 						do(f.Flush(out))
 					}
@@ -170,7 +170,7 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := op.Watermark(event.EndOfTime, got); err != nil {
+		if err := op.Watermark(base.EndOfTime, got); err != nil {
 			t.Fatal(err)
 		}
 		if dead := len(got.dead) + len(got.deadKeys); dead != 1 {

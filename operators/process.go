@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -18,13 +18,13 @@ type ProcessConfig struct {
 	Name      string
 	In, Out   *arrow.Schema
 	KeyFields []arrow.Field
-	Now       func() time.Time  // processing time
-	Latest    func() event.Time // see Lane
+	Now       func() time.Time // processing time
+	Latest    func() base.Time // see Lane
 
 	// Waiting has the columns of the rows that wait for the watermark, or is nil if the function gets
 	// rows in the order of their arrival. Closed is that of Lane.
 	Waiting *arrow.Schema
-	Closed  *event.Time
+	Closed  *base.Time
 	// Alike reports that the waiting rows have no columns but the key and the event time. Rows of a key that have the
 	// same time are then equal, and their order does not matter.
 	Alike bool
@@ -42,9 +42,9 @@ type process struct {
 	event   *objstate.Timers
 	proc    *objstate.Timers
 	fire    []func(time.Time) error // by timer id
-	low     event.Time              // watermark
-	swept   event.Time              // watermark before the current one; state expired by then counts as gone
-	latest  event.Time              // latest event time of the rows since the start, if some state has a TTL
+	low     base.Time               // watermark
+	swept   base.Time               // watermark before the current one; state expired by then counts as gone
+	latest  base.Time               // latest event time of the rows since the start, if some state has a TTL
 	ticking bool                    // processing-time timers are firing
 	past    bool                    // a call has set an event-time timer that is already due
 	perKey  *rowsByKey
@@ -54,14 +54,14 @@ type process struct {
 	ttls       []sweeper      // event time
 	wallTTLs   []sweeper      // processing time
 	hasWallTTL bool           // some TTL is measured in processing time
-	wall       event.Time     // processing time when the current batch, watermark or tick began
+	wall       base.Time      // processing time when the current batch, watermark or tick began
 	expires    []objstate.TTL // of the values, for compaction
 
 	// The current call.
 	slot    uint32
 	row     int // -1 in a timer
-	now     event.Time
-	age     event.Time // event time that TTLs are compared with
+	now     base.Time
+	age     base.Time // event time that TTLs are compared with
 	key     currentKey
 	number  uint64   // of the call
 	states  []undoer // all that the function has declared
@@ -106,7 +106,7 @@ func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (O
 		keys:   store.Keys(),
 		low:    store.Watermark(),
 		swept:  store.Watermark(),
-		latest: event.NoTime,
+		latest: base.NoTime,
 		slot:   objstate.NoSlot,
 		perKey: newRowsByKey(),
 	}
@@ -145,7 +145,7 @@ func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (O
 // ready updates the time that TTLs of processing time are compared with.
 func (p *process) ready() {
 	if p.hasWallTTL {
-		p.wall = event.TimeOf(p.cfg.Now())
+		p.wall = base.TimeOf(p.cfg.Now())
 	}
 }
 
@@ -195,9 +195,9 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out Collector) error {
 		if rows != nil {
 			i = int(rows[k])
 		}
-		p.now = event.NoTime
+		p.now = base.NoTime
 		if b.Times != nil {
-			p.now = event.Time(b.Times[i])
+			p.now = base.Time(b.Times[i])
 		}
 		if p.order != nil && p.now > p.low {
 			if err := p.reach(p.now, out); err != nil {
@@ -269,7 +269,7 @@ func (p *process) flush(out Collector) error {
 }
 
 // Watermark implements Operator. It fires the event-time timers that are due.
-func (p *process) Watermark(w event.Time, out Collector) error {
+func (p *process) Watermark(w base.Time, out Collector) error {
 	p.ready()
 	if p.order != nil {
 		if err := p.order.advance(w, out); err != nil {
@@ -278,7 +278,7 @@ func (p *process) Watermark(w event.Time, out Collector) error {
 	}
 	// Rows in time order have gone beyond the last watermark.
 	p.swept, p.low = p.low, w
-	if w == event.EndOfTime && p.cfg.Latest != nil {
+	if w == base.EndOfTime && p.cfg.Latest != nil {
 		p.latest = max(p.latest, p.cfg.Latest())
 	}
 	if p.event != nil {
@@ -287,10 +287,10 @@ func (p *process) Watermark(w event.Time, out Collector) error {
 		}
 	}
 	// At the end of input, processing-time timers can no longer fire.
-	if w == event.EndOfTime && p.proc != nil {
+	if w == base.EndOfTime && p.proc != nil {
 		out.Dropped(p.proc.Clear())
 	}
-	if w != event.EndOfTime {
+	if w != base.EndOfTime {
 		p.swept = w
 	}
 	for _, t := range p.ttls {
@@ -310,9 +310,9 @@ func (p *process) sweepWall() {
 func (p *process) EmitBareRows() { p.emitted.bare = true }
 
 // Latest implements Closer.
-func (p *process) Latest() event.Time {
+func (p *process) Latest() base.Time {
 	if p.order == nil {
-		return event.NoTime // rows may go on from any time
+		return base.NoTime // rows may go on from any time
 	}
 	return p.order.top
 }

@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // modelList is a list: its elements, including expired ones that were not swept, and the times of
 // their last use.
 type modelList struct {
 	live     bool // with a TTL: an element was appended and has not expired
-	used     event.Time
+	used     base.Time
 	elements []modelValue
 }
 
-func (m *processModel) list(k *modelKey, name string, now event.Time) listOps {
+func (m *processModel) list(k *modelKey, name string, now base.Time) listOps {
 	ttl := modelTTLs[name]
 	// open calls f with the indices of the elements that have not expired.
 	open := func(f func(l *modelList, living []int)) {
@@ -82,7 +82,7 @@ func (m *processModel) list(k *modelKey, name string, now event.Time) listOps {
 }
 
 // fold is a handle that folds numbers into an accumulator. Its state is a value of the same name.
-func (m *processModel) fold(k *modelKey, name string, now event.Time, overflow *error) foldOps {
+func (m *processModel) fold(k *modelKey, name string, now base.Time, overflow *error) foldOps {
 	text := map[string]func(modelValue) string{
 		"sum":   func(v modelValue) string { return fmt.Sprint(v.n) },
 		"count": func(v modelValue) string { return fmt.Sprint(v.n) },

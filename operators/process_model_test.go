@@ -7,17 +7,17 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // processModel is a scripted process function over plain maps. A call works on a copy of its key's
 // state, which is discarded if the call fails.
 type processModel struct {
 	unit  int64
-	low   event.Time
-	swept event.Time
-	last  event.Time // latest event time of the rows since the start
-	wall  event.Time
+	low   base.Time
+	swept base.Time
+	last  base.Time // latest event time of the rows since the start
+	wall  base.Time
 	keys  map[any]*modelKey
 	out   answer
 	died  []string // timers whose handler failed
@@ -33,7 +33,7 @@ type modelKey struct {
 type modelValue struct {
 	text string
 	n, m int64 // of folds
-	used event.Time
+	used base.Time
 }
 
 type modelTimer struct {
@@ -42,7 +42,7 @@ type modelTimer struct {
 }
 
 func newProcessModel(unit int64) *processModel {
-	return &processModel{unit: unit, low: event.NoTime, swept: event.NoTime, last: event.NoTime, keys: map[any]*modelKey{}}
+	return &processModel{unit: unit, low: base.NoTime, swept: base.NoTime, last: base.NoTime, keys: map[any]*modelKey{}}
 }
 
 func (k *modelKey) clone() *modelKey {
@@ -82,13 +82,13 @@ var modelTTLs = map[string]struct {
 	"mtext": {mtextTTL, false, false}, "mrec": {mrecTTL, true, false}, "mwall": {mwallTTL, false, true},
 	"lttl": {lttlTTL, true, false}, "sum": {sumTTL, false, false}, "mean": {meanTTL, false, true}}
 
-func (m *processModel) expired(name string, used, now event.Time) bool {
+func (m *processModel) expired(name string, used, now base.Time) bool {
 	ttl := modelTTLs[name].units * m.unit
-	return ttl > 0 && now != event.NoTime && now != event.EndOfTime && int64(now)-int64(used) >= ttl
+	return ttl > 0 && now != base.NoTime && now != base.EndOfTime && int64(now)-int64(used) >= ttl
 }
 
 // clock returns the time with which a handle's TTL is compared in a call of the given age.
-func (m *processModel) clock(name string, age event.Time) event.Time {
+func (m *processModel) clock(name string, age base.Time) base.Time {
 	if modelTTLs[name].wall {
 		return m.wall
 	}
@@ -96,7 +96,7 @@ func (m *processModel) clock(name string, age event.Time) event.Time {
 }
 
 // stamp returns the time of last use of state that is written now.
-func stamp(old modelValue, had bool, now event.Time) event.Time {
+func stamp(old modelValue, had bool, now base.Time) base.Time {
 	if had {
 		return max(old.used, now)
 	}
@@ -119,8 +119,8 @@ func textBy[T any](conv func(int64) T) func(int64) string {
 }
 
 // call runs f for a key at the given time and age, and returns f's error.
-func (m *processModel) call(key any, now, age event.Time, f func(h *handles) error) error {
-	if age == event.EndOfTime {
+func (m *processModel) call(key any, now, age base.Time, f func(h *handles) error) error {
+	if age == base.EndOfTime {
 		age = m.last
 	}
 	age = max(age, m.swept)
@@ -129,7 +129,7 @@ func (m *processModel) call(key any, now, age event.Time, f func(h *handles) err
 	var overflow error
 	h := &handles{values: map[string]valueOps{}, maps: map[string]mapOps{}, lists: map[string]listOps{},
 		folds:  map[string]foldOps{},
-		timers: map[string]timerOps{}, now: func() event.Time { return now }, low: func() event.Time { return m.low },
+		timers: map[string]timerOps{}, now: func() base.Time { return now }, low: func() base.Time { return m.low },
 		emit: func(text string) {
 			emitted = append(emitted, plainRow{int64(now), []any{keyText(key), text}})
 		}}
@@ -164,7 +164,7 @@ func (m *processModel) keep(key any, k *modelKey) {
 	}
 }
 
-func (m *processModel) value(k *modelKey, name string, now event.Time) valueOps {
+func (m *processModel) value(k *modelKey, name string, now base.Time) valueOps {
 	return valueOps{
 		get: func() (string, bool) {
 			v, ok := k.values[name]
@@ -187,7 +187,7 @@ func (m *processModel) value(k *modelKey, name string, now event.Time) valueOps 
 	}
 }
 
-func (m *processModel) entries(k *modelKey, name string, now event.Time) mapOps {
+func (m *processModel) entries(k *modelKey, name string, now base.Time) mapOps {
 	if k.maps[name] == nil {
 		k.maps[name] = map[int64]modelValue{}
 	}
@@ -230,7 +230,7 @@ func (m *processModel) entries(k *modelKey, name string, now event.Time) mapOps 
 func (m *processModel) batch(rows []plainRow) {
 	m.note(rows)
 	for _, r := range rows {
-		if err := m.call(r.vals[0], event.Time(r.time), event.Time(r.time),
+		if err := m.call(r.vals[0], base.Time(r.time), base.Time(r.time),
 			func(h *handles) error { return h.run(parseScript(r.vals[1].(string))) }); err != nil {
 			m.out.dead = append(m.out.dead, r)
 		}
@@ -241,7 +241,7 @@ func (m *processModel) batch(rows []plainRow) {
 
 func (m *processModel) note(rows []plainRow) {
 	for _, r := range rows {
-		m.last = max(m.last, event.Time(r.time))
+		m.last = max(m.last, base.Time(r.time))
 	}
 }
 
@@ -258,9 +258,9 @@ func (m *processModel) batchByKey(rows []plainRow) {
 		byKey[key] = append(byKey[key], r)
 	}
 	for _, key := range order {
-		at := event.NoTime
+		at := base.NoTime
 		for _, r := range byKey[key] {
-			at = max(at, event.Time(r.time))
+			at = max(at, base.Time(r.time))
 		}
 		if err := m.call(key, at, at, func(h *handles) error {
 			for _, r := range byKey[key] {
@@ -278,14 +278,14 @@ func (m *processModel) batchByKey(rows []plainRow) {
 }
 
 // fire fires the timers of one clock, given by the first letter of their names, that are set for a
-// time before w. At event.EndOfTime it fires all.
-func (m *processModel) fire(clock byte, w event.Time) {
+// time before w. At base.EndOfTime it fires all.
+func (m *processModel) fire(clock byte, w base.Time) {
 	for {
 		var due []modelTimer
 		var keys []any
 		for key, k := range m.keys {
 			for t := range k.timers {
-				if t.name[0] == clock && w != event.NoTime && (event.Time(t.at) < w || w == event.EndOfTime) {
+				if t.name[0] == clock && w != base.NoTime && (base.Time(t.at) < w || w == base.EndOfTime) {
 					due, keys = append(due, t), append(keys, key)
 				}
 			}
@@ -303,13 +303,13 @@ func (m *processModel) fire(clock byte, w event.Time) {
 		k := m.keys[key].clone()
 		delete(k.timers, t)
 		m.keep(key, k)
-		age := event.Time(t.at)
+		age := base.Time(t.at)
 		if clock == 't' {
-			if age = m.low; age == event.NoTime {
+			if age = m.low; age == base.NoTime {
 				age = m.last
 			}
 		}
-		if err := m.call(key, event.Time(t.at), age,
+		if err := m.call(key, base.Time(t.at), age,
 			func(h *handles) error { return h.fire(t.name, t.at, m.unit) }); err != nil {
 			m.died = append(m.died, fmt.Sprintf("%s %d %s", keyText(key), t.at, err))
 		}
@@ -319,13 +319,13 @@ func (m *processModel) fire(clock byte, w event.Time) {
 	}
 }
 
-func (m *processModel) watermark(w event.Time) (dropped int) {
+func (m *processModel) watermark(w base.Time) (dropped int) {
 	m.low = w
 	m.fire('e', w)
 	for key, k := range maps.Clone(m.keys) {
 		k = k.clone()
 		for t := range k.timers {
-			if w == event.EndOfTime {
+			if w == base.EndOfTime {
 				delete(k.timers, t)
 				dropped++
 			}
@@ -334,7 +334,7 @@ func (m *processModel) watermark(w event.Time) (dropped int) {
 	}
 	m.sweep(false)
 	m.sweep(true)
-	if w != event.EndOfTime {
+	if w != base.EndOfTime {
 		m.swept = w
 	}
 	return dropped
@@ -344,7 +344,7 @@ func (m *processModel) watermark(w event.Time) (dropped int) {
 func (m *processModel) sweep(wall bool) {
 	for key, k := range maps.Clone(m.keys) {
 		k = k.clone()
-		gone := func(name string, used event.Time) bool {
+		gone := func(name string, used base.Time) bool {
 			return modelTTLs[name].wall == wall && m.expired(name, used, m.clock(name, m.low))
 		}
 		maps.DeleteFunc(k.values, func(name string, v modelValue) bool { return gone(name, v.used) })

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 type noted struct{ Note string }
@@ -130,7 +130,7 @@ func TestManyTimersOfAKey(t *testing.T) {
 	if err := op.Batch(0, f.batch(stamped(1, 10), nil), out); err != nil {
 		t.Fatal(err)
 	}
-	if err := op.Watermark(event.EndOfTime, out); err != nil {
+	if err := op.Watermark(base.EndOfTime, out); err != nil {
 		t.Fatal(err)
 	}
 	if len(fired) != n || !slices.IsSorted(fired) || fired[0] != 100 || fired[n-1] != 100+n-1 {
@@ -201,11 +201,11 @@ func TestTimerSetAgainBeforeLoad(t *testing.T) {
 		type row struct{ Set bool }
 		fn := processFuncOf(func(p *sabot.Proc[int64, row, scriptOut]) {
 			timer := p.Timer("timer", sabot.ByEventTime, func(at time.Time) error {
-				p.Emit(scriptOut{fmt.Sprint(p.Key()), fmt.Sprint(event.TimeOf(at))})
+				p.Emit(scriptOut{fmt.Sprint(p.Key()), fmt.Sprint(base.TimeOf(at))})
 				return nil
 			})
 			p.OnRow(func(r row) error {
-				if at := event.Time(100).UTC(); r.Set {
+				if at := base.Time(100).UTC(); r.Set {
 					timer.Set(at)
 				} else {
 					timer.Cancel(at)
@@ -223,12 +223,12 @@ func TestTimerSetAgainBeforeLoad(t *testing.T) {
 		}
 		for _, set := range []bool{true, false} {
 			give(set)
-			d.freeze(event.NoTime)()
+			d.freeze(base.NoTime)()
 		}
 		op = newProcessOp(t, fn, f, d)
 		give(true)
 		if cut {
-			d.freeze(event.NoTime)
+			d.freeze(base.NoTime)
 		}
 		if err := op.Watermark(200, out); err != nil {
 			t.Fatal(err)

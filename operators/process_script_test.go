@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // scriptOp is one operation of a handler. Rows carry scripts of them, so that a process function
@@ -61,8 +61,8 @@ type handles struct {
 	folds  map[string]foldOps
 	timers map[string]timerOps
 	emit   func(text string)
-	now    func() event.Time
-	low    func() event.Time
+	now    func() base.Time
+	low    func() base.Time
 }
 
 // run runs a script.
@@ -138,7 +138,7 @@ func (h *handles) run(script []scriptOp) error {
 func (h *handles) fire(name string, at int64, unit int64) error {
 	h.emit(fmt.Sprintf("fired %s set for %d", name, at))
 	r := rand.New(rand.NewPCG(uint64(at), uint64(name[len(name)-1])))
-	if event.Time(at) == event.EndOfTime {
+	if base.Time(at) == base.EndOfTime {
 		return h.run([]scriptOp{{Do: "get", On: "n"}, {Do: "all", On: "m"}, {Do: "put", On: "n", N: 7}, {Do: "clock"}})
 	}
 	script := randomScript(r, at, unit, 3)
@@ -186,7 +186,7 @@ func randomScript(r *rand.Rand, at, unit int64, n int) (script []scriptOp) {
 			op.Do, op.On = []string{"set", "set", "cancel"}[r.IntN(3)], timerNames[r.IntN(len(timerNames))]
 			op.N = (at/unit + r.Int64N(25) - 6) * unit
 			if op.On[0] == 'e' && r.IntN(12) == 0 {
-				op.N = int64(event.EndOfTime)
+				op.N = int64(base.EndOfTime)
 			}
 		case x < 19:
 			op.Do = "clock"
@@ -225,8 +225,8 @@ func scripted[K any](unit int64, byKey bool) func(p *sabot.Proc[K, scriptIn, scr
 		ttl := func(n int64) sabot.StateOption { return sabot.TTL(time.Duration(n*unit) * time.Microsecond) }
 		h := &handles{emit: func(text string) { p.Emit(scriptOut{keyText(p.Key()), text}) },
 			values: map[string]valueOps{}, maps: map[string]mapOps{},
-			lists: map[string]listOps{}, folds: map[string]foldOps{}, timers: map[string]timerOps{}, now: func() event.Time { return event.TimeOf(p.Now()) },
-			low: func() event.Time { return event.TimeOf(p.Watermark()) }}
+			lists: map[string]listOps{}, folds: map[string]foldOps{}, timers: map[string]timerOps{}, now: func() base.Time { return base.TimeOf(p.Now()) },
+			low: func() base.Time { return base.TimeOf(p.Watermark()) }}
 		h.values["n"] = opsOfValue(sabot.NewValue[int64](p, "n"), intOf)
 		h.values["text"] = opsOfValue(sabot.NewValue[string](p, "text", ttl(textTTL)), textOf)
 		h.values["float"] = opsOfValue(sabot.NewValue[float64](p, "float", ttl(floatTTL), sabot.TTLOnRead()), floatOf)
@@ -264,10 +264,10 @@ func scripted[K any](unit int64, byKey bool) func(p *sabot.Proc[K, scriptIn, scr
 				domain = sabot.ByProcessingTime
 			}
 			t := p.Timer(name, domain, func(at time.Time) error {
-				return h.fire(name, int64(event.TimeOf(at)), unit)
+				return h.fire(name, int64(base.TimeOf(at)), unit)
 			})
-			h.timers[name] = timerOps{func(at int64) { t.Set(event.Time(at).UTC()) },
-				func(at int64) { t.Cancel(event.Time(at).UTC()) }}
+			h.timers[name] = timerOps{func(at int64) { t.Set(base.Time(at).UTC()) },
+				func(at int64) { t.Cancel(base.Time(at).UTC()) }}
 		}
 		if !byKey {
 			p.OnRow(func(in scriptIn) error { return h.run(parseScript(in.Script)) })

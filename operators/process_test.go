@@ -13,8 +13,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/solo"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/solo"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -87,7 +87,7 @@ func newProcessRun(t *testing.T, seed uint64) *processRun {
 
 func (p *processRun) open() {
 	p.op = newTimedProcessOp(p.feed.t, p.fn, p.feed, p.disk,
-		func() time.Time { return event.Time(p.clock).UTC() }).(*process)
+		func() time.Time { return base.Time(p.clock).UTC() }).(*process)
 }
 
 // asleep reports whether some timers are only in segments. Keys may then be there that have no
@@ -131,7 +131,7 @@ func (p *processRun) step(name string) {
 			})
 	case x < 8:
 		p.at += p.r.Int64N(15) * p.unit
-		low := max(event.Time(p.at-p.r.Int64N(15)*p.unit), p.model.low)
+		low := max(base.Time(p.at-p.r.Int64N(15)*p.unit), p.model.low)
 		p.both(fmt.Sprintf("%s, watermark %d", name, low), func(c Collector) error { return p.op.Watermark(low, c) },
 			func(m *processModel) { m.watermark(low) })
 	default:
@@ -152,7 +152,7 @@ func (p *processRun) tick(name string) {
 	if !exact && !early {
 		t.Fatalf("%s: NextTick is %d %v, want %d %v", name, at, ok, want, some)
 	}
-	if now := event.Time(p.clock); ok && at <= now {
+	if now := base.Time(p.clock); ok && at <= now {
 		p.both(fmt.Sprintf("%s at %d", name, now), func(c Collector) error { return p.op.Tick(now, c) },
 			func(m *processModel) { m.fire('t', now) })
 	}
@@ -167,7 +167,7 @@ func (p *processRun) both(name string, op func(Collector) error, step func(*proc
 	if err := op(got); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	wall, take := event.Time(p.clock), step
+	wall, take := base.Time(p.clock), step
 	step = func(m *processModel) {
 		m.wall = wall
 		take(m)
@@ -222,7 +222,7 @@ func (p *processRun) end(name string) {
 	p.feed.t.Helper()
 	dropped := 0
 	p.both(name+", end", func(c Collector) error {
-		err := p.op.Watermark(event.EndOfTime, c)
+		err := p.op.Watermark(base.EndOfTime, c)
 		rows := c.(*recorder).rows
 		if !slices.IsSortedFunc(rows, func(a, b plainRow) int { return cmp.Compare(a.time, b.time) }) {
 			p.feed.t.Fatalf("%s: timers fired out of order: %v", name, lines(rows, false))
@@ -230,7 +230,7 @@ func (p *processRun) end(name string) {
 		dropped = c.(*recorder).dropped
 		return err
 	}, func(m *processModel) {
-		if want := m.watermark(event.EndOfTime); dropped != want {
+		if want := m.watermark(base.EndOfTime); dropped != want {
 			p.feed.t.Fatalf("%s: %d timers of processing time were dropped, want %d", name, dropped, want)
 		}
 	})
@@ -250,7 +250,7 @@ func TestProcessAgainstPlainMaps(t *testing.T) {
 func (p *processRun) mark() (back func()) {
 	steps := slices.Clone(p.steps)
 	return func() {
-		p.steps = append(slices.Clone(steps), func(m *processModel) { m.last = event.NoTime }) // it is not stored
+		p.steps = append(slices.Clone(steps), func(m *processModel) { m.last = base.NoTime }) // it is not stored
 		p.model = newProcessModel(p.unit)
 		for _, s := range p.steps {
 			s(p.model)
@@ -260,7 +260,7 @@ func (p *processRun) mark() (back func()) {
 }
 
 // low implements rig.
-func (p *processRun) low() event.Time { return p.model.low }
+func (p *processRun) low() base.Time { return p.model.low }
 
 // An operator that is opened from a committed cut continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state
@@ -312,7 +312,7 @@ func TestSweepsReachEverySlot(t *testing.T) {
 	if got := op.keys.Len(); got != keys {
 		t.Fatalf("%d keys are kept, want %d", got, keys)
 	}
-	for w := range event.Time(keys/sweepSlots + 1) {
+	for w := range base.Time(keys/sweepSlots + 1) {
 		if err := op.Watermark(100+w, out); err != nil {
 			t.Fatal(err)
 		}
@@ -343,7 +343,7 @@ func TestTimerForEndOfProcessingTime(t *testing.T) {
 	if at, ok := op.NextTick(); ok {
 		t.Errorf("NextTick is %d, want none", at)
 	}
-	if err := op.Watermark(event.EndOfTime, out); err != nil {
+	if err := op.Watermark(base.EndOfTime, out); err != nil {
 		t.Fatal(err)
 	}
 	if out.dropped != 1 {

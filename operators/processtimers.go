@@ -2,7 +2,7 @@ package operators
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -10,8 +10,8 @@ import (
 const relieveEvery = 2048
 
 // due fires the event-time timers before w.
-func (p *process) due(w event.Time, out Collector) error {
-	if p.event == nil || w == event.NoTime {
+func (p *process) due(w base.Time, out Collector) error {
+	if p.event == nil || w == base.NoTime {
 		return nil
 	}
 	return p.fireAll(p.event, w, false, out)
@@ -29,7 +29,7 @@ func (p *process) overdue(out Collector) error {
 
 // fireAll fires the timers that are due, including those that are set meanwhile. With evict, the
 // caller holds no slots, so state may be evicted along the way.
-func (p *process) fireAll(s *objstate.Timers, w event.Time, evict bool, out Collector) error {
+func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out Collector) error {
 	for n := 1; ; n++ {
 		if evict && n%relieveEvery == 0 && !p.keys.Whole() {
 			if err := p.finish(out); err != nil {
@@ -49,10 +49,10 @@ func (p *process) fireAll(s *objstate.Timers, w event.Time, evict bool, out Coll
 		case s == p.proc:
 			// Processing time says nothing about the age of event-time state. Before the first watermark, the latest row does:
 			// state that is written without a time would never expire.
-			if p.age = p.low; p.low == event.NoTime {
+			if p.age = p.low; p.low == base.NoTime {
 				p.age = p.latest
 			}
-		case t.At == event.EndOfTime:
+		case t.At == base.EndOfTime:
 			p.age = p.lastTime()
 		}
 		if err := p.fire[t.ID](t.At.UTC()); err != nil {
@@ -75,11 +75,11 @@ func (p *process) fireAll(s *objstate.Timers, w event.Time, evict bool, out Coll
 
 // lastTime returns the event time that the input had reached when it ended. Timers for the end of time see the state as
 // of then. Otherwise, they would also see expired state that no sweep has removed yet.
-func (p *process) lastTime() event.Time { return max(p.swept, p.latest) }
+func (p *process) lastTime() base.Time { return max(p.swept, p.latest) }
 
 // reach raises the watermark to the time of the next row, if rows are processed in order of time. Timers
 // before it fire first.
-func (p *process) reach(t event.Time, out Collector) error {
+func (p *process) reach(t base.Time, out Collector) error {
 	p.low = t
 	if err := p.due(t, out); err != nil {
 		return err
@@ -89,19 +89,19 @@ func (p *process) reach(t event.Time, out Collector) error {
 }
 
 // NextTick implements Ticker.
-func (p *process) NextTick() (event.Time, bool) {
+func (p *process) NextTick() (base.Time, bool) {
 	if p.proc == nil {
 		return 0, false
 	}
 	at, ok := p.proc.Next()
-	if at >= event.EndOfTime-1 {
+	if at >= base.EndOfTime-1 {
 		return 0, false // dropped at the end of input
 	}
 	return at + 1, ok
 }
 
 // Tick implements Ticker. It fires the processing-time timers that are due.
-func (p *process) Tick(now event.Time, out Collector) error {
+func (p *process) Tick(now base.Time, out Collector) error {
 	p.ready()
 	if p.proc == nil {
 		return nil
@@ -115,9 +115,9 @@ func (p *process) Tick(now event.Time, out Collector) error {
 	return p.finish(out)
 }
 
-// latestOf returns the latest event time of the selected rows, or event.NoTime if they have none.
-func latestOf(b *batch.Batch) event.Time {
-	last := int64(event.NoTime)
+// latestOf returns the latest event time of the selected rows, or base.NoTime if they have none.
+func latestOf(b *batch.Batch) base.Time {
+	last := int64(base.NoTime)
 	switch {
 	case b.Times == nil:
 	case b.Sel == nil:
@@ -129,5 +129,5 @@ func latestOf(b *batch.Batch) event.Time {
 			last = max(last, b.Times[i])
 		}
 	}
-	return event.Time(last)
+	return base.Time(last)
 }

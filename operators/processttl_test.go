@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // remembers keeps an entry for each row, and emits the number of live ones for each row and at the end.
@@ -41,13 +41,13 @@ func TestExpiredStateIsGoneAtTheEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i := range watermarks {
-				if err := op.Watermark(event.Time(at-int64(watermarks-i)), out); err != nil {
+				if err := op.Watermark(base.Time(at-int64(watermarks-i)), out); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 		out.rows = nil
-		if err := op.Watermark(event.EndOfTime, out); err != nil {
+		if err := op.Watermark(base.EndOfTime, out); err != nil {
 			t.Fatal(err)
 		}
 		if len(out.rows) != keys {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -35,7 +35,7 @@ func (t *stored) ttlOf(d plan.StateDecl, prefix string) (shownTTL, error) {
 	}
 	name := prefix + lastUse(d.Clock)
 	if x.col = t.columnOf(name); x.col < 0 {
-		return x, sabot.WithKind(sabot.Corrupt,
+		return x, base.WithKind(base.Corrupt,
 			fmt.Errorf("state %q has a TTL, but column %q is missing", d.Name, name))
 	}
 	return x, nil
@@ -48,14 +48,14 @@ func (x shownTTL) expired(rows *segment.Rows, i int, at Instant) bool {
 		return false
 	}
 	now := at.Low
-	if now == event.EndOfTime {
+	if now == base.EndOfTime {
 		now = at.Last
 	}
 	if x.wall {
 		now = at.Now
 	}
-	used := event.Time(rows.Cols[x.col].Ints[i])
-	return now != event.NoTime && now != event.EndOfTime && now-used >= event.Time(x.length.Microseconds())
+	used := base.Time(rows.Cols[x.col].Ints[i])
+	return now != base.NoTime && now != base.EndOfTime && now-used >= base.Time(x.length.Microseconds())
 }
 
 func isNull(c *segment.Column, i int) bool { return c.Valid != nil && !c.Valid[i] }
@@ -95,7 +95,7 @@ func (t *stored) viewValues(state []plan.StateDecl) (*View, error) {
 		}
 		col := t.columnOf(d.Name)
 		if col < 0 {
-			return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("the column of state %q is missing", d.Name))
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("the column of state %q is missing", d.Name))
 		}
 		x, err := t.ttlOf(d, d.Name+".")
 		if err != nil {
@@ -108,8 +108,8 @@ func (t *stored) viewValues(state []plan.StateDecl) (*View, error) {
 	return v, nil
 }
 
-func (k valueRows) Dead(Instant) event.Time { return event.NoTime }
-func (k valueRows) Suffix(any) []byte       { return nil }
+func (k valueRows) Dead(Instant) base.Time { return base.NoTime }
+func (k valueRows) Suffix(any) []byte      { return nil }
 
 func (k valueRows) Live(_ []byte, rows *segment.Rows, i int, at Instant) bool {
 	for j, c := range k.cols {
@@ -143,14 +143,14 @@ func (t *stored) viewEntries(state []plan.StateDecl) (*View, error) {
 	handle := t.Name[len(t.Operator)+1:]
 	i := slices.IndexFunc(state, func(d plan.StateDecl) bool { return d.Name == handle && d.Kind != plan.TimerState })
 	if i < 0 {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("operator %q has no state %q", t.Operator, handle))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("operator %q has no state %q", t.Operator, handle))
 	}
 	d := state[i]
 	x, err := t.ttlOf(d, "")
 	if err != nil {
 		return nil, err
 	}
-	stored, err := TypeNamed(d.KeyType)
+	stored, err := types.FromArrowName(d.KeyType)
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func notNull(f arrow.Field) arrow.Field {
 	return f
 }
 
-func (k entryRows) Dead(Instant) event.Time { return event.NoTime }
+func (k entryRows) Dead(Instant) base.Time { return base.NoTime }
 
 func (k entryRows) Live(_ []byte, rows *segment.Rows, i int, at Instant) bool {
 	return !k.ttl.expired(rows, i, at)
@@ -220,7 +220,7 @@ func (k entryRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 	}
 	switch s := v[0].(type) {
 	case nil:
-		return sabot.WithKind(sabot.Corrupt, errors.New("an entry has a null key"))
+		return base.WithKind(base.Corrupt, errors.New("an entry has a null key"))
 	case int64:
 		b.AppendInt(col, s)
 	case string:
@@ -229,7 +229,7 @@ func (k entryRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 			b.AppendBool(col, s == "true")
 		case arrow.FLOAT64:
 			if len(s) != 8 {
-				return sabot.WithKind(sabot.Corrupt,
+				return base.WithKind(base.Corrupt,
 					fmt.Errorf("an entry has a key of %d bytes, want a float of 8", len(s)))
 			}
 			b.AppendFloat(col, math.Float64frombits(binary.LittleEndian.Uint64([]byte(s))))
@@ -254,31 +254,31 @@ func (t *stored) viewTimers() *View {
 		k.names = append(k.names, timer.Name)
 	}
 	return &View{
-		More:   []arrow.Field{{Name: "at", Type: timestampUS}},
+		More:   []arrow.Field{{Name: "at", Type: types.Timestamp}},
 		Values: []arrow.Field{{Name: "timer", Type: arrow.BinaryTypes.String}},
 		Rows:   k,
 	}
 }
 
-func (k timerRows) Dead(at Instant) event.Time {
+func (k timerRows) Dead(at Instant) base.Time {
 	if k.event {
 		return at.Low
 	}
-	return event.NoTime
+	return base.NoTime
 }
 
 // Live implements RowView. It reports whether a timer has yet to fire. An event-time timer fires when the watermark
 // exceeds its time; one at the end of time fires with the last watermark.
 func (k timerRows) Live(suffix []byte, _ *segment.Rows, _ int, at Instant) bool {
-	return len(suffix) == 9 && (!k.event || min(objstate.SuffixTime(suffix), event.EndOfTime-1) >= at.Low)
+	return len(suffix) == 9 && (!k.event || min(objstate.SuffixTime(suffix), base.EndOfTime-1) >= at.Low)
 }
 
-func (k timerRows) Suffix(more any) []byte { return objstate.TimeSuffix(event.Time(more.(int64))) }
+func (k timerRows) Suffix(more any) []byte { return objstate.TimeSuffix(base.Time(more.(int64))) }
 
 func (k timerRows) Show(b *batch.Builder, col int, suffix []byte, _ *segment.Rows, _ int, _ Instant) error {
 	id := int(suffix[8])
 	if id >= len(k.names) {
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("a timer has id %d, but the operator has only %d timers", id,
+		return base.WithKind(base.Corrupt, fmt.Errorf("a timer has id %d, but the operator has only %d timers", id,
 			len(k.names)))
 	}
 	b.AppendInt(col, int64(objstate.SuffixTime(suffix)))

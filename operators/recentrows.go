@@ -4,7 +4,7 @@ import (
 	"sort"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // recentRows is a batch that selects some rows by number, which wait for the watermark or are due.
@@ -15,13 +15,13 @@ type recentRows struct {
 
 // timeSpan is the earliest and the latest event time of some rows.
 type timeSpan struct {
-	first, last event.Time
+	first, last base.Time
 	sorted      bool // the rows are in order of time
 }
 
 // spanOf returns the span of the given rows. That of no rows ends before it begins.
 func spanOf(times []int64, rows []int32) timeSpan {
-	first, last, sorted := int64(event.EndOfTime), int64(event.NoTime), true
+	first, last, sorted := int64(base.EndOfTime), int64(base.NoTime), true
 	for _, i := range rows {
 		t := times[i]
 		if t < last {
@@ -31,11 +31,11 @@ func spanOf(times []int64, rows []int32) timeSpan {
 		}
 		first = min(first, t)
 	}
-	return timeSpan{event.Time(first), event.Time(last), sorted}
+	return timeSpan{base.Time(first), base.Time(last), sorted}
 }
 
 // divide returns the rows before a time and the others. Either has no batch if there are none. It consumes r.
-func (r recentRows) divide(t event.Time) (early, late recentRows) {
+func (r recentRows) divide(t base.Time) (early, late recentRows) {
 	switch {
 	case r.last < t:
 		return r, late
@@ -49,13 +49,13 @@ func (r recentRows) divide(t event.Time) (early, late recentRows) {
 
 // split returns the numbers of the rows before a time, and of the others. Files are mostly in order of time, so that a
 // search finds where the others begin.
-func (r recentRows) split(t event.Time) (before, after []int32) {
+func (r recentRows) split(t base.Time) (before, after []int32) {
 	if r.sorted {
-		n := sort.Search(len(r.Sel), func(k int) bool { return event.Time(r.Times[r.Sel[k]]) >= t })
+		n := sort.Search(len(r.Sel), func(k int) bool { return base.Time(r.Times[r.Sel[k]]) >= t })
 		return r.Sel[:n:n], r.Sel[n:]
 	}
 	for _, i := range r.Sel {
-		if event.Time(r.Times[i]) < t {
+		if base.Time(r.Times[i]) < t {
 			before = append(before, i)
 		} else {
 			after = append(after, i)
@@ -68,7 +68,7 @@ func (r recentRows) split(t event.Time) (before, after []int32) {
 func (r recentRows) some(rows []int32) recentRows {
 	x := timeSpan{sorted: true}
 	if r.sorted {
-		x.first, x.last = event.Time(r.Times[rows[0]]), event.Time(r.Times[rows[len(rows)-1]])
+		x.first, x.last = base.Time(r.Times[rows[0]]), base.Time(r.Times[rows[len(rows)-1]])
 	} else {
 		x = spanOf(r.Times, rows)
 	}

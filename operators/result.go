@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -19,7 +19,7 @@ const resultTable = "result"
 // presentColumn keeps a row whose values are all null from counting as deleted.
 var presentColumn = arrow.Field{Name: "present", Type: int64Type}
 
-// resultFields returns the columns of a sink's rows without the last one, connector.OpColumn.
+// resultFields returns the columns of a sink's rows without the last one, connectors.OpColumn.
 func resultFields(rows *arrow.Schema) []arrow.Field { return rows.Fields()[:rows.NumFields()-1] }
 
 // Tables implements Kind. A sink that gets the upserts of a changing result materializes it, so that
@@ -42,7 +42,7 @@ func (k sinkKind) Open(n *Node, lane Lane) (Operator, error) {
 	r := &resultWriter{keys: lane.Store.Keys(), rows: newPackedRows(resultFields(n.In[0].Columns), 1)}
 	r.keys.Values(r.rows.spec(n.Spec.Name, presentColumn))
 	if n.In[0].Collides {
-		r.sink, r.key = n.Spec.Name, n.Spec.Impl.(connector.UpsertSink).UpsertKey()
+		r.sink, r.key = n.Spec.Name, n.Spec.Impl.(connectors.UpsertSink).UpsertKey()
 	} else {
 		r.keys.WriteOnly()
 	}
@@ -75,12 +75,12 @@ func (r *resultWriter) Batch(_ int, b *batch.Batch, out Collector) error {
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, b.Sel, r.slots)
 	r.rows.bind(b.Cols)
 	for k, slot := range r.slots {
-		if ops.Value(int(r.sel[k])) == connector.OpDelete {
+		if ops.Value(int(r.sel[k])) == connectors.OpDelete {
 			r.keys.Delete(slot)
 			continue
 		}
 		// keyChanges sees only one checkpoint, so it takes a second row of a key for the first.
-		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connector.OpInsert {
+		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
 			b.Release()
 			return duplicateKey(r.sink, r.key, r.rows, rowRef{r.keys.Cols, slot})
 		}
@@ -121,7 +121,7 @@ func (r *ResultReader) Next() (recs []arrow.RecordBatch, err error) {
 		out, n := batch.NewBuilder(r.schema), 0
 		for i := range rows.Len() {
 			r.rows.show(out, 0, rows, i)
-			out.AppendString(len(r.rows.fields), connector.OpInsert)
+			out.AppendString(len(r.rows.fields), connectors.OpInsert)
 			if n++; full(n, out.Text()) || i == rows.Len()-1 {
 				b := batch.New(r.schema, out.Build(), n, nil)
 				recs, n = append(recs, batch.ToRecord(b)), 0

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // rowsByKey divides the rows of a batch by key for handlers that take all rows of a key at once. Keys
@@ -83,10 +83,10 @@ func (p *process) byKey(b *batch.Batch, sel []int32, out Collector) error {
 		rows := r.rows[start:r.ends[k]]
 		start = r.ends[k]
 		// The call's event time is the latest of its rows.
-		now := event.NoTime
+		now := base.NoTime
 		if b.Times != nil {
 			for _, i := range rows {
-				now = max(now, event.Time(b.Times[i]))
+				now = max(now, base.Time(b.Times[i]))
 			}
 		}
 		if err := p.callRows(b, rows, slot, now, out); err != nil {
@@ -100,9 +100,9 @@ func (p *process) byKey(b *batch.Batch, sel []int32, out Collector) error {
 // by time and key.
 func (p *process) byTime(b *batch.Batch, rows []int32, out Collector) error {
 	for start := 0; start < len(rows); {
-		slot, t := p.slots[start], event.Time(b.Times[rows[start]])
+		slot, t := p.slots[start], base.Time(b.Times[rows[start]])
 		end := start + 1
-		for end < len(rows) && p.slots[end] == slot && event.Time(b.Times[rows[end]]) == t {
+		for end < len(rows) && p.slots[end] == slot && base.Time(b.Times[rows[end]]) == t {
 			end++
 		}
 		if t > p.low {
@@ -119,7 +119,7 @@ func (p *process) byTime(b *batch.Batch, rows []int32, out Collector) error {
 }
 
 // callRows calls the handler for several rows of a key.
-func (p *process) callRows(b *batch.Batch, rows []int32, slot uint32, now event.Time, out Collector) error {
+func (p *process) callRows(b *batch.Batch, rows []int32, slot uint32, now base.Time, out Collector) error {
 	r := p.perKey
 	p.begin(slot)
 	p.row, p.now, p.age = int(rows[0]), now, max(now, p.swept)

@@ -5,10 +5,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -42,9 +42,9 @@ type shownRows struct {
 }
 
 // Dead implements RowView.
-func (k shownRows) Dead(at Instant) event.Time {
-	if !k.dated || at.Low == event.NoTime {
-		return event.NoTime
+func (k shownRows) Dead(at Instant) base.Time {
+	if !k.dated || at.Low == base.NoTime {
+		return base.NoTime
 	}
 	return objstate.GoneAt(at.Low, 0) + 1
 }
@@ -77,10 +77,10 @@ func viewLast(t *pb.Table) (*View, error) {
 	}
 	last := s.columnOf(lastColumn.Name)
 	if last < 0 {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("column %q of table %q is missing", lastColumn.Name, t.Name))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("column %q of table %q is missing", lastColumn.Name, t.Name))
 	}
 	return &View{
-		Values: []arrow.Field{{Name: "last", Type: timestampUS, Nullable: true}},
+		Values: []arrow.Field{{Name: "last", Type: types.Timestamp, Nullable: true}},
 		Rows:   valueRows{cols: []int{last}, ttls: []shownTTL{{col: -1}}},
 	}, nil
 }

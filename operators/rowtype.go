@@ -9,8 +9,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -99,10 +99,10 @@ func (t RowType) column(name string) (arrow.Field, error) {
 	f, ok := t.Columns.FieldsByName(name)
 	if !ok {
 		return arrow.Field{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(t.Names(), ", "),
-			row.DidYouMean(name, t.Names()))
+			base.DidYouMean(name, t.Names()))
 	}
 	if !batch.Carried(f[0].Type) {
-		return f[0], fmt.Errorf("column %q has type %s, which jobs do not support", name, typename.Of(f[0].Type))
+		return f[0], fmt.Errorf("column %q has type %s, which jobs do not support", name, types.Name(f[0].Type))
 	}
 	return f[0], nil
 }

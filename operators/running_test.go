@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -226,7 +226,7 @@ func (r *runningRun) mark() (back func()) {
 }
 
 // low implements rig.
-func (r *runningRun) low() event.Time { return event.NoTime }
+func (r *runningRun) low() base.Time { return base.NoTime }
 
 // The result of a running aggregation is that of all rows that are present, whatever the batches and
 // cuts were, and also after restarts from stored state. Only results that have changed are emitted.

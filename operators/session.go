@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -19,14 +19,14 @@ import (
 // that extends a session leaves the entry where it is, and moves it only when the watermark has
 // reached it. So most rows only update accumulators.
 type sessions struct {
-	gap      event.Time
-	lateness event.Time
+	gap      base.Time
+	lateness base.Time
 	aggs     *aggregates
 	keys     *objstate.Keys
 	open     *objstate.TimedEntries
-	low      event.Time // watermark
-	closed   event.Time // sessions with rows up to this time were closed by the end of earlier input
-	top      event.Time // see Closer
+	low      base.Time // watermark
+	closed   base.Time // sessions with rows up to this time were closed by the end of earlier input
+	top      base.Time // see Closer
 	results  *windowResults
 
 	// Columns of open, behind the accumulators.
@@ -69,13 +69,13 @@ func newSessions(cfg WindowConfig, lane Lane) (Operator, error) {
 		return nil, err
 	}
 	s := &sessions{
-		gap:      event.Time(cfg.Spec.Gap.Microseconds()),
-		lateness: event.Time(cfg.Spec.Lateness.Microseconds()),
+		gap:      base.Time(cfg.Spec.Gap.Microseconds()),
+		lateness: base.Time(cfg.Spec.Lateness.Microseconds()),
 		aggs:     aggs,
 		keys:     lane.Store.Keys(),
 		low:      lane.Store.Watermark(),
-		closed:   event.NoTime,
-		top:      event.NoTime,
+		closed:   base.NoTime,
+		top:      base.NoTime,
 		first:    len(aggs.schema),
 		last:     len(aggs.schema) + 1,
 		pane:     -1,
@@ -153,7 +153,7 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out Collector) error {
 // mayMissSession reports whether a row is accepted although it might have continued a session that
 // has expired. That requires it to start a session, or to move the start of one.
 func (s *sessions) mayMissSession(slot uint32, t int64) bool {
-	at := event.Time(t)
+	at := base.Time(t)
 	if t > s.farthest() || at <= s.closed || at+s.lateness >= s.low && at > shifted(s.closed, s.gap) {
 		return false
 	}
@@ -190,14 +190,14 @@ func (s *sessions) extend(b *batch.Batch, k int) int {
 		// Whether a row comes before the last one is random if rows are out of order, so no branch depends on that. Very
 		// early times, for which the difference overflows, are left to join.
 		was := last[x]
-		if t < first[x] || t-gap > was || t > farthest || event.Time(t) <= s.closed || s.fired(was) {
+		if t < first[x] || t-gap > was || t > farthest || base.Time(t) <= s.closed || s.fired(was) {
 			break
 		}
 		s.open.Touch(x)
 		last[x], top = max(was, t), max(top, t)
 		s.note(row, slot, x, extent{first: first[x], last: was})
 	}
-	s.top = event.Time(top)
+	s.top = base.Time(top)
 	return k
 }
 
@@ -217,7 +217,7 @@ func (s *sessions) join(row int32, slot uint32, t int64) bool {
 	near, n := s.near(slot, t)
 	was := extent{none: n == 0}
 	switch {
-	case n > 1 || t > s.farthest() || event.Time(t) <= s.closed:
+	case n > 1 || t > s.farthest() || base.Time(t) <= s.closed:
 		return false
 	case n == 0:
 		if s.fired(t) {
@@ -233,19 +233,19 @@ func (s *sessions) join(row int32, slot uint32, t int64) bool {
 		s.open.Touch(near[0])
 		*first, *last = min(was.first, t), max(was.last, t)
 	}
-	s.top = max(s.top, event.Time(t))
+	s.top = max(s.top, base.Time(t))
 	s.note(row, slot, near[0], was)
 	return true
 }
 
 // Latest implements Closer.
-func (s *sessions) Latest() event.Time { return s.top }
+func (s *sessions) Latest() base.Time { return s.top }
 
 // farthest returns the latest time of a row for which the end of its session does not overflow.
 func (s *sessions) farthest() int64 { return math.MaxInt64 - 2 - int64(s.gap+s.lateness) }
 
 // fired reports whether the watermark has passed the end of a session with this last row.
-func (s *sessions) fired(last int64) bool { return event.Time(last)+s.gap < s.low }
+func (s *sessions) fired(last int64) bool { return base.Time(last)+s.gap < s.low }
 
 // near returns the sessions of a key that a row at time t belongs to: at most one before and one after
 // it, since the sessions of a key are more than the gap apart.
@@ -265,7 +265,7 @@ func (s *sessions) near(slot uint32, t int64) (found [2]uint32, n int) {
 }
 
 // due returns the time of the entry of a session that has this last row: just after its end.
-func (s *sessions) due(last int64) event.Time { return event.Time(last) + s.gap + 1 }
+func (s *sessions) due(last int64) base.Time { return base.Time(last) + s.gap + 1 }
 
 // begin adds a session with a row at time t, which the accumulators do not have yet.
 func (s *sessions) begin(slot uint32, t int64) (x uint32) {
@@ -311,11 +311,11 @@ func (s *sessions) place(b *batch.Batch, row int32, slot uint32, out Collector) 
 	for _, x := range near[:n] {
 		is.first, is.last = min(is.first, s.open.Cols[s.first].Ints[x]), max(is.last, s.open.Cols[s.last].Ints[x])
 	}
-	if t > s.farthest() || event.Time(t) <= s.closed || event.Time(is.last)+s.gap+s.lateness < s.low {
+	if t > s.farthest() || base.Time(t) <= s.closed || base.Time(is.last)+s.gap+s.lateness < s.low {
 		s.late = append(s.late, row)
 		return nil
 	}
-	s.top = max(s.top, event.Time(t))
+	s.top = max(s.top, base.Time(t))
 	pane := s.nextPane(near[:n])
 	if n == 0 {
 		near[0] = s.begin(slot, t)
@@ -332,7 +332,7 @@ func (s *sessions) place(b *batch.Batch, row int32, slot uint32, out Collector) 
 			s.open.Delete(x)
 		}
 		return out.Dead(b, int(row), fmt.Sprintf("the sum of column %q overflows in the session that ends at %s",
-			overflowing, (event.Time(is.last)+s.gap).UTC()))
+			overflowing, (base.Time(is.last)+s.gap).UTC()))
 	}
 	if n == 2 {
 		delete(s.refired, near[1])
@@ -382,7 +382,7 @@ func (s *sessions) refire(out Collector) error {
 }
 
 // Watermark implements Operator. It fires the sessions whose end low has passed.
-func (s *sessions) Watermark(low event.Time, out Collector) error {
+func (s *sessions) Watermark(low base.Time, out Collector) error {
 	s.low = low
 	err := s.open.Advance(low, func(slot, x uint32) error {
 		if due := s.due(s.open.Cols[s.last].Ints[x]); due > s.open.Time(x) {
@@ -399,10 +399,10 @@ func (s *sessions) Watermark(low event.Time, out Collector) error {
 
 // emit appends the result of a session to the output.
 func (s *sessions) emit(slot, x uint32, out Collector) error {
-	end, pane := event.Time(s.open.Cols[s.last].Ints[x])+s.gap, int64(0)
+	end, pane := base.Time(s.open.Cols[s.last].Ints[x])+s.gap, int64(0)
 	if s.pane >= 0 {
 		pane = s.open.Cols[s.pane].Ints[x]
 	}
-	w := windowBounds{event.Time(s.open.Cols[s.first].Ints[x]), end}
+	w := windowBounds{base.Time(s.open.Cols[s.first].Ints[x]), end}
 	return s.results.add(s.keys.Key(slot), s.keys.Hash(slot), w, end, s.open.Cols, x, pane, out)
 }

@@ -3,7 +3,7 @@ package operators
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // sessionModel computes sessions by brute force: it keeps the rows of each key until their session is
@@ -50,7 +50,7 @@ func (m *sessionModel) batch(rows []plainRow) (a answer) {
 		key := r.vals[0]
 		with := append(slices.Clone(m.rows[key]), r)
 		formed := m.of(with, r.time)
-		if event.Time(m.end(formed)+m.spec.Lateness.Microseconds()) < m.low {
+		if base.Time(m.end(formed)+m.spec.Lateness.Microseconds()) < m.low {
 			a.late = append(a.late, r)
 			continue
 		}
@@ -70,7 +70,7 @@ func (m *sessionModel) batch(rows []plainRow) (a answer) {
 	}
 	for key, times := range changed {
 		for _, s := range m.sessions(m.rows[key]) {
-			if event.Time(m.end(s)) < m.low && slices.ContainsFunc(times, func(t int64) bool {
+			if base.Time(m.end(s)) < m.low && slices.ContainsFunc(times, func(t int64) bool {
 				return t >= s[0].time && t <= s[len(s)-1].time
 			}) {
 				a.rows = append(a.rows, m.result(key, s))
@@ -80,17 +80,17 @@ func (m *sessionModel) batch(rows []plainRow) (a answer) {
 	return a
 }
 
-func (m *sessionModel) watermark(low event.Time) (a answer) {
+func (m *sessionModel) watermark(low base.Time) (a answer) {
 	was := m.low
 	m.low = low
 	for key, rows := range m.rows {
 		var open []plainRow
 		for _, s := range m.sessions(rows) {
-			end := event.Time(m.end(s))
+			end := base.Time(m.end(s))
 			if end < low && end >= was {
 				a.rows = append(a.rows, m.result(key, s))
 			}
-			if end+event.Time(m.spec.Lateness.Microseconds()) >= low {
+			if end+base.Time(m.spec.Lateness.Microseconds()) >= low {
 				open = append(open, s...)
 				continue
 			}

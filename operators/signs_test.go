@@ -11,7 +11,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/solo"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/solo"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -190,7 +191,7 @@ func checkSigns(t *testing.T, seed uint64, f *feed, op Operator, want func(int64
 		retracts := false
 		_ = each(b, func(i int32) error { retracts = retracts || signs[i] < 0; return nil })
 		err := op.Batch(0, b, &signedRecorder{recorder: recorder{t: t}})
-		if refused := sabot.KindOf(err) == sabot.Invalid; refused != retracts {
+		if refused := base.KindOf(err) == base.Invalid; refused != retracts {
 			t.Fatalf("seed %d: signs %v ended with %v", seed, signs, err)
 		}
 		return

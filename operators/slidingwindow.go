@@ -1,7 +1,7 @@
 package operators
 
 import (
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -24,12 +24,12 @@ func newSlidingWindow(aggs *aggregates) *slidingWindow {
 }
 
 // move makes the window that of the panes between two times.
-func (s *slidingWindow) move(all []*pane, t *objstate.Table, start, end event.Time) {
+func (s *slidingWindow) move(all []*pane, t *objstate.Table, start, end base.Time) {
 	if n := t.Limit(); n > len(s.panes) {
 		s.panes = resized(s.panes, n+n/2)
 	}
 	for _, x := range all {
-		from := event.Time(x.from)
+		from := base.Time(x.from)
 		switch in := from >= start && from < end; {
 		case in && !x.slides:
 			s.add(x, t)

@@ -9,14 +9,14 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // forward implements Watermark for operators that hold no rows back.
 type forward struct{}
 
-func (forward) Watermark(event.Time, Collector) error { return nil }
+func (forward) Watermark(base.Time, Collector) error { return nil }
 
 // filter keeps the rows for which an expression is true.
 type filter struct {

@@ -12,9 +12,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -133,7 +134,7 @@ func storedRowsOf(columns []*pb.Column, first int) (*storedRows, error) {
 			if name == "" {
 				name = c.Type
 			}
-			t, err := TypeNamed(name)
+			t, err := types.FromArrowName(name)
 			if err != nil {
 				return nil, err
 			}
@@ -143,11 +144,11 @@ func storedRowsOf(columns []*pb.Column, first int) (*storedRows, error) {
 		for rest := c.Shape; rest != ""; {
 			quoted, err := strconv.QuotedPrefix(rest)
 			if err != nil {
-				return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("the columns %s of a table: %w", c.Shape, err))
+				return nil, base.WithKind(base.Corrupt, fmt.Errorf("the columns %s of a table: %w", c.Shape, err))
 			}
 			name, _ := strconv.Unquote(quoted)
 			typ, more, _ := strings.Cut(rest[len(quoted)+1:], ", ")
-			t, err := TypeNamed(typ)
+			t, err := types.FromArrowName(typ)
 			if err != nil {
 				return nil, err
 			}

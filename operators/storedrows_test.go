@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -20,7 +21,7 @@ import (
 // anyTypes returns every type that the columns of a stream can have.
 func anyTypes() []arrow.Field {
 	var out []arrow.Field
-	for _, t := range append(plainTypes, &arrow.Decimal128Type{Precision: 30, Scale: 4}) {
+	for _, t := range append(types.PlainTypes, &arrow.Decimal128Type{Precision: 30, Scale: 4}) {
 		for _, nullable := range []bool{true, false} {
 			if nullable || t.ID() != arrow.NULL {
 				out = append(out, arrow.Field{Name: fmt.Sprintf("%q, %v", t, nullable), Type: t, Nullable: nullable})

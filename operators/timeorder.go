@@ -6,7 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // timeOrder hands rows to a process function in order of event time, once the watermark has passed
@@ -25,9 +25,9 @@ type timeOrder struct {
 	waiting *waitingRows
 	due     *rowBuilder // rows from waiting that are due
 	sorter  rowSorter
-	numbers []int32    // 0, 1, 2 and so on
-	closed  event.Time // rows up to this time are late, because the input had ended before it went on
-	top     event.Time // see Closer
+	numbers []int32   // 0, 1, 2 and so on
+	closed  base.Time // rows up to this time are late, because the input had ended before it went on
+	top     base.Time // see Closer
 }
 
 // The most rows and bytes that wait outside of keyed state. Storing them at a barrier delays the lane by
@@ -39,8 +39,8 @@ const (
 
 // newTimeOrder returns the order for an input with columns in, of which schema has those that the
 // function reads.
-func newTimeOrder(p *process, in, schema *arrow.Schema, closed *event.Time) (*timeOrder, error) {
-	o := &timeOrder{p: p, schema: schema, closed: event.NoTime, top: event.NoTime}
+func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*timeOrder, error) {
+	o := &timeOrder{p: p, schema: schema, closed: base.NoTime, top: base.NoTime}
 	for _, f := range schema.Fields() {
 		o.columns = append(o.columns, in.FieldIndices(f.Name)[0])
 	}
@@ -61,7 +61,7 @@ func newTimeOrder(p *process, in, schema *arrow.Schema, closed *event.Time) (*ti
 func (o *timeOrder) add(b *batch.Batch, out Collector) error {
 	rows := o.rows(b)
 	x := spanOf(b.Times, rows)
-	if o.isLate(x.first) || x.last == event.EndOfTime {
+	if o.isLate(x.first) || x.last == base.EndOfTime {
 		var late []int32
 		if rows, late = o.divide(b.Times, rows); len(late) > 0 {
 			b.Retain()
@@ -85,12 +85,12 @@ func (o *timeOrder) add(b *batch.Batch, out Collector) error {
 }
 
 // isLate reports whether a row comes too late.
-func (o *timeOrder) isLate(t event.Time) bool { return t < o.p.low || t <= o.closed }
+func (o *timeOrder) isLate(t base.Time) bool { return t < o.p.low || t <= o.closed }
 
 // divide returns which rows are in time and which are not.
 func (o *timeOrder) divide(times []int64, rows []int32) (in, late []int32) {
 	for _, i := range rows {
-		if t := event.Time(times[i]); o.isLate(t) || t == event.EndOfTime {
+		if t := base.Time(times[i]); o.isLate(t) || t == base.EndOfTime {
 			late = append(late, i)
 		} else {
 			in = append(in, i)
@@ -153,8 +153,8 @@ func (o *timeOrder) forget() {
 }
 
 // advance hands over the rows that a watermark has passed.
-func (o *timeOrder) advance(low event.Time, out Collector) error {
-	last := event.NoTime
+func (o *timeOrder) advance(low base.Time, out Collector) error {
+	last := base.NoTime
 	err := o.waiting.AdvanceHolding(low, func(slot, x uint32) error {
 		t := o.waiting.Time(x) - 1
 		// At the end of input, everything is due, which may not fit into memory.
@@ -173,7 +173,7 @@ func (o *timeOrder) advance(low event.Time, out Collector) error {
 }
 
 // handOver calls the function for all rows before a time.
-func (o *timeOrder) handOver(until event.Time, out Collector) error {
+func (o *timeOrder) handOver(until base.Time, out Collector) error {
 	parts := o.takeRecent(until)
 	if b := o.due.take(); b != nil {
 		parts = append(parts, o.whole(b))
@@ -204,7 +204,7 @@ func (o *timeOrder) whole(b *batch.Batch) recentRows {
 }
 
 // takeRecent removes and returns the recent rows before a time.
-func (o *timeOrder) takeRecent(until event.Time) (parts []recentRows) {
+func (o *timeOrder) takeRecent(until base.Time) (parts []recentRows) {
 	if !slices.ContainsFunc(o.recent, func(r recentRows) bool { return r.first < until }) {
 		return nil
 	}
@@ -228,7 +228,7 @@ func (o *timeOrder) takeRecent(until event.Time) (parts []recentRows) {
 // Batches mostly follow each other in time, so the largest one need not be copied beyond the point from
 // which no other has rows.
 func (o *timeOrder) merge(parts []recentRows) ([]recentRows, error) {
-	at, latest := 0, event.NoTime
+	at, latest := 0, base.NoTime
 	for i, r := range parts {
 		if len(r.Sel) > len(parts[at].Sel) {
 			at = i

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // The handler adds to a value. Rows come as they are, or in time order: most of them due at the next
@@ -63,7 +63,7 @@ func BenchmarkTimeOrder(b *testing.B) {
 						d.now.Freeze(in.low(k), uint64(k+1))
 					}
 				}
-				if err := op.Watermark(event.EndOfTime, &discard{}); err != nil {
+				if err := op.Watermark(base.EndOfTime, &discard{}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -106,7 +106,7 @@ func TestTimeOrder(t *testing.T) {
 		}
 		once := newOrderedRun(t, f, fn)
 		once.add(slices.Concat(rows...))
-		once.watermark(event.EndOfTime)
+		once.watermark(base.EndOfTime)
 		often := newOrderedRun(t, f, fn)
 		if r.IntN(2) == 0 {
 			often.disk.bound(1 + r.Int64N(4<<10))
@@ -119,7 +119,7 @@ func TestTimeOrder(t *testing.T) {
 				rest = rest[n:]
 			}
 			if r.IntN(3) > 0 {
-				often.watermark(event.Time(m+1) * 4)
+				often.watermark(base.Time(m+1) * 4)
 			}
 			if r.IntN(3) == 0 {
 				often.commit()
@@ -128,7 +128,7 @@ func TestTimeOrder(t *testing.T) {
 				}
 			}
 		}
-		often.watermark(event.EndOfTime)
+		often.watermark(base.EndOfTime)
 		if len(once.out.late)+len(often.out.late)+len(once.out.dead)+len(often.out.dead) > 0 {
 			t.Fatalf("seed %d: rows are late or dead: %v %v", seed, often.out.late, often.out.reasons)
 		}
@@ -156,7 +156,7 @@ func TestTimeOrderLate(t *testing.T) {
 	if n := strings.Count(fmt.Sprint(o.byKey()), "row "); n != 3 || o.op.Latest() != 21 {
 		t.Fatalf("%d rows were processed, and the latest is at %d, want 3 and 21", n, o.op.Latest())
 	}
-	closed := event.Time(30)
+	closed := base.Time(30)
 	o.closed = &closed
 	o.open()
 	o.out.late = nil
@@ -172,12 +172,12 @@ type orderedRun struct {
 	disk   *disk
 	op     *process
 	out    *recorder
-	low    event.Time
-	closed *event.Time
+	low    base.Time
+	closed *base.Time
 }
 
 func newOrderedRun(t testing.TB, f *feed, fn udf.ProcessFunc) *orderedRun {
-	o := &orderedRun{t: t, feed: f, fn: fn, disk: newDisk(t, f.keyFields()), out: &recorder{t: t}, low: event.NoTime}
+	o := &orderedRun{t: t, feed: f, fn: fn, disk: newDisk(t, f.keyFields()), out: &recorder{t: t}, low: base.NoTime}
 	o.open()
 	return o
 }
@@ -214,7 +214,7 @@ func (o *orderedRun) add(rows []plainRow) {
 	o.disk.now.Trim()
 }
 
-func (o *orderedRun) watermark(low event.Time) {
+func (o *orderedRun) watermark(low base.Time) {
 	o.t.Helper()
 	if err := o.op.Watermark(low, o.out); err != nil {
 		o.t.Fatal(err)

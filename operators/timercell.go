@@ -1,7 +1,7 @@
 package operators
 
 import (
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -29,18 +29,18 @@ type timerChange struct {
 }
 
 // Set implements udf.TimerCell.
-func (c *timerCell) Set(at event.Time) {
+func (c *timerCell) Set(at base.Time) {
 	p := c.p
 	if t := (timers.Timer{At: at, Slot: p.slot, ID: c.id}); c.s.Set(t) {
 		c.note(timerChange{t, true})
 	}
-	if c.s == p.event && (at < p.low || p.low == event.EndOfTime) {
+	if c.s == p.event && (at < p.low || p.low == base.EndOfTime) {
 		p.past = true
 	}
 }
 
 // Cancel implements udf.TimerCell.
-func (c *timerCell) Cancel(at event.Time) {
+func (c *timerCell) Cancel(at base.Time) {
 	if t := (timers.Timer{At: at, Slot: c.p.slot, ID: c.id}); c.s.Cancel(t) {
 		c.note(timerChange{t, false})
 	}

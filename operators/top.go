@@ -7,9 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -35,7 +34,7 @@ type top struct {
 	state []topKey               // by slot of the key
 	leads []int64                // by entry in a list: its lead, which is nearer than the row
 	dated *objstate.TimedEntries // nil: changes are emitted at each Flush
-	low   event.Time
+	low   base.Time
 	out   *signedRows
 
 	leader *leader // see Choose
@@ -87,7 +86,7 @@ func newTop(spec *plan.TopSpec, n *Node, lane Lane, dated bool) *top {
 }
 
 // datedWidth is the width of the narrowest periods of rows that expire with a window.
-const datedWidth = event.Time(60_000_000)
+const datedWidth = base.Time(60_000_000)
 
 // UseDictionaries implements RepeatsText.
 func (t *top) UseDictionaries() { t.out.FindRepeats() }
@@ -148,8 +147,8 @@ func (t *top) take(b *batch.Batch, out Collector) error {
 
 // setDue sets the time of the entries to look for, which is when the watermark has passed event time at.
 // It returns false if it has.
-func (s *rowSet) setDue(at int64, low event.Time) bool {
-	due := min(event.Time(at), lastDue-1) + 1
+func (s *rowSet) setDue(at int64, low base.Time) bool {
+	due := min(base.Time(at), lastDue-1) + 1
 	copy(s.suffix, objstate.TimeSuffix(due))
 	return due > objstate.GoneAt(low, 0)
 }
@@ -291,7 +290,7 @@ func (t *top) end(slot uint32, list []uint32) int {
 // retract takes back a row of a changelog.
 func (t *top) retract(slot uint32, row int32) error {
 	if !t.retracts {
-		return sabot.WithKind(sabot.Invalid, errors.New("some of its rows retract earlier ones, but its input had none"))
+		return base.WithKind(base.Invalid, errors.New("some of its rows retract earlier ones, but its input had none"))
 	}
 	entry := t.rows.findOne(slot, row)
 	if entry == objstate.NoSlot || *t.copies(entry) == 0 {
@@ -371,7 +370,7 @@ func (t *top) rank(result []uint32, i int, before uint32) uint32 {
 }
 
 // Watermark implements Operator. It emits the results that no row can change any more.
-func (t *top) Watermark(low event.Time, out Collector) error {
+func (t *top) Watermark(low base.Time, out Collector) error {
 	t.low = low
 	if t.dated == nil {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -20,7 +21,7 @@ func offers(b *testing.B, times int) (*feed, []*batch.Batch) {
 		{Name: "key", Type: int64Type},
 		{Name: "who", Type: int64Type},
 		{Name: "price", Type: int64Type},
-		{Name: "at", Type: timestampUS},
+		{Name: "at", Type: types.Timestamp},
 		{Name: "url", Type: arrow.BinaryTypes.String},
 		{Name: "extra", Type: arrow.BinaryTypes.String},
 	}, nil), 0)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -100,12 +100,12 @@ type topRig struct {
 	log  *changelog
 	m    *topModel
 	sink map[string]int // what the output adds up to
-	at   event.Time
+	at   base.Time
 
 	round int // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
 }
 
-func (g *topRig) low() event.Time { return g.at }
+func (g *topRig) low() base.Time { return g.at }
 
 func (g *topRig) open() {
 	op, err := kinds[g.node.Spec.Kind].Open(g.node, Lane{Store: g.disk.resume(), Now: time.Now})
@@ -202,7 +202,7 @@ func TestTop(t *testing.T) {
 			log:  &changelog{r: r, keys: 1 + r.IntN(1+r.IntN(100)), times: 1 + r.Int64N(20), appends: appends},
 			m:    &topModel{spec: spec, timed: timed},
 			sink: map[string]int{},
-			at:   event.NoTime,
+			at:   base.NoTime,
 
 			round: r.IntN(2) * (1 + r.IntN(20)),
 		}
@@ -254,10 +254,10 @@ func TestTopOfWindows(t *testing.T) {
 			feed: f,
 			log:  &changelog{r: r, keys: 100, appends: !in.Changelog, dated: true},
 			m:    &topModel{spec: spec, timed: true},
-			at:   event.NoTime,
+			at:   base.NoTime,
 		}}
 		newHistory(r, g.disk, g).run(fmt.Sprintf("seed %d, %+v", seed, spec), 60)
-		g.pass(fmt.Sprint("end of seed ", seed), event.EndOfTime)
+		g.pass(fmt.Sprint("end of seed ", seed), base.EndOfTime)
 		if f.open != 0 {
 			t.Fatalf("seed %d: %d batches were not released", seed, f.open)
 		}
@@ -280,7 +280,7 @@ func (g *datedRig) step(name string) {
 	}
 	late := 0
 	g.log.present = slices.DeleteFunc(g.log.present, func(r plainRow) bool {
-		if event.Time(r.time) < g.at {
+		if base.Time(r.time) < g.at {
 			late++
 			return true
 		}
@@ -290,14 +290,14 @@ func (g *datedRig) step(name string) {
 		g.t.Fatalf("%s: %d late rows, want %d", name, len(got.late), late)
 	}
 	if g.log.r.IntN(3) == 0 {
-		g.pass(name, max(g.at, 0)+event.Time(g.log.r.IntN(9)))
+		g.pass(name, max(g.at, 0)+base.Time(g.log.r.IntN(9)))
 	}
 }
 
-func (g *datedRig) pass(name string, low event.Time) {
+func (g *datedRig) pass(name string, low base.Time) {
 	var due []plainRow
 	g.log.present = slices.DeleteFunc(g.log.present, func(r plainRow) bool {
-		if event.Time(r.time) < low {
+		if base.Time(r.time) < low {
 			due = append(due, r)
 			return true
 		}

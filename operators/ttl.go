@@ -1,14 +1,14 @@
 package operators
 
 import (
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // ttl is the time to live of a piece of state: it expires when it has not been used for length.
 type ttl struct {
-	length event.Time
+	length base.Time
 	onRead bool // reading counts as use
 	wall   bool // measured in processing time
 	col    int  // column with the time of last use; -1: no TTL
@@ -16,7 +16,7 @@ type ttl struct {
 
 // ttlOf returns the TTL of a state declaration. The caller sets col when it creates the column.
 func (p *process) ttlOf(d plan.StateDecl) ttl {
-	t := ttl{length: event.Time(d.TTL.Microseconds()), onRead: d.OnRead, wall: d.Clock == plan.ByProcessingTime,
+	t := ttl{length: base.Time(d.TTL.Microseconds()), onRead: d.OnRead, wall: d.Clock == plan.ByProcessingTime,
 		col: -1}
 	p.hasWallTTL = p.hasWallTTL || t.wall
 	return t
@@ -41,7 +41,7 @@ func (p *process) watch(t ttl, s sweeper) {
 }
 
 // now returns the time with which the current call compares the TTL.
-func (t ttl) now(p *process) event.Time {
+func (t ttl) now(p *process) base.Time {
 	if t.wall {
 		return p.wall
 	}
@@ -49,7 +49,7 @@ func (t ttl) now(p *process) event.Time {
 }
 
 // passed returns the time by which state has expired for every row that is not late.
-func (t ttl) passed(p *process) event.Time {
+func (t ttl) passed(p *process) base.Time {
 	if t.wall {
 		return p.wall
 	}
@@ -70,8 +70,8 @@ func (t ttl) stamp(p *process, before int64, had bool) int64 {
 
 // expired reports whether state that was last used at used has expired by now. Nothing expires
 // before the first watermark or at the end of input.
-func (t ttl) expired(used int64, now event.Time) bool {
-	return now != event.NoTime && now != event.EndOfTime && now-event.Time(used) >= t.length
+func (t ttl) expired(used int64, now base.Time) bool {
+	return now != base.NoTime && now != base.EndOfTime && now-base.Time(used) >= t.length
 }
 
 // of returns the rule by which compaction drops expired values; used is the column with their times

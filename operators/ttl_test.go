@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -32,7 +32,7 @@ func keeping(opts ...sabot.StateOption) udf.ProcessFunc {
 func TestBatchesSweepByProcessingTime(t *testing.T) {
 	const keys = 4 * sweepSlots
 	f := newFeed(t, justKey, 0)
-	clock := event.Time(1_000_000)
+	clock := base.Time(1_000_000)
 	op := newTimedProcessOp(t, keeping(sabot.TTL(time.Minute), sabot.TTLClock(sabot.ByProcessingTime)), f,
 		newDisk(t, f.keyFields()),
 		func() time.Time { return clock.UTC() }).(*process)
@@ -40,7 +40,7 @@ func TestBatchesSweepByProcessingTime(t *testing.T) {
 	if err := op.Batch(0, f.batch(stamped(keys, 10), nil), out); err != nil {
 		t.Fatal(err)
 	}
-	for i, later := range []event.Time{59_999_999, 1} {
+	for i, later := range []base.Time{59_999_999, 1} {
 		clock += later
 		for range keys/sweepSlots + 1 {
 			if err := op.Batch(0, f.batch(nil, nil), out); err != nil {
@@ -109,7 +109,7 @@ func TestTTLOfAnotherClock(t *testing.T) {
 			}
 			d.freeze(10)()
 			_, err := batch(c.fn(c.is...), 0)
-			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `column "used`) {
+			if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `column "used`) {
 				t.Errorf("reading the state returned %v, want an error of kind invalid that names the column", err)
 			}
 			op, err := batch(c.fn(c.was...), 0)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -23,7 +23,7 @@ type View struct {
 // RowView converts stored rows to those that a View shows.
 type RowView interface {
 	// Dead returns the time up to which periods have expired, or NoTime if none has.
-	Dead(at Instant) event.Time
+	Dead(at Instant) base.Time
 	// Live reports whether a stored row, whose key ends in suffix, has not expired.
 	Live(suffix []byte, rows *segment.Rows, i int, at Instant) bool
 	// Show appends a live row to the columns from col on.
@@ -42,9 +42,9 @@ type ListView interface {
 
 // Instant holds the times that decide whether a row has expired.
 type Instant struct {
-	Low  event.Time // committed watermark of the row's partition
-	Last event.Time // watermark of the sources; at the end of input, state with a TTL has the age that it had then
-	Now  event.Time // processing time
+	Low  base.Time // committed watermark of the row's partition
+	Last base.Time // watermark of the sources; at the end of input, state with a TTL has the age that it had then
+	Now  base.Time // processing time
 }
 
 // stored is a table of a checkpoint with the types of its columns.

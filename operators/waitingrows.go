@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -57,7 +57,7 @@ func (w *waitingRows) add(b *batch.Batch) {
 		// next free number.
 		for id := rowkey.HashOf(row); ; id++ {
 			binary.BigEndian.PutUint64(w.id[:], id)
-			x := w.Put(slot, event.Time(b.Times[b.Sel[k]])+1, w.id[:])
+			x := w.Put(slot, base.Time(b.Times[b.Sel[k]])+1, w.id[:])
 			if copies.Ints[x] == 0 {
 				rows.Texts[x] = string(row)
 			} else if rows.Texts[x] != string(row) {

@@ -5,10 +5,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -25,10 +25,10 @@ type waitingView struct {
 // viewWaiting returns the view of rows with the given columns.
 func viewWaiting(columns []plan.Column, t *pb.Table) (*View, error) {
 	k := waitingView{}
-	v := &View{More: []arrow.Field{{Name: "event_time", Type: timestampUS}}}
+	v := &View{More: []arrow.Field{{Name: "event_time", Type: types.Timestamp}}}
 	var fields []arrow.Field
 	for _, c := range columns {
-		typ, err := TypeNamed(c.Type)
+		typ, err := types.FromArrowName(c.Type)
 		if err != nil {
 			return nil, err
 		}
@@ -50,9 +50,9 @@ func viewWaiting(columns []plan.Column, t *pb.Table) (*View, error) {
 }
 
 // Dead implements RowView.
-func (k waitingView) Dead(at Instant) event.Time {
-	if at.Low == event.NoTime {
-		return event.NoTime
+func (k waitingView) Dead(at Instant) base.Time {
+	if at.Low == base.NoTime {
+		return base.NoTime
 	}
 	return objstate.GoneAt(at.Low, 0) + 1
 }
@@ -64,7 +64,7 @@ func (k waitingView) Live(suffix []byte, _ *segment.Rows, _ int, at Instant) boo
 
 // Suffix implements RowView.
 func (k waitingView) Suffix(more any) []byte {
-	return objstate.TimeSuffix(event.Time(more.(int64)) + 1)
+	return objstate.TimeSuffix(base.Time(more.(int64)) + 1)
 }
 
 // Show implements RowView.
@@ -78,7 +78,7 @@ func (k waitingView) Show(b *batch.Builder, col int, suffix []byte, rows *segmen
 	}
 	row := &rows.Cols[0]
 	if err := k.content.decode(row.Bytes[row.Offsets[i]:row.Offsets[i+1]], b, at); err != nil {
-		return sabot.WithKind(sabot.Corrupt, err)
+		return base.WithKind(base.Corrupt, err)
 	}
 	b.AppendInt(col+1+k.shown, rows.Cols[1].Ints[i])
 	return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -30,16 +30,16 @@ type window struct {
 	aggs    *aggregates
 	paneCol int // column that counts how often a key's result was emitted; -1 without lateness
 	state   *objstate.Windows
-	low     event.Time // watermark
-	closed  event.Time // windows that end at this time or earlier were closed by the end of earlier input
-	latest  event.Time // see Closer
+	low     base.Time // watermark
+	closed  base.Time // windows that end at this time or earlier were closed by the end of earlier input
+	latest  base.Time // see Closer
 	results *windowResults
 	best    *windowBest // nil: all results are needed
 	numbers []int64     // scratch of emit: the panes of the results
 
 	windowBatch
 	panes   *panes
-	refired map[event.Time]map[uint32]bool // by window and slot: results that late rows of the batch have changed
+	refired map[base.Time]map[uint32]bool // by window and slot: results that late rows of the batch have changed
 }
 
 // paneColumn is a column of state that counts results. It is null in segments that were written
@@ -63,13 +63,13 @@ func NewWindow(cfg WindowConfig, lane Lane) (Operator, error) {
 		aggs:    aggs,
 		paneCol: -1,
 		low:     lane.Store.Watermark(),
-		closed:  event.NoTime,
-		latest:  event.NoTime,
+		closed:  base.NoTime,
+		latest:  base.NoTime,
 	}
 	if lane.Closed != nil {
-		w.closed = event.Time(w.cell(int64(*lane.Closed)) + w.size)
+		w.closed = base.Time(w.cell(int64(*lane.Closed)) + w.size)
 		if cfg.Spec.Kind == plan.CumulatingWindow {
-			w.closed = event.Time(w.start(int64(*lane.Closed)) + w.size)
+			w.closed = base.Time(w.start(int64(*lane.Closed)) + w.size)
 		}
 	}
 	schema := slices.Clone(aggs.schema)
@@ -84,8 +84,8 @@ func NewWindow(cfg WindowConfig, lane Lane) (Operator, error) {
 	if cfg.Best != nil {
 		w.best = newWindowBest(cfg.Best, aggs)
 	}
-	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, event.Time(w.slide),
-		event.Time(cfg.Spec.Lateness.Microseconds()))
+	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(w.slide),
+		base.Time(cfg.Spec.Lateness.Microseconds()))
 	if w.panes = newPanes(w, lane.Store); w.panes.able {
 		lane.Store.BeforeFreeze(func() { w.panes.settle() })
 	}
@@ -141,12 +141,12 @@ func (w *window) cell(t int64) int64 {
 func (w *window) start(t int64) int64 { return t - (t%w.size+w.size)%w.size }
 
 // Latest implements Closer.
-func (w *window) Latest() event.Time { return w.latest }
+func (w *window) Latest() base.Time { return w.latest }
 
 // markRefired records that results of a window that has already fired have changed.
-func (w *window) markRefired(end event.Time, slots []uint32) {
+func (w *window) markRefired(end base.Time, slots []uint32) {
 	if w.refired == nil {
-		w.refired = map[event.Time]map[uint32]bool{}
+		w.refired = map[base.Time]map[uint32]bool{}
 	}
 	if w.refired[end] == nil {
 		w.refired[end] = map[uint32]bool{}
@@ -187,13 +187,13 @@ func (w *window) nextPane(t *objstate.Table, slot uint32) {
 }
 
 // Watermark implements Operator. It fires the windows whose end low has reached.
-func (w *window) Watermark(low event.Time, out Collector) error {
+func (w *window) Watermark(low base.Time, out Collector) error {
 	err := w.panes.fire(low, out)
 	if err != nil {
 		return err
 	}
 	w.low = low
-	err = w.state.Advance(low, func(end event.Time, t *objstate.Table, slots []uint32) error {
+	err = w.state.Advance(low, func(end base.Time, t *objstate.Table, slots []uint32) error {
 		return w.emit(end, t, slots, out)
 	})
 	if err != nil {
@@ -203,7 +203,7 @@ func (w *window) Watermark(low event.Time, out Collector) error {
 }
 
 // emit appends the results of slots to the output, if the job needs them. It changes slots.
-func (w *window) emit(end event.Time, t *objstate.Table, slots []uint32, out Collector) error {
+func (w *window) emit(end base.Time, t *objstate.Table, slots []uint32, out Collector) error {
 	if w.best != nil {
 		slots = w.best.keep(end, t.Cols, slots)
 	}
@@ -218,9 +218,9 @@ func (w *window) emit(end event.Time, t *objstate.Table, slots []uint32, out Col
 }
 
 // startOf returns the start of the window with an end.
-func (w *window) startOf(end event.Time) event.Time {
+func (w *window) startOf(end base.Time) base.Time {
 	if w.cfg.Spec.Kind == plan.CumulatingWindow {
-		return event.Time(w.start(int64(end - 1)))
+		return base.Time(w.start(int64(end - 1)))
 	}
-	return end - event.Time(w.size)
+	return end - base.Time(w.size)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -22,11 +22,11 @@ func (d *discard) Emit(b *batch.Batch) error {
 	b.Release()
 	return nil
 }
-func (d *discard) Late(b *batch.Batch) error                { return d.Emit(b) }
-func (d *discard) Dead(*batch.Batch, int, string) error     { panic("a row was given up") }
-func (d *discard) DeadKey([]byte, event.Time, string) error { panic("unexpected dead timer") }
-func (d *discard) CountLate(int64)                          {}
-func (d *discard) Dropped(int)                              {}
+func (d *discard) Late(b *batch.Batch) error               { return d.Emit(b) }
+func (d *discard) Dead(*batch.Batch, int, string) error    { panic("a row was given up") }
+func (d *discard) DeadKey([]byte, base.Time, string) error { panic("unexpected dead timer") }
+func (d *discard) CountLate(int64)                         {}
+func (d *discard) Dropped(int)                             {}
 
 const (
 	benchBatch   = 4096
@@ -88,14 +88,14 @@ func (in *benchInput) run(b *testing.B, op Operator, out Collector) {
 			b.Fatal(err)
 		}
 	}
-	if err := op.Watermark(event.EndOfTime, out); err != nil {
+	if err := op.Watermark(base.EndOfTime, out); err != nil {
 		b.Fatal(err)
 	}
 }
 
 // low returns the watermark after batch k: no later row is before it.
-func (in *benchInput) low(k int) event.Time {
-	return event.Time(int64(k+1)*benchBatch*in.span/benchRows - in.jitter.Microseconds())
+func (in *benchInput) low(k int) base.Time {
+	return base.Time(int64(k+1)*benchBatch*in.span/benchRows - in.jitter.Microseconds())
 }
 
 type plainAcc struct {

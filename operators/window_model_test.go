@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -23,7 +23,7 @@ import (
 type windowModel struct {
 	in   *arrow.Schema
 	spec plan.WindowSpec
-	low  event.Time
+	low  base.Time
 	wins map[modelWindow]*modelRows
 }
 
@@ -41,10 +41,10 @@ type modelRows struct {
 type answer struct{ rows, late, dead []plainRow }
 
 func newWindowModel(in *arrow.Schema, spec plan.WindowSpec) *windowModel {
-	return &windowModel{in: in, spec: spec, low: event.NoTime, wins: map[modelWindow]*modelRows{}}
+	return &windowModel{in: in, spec: spec, low: base.NoTime, wins: map[modelWindow]*modelRows{}}
 }
 
-func (m *windowModel) reached() event.Time { return m.low }
+func (m *windowModel) reached() base.Time { return m.low }
 
 // ends returns the ends of the windows that contain a time, by trying every multiple of the slide
 // around it.
@@ -75,7 +75,7 @@ func (m *windowModel) start(end int64) int64 {
 }
 
 func (m *windowModel) passed(end int64) bool {
-	return m.low != event.NoTime && end+m.spec.Lateness.Microseconds() <= int64(m.low)
+	return m.low != base.NoTime && end+m.spec.Lateness.Microseconds() <= int64(m.low)
 }
 
 func (m *windowModel) batch(rows []plainRow) (a answer) {
@@ -100,7 +100,7 @@ func (m *windowModel) batch(rows []plainRow) (a answer) {
 				m.wins[w] = &modelRows{}
 			}
 			m.wins[w].rows = append(m.wins[w].rows, r)
-			if m.low != event.NoTime && w.end <= int64(m.low) {
+			if m.low != base.NoTime && w.end <= int64(m.low) {
 				changed[w] = true
 			}
 		}
@@ -111,11 +111,11 @@ func (m *windowModel) batch(rows []plainRow) (a answer) {
 	return a
 }
 
-func (m *windowModel) watermark(low event.Time) (a answer) {
+func (m *windowModel) watermark(low base.Time) (a answer) {
 	was := m.low
 	m.low = low
 	for w := range m.wins {
-		if w.end <= int64(low) && (was == event.NoTime || w.end > int64(was)) {
+		if w.end <= int64(low) && (was == base.NoTime || w.end > int64(was)) {
 			a.rows = append(a.rows, m.result(w))
 		}
 		if m.passed(w.end) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -129,8 +129,8 @@ type windowRun struct {
 // bruteForce is the model of a window operator.
 type bruteForce interface {
 	batch(rows []plainRow) answer
-	watermark(low event.Time) answer
-	reached() event.Time // the watermark
+	watermark(low base.Time) answer
+	reached() base.Time // the watermark
 }
 
 func newWindowRun(t *testing.T, seed uint64, kind plan.WindowKind) *windowRun {
@@ -190,7 +190,7 @@ func (w *windowRun) open() {
 		plan.ClockWindow:      newClockWindows,
 		plan.CountWindow:      newCountWindows,
 	}[w.spec.Kind]
-	op, err := open(cfg, Lane{Store: w.disk.resume(), Now: func() time.Time { return event.Time(w.now).UTC() }})
+	op, err := open(cfg, Lane{Store: w.disk.resume(), Now: func() time.Time { return base.Time(w.now).UTC() }})
 	if err != nil {
 		w.feed.t.Fatal(err)
 	}
@@ -269,7 +269,7 @@ func (w *windowRun) step(name string) {
 	t.Helper()
 	w.now += w.r.Int64N(10)
 	if op, ok := w.op.(Ticker); ok && w.r.IntN(5) == 0 {
-		w.both(name+", tick", func() error { return op.Tick(event.Time(w.now), w.got) },
+		w.both(name+", tick", func() error { return op.Tick(base.Time(w.now), w.got) },
 			func(m bruteForce) answer { return answer{rows: m.(*keyWindowModel).tick()} })
 		return
 	}
@@ -281,11 +281,11 @@ func (w *windowRun) step(name string) {
 		return
 	}
 	w.at += w.r.Int64N(50)
-	low := max(event.Time(w.at-w.r.Int64N(60)), w.model.reached())
+	low := max(base.Time(w.at-w.r.Int64N(60)), w.model.reached())
 	w.watermark(fmt.Sprintf("%s, watermark %d", name, low), low)
 }
 
-func (w *windowRun) watermark(name string, low event.Time) {
+func (w *windowRun) watermark(name string, low base.Time) {
 	w.feed.t.Helper()
 	w.both(name, func() error { return w.op.Watermark(low, w.got) },
 		func(m bruteForce) answer { return m.watermark(low) })
@@ -324,7 +324,7 @@ func TestWindowAgainstBruteForce(t *testing.T) {
 				for i := range 30 {
 					w.step(fmt.Sprintf("seed %d, step %d", seed, i))
 				}
-				w.watermark(fmt.Sprintf("seed %d, end", seed), event.EndOfTime)
+				w.watermark(fmt.Sprintf("seed %d, end", seed), base.EndOfTime)
 			}
 		})
 	}
@@ -343,7 +343,7 @@ func (w *windowRun) mark() (back func()) {
 }
 
 // low implements rig.
-func (w *windowRun) low() event.Time { return w.model.reached() }
+func (w *windowRun) low() base.Time { return w.model.reached() }
 
 // An operator that is opened from a committed cut continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state
@@ -366,7 +366,7 @@ func windowResumes(t *testing.T, kind plan.WindowKind, n int) {
 			w.ahead = (w.spec.Slide + w.spec.Gap).Microseconds() * 400 // so that periods are wide, and overlap where partitions are united
 		}
 		newHistory(w.r, w.disk, w).run(fmt.Sprintf("seed %d", seed), 80)
-		w.watermark(fmt.Sprintf("seed %d, end", seed), event.EndOfTime)
+		w.watermark(fmt.Sprintf("seed %d, end", seed), base.EndOfTime)
 	}
 }
 
@@ -390,7 +390,7 @@ func TestWindowEmitsByTheMegabyte(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := op.Watermark(event.EndOfTime, out); err != nil {
+	if err := op.Watermark(base.EndOfTime, out); err != nil {
 		t.Fatal(err)
 	}
 	if len(out.rows) != 60 || out.most > 3*batch.MaxBytes {

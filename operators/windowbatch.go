@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -35,7 +35,7 @@ type windowBatch struct {
 
 // target is an open window with rows of the batch.
 type target struct {
-	end   event.Time
+	end   base.Time
 	t     *objstate.Table
 	rows  []int32
 	of    []uint32 // by row: the group of its key, if rows belong to several windows
@@ -87,21 +87,21 @@ func (w *window) open(cell int, from int64) {
 	}
 	of := w.windows[cell][:0]
 	if p := w.panes.of(from); p != nil {
-		w.windows[cell], w.latest = append(of, w.target(from+w.slide, p.t, p)), max(w.latest, event.Time(from))
+		w.windows[cell], w.latest = append(of, w.target(from+w.slide, p.t, p)), max(w.latest, base.Time(from))
 		return
 	}
 	for end, last := from+w.slide, w.lastEnd(from); end <= last; end += w.slide {
-		if event.Time(end) <= w.closed {
+		if base.Time(end) <= w.closed {
 			continue
 		}
-		if t := w.state.At(event.Time(end)); t != nil {
+		if t := w.state.At(base.Time(end)); t != nil {
 			of = append(of, w.target(end, t, nil))
 		}
 	}
 	w.windows[cell] = of
 	if len(of) > 0 {
-		w.latest = max(w.latest, event.Time(from))
-		if w.targets[of[0]].end > event.Time(from+w.slide) {
+		w.latest = max(w.latest, base.Time(from))
+		if w.targets[of[0]].end > base.Time(from+w.slide) {
 			w.partial = append(w.partial, int32(cell))
 		}
 	}
@@ -144,7 +144,7 @@ func (w *window) target(end int64, t *objstate.Table, p *pane) int32 {
 	if fresh {
 		w.targets = slices.Grow(w.targets, 1)[:i+1] // reuses the slices of an earlier target
 		x := &w.targets[i]
-		x.end, x.t, x.pane, x.rows, x.of = event.Time(end), t, p, x.rows[:0], x.of[:0]
+		x.end, x.t, x.pane, x.rows, x.of = base.Time(end), t, p, x.rows[:0], x.of[:0]
 	}
 	return int32(i)
 }

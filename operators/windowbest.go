@@ -6,7 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -81,10 +81,10 @@ func (a *floatExtreme) result(acc []objstate.Column, slot uint32) rowValue {
 type windowBest struct {
 	limit *Best
 	agg   comparableAggregate
-	at    int        // of its accumulators
-	end   event.Time // of the current window
-	leads []int64    // of the best results so far, the best one first; see rowOrder
-	all   []int64    // scratch of keep: the leads of all results
+	at    int       // of its accumulators
+	end   base.Time // of the current window
+	leads []int64   // of the best results so far, the best one first; see rowOrder
+	all   []int64   // scratch of keep: the leads of all results
 }
 
 func newWindowBest(limit *Best, aggs *aggregates) *windowBest {
@@ -94,7 +94,7 @@ func newWindowBest(limit *Best, aggs *aggregates) *windowBest {
 
 // keep returns those of the slots of a window whose results can be among the best ones, in the same memory. Results with
 // the same lead all pass: the operator behind the window orders them by further columns.
-func (b *windowBest) keep(end event.Time, cols []objstate.Column, slots []uint32) []uint32 {
+func (b *windowBest) keep(end base.Time, cols []objstate.Column, slots []uint32) []uint32 {
 	if end != b.end {
 		b.end, b.leads = end, b.leads[:0]
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -51,7 +51,7 @@ func TestWindowsReturnTheirBestResults(t *testing.T) {
 				}
 			}
 			for op, out := range map[Operator]*recorder{whole: &want, limited: &got} {
-				if err := op.Watermark(event.Time(w.at-50), out); err != nil {
+				if err := op.Watermark(base.Time(w.at-50), out); err != nil {
 					t.Fatal(err)
 				}
 			}

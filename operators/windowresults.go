@@ -5,7 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -27,7 +27,7 @@ type windowResults struct {
 }
 
 // windowBounds is the interval of a window.
-type windowBounds struct{ start, end event.Time }
+type windowBounds struct{ start, end base.Time }
 
 func newWindowResults(cfg WindowConfig, aggs *aggregates) (*windowResults, error) {
 	d, err := rowkey.NewDecoder(cfg.KeyFields)
@@ -44,7 +44,7 @@ func newWindowResults(cfg WindowConfig, aggs *aggregates) (*windowResults, error
 
 // add appends the result of a window, whose accumulators are in a slot of cols. The result has event
 // time at. If there is a full batch then, add passes it on.
-func (r *windowResults) add(key []byte, hash uint64, w windowBounds, at event.Time, cols []objstate.Column, slot uint32,
+func (r *windowResults) add(key []byte, hash uint64, w windowBounds, at base.Time, cols []objstate.Column, slot uint32,
 	pane int64, out Collector) error {
 	if err := r.addKey(key, hash, at); err != nil {
 		return err
@@ -75,14 +75,14 @@ func (r *windowResults) addAll(t *objstate.Table, w windowBounds, slots []uint32
 }
 
 // addKey appends the key of a result, which has event time at.
-func (r *windowResults) addKey(key []byte, hash uint64, at event.Time) error {
+func (r *windowResults) addKey(key []byte, hash uint64, at base.Time) error {
 	r.rows.Add(int64(at), hash, key)
 	return r.decoder.AppendTo(key, r.out)
 }
 
 // addValues appends all else of the results whose keys were appended last.
 func (r *windowResults) addValues(w windowBounds, cols []objstate.Column, slots []uint32, panes []int64) {
-	for i, bound := range [...]event.Time{w.start, w.end} {
+	for i, bound := range [...]base.Time{w.start, w.end} {
 		all := r.out.AppendInts(r.bounds+i, len(slots))
 		for k := range all {
 			all[k] = int64(bound)

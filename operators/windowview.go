@@ -4,7 +4,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
@@ -12,7 +13,7 @@ import (
 
 // windowRows shows the open windows of an aggregation.
 type windowRows struct {
-	size, lateness event.Time
+	size, lateness base.Time
 	cumulating     bool
 	aggs           shownAggregates
 	pane           int // column with the number of the next pane; -1 without lateness
@@ -21,14 +22,14 @@ type windowRows struct {
 // viewWindows returns the view of a windowed aggregation.
 func (t *stored) viewWindows(w *plan.WindowSpec) (*View, error) {
 	k := windowRows{
-		size:       event.Time(w.Size.Microseconds()),
-		lateness:   event.Time(w.Lateness.Microseconds()),
+		size:       base.Time(w.Size.Microseconds()),
+		lateness:   base.Time(w.Lateness.Microseconds()),
 		cumulating: w.Kind == plan.CumulatingWindow,
 		pane:       t.columnOf("pane"),
 	}
 	v := &View{
-		More:   []arrow.Field{{Name: "window_end", Type: timestampUS}},
-		Values: []arrow.Field{{Name: "window_start", Type: timestampUS}},
+		More:   []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
+		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
 	}
 	var err error
 	if k.aggs, err = t.aggregates(w.Aggs); err != nil {
@@ -42,9 +43,9 @@ func (t *stored) viewWindows(w *plan.WindowSpec) (*View, error) {
 	return v, nil
 }
 
-func (k windowRows) Dead(at Instant) event.Time {
-	if at.Low == event.NoTime {
-		return event.NoTime
+func (k windowRows) Dead(at Instant) base.Time {
+	if at.Low == base.NoTime {
+		return base.NoTime
 	}
 	return objstate.GoneAt(at.Low, k.lateness) + 1
 }
@@ -53,7 +54,7 @@ func (k windowRows) Live(suffix []byte, _ *segment.Rows, _ int, at Instant) bool
 	return len(suffix) == 8 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Low, k.lateness)
 }
 
-func (k windowRows) Suffix(more any) []byte { return objstate.TimeSuffix(event.Time(more.(int64))) }
+func (k windowRows) Suffix(more any) []byte { return objstate.TimeSuffix(base.Time(more.(int64))) }
 
 func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, at Instant) error {
 	end := objstate.SuffixTime(suffix)
@@ -72,11 +73,11 @@ func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment
 
 // nextPane returns the number of a window's next pane. Firing a window writes nothing, so a stored
 // 0 means 1 if the watermark shows that the window has fired.
-func (k windowRows) nextPane(c *segment.Column, i int, end event.Time, at Instant) (n int64) {
+func (k windowRows) nextPane(c *segment.Column, i int, end base.Time, at Instant) (n int64) {
 	if !isNull(c, i) {
 		n = c.Ints[i]
 	}
-	if n == 0 && at.Low != event.NoTime && end <= at.Low {
+	if n == 0 && at.Low != base.NoTime && end <= at.Low {
 		n = 1
 	}
 	return n

@@ -6,7 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Col returns the value of a column.
@@ -45,7 +45,7 @@ func Lit(v any) Expr {
 	case string:
 		e.Lit = Literal{Kind: "string", Str: v}
 	case time.Time:
-		e.Lit = Literal{Kind: "time", Int: int64(event.TimeOf(v))}
+		e.Lit = Literal{Kind: "time", Int: int64(base.TimeOf(v))}
 	case time.Duration:
 		e.Lit = Literal{Kind: "duration", Int: v.Microseconds()}
 	default:

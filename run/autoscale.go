@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/scaling"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
 // sampleEvery is the interval at which a coordinator measures the load of its job.

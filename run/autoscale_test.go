@@ -21,15 +21,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/freeport"
-	"github.com/sabot-stream/sabot/internal/row"
-	"github.com/sabot-stream/sabot/internal/scaling"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 )
 
 func TestSampleOf(t *testing.T) {
@@ -120,19 +120,19 @@ const (
 	faucetChunk  = 50 // rows of one read
 )
 
-func (f faucet) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var splits []connector.Split
+func (f faucet) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var splits []connectors.Split
 	for s := range faucetSplits {
-		splits = append(splits, connector.Split{ID: connector.SplitID(strconv.Itoa(s))})
+		splits = append(splits, connectors.Split{ID: connectors.SplitID(strconv.Itoa(s))})
 	}
-	schema, err := row.Schema(reflect.TypeFor[measure]())
+	schema, err := structs.Schema(reflect.TypeFor[measure]())
 	return schema, splits, err
 }
 
 func (f faucet) Open(
-	_ context.Context, _ connector.Env, _ *arrow.Schema, _ connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[measure]()
+	_ context.Context, _ connectors.Env, _ *arrow.Schema, _ connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[measure]()
 	r := &faucetReader{faucet: f, encoder: e}
 	n, _ := strconv.Atoi(string(at)) // written by Read
 	r.next.Store(int64(n))
@@ -141,31 +141,31 @@ func (f faucet) Open(
 
 type faucetReader struct {
 	faucet
-	encoder *row.Encoder[measure]
+	encoder *structs.Encoder[measure]
 	next    atomic.Int64
 }
 
-// Lag implements connector.Lagger.
-func (r *faucetReader) Lag() connector.Lag {
-	return connector.Lag{
+// Lag implements connectors.Lagger.
+func (r *faucetReader) Lag() connectors.Lag {
+	return connectors.Lag{
 		Rows:   int64(time.Since(r.opened).Seconds()*float64(r.perSecond)) - r.next.Load(),
 		Bytes:  -1,
 		Behind: -1,
 	}
 }
 
-func (r *faucetReader) Read(context.Context) (connector.Chunk, error) {
+func (r *faucetReader) Read(context.Context) (connectors.Chunk, error) {
 	n := min(r.Lag().Rows, faucetChunk)
 	if n == 0 {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	for range n {
 		i := r.next.Add(1)
 		r.encoder.Append(&measure{r.opened.Add(time.Duration(i) * time.Second / time.Duration(r.perSecond)),
 			fmt.Sprint("m", i%100), i})
 	}
-	return connector.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), r.encoder.Flush(), n),
-		After: connector.Position(strconv.FormatInt(r.next.Load(), 10))}, nil
+	return connectors.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), r.encoder.Flush(), n),
+		After: connectors.Position(strconv.FormatInt(r.next.Load(), 10))}, nil
 }
 
 func (*faucetReader) Close() error { return nil }
@@ -181,7 +181,7 @@ func slowCluster(t *testing.T, perSecond int64) *cluster {
 			time.Sleep(time.Millisecond)
 			return m, nil
 		}).KeyBy("meter").Window(sabot.Tumbling(time.Minute)).Aggregate("minutes", sabot.Sum("value").As("sum")).
-			Sink("out", callback.Committed(func(context.Context, connector.OutputID, []byMeter) error { return nil }))
+			Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []byMeter) error { return nil }))
 		return job
 	})
 	c.opt.Rate, c.opt.Checkpoint = 0, 500*time.Millisecond

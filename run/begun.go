@@ -7,12 +7,12 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/change"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // otherColumns describes the columns of sources whose type differs from that at the run's first
@@ -26,14 +26,14 @@ func otherColumns(root *pb.Root, now map[string]*arrow.Schema) (differ []string,
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
 		}
-		if _, captured := connector.ChangeKey(now[source]); captured && checkpoint.Begun(root) {
+		if _, captured := connectors.ChangeKey(now[source]); captured && checkpoint.Begun(root) {
 			continue // its reader stops the job if it reads such a column
 		}
 		for _, f := range was[source].Fields() {
 			fields, ok := now[source].FieldsByName(f.Name)
 			if ok && !arrow.TypeEqual(fields[0].Type, f.Type) {
-				differ = append(differ, fmt.Sprintf("%q of source %q is %s, not %s", f.Name, source, typename.Of(f.Type),
-					typename.Of(fields[0].Type)))
+				differ = append(differ, fmt.Sprintf("%q of source %q is %s, not %s", f.Name, source, types.Name(f.Type),
+					types.Name(fields[0].Type)))
 			}
 		}
 	}
@@ -47,7 +47,7 @@ func (r *localRun) addedColumns(root *pb.Root, now map[string]*arrow.Schema) (ad
 	if err != nil {
 		return nil // the job does not get this far
 	}
-	graph, err := bind.Bind(r.plan, now)
+	graph, err := planner.Bind(r.plan, now)
 	if err != nil {
 		return nil // the input has lost a column that the run still reads
 	}
@@ -74,7 +74,7 @@ func (r *localRun) otherInput(root *pb.Root, now map[string]described) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(root, src.Name)
 		if was != nil && r.discoverer(src.Name) == nil { // a start position is chosen only once
-			if differs, more := change.Splits(was, src); len(differs)+len(more) > 0 {
+			if differs, more := upgrade.Splits(was, src); len(differs)+len(more) > 0 {
 				return true
 			}
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/captured"
 	"github.com/sabot-stream/sabot/test/plans"

@@ -8,18 +8,18 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/change"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // changed returns the root with which the job continues old after its graph has changed. If the
 // change is impossible, or loses state without permission, it returns an Invalid error that lists
 // all reasons.
-func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
-	now map[string]described) (*bind.Graph, *pb.Root, error) {
+func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Root,
+	now map[string]described) (*planner.Graph, *pb.Root, error) {
 	if err := r.mayChange(old); err != nil {
 		return nil, nil, err
 	}
@@ -28,7 +28,7 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 		return nil, nil, err
 	}
 	if r.opt.Drain {
-		all := changes(d, change.Refused, change.Drain, change.Dropped, change.Changed, change.New, change.Removed)
+		all := changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped, upgrade.Changed, upgrade.New, upgrade.Removed)
 		return nil, nil, r.cannotResume(all, "Run the previous program with --drain: this one has another graph")
 	}
 	if other := r.otherPartitions(old); len(other) > 0 {
@@ -38,7 +38,7 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 		return nil, nil, err
 	}
 	fresh := map[string]bool{} // unchanged sinks were checked when they were new
-	for _, i := range append(d.Of(change.New), d.Of(change.Changed)...) {
+	for _, i := range append(d.Of(upgrade.New), d.Of(upgrade.Changed)...) {
 		fresh[i.Operator] = true
 	}
 	plan, err := graph.Plan.Encode()
@@ -51,7 +51,7 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 	}
 	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s rows read so far.",
 		r.plan.Job, old.Epoch, grouped(checkpoint.RowsRead(old))))
-	for _, text := range changes(d, change.Changed, change.New, change.Removed, change.Dropped) {
+	for _, text := range changes(d, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
 		r.opt.Notice("  " + text)
 	}
 	return graph, root, nil
@@ -59,7 +59,7 @@ func (r *localRun) changed(ctx context.Context, env connector.Env, old *pb.Root,
 
 // joinsKeepLonger reports whether an earlier version expired rows of a join that this version keeps,
 // such as those of a changelog. The plan is unchanged then, but the join's state cannot be used.
-func joinsKeepLonger(old *pb.Root, graph *bind.Graph) bool {
+func joinsKeepLonger(old *pb.Root, graph *planner.Graph) bool {
 	tables, err := graph.Tables()
 	if err != nil || old.FinishedUs != 0 { // resumed reports the error
 		return false
@@ -93,16 +93,16 @@ func (r *localRun) mayChange(old *pb.Root) error {
 }
 
 // decide binds the job to the current columns of its sources and compares it with old.
-func (r *localRun) decide(old *pb.Root, now map[string]described) (*bind.Graph, change.Decision, error) {
-	graph, err := bind.Bind(r.plan, schemasOf(now))
+func (r *localRun) decide(old *pb.Root, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
+	graph, err := planner.Bind(r.plan, schemasOf(now))
 	if err != nil {
-		return nil, change.Decision{}, err
+		return nil, upgrade.Decision{}, err
 	}
 	tables, err := graph.Tables()
 	if err != nil {
-		return nil, change.Decision{}, err
+		return nil, upgrade.Decision{}, err
 	}
-	job := change.Job{
+	job := upgrade.Job{
 		Plan:       graph.Plan,
 		Tables:     tables,
 		Sources:    r.sources(now),
@@ -127,19 +127,19 @@ func (r *localRun) decide(old *pb.Root, now map[string]described) (*bind.Graph, 
 			job.Stages = append(job.Stages, inflow(graph, st))
 		}
 	}
-	d, err := change.Decide(old, job)
+	d, err := upgrade.Decide(old, job)
 	return graph, d, err
 }
 
 // inflow returns the stages and sources that feed a keyed stage.
-func inflow(g *bind.Graph, st *bind.Stage) change.Stage {
-	out := change.Stage{ID: uint32(st.ID), Inputs: len(st.Inputs)}
+func inflow(g *planner.Graph, st *planner.Stage) upgrade.Stage {
+	out := upgrade.Stage{ID: uint32(st.ID), Inputs: len(st.Inputs)}
 	for _, e := range st.Inputs {
 		if e.From.Stage > 0 {
 			out.From = append(out.From, uint32(e.From.Stage))
 			continue
 		}
-		todo := []*bind.Node{e.From}
+		todo := []*planner.Node{e.From}
 		for len(todo) > 0 {
 			n := todo[0]
 			todo = todo[1:]
@@ -168,22 +168,22 @@ const (
 
 // allowed returns an error if a change is impossible, needs a drain first, or loses state without
 // --allow-state-loss.
-func (r *localRun) allowed(d change.Decision) error {
+func (r *localRun) allowed(d upgrade.Decision) error {
 	switch d.Verdict() {
-	case change.Refused:
-		return r.cannotResume(changes(d, change.Refused, change.Drain, change.Dropped), undoHelp)
-	case change.Drain:
-		return r.cannotResume(changes(d, change.Drain, change.Dropped), drainHelp)
-	case change.Dropped:
+	case upgrade.Refused:
+		return r.cannotResume(changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped), undoHelp)
+	case upgrade.Drain:
+		return r.cannotResume(changes(d, upgrade.Drain, upgrade.Dropped), drainHelp)
+	case upgrade.Dropped:
 		if !r.opt.AllowStateLoss {
-			return r.cannotResume(changes(d, change.Dropped), lossHelp)
+			return r.cannotResume(changes(d, upgrade.Dropped), lossHelp)
 		}
 	}
 	return nil
 }
 
 // changes returns one line for each item with one of the outcomes.
-func changes(d change.Decision, of ...change.Outcome) (lines []string) {
+func changes(d upgrade.Decision, of ...upgrade.Outcome) (lines []string) {
 	for _, o := range of {
 		for _, i := range d.Of(o) {
 			lines = append(lines, strings.TrimSuffix(i.String(), ": "))

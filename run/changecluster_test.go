@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -24,7 +24,7 @@ func gated(l *ledger, gate *sync.RWMutex) *sabot.Job {
 	job := sabot.NewJob("meters")
 	minutes := job.Source("measures", metering{}, sabot.EventTime("at", sabot.MaxDelay(10*time.Second))).KeyBy("meter").
 		Window(sabot.Tumbling(time.Minute)).Aggregate("minutes", sabot.Sum("value").As("sum"))
-	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byMeter) error {
+	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byMeter) error {
 		gate.RLock()
 		defer gate.RUnlock()
 		return keep(l, l.minutes, id, rows)
@@ -32,7 +32,7 @@ func gated(l *ledger, gate *sync.RWMutex) *sabot.Job {
 	sabot.Map(minutes.Stream, "digit", func(m byMeter) (digit, error) { return digit{m.Meter[2:], m.Sum}, nil }).
 		KeyBy("digit").
 		Window(sabot.Tumbling(10*time.Minute)).Aggregate("tens", sabot.Sum("sum").As("sum"), sabot.Count().As("n")).
-		Sink("tens-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byTen) error {
+		Sink("tens-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byTen) error {
 			gate.RLock()
 			defer gate.RUnlock()
 			return keep(l, l.tens, id, rows)
@@ -46,17 +46,17 @@ func wider(l *ledger) *sabot.Job {
 	source := job.Source("measures", metering{}, sabot.EventTime("at", sabot.MaxDelay(10*time.Second)))
 	source.KeyBy("value").Window(sabot.Tumbling(time.Hour)).Aggregate("values", sabot.Count().As("n")).
 		Sink("values-out", callback.Committed(
-			func(context.Context, connector.OutputID, []struct{ Value, N int64 }) error { return nil },
+			func(context.Context, connectors.OutputID, []struct{ Value, N int64 }) error { return nil },
 		))
 	minutes := source.KeyBy("meter").Window(sabot.Tumbling(time.Minute)).
 		Aggregate("minutes", sabot.Sum("value").As("sum"))
-	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byMeter) error {
+	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byMeter) error {
 		return keep(l, l.minutes, id, rows)
 	}))
 	sabot.Map(minutes.Stream, "digit", func(m byMeter) (digit, error) { return digit{m.Meter[2:], m.Sum}, nil }).
 		KeyBy("digit").
 		Window(sabot.Tumbling(10*time.Minute)).Aggregate("tens", sabot.Sum("sum").As("sum"), sabot.Count().As("n")).
-		Sink("tens-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byTen) error {
+		Sink("tens-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byTen) error {
 			return keep(l, l.tens, id, rows)
 		}))
 	return job

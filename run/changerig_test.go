@@ -21,11 +21,11 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -59,18 +59,18 @@ type tap struct {
 	limit *atomic.Int64
 }
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s *tap) Identity() string { return s.place }
 
-func (s *tap) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[reading]())
-	return schema, []connector.Split{{ID: connector.SplitID(s.place), Bounded: true}}, err
+func (s *tap) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[reading]())
+	return schema, []connectors.Split{{ID: connectors.SplitID(s.place), Bounded: true}}, err
 }
 
 func (s *tap) Open(
-	_ context.Context, _ connector.Env, schema *arrow.Schema, _ connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[reading]()
+	_ context.Context, _ connectors.Env, schema *arrow.Schema, _ connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[reading]()
 	if err != nil {
 		return nil, err
 	}
@@ -86,17 +86,17 @@ func (s *tap) Open(
 type tapReader struct {
 	*tap
 	schema  *arrow.Schema
-	encoder *row.Encoder[reading]
+	encoder *structs.Encoder[reading]
 	next    int
 }
 
-func (r *tapReader) Read(context.Context) (connector.Chunk, error) {
+func (r *tapReader) Read(context.Context) (connectors.Chunk, error) {
 	if r.next == len(r.rows) {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	n := min(r.next+3, len(r.rows), int(r.limit.Load())) - r.next
 	if n <= 0 {
-		return connector.Chunk{After: position(r.next)}, nil
+		return connectors.Chunk{After: position(r.next)}, nil
 	}
 	for i := range n {
 		r.encoder.Append(&r.rows[r.next+i])
@@ -112,15 +112,15 @@ func (r *tapReader) Read(context.Context) (connector.Chunk, error) {
 	for i, f := range r.schema.Fields() {
 		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
 	}
-	return connector.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(n)), After: position(r.next),
+	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(n)), After: position(r.next),
 		Done: float64(r.next) / float64(len(r.rows))}, nil
 }
 
-func position(n int) connector.Position {
+func position(n int) connectors.Position {
 	if n == 0 {
 		return ""
 	}
-	return connector.Position(fmt.Sprint(n))
+	return connectors.Position(fmt.Sprint(n))
 }
 
 func (r *tapReader) Close() error { return nil }
@@ -146,7 +146,7 @@ func newChangeRig(t *testing.T, rows int) *changeRig {
 }
 
 // source returns the input of the job.
-func (r *changeRig) source() connector.Source { return &tap{"tap", r.rows, &r.limit} }
+func (r *changeRig) source() connectors.Source { return &tap{"tap", r.rows, &r.limit} }
 
 // keeper is a committed sink that stores its outputs in the rig.
 type keeper[T any] struct {
@@ -155,11 +155,11 @@ type keeper[T any] struct {
 	place string
 }
 
-func keeping[T any](r *changeRig, name string) connector.Sink { return &keeper[T]{r, name, "here"} }
+func keeping[T any](r *changeRig, name string) connectors.Sink { return &keeper[T]{r, name, "here"} }
 
 func (s *keeper[T]) Identity() string { return s.place }
 
-func (s *keeper[T]) Publish(_ context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+func (s *keeper[T]) Publish(_ context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](rec)
 	if err != nil {
 		return sabot.Permanent(err)

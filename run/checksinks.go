@@ -11,20 +11,20 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
 // sinkCheck is the check of one sink.
 type sinkCheck struct {
 	name      string // of the sink, for messages
-	sink      connector.Checker
+	sink      connectors.Checker
 	rows      *arrow.Schema
-	published bool // see connector.Env.Published
+	published bool // see connectors.Env.Published
 }
 
-func (c sinkCheck) run(ctx context.Context, env connector.Env) error {
+func (c sinkCheck) run(ctx context.Context, env connectors.Env) error {
 	env.Published = c.published
 	if err := c.sink.Check(ctx, env, c.rows); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
@@ -62,22 +62,22 @@ func (r *localRun) sinkNotice(text string) {
 
 // sinkChecks returns the checks of the sinks of a graph. If names is not nil, it returns only those of
 // these sinks.
-func (r *localRun) sinkChecks(graph *bind.Graph, root *pb.Root, names map[string]bool) (all []sinkCheck) {
+func (r *localRun) sinkChecks(graph *planner.Graph, root *pb.Root, names map[string]bool) (all []sinkCheck) {
 	for _, n := range graph.Nodes {
-		c, ok := n.Spec.Impl.(connector.Checker)
+		c, ok := n.Spec.Impl.(connectors.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
 			name := fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At)
 			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(root, n.Spec.Name)})
 		}
 	}
-	if c, ok := r.job.DeadLetterSink().(connector.Checker); ok && names == nil {
+	if c, ok := r.job.DeadLetterSink().(connectors.Checker); ok && names == nil {
 		all = append(all, sinkCheck{"the sink of dead letters", c, worker.DeadSchema, false})
 	}
 	return all
 }
 
 // checkSinks checks the sinks of a graph before their first use, all of them if names is nil.
-func (r *localRun) checkSinks(ctx context.Context, env connector.Env, graph *bind.Graph, root *pb.Root,
+func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, root *pb.Root,
 	names map[string]bool) error {
 	env.Notice = r.sinkNotice
 	var bad []error
@@ -100,7 +100,7 @@ const (
 // or a right withdrawn. The job starts even if a destination cannot be reached: until it answers, the
 // rows wait in the bucket, and the job's status names the cause. A standby that takes over checks
 // nothing, since the job was running a moment ago.
-func (r *localRun) recheckSinks(ctx context.Context, env connector.Env, graph *bind.Graph, root *pb.Root) error {
+func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, root *pb.Root) error {
 	if r.stoodBy != "" {
 		return nil
 	}

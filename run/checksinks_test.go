@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -20,7 +20,7 @@ type remote struct {
 	describe error
 }
 
-func (r remote) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (r remote) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if r.describe != nil {
 		return nil, nil, r.describe
 	}
@@ -32,9 +32,9 @@ type remoteSink struct {
 	rows           int64
 }
 
-func (s *remoteSink) Check(context.Context, connector.Env, *arrow.Schema) error { return s.check }
+func (s *remoteSink) Check(context.Context, connectors.Env, *arrow.Schema) error { return s.check }
 
-func (s *remoteSink) Publish(_ context.Context, _ connector.OutputID, rows arrow.RecordBatch) error {
+func (s *remoteSink) Publish(_ context.Context, _ connectors.OutputID, rows arrow.RecordBatch) error {
 	if s.publish == nil {
 		s.rows += rows.NumRows()
 	}

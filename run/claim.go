@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // The values of --existing-output: how a new run treats a destination that belongs to another run.
@@ -24,7 +24,7 @@ const (
 // destination is the location to which a sink publishes, if that location records its owners.
 type destination struct {
 	sink string
-	connector.OwnedSink
+	connectors.OwnedSink
 }
 
 // deadLetters is the name under which dead letters are published to a sink.
@@ -33,11 +33,11 @@ const deadLetters = "dead-letters"
 // destinations returns the destinations of the job's committed sinks.
 func (r *localRun) destinations() (out []destination) {
 	for _, n := range r.plan.Nodes {
-		if s, ok := n.Impl.(connector.OwnedSink); ok && n.Publishes() {
+		if s, ok := n.Impl.(connectors.OwnedSink); ok && n.Publishes() {
 			out = append(out, destination{n.Name, s})
 		}
 	}
-	if s, ok := r.job.DeadLetterSink().(connector.OwnedSink); ok {
+	if s, ok := r.job.DeadLetterSink().(connectors.OwnedSink); ok {
 		out = append(out, destination{deadLetters, s})
 	}
 	return out
@@ -45,7 +45,7 @@ func (r *localRun) destinations() (out []destination) {
 
 // claimant is a run that is about to publish to a destination.
 type claimant struct {
-	me       connector.Owner
+	me       connectors.Owner
 	earlier  []string // previous runs of the job in the same bucket; the run replaces their outputs
 	begins   bool     // the run is new and has published nothing
 	fresh    bool     // the run was started with --fresh
@@ -53,28 +53,28 @@ type claimant struct {
 }
 
 // mine reports whether an owner is the run itself or one that it follows.
-func (c claimant) mine(o connector.Owner) bool {
+func (c claimant) mine(o connectors.Owner) bool {
 	return o.Job == c.me.Job && (o.Run == c.me.Run || slices.Contains(c.earlier, o.Run))
 }
 
 // orphan reports whether an owner is a run of this job whose state is gone: its bucket, which is
 // also the claimant's, no longer knows it.
-func (c claimant) orphan(o connector.Owner) bool {
+func (c claimant) orphan(o connectors.Owner) bool {
 	return !c.mine(o) && o.Job == c.me.Job && (o.State == c.me.State || o.State == "")
 }
 
 // verdict is the outcome of a claim.
 type verdict struct {
-	settled bool                  // the record already names the run, so there is nothing to do
-	owners  []connector.Owner     // the owners to record
-	remove  []connector.Published // outputs to delete before the run starts
-	refused []rival               // owners that block the run; empty if the claim is granted
+	settled bool                   // the record already names the run, so there is nothing to do
+	owners  []connectors.Owner     // the owners to record
+	remove  []connectors.Published // outputs to delete before the run starts
+	refused []rival                // owners that block the run; empty if the claim is granted
 }
 
 // rival is another run that owns a destination. It may not have published anything yet.
 type rival struct {
-	connector.Owner
-	outputs []connector.Published
+	connectors.Owner
+	outputs []connectors.Published
 }
 
 // decide settles a claim on a destination with the given owners. Held are the outputs of all of
@@ -83,11 +83,11 @@ type rival struct {
 // A resumed run keeps its claim, and --fresh passes it on to the new run of the same job. Any
 // other run would publish rows that the destination already has, so the user must first decide
 // about these.
-func (c claimant) decide(owners []connector.Owner, held []connector.Published) verdict {
+func (c claimant) decide(owners []connectors.Owner, held []connectors.Published) verdict {
 	var v verdict
 	known := slices.ContainsFunc(owners, c.mine)
 	for _, o := range owners {
-		outputs := slices.DeleteFunc(slices.Clone(held), func(p connector.Published) bool {
+		outputs := slices.DeleteFunc(slices.Clone(held), func(p connectors.Published) bool {
 			return p.Owner.Job != o.Job || p.Owner.Run != o.Run
 		})
 		switch {
@@ -113,7 +113,7 @@ func (c claimant) decide(owners []connector.Owner, held []connector.Published) v
 // committed root or nil.
 func (r *localRun) claimant(old, root *pb.Root) claimant {
 	c := claimant{
-		me: connector.Owner{
+		me: connectors.Owner{
 			Job:   root.Job,
 			Run:   root.Run,
 			State: r.bucketIdentity(),
@@ -199,7 +199,7 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 	if err != nil {
 		return v, "", err
 	}
-	var held []connector.Published
+	var held []connectors.Published
 	switch {
 	case version == "":
 		// The destination is empty, or was written by a version that kept no record. File names
@@ -262,8 +262,8 @@ func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
 
 // removeLate deletes the outputs that replaced runs have published since their earlier ones were
 // listed. They are no longer owners, so they cannot publish more.
-func (c claimant) removeLate(ctx context.Context, d destination, replaced []connector.Published) error {
-	owners := make([]connector.Owner, len(replaced))
+func (c claimant) removeLate(ctx context.Context, d destination, replaced []connectors.Published) error {
+	owners := make([]connectors.Owner, len(replaced))
 	for i, p := range replaced {
 		owners[i] = p.Owner
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -19,129 +19,131 @@ import (
 // TestClaims lists who may publish to a destination. Runs are r0, r1 and so on; the claimant is run
 // r2 of job "j" with its state in bucket "b".
 func TestClaims(t *testing.T) {
-	owner := func(job, run, state string) connector.Owner { return connector.Owner{Job: job, Run: run, State: state} }
+	owner := func(job, run, state string) connectors.Owner {
+		return connectors.Owner{Job: job, Run: run, State: state}
+	}
 	r0, r1, me := owner("j", "r0", "b"), owner("j", "r1", "b"), owner("j", "r2", "b")
 	moved, legacy, other := owner("j", "r1", "elsewhere"), owner("j", "r1", ""), owner("k", "r9", "b")
 	cases := map[string]struct {
 		claim   claimant
-		owners  []connector.Owner
-		held    []connector.Owner // owners of published outputs
-		want    []connector.Owner // recorded
-		removed []string          // runs
-		refused []string          // runs
+		owners  []connectors.Owner
+		held    []connectors.Owner // owners of published outputs
+		want    []connectors.Owner // recorded
+		removed []string           // runs
+		refused []string           // runs
 	}{
-		"an empty folder": {claim: claimant{begins: true}, want: []connector.Owner{me}},
+		"an empty folder": {claim: claimant{begins: true}, want: []connectors.Owner{me}},
 		"a resumed run": {
-			owners: []connector.Owner{me, other},
-			held:   []connector.Owner{me, other},
-			want:   []connector.Owner{other, me},
+			owners: []connectors.Owner{me, other},
+			held:   []connectors.Owner{me, other},
+			want:   []connectors.Owner{other, me},
 		},
 		"state lost": {
 			claim:   claimant{begins: true},
-			owners:  []connector.Owner{r1},
-			held:    []connector.Owner{r1},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{r1},
+			held:    []connectors.Owner{r1},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"state lost, --fresh": {
 			claim:   claimant{begins: true, fresh: true},
-			owners:  []connector.Owner{r1},
-			held:    []connector.Owner{r1},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{r1},
+			held:    []connectors.Owner{r1},
+			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"state lost, adopt": {
 			claim:  claimant{begins: true, existing: adoptExisting},
-			owners: []connector.Owner{r1},
-			held:   []connector.Owner{r1},
-			want:   []connector.Owner{r1, me},
+			owners: []connectors.Owner{r1},
+			held:   []connectors.Owner{r1},
+			want:   []connectors.Owner{r1, me},
 		},
 		"crashed before its first commit": {
 			claim:  claimant{begins: true},
-			owners: []connector.Owner{r1},
-			want:   []connector.Owner{me},
+			owners: []connectors.Owner{r1},
+			want:   []connectors.Owner{me},
 		},
 		"--fresh keeps the earlier run until the new one is committed": {
 			claim:  claimant{begins: true, fresh: true, earlier: []string{"r1"}},
-			owners: []connector.Owner{r1},
-			held:   []connector.Owner{r1},
-			want:   []connector.Owner{r1, me},
+			owners: []connectors.Owner{r1},
+			held:   []connectors.Owner{r1},
+			want:   []connectors.Owner{r1, me},
 		},
 		"--fresh removes adopted outputs": {
 			claim:   claimant{begins: true, fresh: true, earlier: []string{"r1"}},
-			owners:  []connector.Owner{r0, r1, other},
-			held:    []connector.Owner{r0, r1, other},
-			want:    []connector.Owner{r1, other, me},
+			owners:  []connectors.Owner{r0, r1, other},
+			held:    []connectors.Owner{r0, r1, other},
+			want:    []connectors.Owner{r1, other, me},
 			removed: []string{"r0"},
 		},
 		"another bucket": {
 			claim:   claimant{begins: true},
-			owners:  []connector.Owner{moved},
-			held:    []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			held:    []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, nothing published yet": {
 			claim:   claimant{begins: true},
-			owners:  []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, --fresh alone": {
 			claim:   claimant{begins: true, fresh: true},
-			owners:  []connector.Owner{moved},
-			held:    []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			held:    []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, replace": {
 			claim:   claimant{begins: true, existing: replaceExisting},
-			owners:  []connector.Owner{moved},
-			held:    []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			held:    []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"a folder without a record, --fresh": {
 			claim:   claimant{begins: true, fresh: true},
-			owners:  []connector.Owner{legacy},
-			held:    []connector.Owner{legacy},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{legacy},
+			held:    []connectors.Owner{legacy},
+			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"another job": {
 			claim:   claimant{begins: true},
-			owners:  []connector.Owner{other},
-			held:    []connector.Owner{other},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{other},
+			held:    []connectors.Owner{other},
+			want:    []connectors.Owner{me},
 			refused: []string{"r9"},
 		},
 		"another job, --fresh": {
 			claim:   claimant{begins: true, fresh: true},
-			owners:  []connector.Owner{other},
-			held:    []connector.Owner{other},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{other},
+			held:    []connectors.Owner{other},
+			want:    []connectors.Owner{me},
 			refused: []string{"r9"},
 		},
 		"replaced while it was stopped": {
-			owners:  []connector.Owner{moved},
-			held:    []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			held:    []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"replaced while it was stopped, replace": {
 			claim:   claimant{existing: replaceExisting},
-			owners:  []connector.Owner{moved},
-			held:    []connector.Owner{moved},
-			want:    []connector.Owner{me},
+			owners:  []connectors.Owner{moved},
+			held:    []connectors.Owner{moved},
+			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			c.claim.me = me
-			var held []connector.Published
+			var held []connectors.Published
 			for _, o := range c.held {
-				held = append(held, connector.Published{Owner: o, Sink: "out", Names: []string{o.Run}, Bytes: 1})
+				held = append(held, connectors.Published{Owner: o, Sink: "out", Names: []string{o.Run}, Bytes: 1})
 			}
 			v := c.claim.decide(c.owners, held)
 			var removed, refused []string
@@ -163,11 +165,11 @@ func TestClaims(t *testing.T) {
 }
 
 // awaySink is a sink with an unreachable destination.
-type awaySink struct{ connector.OwnedSink }
+type awaySink struct{ connectors.OwnedSink }
 
 func (awaySink) Place() string { return "away" }
 
-func (awaySink) Owners(context.Context) ([]connector.Owner, string, error) {
+func (awaySink) Owners(context.Context) ([]connectors.Owner, string, error) {
 	return nil, "", errors.New("no route to host")
 }
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/cloudwatch"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
 // reportEvery is the interval at which a coordinator writes metrics for CloudWatch. Alarms look at whole

@@ -11,11 +11,11 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -194,7 +194,7 @@ func (r *localRun) standDown(ctx context.Context, leader objstore.Leadership, st
 // begin reads the job's last root and returns the root to continue with. If the job has already
 // finished, that root is nil and the result is that of the job. While the bucket does not
 // respond, begin retries.
-func (r *localRun) begin(ctx context.Context) (graph *bind.Graph, root *pb.Root, version objstore.Version,
+func (r *localRun) begin(ctx context.Context) (graph *planner.Graph, root *pb.Root, version objstore.Version,
 	before Result, err error) {
 	err = r.persist(ctx, func() (err error) {
 		graph, root, version, before, err = r.beginOnce(ctx)
@@ -203,7 +203,7 @@ func (r *localRun) begin(ctx context.Context) (graph *bind.Graph, root *pb.Root,
 	return graph, root, version, before, err
 }
 
-func (r *localRun) beginOnce(ctx context.Context) (*bind.Graph, *pb.Root, objstore.Version, Result, error) {
+func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Root, objstore.Version, Result, error) {
 	old, version, err := r.store.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		old, err = nil, nil
@@ -455,7 +455,7 @@ func (k *clusterWorker) make(ctx context.Context, root *pb.Root) error {
 	if err != nil {
 		return err
 	}
-	graph, err := bind.Bind(withTables(k.plan, was), schemas)
+	graph, err := planner.Bind(withTables(k.plan, was), schemas)
 	if err == nil && !graph.Matches(root) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))

@@ -21,10 +21,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -59,21 +59,21 @@ type metering struct {
 	here *atomic.Int64              // rows of each split that have arrived; nil: all
 }
 
-func (m metering) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var splits []connector.Split
+func (m metering) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var splits []connectors.Split
 	for s := range meterSplits {
-		splits = append(splits, connector.Split{ID: connector.SplitID(strconv.Itoa(s)), Bytes: m.count(), Bounded: true})
+		splits = append(splits, connectors.Split{ID: connectors.SplitID(strconv.Itoa(s)), Bytes: m.count(), Bounded: true})
 	}
-	schema, err := row.Schema(reflect.TypeFor[measure]())
+	schema, err := structs.Schema(reflect.TypeFor[measure]())
 	return schema, splits, err
 }
 
 func (m metering) count() int64 { return int64(cmp.Or(m.rows, meterRows)) }
 
 func (m metering) Open(
-	_ context.Context, env connector.Env, _ *arrow.Schema, s connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[measure]()
+	_ context.Context, env connectors.Env, _ *arrow.Schema, s connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[measure]()
 	r := &meterReader{encoder: e, most: env.MaxRows, of: measureOf, rows: int(m.count()), here: m.here}
 	if m.of != nil {
 		r.of = m.of
@@ -84,23 +84,23 @@ func (m metering) Open(
 }
 
 type meterReader struct {
-	encoder           *row.Encoder[measure]
+	encoder           *structs.Encoder[measure]
 	split, next, most int
 	rows              int
 	of                func(split, i int) measure
 	here              *atomic.Int64
 }
 
-func (r *meterReader) Read(context.Context) (connector.Chunk, error) {
+func (r *meterReader) Read(context.Context) (connectors.Chunk, error) {
 	if r.next == r.rows {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	rows := r.rows
 	if r.here != nil {
 		rows = min(rows, int(r.here.Load()))
 	}
 	if r.next >= rows {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	n := 0
 	for ; n < max(1, r.most) && r.next < rows; n++ {
@@ -108,8 +108,8 @@ func (r *meterReader) Read(context.Context) (connector.Chunk, error) {
 		r.encoder.Append(&m)
 		r.next++
 	}
-	return connector.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), r.encoder.Flush(), int64(n)),
-		After: connector.Position(strconv.Itoa(r.next)),
+	return connectors.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), r.encoder.Flush(), int64(n)),
+		After: connectors.Position(strconv.Itoa(r.next)),
 		Done:  float64(r.next) / float64(r.rows)}, nil
 }
 
@@ -143,16 +143,16 @@ type ledger struct {
 	raw     map[string][]measure // of rawMeterJob
 	minutes map[string][]byMeter
 	tens    map[string][]byTen
-	ids     map[string]connector.OutputID
+	ids     map[string]connectors.OutputID
 	ever    map[string]string // every output ever published, never cleared by tests
 }
 
 func newLedger(t testing.TB) *ledger {
 	return &ledger{t: t, raw: map[string][]measure{}, minutes: map[string][]byMeter{}, tens: map[string][]byTen{},
-		ids: map[string]connector.OutputID{}, ever: map[string]string{}}
+		ids: map[string]connectors.OutputID{}, ever: map[string]string{}}
 }
 
-func keep[T comparable](l *ledger, into map[string][]T, id connector.OutputID, rows []T) error {
+func keep[T comparable](l *ledger, into map[string][]T, id connectors.OutputID, rows []T) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	text := fmt.Sprint(rows)
@@ -166,24 +166,24 @@ func keep[T comparable](l *ledger, into map[string][]T, id connector.OutputID, r
 
 func meterJob(l *ledger) *sabot.Job { return meterJobFrom(l, metering{}) }
 
-func meterJobFrom(l *ledger, source connector.Source) *sabot.Job {
+func meterJobFrom(l *ledger, source connectors.Source) *sabot.Job {
 	job := sabot.NewJob("meters")
 	sumMeters(l, measuresOf(job, source))
 	return job
 }
 
 // rawMeterJob returns the meters job with one more sink, in the source stage.
-func rawMeterJob(l *ledger, source connector.Source) *sabot.Job {
+func rawMeterJob(l *ledger, source connectors.Source) *sabot.Job {
 	job := sabot.NewJob("meters")
 	measures := measuresOf(job, source)
-	measures.Sink("raw-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []measure) error {
+	measures.Sink("raw-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []measure) error {
 		return keep(l, l.raw, id, rows)
 	}))
 	sumMeters(l, measures)
 	return job
 }
 
-func measuresOf(job *sabot.Job, source connector.Source) *sabot.Stream {
+func measuresOf(job *sabot.Job, source connectors.Source) *sabot.Stream {
 	return job.Source("measures", source, sabot.EventTime("at", sabot.MaxDelay(10*time.Second)))
 }
 
@@ -195,7 +195,7 @@ func sumMeters(l *ledger, measures *sabot.Stream) {
 
 func sumMinutes(l *ledger, measures *sabot.Keyed) *sabot.Stream {
 	minutes := measures.Window(sabot.Tumbling(time.Minute)).Aggregate("minutes", sabot.Sum("value").As("sum"))
-	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byMeter) error {
+	minutes.Sink("minutes-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byMeter) error {
 		return keep(l, l.minutes, id, rows)
 	}))
 	return minutes.Stream
@@ -203,7 +203,7 @@ func sumMinutes(l *ledger, measures *sabot.Keyed) *sabot.Stream {
 
 func sumTens(l *ledger, digits *sabot.Keyed) {
 	digits.Window(sabot.Tumbling(10*time.Minute)).Aggregate("tens", sabot.Sum("sum").As("sum"), sabot.Count().As("n")).
-		Sink("tens-out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byTen) error {
+		Sink("tens-out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byTen) error {
 			return keep(l, l.tens, id, rows)
 		}))
 }

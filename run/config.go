@@ -11,7 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // configFile is a YAML file of flags by name. The flag --listen of the command coordinator is
@@ -119,7 +119,7 @@ func (c *configFile) unknown(level *yaml.Node, prefix string, flags []string) (b
 			bad = append(bad, c.unknown(value, name+"-", flags)...)
 		default:
 			bad = append(bad, fmt.Errorf("%s:%d: unknown flag %s%s", c.name, key.Line, name,
-				row.DidYouMean(name, flags)))
+				base.DidYouMean(name, flags)))
 		}
 	}
 	return bad

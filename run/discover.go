@@ -8,15 +8,15 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
 // discoverer returns a source whose splits come and go, or nil if the source has fixed ones.
-func (r *localRun) discoverer(source string) connector.Discoverer {
+func (r *localRun) discoverer(source string) connectors.Discoverer {
 	for _, n := range r.plan.Nodes {
 		if n.Name == source {
-			if d, ok := n.Impl.(connector.Discoverer); ok && d.Every() >= 0 {
+			if d, ok := n.Impl.(connectors.Discoverer); ok && d.Every() >= 0 {
 				return d
 			}
 		}
@@ -29,7 +29,7 @@ func (r *localRun) live(source string) bool {
 	if r.discoverer(source) != nil {
 		return true
 	}
-	fixed, ok := r.plan.Node(source).Impl.(connector.Fixed)
+	fixed, ok := r.plan.Node(source).Impl.(connectors.Fixed)
 	return r.opt.UntilIdle && !(ok && fixed.Fixed())
 }
 
@@ -59,7 +59,7 @@ func (r *localRun) listingOf(root *pb.Root, src *pb.Source) checkpoint.Listing {
 
 // list asks a source of root for its present splits. It does not change root.
 func (r *localRun) list(ctx context.Context, root *pb.Root, source string, starting bool) (checkpoint.Listing, error) {
-	env := connector.Env{
+	env := connectors.Env{
 		Job:      r.plan.Job,
 		Run:      root.Run,
 		Log:      r.opt.Log,
@@ -70,12 +70,12 @@ func (r *localRun) list(ctx context.Context, root *pb.Root, source string, start
 	}
 	src := checkpoint.SourceOf(root, source)
 	l := r.listingOf(root, src)
-	known := make([]connector.Split, len(src.Splits))
+	known := make([]connectors.Split, len(src.Splits))
 	for i, s := range src.Splits {
 		known[i] = splitOf(s)
 	}
 	d := r.discoverer(source)
-	all, ok := d.(connector.Accumulating)
+	all, ok := d.(connectors.Accumulating)
 	if !ok {
 		splits, err := d.Discover(ctx, env, known)
 		l.Now = storedSplits(splits)
@@ -167,14 +167,14 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 }
 
 // archivedSplits iterates over the archive of a source.
-func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[connector.Split, error] {
-	return func(yield func(connector.Split, error) bool) {
+func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[connectors.Split, error] {
+	return func(yield func(connectors.Split, error) bool) {
 		if r.store == nil {
 			return
 		}
 		for s, err := range r.store.Archived(ctx, root, src) {
 			if err != nil {
-				yield(connector.Split{}, err)
+				yield(connectors.Split{}, err)
 				return
 			}
 			if !yield(splitOf(s), nil) {
@@ -185,26 +185,26 @@ func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.So
 }
 
 // splitOf returns a split of a root as connectors see it.
-func splitOf(s *pb.Split) connector.Split {
-	after := make([]connector.SplitID, len(s.After))
+func splitOf(s *pb.Split) connectors.Split {
+	after := make([]connectors.SplitID, len(s.After))
 	for i, id := range s.After {
-		after[i] = connector.SplitID(id)
+		after[i] = connectors.SplitID(id)
 	}
-	return connector.Split{
-		ID:          connector.SplitID(s.Id),
+	return connectors.Split{
+		ID:          connectors.SplitID(s.Id),
 		Version:     s.Version,
 		After:       after,
 		Bytes:       s.Bytes,
 		Bounded:     s.Bounded,
 		Ended:       s.Ended,
-		Position:    connector.Position(s.Position),
+		Position:    connectors.Position(s.Position),
 		Problem:     s.Problem,
 		Interrupted: s.Interrupted,
 	}
 }
 
 // storedSplits returns the splits of a source as a root lists them before they are read.
-func storedSplits(splits []connector.Split) (out []*pb.Split) {
+func storedSplits(splits []connectors.Split) (out []*pb.Split) {
 	for _, s := range splits {
 		x := &pb.Split{
 			Id:       string(s.ID),

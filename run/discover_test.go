@@ -18,10 +18,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -37,14 +37,14 @@ type book struct {
 	pages  []measure
 	torn   int  // number of the first pages that are gone
 	open   bool // more pages may follow
-	after  []connector.SplitID
+	after  []connectors.SplitID
 	number int
 }
 
 func newLibrary() *library { return &library{books: map[string]*book{}} }
 
 // add adds a book of n pages, or pages to a book that is open. A book that is not open has an end.
-func (s *library) add(name string, n int, open bool, after ...connector.SplitID) {
+func (s *library) add(name string, n int, open bool, after ...connectors.SplitID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.books[name]
@@ -65,17 +65,17 @@ func (s *library) remove(name string) {
 	delete(s.books, name)
 }
 
-func (s *library) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[measure]())
+func (s *library) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[measure]())
 	return schema, s.list(), err
 }
 
-func (s *library) list() (splits []connector.Split) {
+func (s *library) list() (splits []connectors.Split) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(s.books)) {
-		splits = append(splits, connector.Split{
-			ID:      connector.SplitID(name),
+		splits = append(splits, connectors.Split{
+			ID:      connectors.SplitID(name),
 			Version: strconv.Itoa(s.books[name].number),
 			After:   s.books[name].after,
 		})
@@ -83,16 +83,16 @@ func (s *library) list() (splits []connector.Split) {
 	return splits
 }
 
-func (s *library) Discover(context.Context, connector.Env, []connector.Split) ([]connector.Split, error) {
+func (s *library) Discover(context.Context, connectors.Env, []connectors.Split) ([]connectors.Split, error) {
 	return s.list(), nil
 }
 
 func (s *library) Every() time.Duration { return 10 * time.Millisecond }
 
 func (s *library) Open(
-	_ context.Context, _ connector.Env, schema *arrow.Schema, sp connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[measure]()
+	_ context.Context, _ connectors.Env, schema *arrow.Schema, sp connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[measure]()
 	next, _ := strconv.Atoi(string(at)) // written by Read
 	return &bookReader{library: s, name: string(sp.ID), schema: schema, encoder: e, next: next}, err
 }
@@ -101,27 +101,27 @@ type bookReader struct {
 	library *library
 	name    string
 	schema  *arrow.Schema
-	encoder *row.Encoder[measure]
+	encoder *structs.Encoder[measure]
 	next    int
 }
 
-func (r *bookReader) Read(context.Context) (connector.Chunk, error) {
+func (r *bookReader) Read(context.Context) (connectors.Chunk, error) {
 	r.library.mu.Lock()
 	defer r.library.mu.Unlock()
 	b := r.library.books[r.name]
 	switch {
 	case b == nil:
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	case r.next < b.torn:
-		return connector.Chunk{}, &connector.Lost{
-			After: connector.Position(strconv.Itoa(r.next)),
-			Next:  connector.Position(strconv.Itoa(b.torn)),
+		return connectors.Chunk{}, &connectors.Lost{
+			After: connectors.Position(strconv.Itoa(r.next)),
+			Next:  connectors.Position(strconv.Itoa(b.torn)),
 			Rows:  int64(b.torn - r.next),
 		}
 	case r.next == len(b.pages) && !b.open:
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	case r.next == len(b.pages):
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	r.encoder.Append(&b.pages[r.next])
 	r.next++
@@ -130,22 +130,22 @@ func (r *bookReader) Read(context.Context) (connector.Chunk, error) {
 	for i, f := range r.schema.Fields() {
 		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
 	}
-	return connector.Chunk{
+	return connectors.Chunk{
 		Rows:  array.NewRecordBatch(r.schema, cols, 1),
-		After: connector.Position(strconv.Itoa(r.next)),
+		After: connectors.Position(strconv.Itoa(r.next)),
 	}, nil
 }
 
 func (*bookReader) Close() error { return nil }
 
-func (r *bookReader) Lag() connector.Lag {
+func (r *bookReader) Lag() connectors.Lag {
 	r.library.mu.Lock()
 	defer r.library.mu.Unlock()
 	b := r.library.books[r.name]
 	if b == nil || r.library.shut {
-		return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	}
-	return connector.Lag{Rows: int64(len(b.pages) - r.next), Bytes: -1, Behind: -1}
+	return connectors.Lag{Rows: int64(len(b.pages) - r.next), Bytes: -1, Behind: -1}
 }
 
 // pages collects the rows that a sink gets, by output.
@@ -154,8 +154,8 @@ type pages struct {
 	out map[string][]measure
 }
 
-func (p *pages) sink() connector.Sink {
-	return callback.Committed(func(_ context.Context, id connector.OutputID, rows []measure) error {
+func (p *pages) sink() connectors.Sink {
+	return callback.Committed(func(_ context.Context, id connectors.OutputID, rows []measure) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.out[id.String()] = rows
@@ -177,7 +177,7 @@ func (p *pages) text() string {
 	return strings.Join(all, " ")
 }
 
-func libraryJob(s *library, out connector.Sink, opts ...sabot.SourceOption) *sabot.Job {
+func libraryJob(s *library, out connectors.Sink, opts ...sabot.SourceOption) *sabot.Job {
 	job := sabot.NewJob("meters")
 	job.Source("books", s, append(opts, sabot.EventTime("at"))...).Sink("out", out)
 	return job
@@ -240,7 +240,7 @@ func TestSplitsComeAndGo(t *testing.T) {
 }
 
 // callbackEachCut closes its outputs at every cut.
-type callbackEachCut struct{ connector.Sink }
+type callbackEachCut struct{ connectors.Sink }
 
 func (callbackEachCut) Roll() (int64, time.Duration) { return 1, 0 }
 
@@ -282,7 +282,7 @@ func countJob(s *library, p *pages) *sabot.Job {
 }
 
 func countPages(books *sabot.Stream, p *pages) {
-	out := callback.Committed(func(_ context.Context, id connector.OutputID, rows []bookCount) error {
+	out := callback.Committed(func(_ context.Context, id connectors.OutputID, rows []bookCount) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		counts := make([]measure, len(rows))
@@ -399,7 +399,7 @@ type eager chan int64
 
 func (e eager) Roll() (int64, time.Duration) { return 1 << 20, 50 * time.Millisecond }
 
-func (e eager) Publish(_ context.Context, _ connector.OutputID, rows arrow.RecordBatch) error {
+func (e eager) Publish(_ context.Context, _ connectors.OutputID, rows arrow.RecordBatch) error {
 	for range rows.NumRows() {
 		e <- 1
 	}

@@ -3,13 +3,13 @@ package run
 import (
 	"fmt"
 
-	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // warnOfEndless warns if results are to come at the end of an input that has none. The job would run, and never
 // publish them.
-func (r *localRun) warnOfEndless(graph *bind.Graph) {
+func (r *localRun) warnOfEndless(graph *planner.Graph) {
 	endless := make([]string, len(graph.Nodes)) // by node: why its input does not end
 	for i, n := range graph.Nodes {             // inputs come first
 		switch {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -13,9 +13,9 @@ import (
 func TestWarnsOfEndlessInput(t *testing.T) {
 	books := newLibrary()
 	books.add("a", 1, false)
-	ends := struct{ connector.Source }{books} // it does not look for further books
+	ends := struct{ connectors.Source }{books} // it does not look for further books
 	for name, c := range map[string]struct {
-		in      connector.Source
+		in      connectors.Source
 		until   bool
 		running bool // the result changes while rows arrive
 		want    string

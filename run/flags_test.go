@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 )
@@ -30,7 +30,7 @@ func tiny(noParams) *sabot.Job {
 	in := channel.New[measure]()
 	in.Close()
 	job := sabot.NewJob("tiny")
-	job.Source("in", in).Sink("out", callback.Committed(func(context.Context, connector.OutputID, []measure) error {
+	job.Source("in", in).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []measure) error {
 		return nil
 	}))
 	return job

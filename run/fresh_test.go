@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -18,11 +18,11 @@ import (
 // sweep, it receives one more output, as if a frozen publisher of the earlier run had woken up.
 type sweptSink struct {
 	mu      sync.Mutex
-	outputs map[connector.OutputID]int64 // rows
+	outputs map[connectors.OutputID]int64 // rows
 	sweeps  int
 }
 
-func (s *sweptSink) Publish(_ context.Context, id connector.OutputID, rows arrow.RecordBatch) error {
+func (s *sweptSink) Publish(_ context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.outputs[id] = rows.NumRows()
@@ -39,7 +39,7 @@ func (s *sweptSink) Sweep(_ context.Context, job, sink string, runs []string) (n
 		}
 	}
 	if s.sweeps++; s.sweeps == 1 {
-		s.outputs[connector.OutputID{Job: job, Run: runs[0], Sink: sink, Range: "s000", Number: 1}] = 1000
+		s.outputs[connectors.OutputID{Job: job, Run: runs[0], Sink: sink, Range: "s000", Number: 1}] = 1000
 	}
 	return n, nil
 }
@@ -56,8 +56,8 @@ func (s *sweptSink) rows() (n int64) {
 // After a start with --fresh, every output and dead letter exists once, even if an earlier run
 // publishes after the first sweep.
 func TestFreshRemovesOldOutputs(t *testing.T) {
-	out, bucket := &sweptSink{outputs: map[connector.OutputID]int64{}}, mem.New()
-	dead := &sweptSink{outputs: map[connector.OutputID]int64{}}
+	out, bucket := &sweptSink{outputs: map[connectors.OutputID]int64{}}, mem.New()
+	dead := &sweptSink{outputs: map[connectors.OutputID]int64{}}
 	job := func() *sabot.Job {
 		job := sabot.NewJob("meters")
 		job.DeadLetters(dead)

@@ -14,15 +14,15 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/kindtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/operators"
-	"github.com/sabot-stream/sabot/operators/kindtest"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -33,7 +33,7 @@ type sampled struct {
 	source metering
 
 	mu      sync.Mutex
-	outputs map[connector.OutputID]any
+	outputs map[connectors.OutputID]any
 	state   worker.StateStats
 }
 
@@ -44,7 +44,7 @@ func newSampled(t *testing.T, sample kindtest.Sample, rows int) *sampled {
 		t:       t,
 		sample:  sample,
 		source:  metering{of: measureOf, rows: rows, here: new(atomic.Int64)},
-		outputs: map[connector.OutputID]any{},
+		outputs: map[connectors.OutputID]any{},
 	}
 	s.source.here.Store(int64(rows))
 	if s.sample.Late {
@@ -94,17 +94,17 @@ func (s *sampled) job(changed bool) *sabot.Job {
 	}
 	results := s.sample.Add(sabot.Map(source, "row", sampledRow))
 	if changed {
-		results.Sink("copy", s.sample.Sink(func(connector.OutputID, any) error { return nil }))
+		results.Sink("copy", s.sample.Sink(func(connectors.OutputID, any) error { return nil }))
 	}
 	results.Sink("out", s.sample.Sink(s.keep))
 	return job
 }
 
-func ignored[T any]() connector.Sink {
-	return callback.Committed(func(context.Context, connector.OutputID, []T) error { return nil })
+func ignored[T any]() connectors.Sink {
+	return callback.Committed(func(context.Context, connectors.OutputID, []T) error { return nil })
 }
 
-func (s *sampled) keep(id connector.OutputID, rows any) error {
+func (s *sampled) keep(id connectors.OutputID, rows any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old, ok := s.outputs[id]; ok && fmt.Sprint(old) != fmt.Sprint(rows) {
@@ -184,7 +184,7 @@ func (s *sampled) look(c *cluster) {
 }
 
 // lowOf returns the watermark of a key's partition.
-func lowOf(st *pb.Stage, key string) event.Time {
+func lowOf(st *pb.Stage, key string) base.Time {
 	h := uint64(rowkey.Hash32(rowkey.HashOf(rowkey.AppendString(nil, []byte(key)))))
 	i := slices.IndexFunc(st.Partitions, func(p *pb.Partition) bool { return h >= p.Lo && h < p.Hi })
 	return checkpoint.WatermarkOf(st.Partitions[i])
@@ -261,7 +261,7 @@ func (s *sampled) survive() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	maps.DeleteFunc(s.outputs, func(id connector.OutputID, _ any) bool { return publishedAgain(rep, id) })
+	maps.DeleteFunc(s.outputs, func(id connectors.OutputID, _ any) bool { return publishedAgain(rep, id) })
 	next = s.cluster(false)
 	next.bucket, next.opt.Partitions = c.bucket, 0
 	next.worker("restored")

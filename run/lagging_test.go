@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -25,7 +25,7 @@ func TestLaggingInputOfStage(t *testing.T) {
 	}
 	var mu sync.Mutex
 	published := map[string][]trip{}
-	out := callbackEachCut{callback.Committed(func(_ context.Context, id connector.OutputID, rows []trip) error {
+	out := callbackEachCut{callback.Committed(func(_ context.Context, id connectors.OutputID, rows []trip) error {
 		mu.Lock()
 		defer mu.Unlock()
 		published[id.String()] = slices.Clone(rows)
@@ -95,7 +95,7 @@ func TestUntimedInputOfStage(t *testing.T) {
 	alone := a.AntiJoin("alone", b, sabot.Within(10*time.Second))
 	alone.Sink("out", callbackEachCut{p.sink()})
 	alone.KeyBy("meter").Join("both", job.Source("names", library("x")).KeyBy("meter")).Sink("named",
-		callback.Committed(func(context.Context, connector.OutputID, []measure) error { return nil }))
+		callback.Committed(func(context.Context, connectors.OutputID, []measure) error { return nil }))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {

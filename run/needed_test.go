@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -34,9 +34,9 @@ type outputsOf[T any] struct {
 	all map[string][]string
 }
 
-func (o *outputsOf[T]) sink() connector.Sink {
+func (o *outputsOf[T]) sink() connectors.Sink {
 	o.all = map[string][]string{}
-	return callback.Committed(func(_ context.Context, id connector.OutputID, rows []T) error {
+	return callback.Committed(func(_ context.Context, id connectors.OutputID, rows []T) error {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.all[id.String()] = nil
@@ -115,7 +115,7 @@ func TestFilterCountsAllRows(t *testing.T) {
 	job := sabot.NewJob("late")
 	job.Source("flights", file.Source{URL: "../testdata/flights.parquet"}, sabot.EventTime("date")).
 		Filter(sabot.Col("delay").Gt(600)).
-		Sink("out", callback.Committed(func(_ context.Context, _ connector.OutputID, fs []flight) error {
+		Sink("out", callback.Committed(func(_ context.Context, _ connectors.OutputID, fs []flight) error {
 			for _, f := range fs {
 				if rows++; f.Delay == nil || *f.Delay <= 600 || f.Origin == "" {
 					t.Errorf("the filter has let %+v pass", f)

@@ -9,15 +9,15 @@ import (
 	"os"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/scaling"
-	"github.com/sabot-stream/sabot/internal/secret"
+	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/telemetry"
-	"github.com/sabot-stream/sabot/internal/tracing"
+	"github.com/sabot-stream/sabot/internal/telemetry/tracing"
+	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore/metered"
-	"github.com/sabot-stream/sabot/web"
 )
 
 // role is the part that a process has in its job.

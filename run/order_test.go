@@ -11,18 +11,18 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/row"
 )
 
 // rising is a source in which the values of each meter increase.
 type rising struct{ metering }
 
 func (rising) Open(
-	_ context.Context, env connector.Env, _ *arrow.Schema, s connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[measure]()
+	_ context.Context, env connectors.Env, _ *arrow.Schema, s connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[measure]()
 	r := &meterReader{encoder: e, most: env.MaxRows, rows: meterRows, of: func(split, i int) measure {
 		at := time.Unix(1_700_000_000, 0).UTC().Add(time.Duration(i) * time.Second)
 		return measure{at, fmt.Sprintf("s%d-%d", split, i%4), int64(i + 1)}

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 )
 
@@ -24,12 +24,12 @@ type lastNumber struct {
 	rows map[string][]int64 // values by meter, in the order in which they became visible
 }
 
-func (s *lastNumber) Publish(ctx context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+func (s *lastNumber) Publish(ctx context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond)
 	if rand.IntN(4) == 0 {
 		return errors.New("the server is busy")
 	}
-	return callback.Committed(func(_ context.Context, _ connector.OutputID, rows []measure) error {
+	return callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []measure) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if id.Number <= s.last[id.Range] {
@@ -83,7 +83,7 @@ func TestOrderedOutputs(t *testing.T) {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
 			t.Parallel() // it mostly waits
 			read, passed := newLastNumber(), newLastNumber()
-			sink := func(s *lastNumber) connector.Sink {
+			sink := func(s *lastNumber) connectors.Sink {
 				if ordered {
 					return inOrder{s}
 				}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -44,7 +44,7 @@ func TestManyPartitions(t *testing.T) {
 		job.Source("measures", metering{of: rareMeasure}, sabot.EventTime("at", sabot.MaxDelay(10*time.Second))).
 			KeyBy("meter").Window(sabot.Tumbling(time.Hour)).
 			Aggregate("hours", sabot.Count().As("n"), sabot.Sum("value").As("sum")).
-			Sink("out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []byHour) error {
+			Sink("out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []byHour) error {
 				mu.Lock()
 				defer mu.Unlock()
 				outputs[id.String()] = slices.Clone(rows)

@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/change"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -64,18 +64,18 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 			return 0, err
 		}
 	}
-	now, err := r.describe(ctx, connector.Env{Job: plan.Job, Log: o.Log, Now: o.Clock.Now}, root)
+	now, err := r.describe(ctx, connectors.Env{Job: plan.Job, Log: o.Log, Now: o.Clock.Now}, root)
 	if err != nil {
 		return 0, err
 	}
 	if !f.Diff {
-		graph, err := bind.Bind(r.plan, schemasOf(now)) // r.plan has the columns of tables
+		graph, err := planner.Bind(r.plan, schemasOf(now)) // r.plan has the columns of tables
 		if err == nil {
 			fmt.Fprint(stdout, graph.Describe())
 		}
 		return exitDone, err
 	}
-	var d change.Decision
+	var d upgrade.Decision
 	if root != nil {
 		if _, d, err = r.decide(root, now); err != nil {
 			return 0, err
@@ -90,7 +90,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		none:     root == nil,
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
-	if diff.code == exitCannot && diff.decision.Verdict() == change.Refused {
+	if diff.code == exitCannot && diff.decision.Verdict() == upgrade.Refused {
 		if deletes := r.freshDeletes(ctx, root); deletes != "" {
 			diff.help = strings.TrimSuffix(diff.help, ".") + deletes
 		}
@@ -122,13 +122,13 @@ func (r *localRun) committed(ctx context.Context) (*pb.Root, error) {
 
 // planDiff is the output of plan --diff.
 type planDiff struct {
-	Job     string        `json:"job"`
-	Bucket  string        `json:"bucket"`
-	Epoch   uint64        `json:"checkpoint"`
-	Verdict string        `json:"verdict"`
-	Items   []change.Item `json:"items"`
+	Job     string         `json:"job"`
+	Bucket  string         `json:"bucket"`
+	Epoch   uint64         `json:"checkpoint"`
+	Verdict string         `json:"verdict"`
+	Items   []upgrade.Item `json:"items"`
 
-	decision change.Decision
+	decision upgrade.Decision
 	code     int
 	help     string
 	none     bool // there is no checkpoint
@@ -140,11 +140,11 @@ func (p planDiff) verdict() (name string, code int, help string) {
 			p.Job, p.Bucket)
 	}
 	switch p.decision.Verdict() {
-	case change.Refused:
+	case upgrade.Refused:
 		return "impossible", exitCannot, "The job cannot resume like this. " + undoHelp + "."
-	case change.Drain:
+	case upgrade.Drain:
 		return "drain first", exitCannot, "The job cannot resume yet. " + drainHelp + "."
-	case change.Dropped:
+	case upgrade.Dropped:
 		return "loses state", exitLoses, fmt.Sprintf("The job can resume from checkpoint %d only with --allow-state-loss.", p.Epoch)
 	}
 	return "goes on", exitDone, fmt.Sprintf("The job can resume from checkpoint %d.", p.Epoch)

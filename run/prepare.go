@@ -15,18 +15,18 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/change"
-	"github.com/sabot-stream/sabot/internal/lane"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // described is the result of a source's Describe.
 type described struct {
 	schema *arrow.Schema
-	splits []connector.Split
+	splits []connectors.Split
 }
 
 // schemasOf returns the columns of all sources.
@@ -40,7 +40,7 @@ func schemasOf(now map[string]described) map[string]*arrow.Schema {
 
 // prepare binds the job and returns the first root to commit, either of a new run or of one that
 // is resumed. The root is nil if the job has already finished.
-func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.Root, error) {
+func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*planner.Graph, *pb.Root, error) {
 	if err := r.checkResnapshot(); err != nil {
 		return nil, nil, err
 	}
@@ -55,7 +55,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 	}
 	// A run that has committed progress keeps its columns and splits, so the sources get the
 	// recorded ones. Otherwise they decide anew, and may show notices to the user.
-	env := connector.Env{Job: r.plan.Job, Run: run, Log: r.opt.Log, Now: r.opt.Clock.Now}
+	env := connectors.Env{Job: r.plan.Job, Run: run, Log: r.opt.Log, Now: r.opt.Clock.Now}
 	known := old
 	if !resume || !checkpoint.Begun(old) && old.FinishedUs == 0 {
 		known, env.Notice = nil, r.opt.Notice
@@ -98,7 +98,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 			schemas[name] = now[name].schema
 		}
 	}
-	graph, err := bind.Bind(r.plan, schemas)
+	graph, err := planner.Bind(r.plan, schemas)
 	if resume {
 		graph, root, err := r.resume(ctx, env, old, graph, err, now)
 		if err != nil || root == nil {
@@ -133,8 +133,8 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*bind.Graph, *pb.
 
 // resume returns the root that continues old. Graph is the job's graph bound to the columns of
 // old, and unbound the error if that failed.
-func (r *localRun) resume(ctx context.Context, env connector.Env, old *pb.Root, graph *bind.Graph, unbound error,
-	now map[string]described) (*bind.Graph, *pb.Root, error) {
+func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Root, graph *planner.Graph, unbound error,
+	now map[string]described) (*planner.Graph, *pb.Root, error) {
 	moved := unbound == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but waiting rows may still need a new address.
 	if moved || unbound == nil && old.Ended && old.FinishedUs == 0 && r.stoodBy == "" && !graph.Matches(old) {
@@ -175,7 +175,7 @@ func (r *localRun) endedWithout(old *pb.Root, missing error) error {
 		return err
 	}
 	differs := plan.Diff(was, r.plan)
-	if fatal := (*connector.Fatal)(nil); len(differs) == 0 && errors.As(missing, &fatal) {
+	if fatal := (*connectors.Fatal)(nil); len(differs) == 0 && errors.As(missing, &fatal) {
 		return missing // the input is not missing but unreadable
 	}
 	if len(differs) == 0 {
@@ -188,7 +188,7 @@ func (r *localRun) endedWithout(old *pb.Root, missing error) error {
 // error lists all failures.
 // Known is the root of a run to resume, or nil. Such a run can begin while a source cannot be reached, and
 // a source that now reads something else describes it anew.
-func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Root) (map[string]described, error) {
+func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.Root) (map[string]described, error) {
 	out := map[string]described{}
 	var bad []error
 	missing := 0 // errors of sources that have no input yet
@@ -211,19 +211,19 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 			env.Known.Archived = r.archivedSplits(ctx, known, checkpoint.SourceOf(known, n.Name))
 		}
 		env.Starting, env.SkipLost = true, n.Source.SkipLost
-		schema, splits, err := n.Impl.(connector.Source).Describe(ctx, env)
+		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, env)
 		if sabot.KindOf(err) == sabot.Retry && env.Known != nil && env.Known.Schema != nil {
 			r.opt.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))
 			schema, splits, err = env.Known.Schema, env.Known.Splits, nil
 		}
 		if err != nil {
-			if errors.Is(err, connector.ErrNoInput) {
+			if errors.Is(err, connectors.ErrNoInput) {
 				missing++
 			}
 			bad = append(bad, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		out[n.Name] = described{connector.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
+		out[n.Name] = described{connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
 	}
 	env.Known = nil
 	bad = append(bad, r.describeTables(ctx, env, was)...)
@@ -237,12 +237,12 @@ func (r *localRun) describe(ctx context.Context, env connector.Env, known *pb.Ro
 }
 
 // knownOf returns the description of a source that a root has recorded, or nil.
-func knownOf(root *pb.Root, source string) *connector.Known {
+func knownOf(root *pb.Root, source string) *connectors.Known {
 	s := checkpoint.SourceOf(root, source)
 	if s == nil {
 		return nil
 	}
-	known := &connector.Known{}
+	known := &connectors.Known{}
 	if schema, err := pack.DecodeSchema(s.Schema); err == nil { // committedSchemas reports the error
 		known.Schema = schema
 	}
@@ -253,7 +253,7 @@ func knownOf(root *pb.Root, source string) *connector.Known {
 }
 
 // fresh returns the root of a new run.
-func (r *localRun) fresh(old *pb.Root, graph *bind.Graph, now map[string]described, run string) (*pb.Root, error) {
+func (r *localRun) fresh(old *pb.Root, graph *planner.Graph, now map[string]described, run string) (*pb.Root, error) {
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
@@ -300,13 +300,13 @@ func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
 // resumed returns the root with which this process continues old, or nil if the run has finished.
 // If input or partitions differ from the committed ones, it returns an Invalid error that lists
 // all differences.
-func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]described) (*pb.Root, error) {
+func (r *localRun) resumed(old *pb.Root, graph *planner.Graph, now map[string]described) (*pb.Root, error) {
 	// Collect all differences before returning an error, so that the user can fix them at once.
 	differs := r.otherPartitions(old)
 	partitions := len(differs)
 	for _, src := range r.sources(now) {
 		if was := checkpoint.SourceOf(old, src.Name); was != nil && r.discoverer(src.Name) == nil {
-			d, _ := change.Splits(was, src)
+			d, _ := upgrade.Splits(was, src)
 			differs = append(differs, d...)
 		}
 	}
@@ -349,7 +349,7 @@ func (r *localRun) resumed(old *pb.Root, graph *bind.Graph, now map[string]descr
 
 // moved returns old with the destinations of this job. Any sink of a clone may move, and otherwise
 // only a relocatable sink. If the job differs in anything else, moved returns old unchanged.
-func (r *localRun) moved(old *pb.Root, graph *bind.Graph, schemas map[string]*arrow.Schema) (*pb.Root, error) {
+func (r *localRun) moved(old *pb.Root, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Root, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err
@@ -363,14 +363,14 @@ func (r *localRun) moved(old *pb.Root, graph *bind.Graph, schemas map[string]*ar
 	there := *r.plan
 	there.Nodes = nil
 	for _, n := range r.plan.Nodes {
-		if _, relocatable := n.Impl.(connector.Relocatable); n.Sink != nil && (old.Cloned || relocatable) {
+		if _, relocatable := n.Impl.(connectors.Relocatable); n.Sink != nil && (old.Cloned || relocatable) {
 			node, sink := *n, *n.Sink
 			sink.Identity = place[n.Name]
 			node.Sink, n = &sink, &node
 		}
 		there.Nodes = append(there.Nodes, n)
 	}
-	before, err := bind.Bind(&there, schemas)
+	before, err := planner.Bind(&there, schemas)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
@@ -84,9 +84,9 @@ type line struct {
 
 func (l line) String() string {
 	mark := "none yet"
-	if l.Watermark != event.NoTime && l.Watermark != event.EndOfTime {
+	if l.Watermark != base.NoTime && l.Watermark != base.EndOfTime {
 		mark = l.Watermark.UTC().Format("2006-01-02 15:04:05")
-	} else if l.Watermark == event.EndOfTime {
+	} else if l.Watermark == base.EndOfTime {
 		mark = "end of input"
 	}
 	return fmt.Sprintf("in %s%s  out %s%s  watermark %s  checkpoint %d, %.1fs ago",

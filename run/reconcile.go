@@ -10,15 +10,15 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // hasKey reports whether a node is a committed sink whose rows replace one another.
 func hasKey(n *plan.Node) bool {
-	s, ok := n.Impl.(connector.UpsertSink)
+	s, ok := n.Impl.(connectors.UpsertSink)
 	return ok && n.Publishes() && len(s.UpsertKey()) > 0
 }
 
@@ -34,13 +34,13 @@ func (r *localRun) mustReconcile(root *pb.Root) bool {
 // publish its outputs, so the work survives any crash.
 type reconciler struct {
 	*localRun
-	graph     *bind.Graph
+	graph     *planner.Graph
 	old, root *pb.Root
 	doomed    []removal // deletions that need the user's consent
 }
 
 // reconcile edits root, which follows old, and returns the deletions that need consent.
-func (r *localRun) reconcile(ctx context.Context, graph *bind.Graph, old, root *pb.Root) ([]removal, error) {
+func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, root *pb.Root) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (r *localRun) reconcile(ctx context.Context, graph *bind.Graph, old, root *
 }
 
 // newRun empties the destination of a sink if the run replaces earlier output.
-func (c *reconciler) newRun(ctx context.Context, n *bind.Node) error {
+func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
 	replace := inherited || c.opt.Existing == replaceExisting || c.opt.Fresh && c.opt.Existing != adoptExisting
@@ -77,7 +77,7 @@ func (c *reconciler) newRun(ctx context.Context, n *bind.Node) error {
 		return nil
 	}
 	empty := false
-	if s, ok := n.Spec.Impl.(connector.Inspector); ok {
+	if s, ok := n.Spec.Impl.(connectors.Inspector); ok {
 		var err error
 		if empty, err = s.Empty(ctx); err != nil {
 			return fmt.Errorf("sink %q: find out whether its destination is empty: %w", n.Spec.Name, err)
@@ -90,7 +90,7 @@ func (c *reconciler) newRun(ctx context.Context, n *bind.Node) error {
 	case replace && obstacle == "" && (!empty || c.old != nil): // old workers may still be publishing
 		c.replace(n, !empty && !inherited)
 	case empty:
-	case replace && connector.CanTruncate(n.Spec.Impl):
+	case replace && connectors.CanTruncate(n.Spec.Impl):
 		return sabot.Permanent(fmt.Errorf("sink %q cannot delete the rows in %s, because %s: delete them yourself, "+
 			"or keep them with --existing-output=adopt", n.Spec.Name, placeOf(n.Spec), obstacle))
 	case obstacle == "":
@@ -111,7 +111,7 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 }
 
 // restored replaces the rows in a sink's destination with the restored result.
-func (c *reconciler) restored(n *bind.Node) error {
+func (c *reconciler) restored(n *planner.Node) error {
 	name := n.Spec.Name
 	result, obstacle := checkpoint.ResultOf(c.root, name), c.obstacle(n)
 	switch {
@@ -139,7 +139,7 @@ func (c *reconciler) restored(n *bind.Node) error {
 }
 
 // copiesTable reports whether a sink gets the upserts of a whole captured table.
-func (c *reconciler) copiesTable(n *bind.Node) bool {
+func (c *reconciler) copiesTable(n *planner.Node) bool {
 	for len(n.Spec.Inputs) > 0 {
 		n = c.graph.Nodes[n.Spec.Inputs[0]]
 	}
@@ -148,8 +148,8 @@ func (c *reconciler) copiesTable(n *bind.Node) bool {
 }
 
 // obstacle returns why the destination of a sink cannot be truncated, or "".
-func (c *reconciler) obstacle(n *bind.Node) string {
-	if !connector.CanTruncate(n.Spec.Impl) {
+func (c *reconciler) obstacle(n *planner.Node) string {
+	if !connectors.CanTruncate(n.Spec.Impl) {
 		return "the destination cannot be truncated"
 	}
 	if other := c.graph.Plan.SharesDestination(n.Spec); other != nil {
@@ -159,7 +159,7 @@ func (c *reconciler) obstacle(n *bind.Node) string {
 }
 
 // replace schedules the replacement of all rows in a sink's destination.
-func (c *reconciler) replace(n *bind.Node, ask bool) {
+func (c *reconciler) replace(n *planner.Node, ask bool) {
 	checkpoint.Reconcile(c.root, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
 	if ask {
 		c.doomed = append(c.doomed, removal{place: placeOf(n.Spec)})

@@ -15,10 +15,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -39,17 +39,17 @@ func (*scoreTable) Roll() (int64, time.Duration) { return 1, 0 }
 
 func (s *scoreTable) Empty(context.Context) (bool, error) { return len(s.rows) == 0, nil }
 
-func (s *scoreTable) Publish(_ context.Context, id connector.OutputID, rows arrow.RecordBatch) error {
+func (s *scoreTable) Publish(_ context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	index := func(name string) int { return append(rows.Schema().FieldIndices(name), -1)[0] }
 	if s.crashes <= 1 && id.Number > s.last[id.Run+id.Range] {
 		s.last[id.Run+id.Range] = id.Number
 		for i := range int(rows.NumRows()) {
-			switch name := rows.Column(index("name")).ValueStr(i); connector.OpAt(rows, index(connector.OpColumn), i) {
-			case connector.OpTruncate:
+			switch name := rows.Column(index("name")).ValueStr(i); connectors.OpAt(rows, index(connectors.OpColumn), i) {
+			case connectors.OpTruncate:
 				clear(s.rows)
-			case connector.OpDelete:
+			case connectors.OpDelete:
 				delete(s.rows, name)
 			default:
 				s.rows[strings.Clone(name)] = rows.Column(index("points")).ValueStr(i)

@@ -10,13 +10,13 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // removal lists the outputs that a start deletes from one destination.
 type removal struct {
 	place   string
-	outputs []connector.Published // nil: all rows of a table or topic
+	outputs []connectors.Published // nil: all rows of a table or topic
 }
 
 // shownNames is the number of outputs that a message names.
@@ -30,7 +30,7 @@ func (r removal) String() string {
 	return r.place + ": " + outputsText(r.outputs)
 }
 
-func outputsText(outputs []connector.Published) string {
+func outputsText(outputs []connectors.Published) string {
 	var names []string
 	bytes := int64(0)
 	for _, p := range outputs {
@@ -70,9 +70,9 @@ func removals(of []removal) string {
 // published returns the outputs that --fresh deletes: those of the run of root and of all earlier
 // runs.
 func (r *localRun) published(ctx context.Context, root *pb.Root) ([]removal, error) {
-	var runs []connector.Owner
+	var runs []connectors.Owner
 	for _, run := range append(slices.Clone(root.OldRuns), root.Run) {
-		runs = append(runs, connector.Owner{Job: root.Job, Run: run})
+		runs = append(runs, connectors.Owner{Job: root.Job, Run: run})
 	}
 	var out []removal
 	seen := map[string]bool{}
@@ -97,7 +97,7 @@ func (r *localRun) published(ctx context.Context, root *pb.Root) ([]removal, err
 func (r *localRun) freshDeletes(ctx context.Context, root *pb.Root) string {
 	doomed, err := r.published(ctx, root)
 	for _, n := range r.plan.Nodes {
-		if hasKey(n) && connector.CanTruncate(n.Impl) && checkpoint.RowsInto(root, n.Name) > 0 {
+		if hasKey(n) && connectors.CanTruncate(n.Impl) && checkpoint.RowsInto(root, n.Name) > 0 {
 			doomed = append(doomed, removal{place: placeOf(n)})
 		}
 	}

@@ -3,8 +3,8 @@ package run
 import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/change"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // hasMore reports whether the sources of a job that has read all its input have more by now, or may get
@@ -15,7 +15,7 @@ func (r *localRun) hasMore(old *pb.Root, now map[string]described) bool {
 		if was == nil || src.Live {
 			return true
 		}
-		if _, added := change.Splits(was, src); len(added) > 0 {
+		if _, added := upgrade.Splits(was, src); len(added) > 0 {
 			return true
 		}
 	}
@@ -28,14 +28,14 @@ func reopened(old *pb.Root) (*pb.Root, error) {
 	if err != nil {
 		return nil, err
 	}
-	latest := event.NoTime
+	latest := base.NoTime
 	for _, n := range was.Nodes {
 		if n.Source == nil {
 			continue
 		}
 		for _, s := range checkpoint.SourceOf(old, n.Name).GetSplits() {
-			if low := checkpoint.WatermarkOf(s); low != event.NoTime {
-				latest = max(latest, low+event.Time(n.Source.MaxDelay.Microseconds()))
+			if low := checkpoint.WatermarkOf(s); low != base.NoTime {
+				latest = max(latest, low+base.Time(n.Source.MaxDelay.Microseconds()))
 			}
 		}
 	}

@@ -16,28 +16,28 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
 // days is a source like a folder that gets a file each day. Its splits do not change while a job runs.
 type days [][]measure
 
-func (d days) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var splits []connector.Split
+func (d days) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var splits []connectors.Split
 	for i, rows := range d {
-		splits = append(splits, connector.Split{ID: connector.SplitID(strconv.Itoa(i)), Bytes: int64(len(rows)), Bounded: true})
+		splits = append(splits, connectors.Split{ID: connectors.SplitID(strconv.Itoa(i)), Bytes: int64(len(rows)), Bounded: true})
 	}
-	schema, err := row.Schema(reflect.TypeFor[measure]())
+	schema, err := structs.Schema(reflect.TypeFor[measure]())
 	return schema, splits, err
 }
 
 func (d days) Open(
-	_ context.Context, env connector.Env, _ *arrow.Schema, s connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[measure]()
+	_ context.Context, env connectors.Env, _ *arrow.Schema, s connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[measure]()
 	r := &meterReader{encoder: e, most: env.MaxRows, of: func(split, i int) measure { return d[split][i] }}
 	r.split, _ = strconv.Atoi(string(s.ID)) // written by Describe
 	r.next, _ = strconv.Atoi(string(at))
@@ -58,7 +58,7 @@ type sum struct {
 // sumsByOutput collects results by output.
 type sumsByOutput struct {
 	mu sync.Mutex
-	of map[connector.OutputID][]sum
+	of map[connectors.OutputID][]sum
 }
 
 // daily is a job whose input ends and goes on, with the results that it must have.
@@ -142,7 +142,7 @@ func TestFinishedJobContinues(t *testing.T) {
 				{window: sabot.Session(10 * time.Minute), size: 10 * time.Minute},
 			}[seed%3]
 			opt := quietOptions(mem.New())
-			outputs := &sumsByOutput{of: map[connector.OutputID][]sum{}}
+			outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 			var input days
 			for day := range 2 + r.IntN(3) {
 				var rows []measure
@@ -181,7 +181,7 @@ func dailyJob(input days, w sabot.Window, delay time.Duration, outputs *sumsByOu
 	job := sabot.NewJob("daily")
 	job.Source("days", input, sabot.EventTime("at", sabot.MaxDelay(delay))).
 		KeyBy("meter").Window(w).Aggregate("sums", sabot.Sum("value").As("sum")).
-		Sink("out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []sum) error {
+		Sink("out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []sum) error {
 			outputs.mu.Lock()
 			defer outputs.mu.Unlock()
 			outputs.of[id] = rows

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -25,7 +25,7 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 		job.Source("measures", channel.New[measure](), sabot.EventTime("at")).KeyBy("meter").
 			Window(sabot.Tumbling(time.Minute)).
 			Aggregate("minutes", sabot.Sum("value").As("sum")).
-			Sink("out", callback.Committed(func(context.Context, connector.OutputID, []byMeter) error { return nil }))
+			Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []byMeter) error { return nil }))
 		return job
 	})
 	c.bucket = bucket

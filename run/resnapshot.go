@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -18,7 +18,7 @@ import (
 func (r *localRun) checkResnapshot() error {
 	captured, names := map[string]bool{}, []string{}
 	for _, n := range r.plan.Nodes {
-		if _, ok := n.Impl.(connector.CaptureSource); ok && n.Source != nil {
+		if _, ok := n.Impl.(connectors.CaptureSource); ok && n.Source != nil {
 			captured[n.Name], names = true, append(names, n.Name)
 		}
 	}
@@ -38,13 +38,13 @@ func (r *localRun) checkResnapshot() error {
 // current columns of their tables. The request is part of the manifest, so it survives a crash.
 func (r *localRun) resnapshot(root *pb.Root, now map[string]described) {
 	for _, name := range r.opt.Resnapshot {
-		source, impl := checkpoint.SourceOf(root, name), r.plan.Node(name).Impl.(connector.CaptureSource)
+		source, impl := checkpoint.SourceOf(root, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
 		source.Schema = pack.EncodeSchema(now[name].schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue
 		}
-		split.Position = string(impl.Resnapshot(connector.Position(split.Position)))
+		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
 		checkpoint.Raise(root, split.Group) // a worker that is still running must not continue at its own position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
 			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
@@ -57,14 +57,14 @@ func (r *localRun) resnapshot(root *pb.Root, now map[string]described) {
 // resnapshots reports whether a node of p reads a table that is being read again.
 func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
-		return slices.Contains(r.opt.Resnapshot, s.Name) && connector.IsChangelog(s.Impl) &&
-			!s.Impl.(connector.CaptureSource).Capture().ChangesOnly
+		return slices.Contains(r.opt.Resnapshot, s.Name) && connectors.IsChangelog(s.Impl) &&
+			!s.Impl.(connectors.CaptureSource).Capture().ChangesOnly
 	})
 }
 
 // rewrite has a sink with a key write all its rows again. A resnapshot by itself sends only the differences
 // from the job's state, which would not repair a destination that has lost or refused rows.
-func (c *reconciler) rewrite(n *bind.Node) {
+func (c *reconciler) rewrite(n *planner.Node) {
 	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
 	result := checkpoint.ResultOf(c.root, name)
 	if c.copiesTable(n) || result.GetComplete() && result.GetExclusive() && c.obstacle(n) == "" {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Result describes the committed progress of a run.
@@ -75,9 +75,9 @@ func (r *localRun) deadLettersAt(run string) string {
 	case nil:
 		bucket, _, _ := strings.Cut(r.opt.Bucket, "?")
 		return strings.TrimSuffix(bucket, "/") + "/" + r.paths.DeadOf(run)
-	case connector.OwnedSink:
+	case connectors.OwnedSink:
 		return s.Place()
-	case connector.Identifier:
+	case connectors.Identifier:
 		return s.Identity()
 	default:
 		return fmt.Sprintf("the job's dead-letter sink (%T)", s)

@@ -14,14 +14,14 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/lane"
-	"github.com/sabot-stream/sabot/internal/sharing"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
@@ -243,7 +243,7 @@ type localRun struct {
 	// The coordinator of a worker; nil while it has none.
 	tools atomic.Pointer[control.Remote]
 
-	shared sharing.Values                            // clients of the sources, for discoveries
+	shared connectors.SharedClients                  // clients of the sources, for discoveries
 	watch  metered.Watch                             // records failures of the bucket
 	traced func(*pb.Root, []*pb.CutTimes, time.Time) // gets the cuts of each commit; nil without --traces
 	tele   *telemetry.Process                        // nil without --http
@@ -267,7 +267,7 @@ func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result,
 }
 
 // work runs the coordinator and one worker until the job has ended, has failed or was stopped.
-func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *bind.Graph, root *pb.Root,
+func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, root *pb.Root,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
 	w := worker.New(worker.Config{

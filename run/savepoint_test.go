@@ -13,10 +13,10 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -111,7 +111,7 @@ func (l *ledger) forget(rep checkpoint.Repeated) {
 }
 
 // publishedAgain reports whether a restored job publishes the rows of an output again.
-func publishedAgain(rep checkpoint.Repeated, id connector.OutputID) bool {
+func publishedAgain(rep checkpoint.Repeated, id connectors.OutputID) bool {
 	return id.Run == rep.Run &&
 		(id.Number > rep.Above || slices.Contains(rep.Cuts, id.Number) ||
 			slices.ContainsFunc(rep.Open, func(o *pb.OutputKey) bool {

@@ -5,15 +5,15 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// setSequential records which sources are read one split at a time. See connector.OrderedSource.
+// setSequential records which sources are read one split at a time. See connectors.OrderedSource.
 func setSequential(root *pb.Root, p *plan.Plan) {
 	for _, src := range root.Sources {
 		n := p.Node(src.Name)
-		ordered, ok := n.Impl.(connector.OrderedSource)
+		ordered, ok := n.Impl.(connectors.OrderedSource)
 		_, timed := n.Source.EventTime()
 		checkpoint.SetSequential(root, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
 	}
@@ -31,7 +31,7 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 			plan.KindChanges:
 			return feedsUpserts(p, n)
 		}
-		sink, ok := n.Impl.(connector.UpsertSink)
+		sink, ok := n.Impl.(connectors.UpsertSink)
 		return ok && len(sink.UpsertKey()) > 0
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/jobfile"
@@ -200,12 +200,12 @@ type upserts struct {
 func (*upserts) UpsertKey() []string { return []string{"k"} }
 func (*upserts) Ordered()            {}
 
-func (u *upserts) Publish(_ context.Context, _ connector.OutputID, rec arrow.RecordBatch) error {
+func (u *upserts) Publish(_ context.Context, _ connectors.OutputID, rec arrow.RecordBatch) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for i := range int(rec.NumRows()) {
 		key := strings.Clone(rec.Column(0).ValueStr(i))
-		if u.rows[key] = rec.Column(1).ValueStr(i); rec.Column(2).ValueStr(i) == connector.OpDelete {
+		if u.rows[key] = rec.Column(1).ValueStr(i); rec.Column(2).ValueStr(i) == connectors.OpDelete {
 			delete(u.rows, key)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/internal/control"
@@ -73,7 +73,7 @@ func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f coordi
 	w := &watcher{t: t, bucket: fault.Wrap(b, nil), ended: make(chan int, 1)}
 	job := sabot.NewJob("idle")
 	job.Source("in", channel.New[measure]()).
-		Sink("out", callback.Committed(func(context.Context, connector.OutputID, []measure) error { return nil }))
+		Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []measure) error { return nil }))
 	ctx, stop := context.WithCancel(t.Context())
 	w.stop = stop
 	if f.Listen == "" {

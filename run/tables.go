@@ -6,21 +6,21 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // describeTables finds the columns of the tables in which the job looks up rows, and records them in the
 // plan. A run that is resumed keeps the version in was, because its state may hold rows of that version.
-func (r *localRun) describeTables(ctx context.Context, env connector.Env, was *plan.Plan) (bad []error) {
+func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *plan.Plan) (bad []error) {
 	now := &plan.Plan{}
 	for _, n := range r.plan.Nodes {
 		if n.Lookup == nil {
 			continue
 		}
 		known := knownTable(was, n)
-		columns, version, err := n.Impl.(connector.Table).Describe(ctx, env)
+		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, env)
 		if sabot.KindOf(err) == sabot.Retry && known != nil {
 			r.opt.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))
 			now.Nodes = append(now.Nodes, known)
@@ -35,7 +35,7 @@ func (r *localRun) describeTables(ctx context.Context, env connector.Env, was *p
 		} else if known != nil {
 			version = known.Lookup.Version
 		}
-		now.Nodes = append(now.Nodes, bind.WithTable(n, bind.TableColumns(columns), version))
+		now.Nodes = append(now.Nodes, planner.WithTable(n, planner.TableColumns(columns), version))
 	}
 	r.plan = withTables(r.plan, now)
 	return bad
@@ -60,7 +60,7 @@ func withTables(p, recorded *plan.Plan) *plan.Plan {
 			continue
 		}
 		if w := knownTable(recorded, n); w != nil {
-			out.Nodes[i] = bind.WithTable(n, w.Lookup.Columns, w.Lookup.Version)
+			out.Nodes[i] = planner.WithTable(n, w.Lookup.Columns, w.Lookup.Version)
 		}
 	}
 	return &out

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -24,8 +24,8 @@ type opened struct {
 }
 
 func (o opened) Open(
-	ctx context.Context, env connector.Env, s *arrow.Schema, sp connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	ctx context.Context, env connectors.Env, s *arrow.Schema, sp connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	o.n.Add(1)
 	return o.metering.Open(ctx, env, s, sp, at)
 }

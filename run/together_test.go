@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 )
 
@@ -25,7 +25,7 @@ func TestWorkersStandBy(t *testing.T) {
 			KeyBy("meter").Aggregate("highest", sabot.Max("value").As("value")).
 			KeyBy("value").Aggregate("meters", sabot.Count().As("meters")). // highest values change, and then their key
 			Final("last").
-			Sink("out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []highest) error {
+			Sink("out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []highest) error {
 				mu.Lock()
 				defer mu.Unlock()
 				published[id.String()] = append([]highest(nil), rows...)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/cost"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/cli/cost"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -24,7 +24,7 @@ import (
 // on these numbers.
 func TestRequestsOfTurns(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)
-	outputs := &sumsByOutput{of: map[connector.OutputID][]sum{}}
+	outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 	var input days
 	var rows int64
 	turn := func(want TurnEnd) (calls []string) {
@@ -63,7 +63,7 @@ func TestRequestsOfTurns(t *testing.T) {
 				}
 			}
 			if reads < 0 || writes < 0 {
-				t.Errorf("%s of day %d sent more requests than internal/cost says:\n%s", what, day, strings.Join(calls, "\n"))
+				t.Errorf("%s of day %d sent more requests than internal/cli/cost says:\n%s", what, day, strings.Join(calls, "\n"))
 			}
 		}
 		if calls := turn(TurnIdle); day > 1 { // before, there is no state to read, and the bucket is new
@@ -75,7 +75,7 @@ func TestRequestsOfTurns(t *testing.T) {
 
 // A turn returns before its deadline although there is more to read, and the next one continues.
 func TestTurnEndsInTime(t *testing.T) {
-	bucket, outputs := mem.New(), &sumsByOutput{of: map[connector.OutputID][]sum{}}
+	bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 	var rows []measure
 	for i := range 3000 {
 		rows = append(rows, measure{time.Unix(1_700_000_000+int64(i), 0), "a", 1})
@@ -97,7 +97,7 @@ func TestTurnsOverlap(t *testing.T) {
 	ends := map[TurnEnd]int{}
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		bucket, outputs := mem.New(), &sumsByOutput{of: map[connector.OutputID][]sum{}}
+		bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 		d := &daily{size: time.Hour, slide: time.Hour}
 		var rows []measure
 		for range 5000 {
@@ -158,9 +158,9 @@ func TestSilenceBetweenTurns(t *testing.T) {
 				job := sabot.NewJob("meters")
 				at := sabot.EventTime("at", sabot.IdleAfter(300*time.Millisecond))
 				books := job.Source("busy", busy, at)
-				if other := connector.Source(quiet); c.apart {
+				if other := connectors.Source(quiet); c.apart {
 					if c.fixed {
-						other = struct{ connector.Source }{quiet}
+						other = struct{ connectors.Source }{quiet}
 					}
 					books = books.Union(job.Source("quiet", other, at))
 				}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -42,13 +42,13 @@ func TestClockBetweenTurns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				outputs, bucket := map[connector.OutputID][]result{}, mem.New()
+				outputs, bucket := map[connectors.OutputID][]result{}, mem.New()
 				var input days
 				turn := func(want int) {
 					t.Helper()
 					job := sabot.NewJob("clock")
 					build(job.Source("days", input, sabot.EventTime("at")).KeyBy("meter")).
-						Sink("out", callback.Committed(func(_ context.Context, id connector.OutputID, rows []result) error {
+						Sink("out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []result) error {
 							outputs[id] = rows
 							return nil
 						}))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -51,7 +51,7 @@ func TestTurnsWithFaults(t *testing.T) {
 				r := rand.New(rand.NewPCG(seed, 3))
 				f := &faults{rand: rand.New(rand.NewPCG(seed, 4)), never: make(chan struct{})}
 				bucket := fault.Wrap(mem.New(), f.decide)
-				outputs := &sumsByOutput{of: map[connector.OutputID][]sum{}}
+				outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 				d := &daily{size: time.Hour, slide: time.Hour}
 				var input days
 				job := func() *sabot.Job { return dailyJob(input, sabot.Tumbling(time.Hour), neverLate, outputs) }

@@ -16,10 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
-	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -37,24 +37,24 @@ type gate struct {
 	rows atomic.Int64
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (g *gate) Open(
-	ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	r, err := g.Source.Open(ctx, env, schema, split, at)
 	return &gateReader{Reader: r, gate: g, at: at}, err
 }
 
 type gateReader struct {
-	connector.Reader
+	connectors.Reader
 	*gate
-	at connector.Position
+	at connectors.Position
 }
 
-// Read implements connector.Reader.
-func (r *gateReader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *gateReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if n, _ := strconv.ParseInt(string(r.at), 10, 64); n >= r.rows.Load() { // at is empty, and n zero, at the start
-		return connector.Chunk{After: r.at}, nil
+		return connectors.Chunk{After: r.at}, nil
 	}
 	c, err := r.Reader.Read(ctx)
 	if err == nil {
@@ -86,9 +86,9 @@ func seenJob(rows *gate) *sabot.Job {
 			count.Put(split, k+1)
 			return nil
 		})
-	}).Sink("none", callback.Committed(func(context.Context, connector.OutputID, []seenKey) error { return nil }))
+	}).Sink("none", callback.Committed(func(context.Context, connectors.OutputID, []seenKey) error { return nil }))
 	keyed.Window(sabot.Tumbling(time.Hour)).Aggregate("hour", sabot.Count().As("n")).
-		Sink("hours", callback.Committed(func(context.Context, connector.OutputID, []seenKey) error { return nil }))
+		Sink("hours", callback.Committed(func(context.Context, connectors.OutputID, []seenKey) error { return nil }))
 	return job
 }
 

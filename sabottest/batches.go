@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
@@ -118,14 +118,14 @@ func tardy(spec *plan.SourceSpec, schema *arrow.Schema, cols []arrow.Array, n in
 		return out, err
 	}
 	defer times.Release() // rows without a time become dead letters, and are null here
-	latest := event.NoTime
-	delay := event.Time(spec.MaxDelay.Microseconds())
+	latest := base.NoTime
+	delay := base.Time(spec.MaxDelay.Microseconds())
 	for i, t := range times.(*array.Timestamp).TimestampValues() {
 		if times.IsNull(i) {
 			continue
 		}
-		at := event.Time(t)
-		out[i] = latest != event.NoTime && at < latest-delay
+		at := base.Time(t)
+		out[i] = latest != base.NoTime && at < latest-delay
 		latest = max(latest, at)
 	}
 	return out, nil

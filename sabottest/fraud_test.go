@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 
@@ -42,7 +42,7 @@ func fraud(p *sabot.Proc[string, Tx, Alert]) {
 	})
 }
 
-func fraudJob(in connector.Source, out connector.Sink) *sabot.Job {
+func fraudJob(in connectors.Source, out connectors.Sink) *sabot.Job {
 	job := sabot.NewJob("fraud")
 	tx := job.Source("tx", in, sabot.EventTime("at", sabot.MaxDelay(time.Second)))
 	sabot.Process(tx.KeyBy("account"), "fraud", fraud, sabot.InTimeOrder()).Sink("alerts", out)

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/plan"
@@ -201,7 +201,7 @@ func (h *Harness) start() error {
 	}
 	for _, n := range p.Nodes {
 		impl, spec := n.Impl, n.Source
-		if table, ok := impl.(connector.WholeTable); ok {
+		if table, ok := impl.(connectors.WholeTable); ok {
 			impl, spec = table.Source, &plan.SourceSpec{}
 		}
 		switch c := impl.(type) {
@@ -210,7 +210,7 @@ func (h *Harness) start() error {
 				return err
 			}
 		case publisher:
-			c.attach(func(id connector.OutputID, rows reflect.Value) { h.publish(n.Name, id, rows) })
+			c.attach(func(id connectors.OutputID, rows reflect.Value) { h.publish(n.Name, id, rows) })
 		}
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), time.Minute,
@@ -232,7 +232,7 @@ func (h *Harness) start() error {
 	return err
 }
 
-func (h *Harness) publish(sink string, id connector.OutputID, rows reflect.Value) {
+func (h *Harness) publish(sink string, id connectors.OutputID, rows reflect.Value) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.published[sink] == nil {
@@ -262,20 +262,20 @@ type feeder interface {
 }
 
 type publisher interface {
-	attach(func(connector.OutputID, reflect.Value))
+	attach(func(connectors.OutputID, reflect.Value))
 }
 
 type sink[T any] struct {
-	deliver func(connector.OutputID, reflect.Value)
+	deliver func(connectors.OutputID, reflect.Value)
 }
 
 // Sink returns a committed sink for rows of type T. The harness records its outputs.
-func Sink[T any]() connector.Sink { return &sink[T]{} }
+func Sink[T any]() connectors.Sink { return &sink[T]{} }
 
-func (s *sink[T]) attach(f func(connector.OutputID, reflect.Value)) { s.deliver = f }
+func (s *sink[T]) attach(f func(connectors.OutputID, reflect.Value)) { s.deliver = f }
 
-// Publish implements connector.Sink.
-func (s *sink[T]) Publish(_ context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s *sink[T]) Publish(_ context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](b)
 	if err != nil {
 		return sabot.Permanent(err)

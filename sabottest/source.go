@@ -12,8 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -25,7 +25,7 @@ type source[T any] struct {
 }
 
 // Source returns a source for rows of type T. It has one bounded split, which the harness feeds.
-func Source[T any]() connector.Source { return &source[T]{} }
+func Source[T any]() connectors.Source { return &source[T]{} }
 
 func (s *source[T]) feed(rows []any, spec *plan.SourceSpec, d division) error {
 	for _, r := range rows {
@@ -60,7 +60,7 @@ func (s *source[T]) divide(spec *plan.SourceSpec, d division) error {
 
 // tardy returns which of the rows come after the watermark has passed them.
 func (s *source[T]) tardy(spec *plan.SourceSpec) ([]bool, error) {
-	e, err := row.NewEncoder[T]()
+	e, err := structs.NewEncoder[T]()
 	if err != nil {
 		return nil, err
 	}
@@ -76,17 +76,17 @@ func (s *source[T]) tardy(spec *plan.SourceSpec) ([]bool, error) {
 	return tardy(spec, e.Schema(), cols, len(s.rows))
 }
 
-// Describe implements connector.Source.
-func (s *source[T]) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[T]())
-	return schema, []connector.Split{{ID: "fed", Bounded: true}}, err
+// Describe implements connectors.Source.
+func (s *source[T]) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[T]())
+	return schema, []connectors.Split{{ID: "fed", Bounded: true}}, err
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s *source[T]) Open(
-	_ context.Context, env connector.Env, schema *arrow.Schema, _ connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[T]()
+	_ context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[T]()
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s *source[T]) Open(
 type reader[T any] struct {
 	s       *source[T]
 	schema  *arrow.Schema
-	encoder *row.Encoder[T]
+	encoder *structs.Encoder[T]
 	next    int
 	most    int // rows of a batch
 
@@ -111,15 +111,15 @@ type reader[T any] struct {
 	wake  func()
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader[T]) Notify(wake func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.wake = wake
 }
 
-// Committed implements connector.CommitListener.
-func (r *reader[T]) Committed(p connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *reader[T]) Committed(p connectors.Position) {
 	n := 0
 	if p != "" {
 		if _, err := fmt.Sscan(string(p), &n); err != nil {
@@ -135,20 +135,20 @@ func (r *reader[T]) Committed(p connector.Position) {
 	}
 }
 
-// Read implements connector.Reader.
-func (r *reader[T]) Read(context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader[T]) Read(context.Context) (connectors.Chunk, error) {
 	r.mu.Lock()
 	wait := r.known < r.next
 	r.mu.Unlock()
-	after := connector.Position(fmt.Sprint(r.next))
+	after := connectors.Position(fmt.Sprint(r.next))
 	if r.next == 0 {
 		after = ""
 	}
 	if wait {
-		return connector.Chunk{After: after}, nil
+		return connectors.Chunk{After: after}, nil
 	}
 	if r.next == len(r.s.rows) {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	first := r.next
 	at, _ := slices.BinarySearch(r.s.ends, first+1)
@@ -165,9 +165,9 @@ func (r *reader[T]) Read(context.Context) (connector.Chunk, error) {
 	for i, f := range r.schema.Fields() {
 		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
 	}
-	return connector.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(cols[0].Len())), After: connector.Position(fmt.Sprint(r.next)),
+	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(cols[0].Len())), After: connectors.Position(fmt.Sprint(r.next)),
 		Done: float64(r.next) / float64(len(r.s.rows))}, nil
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader[T]) Close() error { return nil }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/mototest"
+	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 )
 
 // optional lists the rights without which a job runs. It then warns of no dangerous settings of its bucket.

@@ -3,7 +3,7 @@
 // with wrong input. Rules for the whole repository are tested here too: the import graph, the
 // length of files, the names in the documentation, and the license.
 //
-// Package test/deal prepares the input, and internal/oracle and test/clicks/expect compute the expected
+// Package test/deal prepares the input, and internal/testutil/oracle and test/clicks/expect compute the expected
 // output. They share no code with the engine.
 package test
 
@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 
 // bin is the folder of the binaries that TestMain builds.

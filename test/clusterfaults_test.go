@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/deal"
 )

@@ -22,9 +22,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/freeport"
-	"github.com/sabot-stream/sabot/internal/miniotest"
-	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

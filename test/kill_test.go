@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

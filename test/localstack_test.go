@@ -14,8 +14,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/sabot-stream/sabot/internal/miniotest"
-	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 )
 
 // If a bucket stops responding, the status names the pending request, and the job continues as soon

@@ -16,10 +16,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -49,43 +49,43 @@ type scriptedRow struct {
 	row   reading
 }
 
-func (s *scripted) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var splits []connector.Split
+func (s *scripted) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var splits []connectors.Split
 	for id := range s.splits {
-		splits = append(splits, connector.Split{ID: connector.SplitID(id)})
+		splits = append(splits, connectors.Split{ID: connectors.SplitID(id)})
 	}
-	slices.SortFunc(splits, func(a, b connector.Split) int { return len(a.ID) - len(b.ID) })
-	schema, err := row.Schema(reflect.TypeFor[reading]())
+	slices.SortFunc(splits, func(a, b connectors.Split) int { return len(a.ID) - len(b.ID) })
+	schema, err := structs.Schema(reflect.TypeFor[reading]())
 	return schema, splits, err
 }
 
 func (s *scripted) Open(
-	_ context.Context, _ connector.Env, _ *arrow.Schema, split connector.Split, _ connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[reading]()
+	_ context.Context, _ connectors.Env, _ *arrow.Schema, split connectors.Split, _ connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[reading]()
 	return &scriptedReader{s: s, rows: s.splits[string(split.ID)], encoder: e}, err
 }
 
 type scriptedReader struct {
 	s       *scripted
 	rows    []scriptedRow
-	encoder *row.Encoder[reading]
+	encoder *structs.Encoder[reading]
 	next    int
 }
 
-func (r *scriptedReader) Read(context.Context) (connector.Chunk, error) {
+func (r *scriptedReader) Read(context.Context) (connectors.Chunk, error) {
 	gone := time.Since(r.s.began)
 	if r.next < len(r.rows) && r.rows[r.next].after <= gone {
 		r.encoder.Append(&r.rows[r.next].row)
 		r.next++
 		cols := r.encoder.Flush()
-		return connector.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), cols, 1),
-			After: connector.Position(fmt.Sprint(r.next))}, nil
+		return connectors.Chunk{Rows: array.NewRecordBatch(r.encoder.Schema(), cols, 1),
+			After: connectors.Position(fmt.Sprint(r.next))}, nil
 	}
 	if gone >= r.s.end {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
-	return connector.Chunk{After: connector.Position(fmt.Sprint(r.next))}, nil
+	return connectors.Chunk{After: connectors.Position(fmt.Sprint(r.next))}, nil
 }
 
 func (r *scriptedReader) Close() error { return nil }
@@ -147,7 +147,7 @@ func sensors(began time.Time) *scripted {
 	return s
 }
 
-func windows(d *diary, in connector.Source, opts ...sabot.TimeOption) *sabot.Job {
+func windows(d *diary, in connectors.Source, opts ...sabot.TimeOption) *sabot.Job {
 	job := sabot.NewJob("sensors")
 	job.Source("in", in, sabot.EventTime("at", opts...)).KeyBy("sensor").Window(sabot.Tumbling(time.Hour)).
 		Aggregate("count", sabot.Count()).Immediate("out", callback.Immediate(d.windows))

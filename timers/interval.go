@@ -1,8 +1,6 @@
 package timers
 
-import (
-	"github.com/sabot-stream/sabot/event"
-)
+import "github.com/sabot-stream/sabot/internal/base"
 
 // intervalBits is the number of bits for a timer's time within its interval. Intervals are 2^22
 // microseconds long, about 4 seconds, so that time, id, slot and state fit into one word.
@@ -36,7 +34,7 @@ func (i item) state() state { return state(i & stateMask) }
 
 func (i item) set() bool { return i.state() >= fresh }
 
-func intervalOf(at event.Time) int64 { return int64(at) >> intervalBits }
+func intervalOf(at base.Time) int64 { return int64(at) >> intervalBits }
 
 // interval holds the timers of one interval in a hash set of items. Once it is the earliest
 // interval of its set, a queue also holds them in order.
@@ -168,7 +166,7 @@ func (v *interval) settle(put func(Timer)) {
 // timer returns the timer that an item stands for.
 func (v *interval) timer(i item) Timer {
 	at := v.number<<intervalBits | int64(i>>(64-intervalBits))
-	return Timer{At: event.Time(at), Slot: uint32(i >> stateBits), ID: uint8(i >> (32 + stateBits))}
+	return Timer{At: base.Time(at), Slot: uint32(i >> stateBits), ID: uint8(i >> (32 + stateBits))}
 }
 
 // first returns the interval's earliest timer and the index of its entry. At least one timer must

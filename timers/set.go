@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Timer identifies a timer: Set holds each Timer at most once.
 type Timer struct {
-	At   event.Time
+	At   base.Time
 	Slot uint32 // the key's slot in memory
 	ID   uint8  // which of the operator's timers it is
 }
@@ -131,7 +131,7 @@ func (s *Set) find(t Timer) (v *interval, at int, is state) {
 
 // Within calls visit for each timer that is set for a time from lo to hi, both included, and passes
 // whether the stored state has it. visit must not change the set.
-func (s *Set) Within(lo, hi event.Time, visit func(t Timer, inStore bool)) {
+func (s *Set) Within(lo, hi base.Time, visit func(t Timer, inStore bool)) {
 	for _, v := range s.order {
 		if v.number < intervalOf(lo) || v.number > intervalOf(hi) {
 			continue
@@ -178,15 +178,15 @@ func (s *Set) first() *interval {
 }
 
 // Pop removes and returns the earliest timer that is due: set for a time before w or, if w is
-// event.EndOfTime, for any time. Timers of equal time fire by id, so that the timers of a key fire
+// base.EndOfTime, for any time. Timers of equal time fire by id, so that the timers of a key fire
 // in the same order after a restart. The order between keys is undefined.
-func (s *Set) Pop(w event.Time) (t Timer, inStore, ok bool) {
+func (s *Set) Pop(w base.Time) (t Timer, inStore, ok bool) {
 	v := s.first()
 	if v == nil || v.number > intervalOf(w) {
 		return Timer{}, false, false
 	}
 	i, at := v.first(&s.sorter)
-	if t = v.timer(i); t.At >= w && w != event.EndOfTime {
+	if t = v.timer(i); t.At >= w && w != base.EndOfTime {
 		return Timer{}, false, false
 	}
 	inStore = v.entries[at].state() == stored
@@ -211,7 +211,7 @@ func (s *Set) Coming(n int, visit func(Timer)) {
 }
 
 // Next returns the time of the earliest timer, or false if no timer is set.
-func (s *Set) Next() (at event.Time, ok bool) {
+func (s *Set) Next() (at base.Time, ok bool) {
 	v := s.first()
 	if v == nil {
 		return 0, false

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 const (
@@ -19,9 +19,9 @@ func spread(ordered bool) []Timer {
 	r := rand.New(rand.NewPCG(1, 1))
 	out := make([]Timer, benchTimers)
 	for i := range out {
-		out[i] = Timer{At: event.Time(r.Int64N(benchSpan)), Slot: uint32(i)}
+		out[i] = Timer{At: base.Time(r.Int64N(benchSpan)), Slot: uint32(i)}
 		if ordered {
-			out[i].At = event.Time(i * (benchSpan / benchTimers))
+			out[i].At = base.Time(i * (benchSpan / benchTimers))
 		}
 	}
 	return out
@@ -31,9 +31,9 @@ func perTimer(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/benchTimers, "ns/timer")
 }
 
-func drain(b *testing.B, pop func(w event.Time) bool) {
+func drain(b *testing.B, pop func(w base.Time) bool) {
 	n := 0
-	for w := event.Time(0); w <= benchSpan; w += benchStep {
+	for w := base.Time(0); w <= benchSpan; w += benchStep {
 		for pop(w) {
 			n++
 		}
@@ -58,7 +58,7 @@ func BenchmarkRegisterAndFire(b *testing.B) {
 					s.Add(t)
 				}
 				s.Changes(func(Timer) {})
-				drain(b, func(w event.Time) bool {
+				drain(b, func(w base.Time) bool {
 					_, _, ok := s.Pop(w)
 					return ok
 				})
@@ -71,7 +71,7 @@ func BenchmarkRegisterAndFire(b *testing.B) {
 				for _, t := range in {
 					heap.Push(h, t)
 				}
-				drain(b, func(w event.Time) bool {
+				drain(b, func(w base.Time) bool {
 					if len(*h) == 0 || (*h)[0].At >= w {
 						return false
 					}
@@ -105,7 +105,7 @@ func BenchmarkRegisterAndCancel(b *testing.B) {
 		for range b.N {
 			s := NewSet()
 			for i := range benchTimers {
-				t := Timer{At: event.Time(i), Slot: uint32(i % keys)}
+				t := Timer{At: base.Time(i), Slot: uint32(i % keys)}
 				s.Add(t)
 				t.At -= keys
 				s.Remove(t)
@@ -120,7 +120,7 @@ func BenchmarkRegisterAndCancel(b *testing.B) {
 		for range b.N {
 			m := map[Timer]bool{}
 			for i := range benchTimers {
-				t := Timer{At: event.Time(i), Slot: uint32(i % keys)}
+				t := Timer{At: base.Time(i), Slot: uint32(i % keys)}
 				m[t] = true
 				t.At -= keys
 				delete(m, t)
@@ -140,14 +140,14 @@ func BenchmarkNext(b *testing.B) {
 	fill := func(add func(Timer)) {
 		r := rand.New(rand.NewPCG(1, 2))
 		for i := range set {
-			add(Timer{At: event.Time(r.Int64N(60_000_000)), Slot: uint32(i)})
+			add(Timer{At: base.Time(r.Int64N(60_000_000)), Slot: uint32(i)})
 		}
 	}
 	b.Run("set", func(b *testing.B) {
 		s := NewSet()
 		fill(func(t Timer) { s.Add(t) })
 		for i := 0; b.Loop(); i++ {
-			s.Add(Timer{At: event.Time(30_000_000 + i%30_000_000), Slot: uint32(set + i)})
+			s.Add(Timer{At: base.Time(30_000_000 + i%30_000_000), Slot: uint32(set + i)})
 			if _, ok := s.Next(); !ok {
 				b.Fatal("no timer is set")
 			}
@@ -157,7 +157,7 @@ func BenchmarkNext(b *testing.B) {
 		h := &timerHeap{}
 		fill(func(t Timer) { heap.Push(h, t) })
 		for i := 0; b.Loop(); i++ {
-			heap.Push(h, Timer{At: event.Time(30_000_000 + i%30_000_000), Slot: uint32(set + i)})
+			heap.Push(h, Timer{At: base.Time(30_000_000 + i%30_000_000), Slot: uint32(set + i)})
 			if h.Len() == 0 {
 				b.Fatal("no timer is set")
 			}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // list is the model of a Set: a sorted slice.
@@ -51,14 +51,14 @@ func (l *list) changes() (out []Timer) {
 
 // randomTimer returns a timer near the given time, at the edge of an interval, or at either end of
 // time. There are few different ones, so that tests set the same timer again.
-func randomTimer(r *rand.Rand, around event.Time) Timer {
-	at := around + event.Time(r.Int64N(40)-10)
+func randomTimer(r *rand.Rand, around base.Time) Timer {
+	at := around + base.Time(r.Int64N(40)-10)
 	switch r.IntN(6) {
 	case 0:
-		at = (around/intervalWidth+event.Time(r.Int64N(5)-1))*intervalWidth + event.Time(r.Int64N(3)-1)
+		at = (around/intervalWidth+base.Time(r.Int64N(5)-1))*intervalWidth + base.Time(r.Int64N(3)-1)
 	case 1:
 		if r.IntN(5) == 0 {
-			at = []event.Time{event.EndOfTime, event.EndOfTime - 1, event.NoTime + 1}[r.IntN(3)]
+			at = []base.Time{base.EndOfTime, base.EndOfTime - 1, base.NoTime + 1}[r.IntN(3)]
 		}
 	}
 	return Timer{At: at, Slot: uint32(r.IntN(3)), ID: uint8(r.IntN(3))}
@@ -72,7 +72,7 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 3))
 		s, want := NewSet(), &list{stored: map[Timer]bool{}}
-		low := event.Time(r.Int64N(4*intervalWidth) - 2*intervalWidth)
+		low := base.Time(r.Int64N(4*intervalWidth) - 2*intervalWidth)
 		burst := 1 + r.IntN(2)*r.IntN(40)
 		pick := func() Timer {
 			if len(want.timers) > 0 && r.IntN(3) == 0 {
@@ -111,20 +111,20 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 			case 9:
 				sameChanges(t, name, s, want)
 			default:
-				low += event.Time(r.Int64N(20))
+				low += base.Time(r.Int64N(20))
 				if r.IntN(10) == 0 {
-					low += event.Time(r.Int64N(2 * intervalWidth))
+					low += base.Time(r.Int64N(2 * intervalWidth))
 				}
 				w := low
 				if r.IntN(60) == 0 {
-					w = event.EndOfTime
+					w = base.EndOfTime
 				}
 				for n := 1 + r.IntN(20); n > 0 && popSame(t, name, s, want, w); n-- {
 				}
 			}
 			sameView(t, name, s, want, x)
 		}
-		for popSame(t, fmt.Sprintf("seed %d, end", seed), s, want, event.EndOfTime) {
+		for popSame(t, fmt.Sprintf("seed %d, end", seed), s, want, base.EndOfTime) {
 		}
 		if n := s.Len(); n != 0 {
 			t.Fatalf("seed %d: %d timers are left at the end, want 0", seed, n)
@@ -134,10 +134,10 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 
 // popSame pops a timer from the set and from the model, and reports whether one was due. Timers of
 // equal time and id may come in any order.
-func popSame(t *testing.T, name string, s *Set, l *list, w event.Time) bool {
+func popSame(t *testing.T, name string, s *Set, l *list, w base.Time) bool {
 	t.Helper()
 	got, stored, ok := s.Pop(w)
-	due := len(l.timers) > 0 && (l.timers[0].At < w || w == event.EndOfTime)
+	due := len(l.timers) > 0 && (l.timers[0].At < w || w == base.EndOfTime)
 	if ok != due {
 		t.Fatalf("%s: Pop(%d) is %v %v, want %v of %v", name, w, got, ok, due, l.timers)
 	}
@@ -199,13 +199,13 @@ func sameView(t *testing.T, name string, s *Set, l *list, x Timer) {
 // may never end, as with timers for the end of time.
 func TestCancelledTimersGo(t *testing.T) {
 	s := NewSet()
-	s.Add(Timer{At: event.EndOfTime, Slot: 1})
+	s.Add(Timer{At: base.EndOfTime, Slot: 1})
 	for range 10_000 {
-		s.Add(Timer{At: event.EndOfTime})
-		s.Remove(Timer{At: event.EndOfTime})
+		s.Add(Timer{At: base.EndOfTime})
+		s.Remove(Timer{At: base.EndOfTime})
 		s.Changes(func(Timer) {})
 	}
-	v := s.intervals[intervalOf(event.EndOfTime)]
+	v := s.intervals[intervalOf(base.EndOfTime)]
 	if entries, queued := len(v.entries), v.queue.len(); entries > 200 || queued > 100 {
 		t.Errorf("%d entries and %d items in order are kept for 1 timer, want 200 and 100 at most", entries, queued)
 	}
@@ -217,12 +217,12 @@ func TestManyTimersFireInOrder(t *testing.T) {
 	for seed := range uint64(5) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		s := NewSet()
-		base := event.Time(r.Int64N(8*intervalWidth) - 4*intervalWidth)
+		origin := base.Time(r.Int64N(8*intervalWidth) - 4*intervalWidth)
 		left := map[Timer]bool{}
-		some := func(n int, from event.Time) {
+		some := func(n int, from base.Time) {
 			for range n {
 				x := Timer{
-					At:   from + event.Time(r.Int64N(4*intervalWidth)),
+					At:   from + base.Time(r.Int64N(4*intervalWidth)),
 					Slot: r.Uint32N(1000),
 					ID:   uint8(r.IntN(3) * 100),
 				}
@@ -238,10 +238,10 @@ func TestManyTimersFireInOrder(t *testing.T) {
 				}
 			}
 		}
-		some(20_000, base)
-		last := Timer{At: event.NoTime}
+		some(20_000, origin)
+		last := Timer{At: base.NoTime}
 		for {
-			x, _, ok := s.Pop(event.EndOfTime)
+			x, _, ok := s.Pop(base.EndOfTime)
 			if !ok {
 				break
 			}
@@ -265,12 +265,12 @@ func TestComing(t *testing.T) {
 	s.Coming(5, func(x Timer) { t.Errorf("an empty set has %v", x) })
 	const n = 100
 	for i := range n {
-		s.Add(Timer{At: event.Time(i * 37 % n), Slot: uint32(i)})
+		s.Add(Timer{At: base.Time(i * 37 % n), Slot: uint32(i)})
 	}
 	for left := n; left > 0; left-- {
 		var coming []Timer
 		s.Coming(10, func(x Timer) { coming = append(coming, x) })
-		got, _, _ := s.Pop(event.EndOfTime)
+		got, _, _ := s.Pop(base.EndOfTime)
 		if len(coming) != min(10, left) || coming[0] != got {
 			t.Fatalf("with %d timers, Coming has %v, and Pop %v", left, coming, got)
 		}

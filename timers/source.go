@@ -1,10 +1,10 @@
 package timers
 
-import "github.com/sabot-stream/sabot/event"
+import "github.com/sabot-stream/sabot/internal/base"
 
 // Split is the part of a split's state that determines the watermark of its source.
 type Split struct {
-	Watermark event.Time
+	Watermark base.Time
 	Idle      bool // it has returned no rows for the source's idle timeout
 	Ended     bool
 	Bounded   bool // it cannot have successors, unlike a shard
@@ -21,15 +21,15 @@ type Source struct {
 	Version uint64
 
 	live    bool
-	open    bool       // some split is open
-	lowest  event.Time // of the open splits that are not idle; EndOfTime if there is none
-	highest event.Time // of all splits, and of the source so far
+	open    bool      // some split is open
+	lowest  base.Time // of the open splits that are not idle; EndOfTime if there is none
+	highest base.Time // of all splits, and of the source so far
 }
 
 // NewSource returns a summary without splits. A live source may get more splits, so it never ends.
-// Reached is the highest watermark that the source has had, or event.NoTime.
-func NewSource(live bool, reached event.Time) Source {
-	return Source{live: live, lowest: event.EndOfTime, highest: reached}
+// Reached is the highest watermark that the source has had, or base.NoTime.
+func NewSource(live bool, reached base.Time) Source {
+	return Source{live: live, lowest: base.EndOfTime, highest: reached}
 }
 
 // Add adds a split to the summary.
@@ -48,30 +48,30 @@ func (s *Source) Add(split Split) {
 func (s Source) Open() bool { return s.open }
 
 // Active reports whether some split is open and not idle.
-func (s Source) Active() bool { return s.lowest != event.EndOfTime }
+func (s Source) Active() bool { return s.lowest != base.EndOfTime }
 
 // Highest returns the highest watermark that any split or the source has reached.
-func (s Source) Highest() event.Time { return s.highest }
+func (s Source) Highest() base.Time { return s.highest }
 
 // Watermark returns the watermark of the source. A lane passes the summaries of all lanes as peers.
 // A checkpoint knows every split, so it passes none. The first matching rule applies:
 //
 //  1. If the observer has active splits, the result is their lowest watermark.
-//  2. If it has no open split and cannot get one, the result is event.EndOfTime.
-//  3. If a peer has another Version, the result is event.NoTime: some split may be missing from all
+//  2. If it has no open split and cannot get one, the result is base.EndOfTime.
+//  3. If a peer has another Version, the result is base.NoTime: some split may be missing from all
 //     summaries, and advancing would make its rows late.
 //  4. If peers have active splits, the result is their lowest watermark.
 //  5. Otherwise it is the highest watermark of all splits, so that the result does not depend on the
 //     order in which they ended or became idle.
 //
 // The result may be lower than an earlier one. Callers keep the maximum.
-func (s Source) Watermark(peers ...Source) event.Time {
+func (s Source) Watermark(peers ...Source) base.Time {
 	if s.Active() || !s.open && !s.live {
 		return s.lowest
 	}
 	for _, peer := range peers {
 		if peer.Version != s.Version {
-			return event.NoTime
+			return base.NoTime
 		}
 		s.lowest, s.highest = min(s.lowest, peer.lowest), max(s.highest, peer.highest)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // The combined watermark is the minimum of the highest watermarks that the inputs have reached, and
@@ -13,19 +13,19 @@ import (
 func TestTrackerIsTheLeastOfItsInputs(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 5))
-		inputs := make([]event.Time, 1+r.IntN(5))
+		inputs := make([]base.Time, 1+r.IntN(5))
 		for i := range inputs {
-			inputs[i] = event.NoTime
+			inputs[i] = base.NoTime
 		}
-		tr, low := NewTracker(len(inputs)), event.NoTime
+		tr, low := NewTracker(len(inputs)), base.NoTime
 		for step := range 100 {
 			i := r.IntN(len(inputs))
-			w := event.Time(r.Int64N(int64(step+1)) - 20) // often lower than before
+			w := base.Time(r.Int64N(int64(step+1)) - 20) // often lower than before
 			switch r.IntN(40) {
 			case 0:
-				w = event.EndOfTime
+				w = base.EndOfTime
 			case 1:
-				w = event.NoTime
+				w = base.NoTime
 			}
 			inputs[i] = max(inputs[i], w)
 			want := slices.Min(inputs)
@@ -43,19 +43,19 @@ func TestTrackerIsTheLeastOfItsInputs(t *testing.T) {
 func TestTrackerHoldsForSilentInputs(t *testing.T) {
 	steps := []struct {
 		input int
-		w     event.Time
-		low   event.Time
+		w     base.Time
+		low   base.Time
 		rose  bool
 	}{
-		{0, 5, event.NoTime, false},
-		{1, 7, event.NoTime, false},
+		{0, 5, base.NoTime, false},
+		{1, 7, base.NoTime, false},
 		{2, 3, 3, true},
 		{2, 9, 5, true},
-		{2, event.EndOfTime, 5, false},
+		{2, base.EndOfTime, 5, false},
 		{0, 4, 5, false},
-		{0, event.EndOfTime, 7, true},
-		{1, event.EndOfTime, event.EndOfTime, true},
-		{1, 8, event.EndOfTime, false},
+		{0, base.EndOfTime, 7, true},
+		{1, base.EndOfTime, base.EndOfTime, true},
+		{1, 8, base.EndOfTime, false},
 	}
 	tr := NewTracker(3)
 	for i, s := range steps {

@@ -9,18 +9,17 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/sabot-stream/sabot/view"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
+	. "github.com/sabot-stream/sabot/view"
 )
 
 // numbers is a source of the rows 0, 1, 2, ...
@@ -28,30 +27,30 @@ type numbers struct{ n int64 }
 
 type number struct{ K int64 }
 
-func (s numbers) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[number]())
-	return schema, []connector.Split{{ID: "all", Bounded: true}}, err
+func (s numbers) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[number]())
+	return schema, []connectors.Split{{ID: "all", Bounded: true}}, err
 }
 
-func (s numbers) Open(_ context.Context, _ connector.Env, schema *arrow.Schema, _ connector.Split,
-	_ connector.Position) (connector.Reader, error) {
-	e, err := row.NewEncoder[number]()
+func (s numbers) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema, _ connectors.Split,
+	_ connectors.Position) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[number]()
 	return &numbersReader{n: s.n, schema: schema, e: e}, err
 }
 
 type numbersReader struct {
 	next, n int64
 	schema  *arrow.Schema
-	e       *row.Encoder[number]
+	e       *structs.Encoder[number]
 }
 
-func (r *numbersReader) Read(ctx context.Context) (connector.Chunk, error) {
+func (r *numbersReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	n := min(8192, r.n-r.next)
 	for range n {
 		r.e.Append(&number{r.next})
 		r.next++
 	}
-	c := connector.Chunk{After: connector.Position(fmt.Sprint(r.next)), Done: float64(r.next) / float64(r.n)}
+	c := connectors.Chunk{After: connectors.Position(fmt.Sprint(r.next)), Done: float64(r.next) / float64(r.n)}
 	if n > 0 {
 		c.Rows = array.NewRecordBatch(r.schema, r.e.Flush(), n)
 	}
@@ -79,7 +78,7 @@ func million(b *testing.B) objstore.Bucket {
 			seen.Add(1)
 			return nil
 		})
-	}).Sink("none", callback.Committed(func(context.Context, connector.OutputID, []nothing) error { return nil }))
+	}).Sink("none", callback.Committed(func(context.Context, connectors.OutputID, []nothing) error { return nil }))
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	go func() {

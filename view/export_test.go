@@ -4,18 +4,19 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // LowOf returns the lowest watermark of a table's partitions. All partitions have the same one if a
 // single group has run the job and is stopped.
-func LowOf(v *View, table string) event.Time {
+func LowOf(v *View, table string) base.Time {
 	t, err := v.snap.table(table)
 	if err != nil {
 		panic(err)
 	}
-	low := event.EndOfTime
+	low := base.EndOfTime
 	for _, p := range v.snap.partitions(t) {
 		low = min(low, v.snap.instant(t, p).Low)
 	}

@@ -14,10 +14,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -67,7 +66,7 @@ func (t *table) wantsOf(keys [][]any) ([]objstate.Want, error) {
 }
 
 func (t Table) badKey(format string, args ...any) error {
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("key of table %q: "+format, append([]any{t.Name}, args...)...))
+	return base.WithKind(base.Invalid, fmt.Errorf("key of table %q: "+format, append([]any{t.Name}, args...)...))
 }
 
 // keyText describes the columns of a key, for errors.
@@ -154,7 +153,7 @@ func canonical(t arrow.DataType, v any) (any, error) {
 		}
 	case arrow.TIMESTAMP:
 		if at, ok := v.(time.Time); ok {
-			return int64(event.TimeOf(at)), nil
+			return int64(base.TimeOf(at)), nil
 		}
 		if i, ok := integer(r); ok {
 			return i, nil

@@ -12,8 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
@@ -99,7 +99,7 @@ func TestBadKeys(t *testing.T) {
 		`column "a": -129 (int64) is not of type int8`:      {int64(-129), time.Time{}},
 		`column "a": 18446744073709551615 (uint64) is not `: {uint64(math.MaxUint64), time.Time{}},
 	} {
-		if _, err := two.wantsOf([][]any{key}); sabot.KindOf(err) != sabot.Invalid ||
+		if _, err := two.wantsOf([][]any{key}); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), `key of table "t": `+want) {
 			t.Errorf("%v: %v, want %s", key, err, want)
 		}
@@ -108,7 +108,7 @@ func TestBadKeys(t *testing.T) {
 		"has 1 values": {"1"}, `column "a": "300" is not of type int8`: {"300",
 			"2024-01-01"}, `column "b": "noon" is not of type timestamp[us]`: {"1", "noon"},
 	} {
-		if _, err := two.ParseKey(key...); sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {
+		if _, err := two.ParseKey(key...); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %s", key, err, want)
 		}
 	}

@@ -6,13 +6,12 @@ import (
 	"strings"
 	"time"
 
-	. "github.com/sabot-stream/sabot/view"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
+	. "github.com/sabot-stream/sabot/view"
 )
 
 // This file computes the expected tables by brute force, from the rows that a job has read.
@@ -43,7 +42,7 @@ func model(all []reading, v *View) map[string][]string {
 	}
 	low := LowOf(v, "all")
 	aged := low // state that ends before this time has expired
-	if low == event.EndOfTime {
+	if low == base.EndOfTime {
 		aged = checkpoint.LastTime(v.Root())
 	}
 	for key, of := range keys {
@@ -63,11 +62,11 @@ func keyText(e reading) string {
 	return fmt.Sprintf("user=%s region=%d ", e.User, *e.Region)
 }
 
-func expired(used time.Time, aged event.Time) bool {
-	return aged != event.NoTime && aged-event.TimeOf(used) >= event.Time(shortLife.Microseconds())
+func expired(used time.Time, aged base.Time) bool {
+	return aged != base.NoTime && aged-base.TimeOf(used) >= base.Time(shortLife.Microseconds())
 }
 
-func processModel(key string, rows []reading, low, aged event.Time, out map[string][]string) {
+func processModel(key string, rows []reading, low, aged base.Time, out map[string][]string) {
 	say := func(table, format string, args ...any) {
 		out[table] = append(out[table], key+fmt.Sprintf(format, args...))
 	}
@@ -112,13 +111,13 @@ func processModel(key string, rows []reading, low, aged event.Time, out map[stri
 	}
 	for name, set := range map[string]map[time.Time]bool{"due": due, "last": last} {
 		for at, is := range set {
-			if is && event.TimeOf(at) >= low {
+			if is && base.TimeOf(at) >= low {
 				say("all.timers", "at=%s timer=%s ", at.Format(time.RFC3339), name)
 			}
 		}
 	}
 	for at := range far {
-		if low != event.EndOfTime {
+		if low != base.EndOfTime {
 			say("all.ticks", "at=%s timer=far ", at.Format(time.RFC3339))
 		}
 	}
@@ -139,7 +138,7 @@ func latelyLeft(rows []reading) []reading {
 	return rows[from:]
 }
 
-func windowModel(rows []reading, low event.Time, out map[string][]string) {
+func windowModel(rows []reading, low base.Time, out map[string][]string) {
 	type window struct {
 		user string
 		end  time.Time
@@ -151,7 +150,7 @@ func windowModel(rows []reading, low event.Time, out map[string][]string) {
 		}
 	}
 	for w, in := range of {
-		if low == event.EndOfTime || low != event.NoTime && event.TimeOf(w.end.Add(lateness)) <= low {
+		if low == base.EndOfTime || low != base.NoTime && base.TimeOf(w.end.Add(lateness)) <= low {
 			continue
 		}
 		sum, xs, up, least, latest := int64(0), 0.0, false, in[0].Word, in[0].At
@@ -164,7 +163,7 @@ func windowModel(rows []reading, low event.Time, out map[string][]string) {
 			}
 		}
 		pane := 0
-		if low != event.NoTime && event.TimeOf(w.end) <= low {
+		if low != base.NoTime && base.TimeOf(w.end) <= low {
 			pane = 1
 		}
 		out["hops"] = append(out["hops"], fmt.Sprintf(

@@ -10,8 +10,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/operators"
 )
 
@@ -72,18 +72,18 @@ func layoutOf(f arrow.Field) (reflect.Type, error) {
 	if !ok || f.Type.ID() != arrow.BINARY {
 		return nil, nil
 	}
-	t, err := row.TypeOfLayout(layout)
+	t, err := structs.TypeOfLayout(layout)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q: %w", f.Name, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("column %q: %w", f.Name, err))
 	}
 	return t, nil
 }
 
 // decoded converts a column of encoded values of type t to Arrow type to.
 func decoded(t reflect.Type, to arrow.DataType, from *array.Binary) (arrow.Array, error) {
-	codec, err := row.NewCodec(t)
+	codec, err := structs.NewCodec(t)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Corrupt, err)
+		return nil, base.WithKind(base.Corrupt, err)
 	}
 	b := array.NewBuilder(memory.DefaultAllocator, to)
 	defer b.Release()
@@ -94,7 +94,7 @@ func decoded(t reflect.Type, to arrow.DataType, from *array.Binary) (arrow.Array
 		}
 		v := reflect.New(t).Elem()
 		if err := codec.Decode(from.Value(i), v); err != nil {
-			return nil, sabot.WithKind(sabot.Corrupt, err)
+			return nil, base.WithKind(base.Corrupt, err)
 		}
 		appendTo(b, v)
 	}
@@ -103,7 +103,7 @@ func decoded(t reflect.Type, to arrow.DataType, from *array.Binary) (arrow.Array
 
 // arrowOf returns the Arrow type for a Go type that row.Codec supports.
 func arrowOf(t reflect.Type) arrow.DataType {
-	if scalar := row.TypeOf(t); scalar != nil {
+	if scalar := structs.TypeOf(t); scalar != nil {
 		return scalar
 	}
 	switch t.Kind() {

@@ -11,22 +11,21 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/sabot-stream/sabot/view"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/row"
-	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	. "github.com/sabot-stream/sabot/view"
 )
 
 // reading is an input row of the jobs. There is about one a minute, in order, from 60 users.
@@ -79,16 +78,16 @@ type tap struct {
 
 func (s *tap) Identity() string { return "tap" }
 
-func (s *tap) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[reading]())
-	return schema, []connector.Split{{ID: "tap", Bounded: true}}, err
+func (s *tap) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[reading]())
+	return schema, []connectors.Split{{ID: "tap", Bounded: true}}, err
 }
 
-func (s *tap) Open(_ context.Context, _ connector.Env, schema *arrow.Schema, _ connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (s *tap) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema, _ connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	r := &tapReader{tap: s, schema: schema}
 	var err error
-	if r.encoder, err = row.NewEncoder[reading](); err == nil && at != "" {
+	if r.encoder, err = structs.NewEncoder[reading](); err == nil && at != "" {
 		_, err = fmt.Sscan(string(at), &r.next)
 	}
 	return r, err
@@ -97,13 +96,13 @@ func (s *tap) Open(_ context.Context, _ connector.Env, schema *arrow.Schema, _ c
 type tapReader struct {
 	*tap
 	schema  *arrow.Schema
-	encoder *row.Encoder[reading]
+	encoder *structs.Encoder[reading]
 	next    int
 }
 
-func (r *tapReader) Read(context.Context) (connector.Chunk, error) {
+func (r *tapReader) Read(context.Context) (connectors.Chunk, error) {
 	if r.next == len(r.rows) {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	n := min(r.next+20, len(r.rows), int(r.limit.Load())) - r.next
 	if n > 0 {
@@ -112,9 +111,9 @@ func (r *tapReader) Read(context.Context) (connector.Chunk, error) {
 		}
 		r.next += n
 	}
-	c := connector.Chunk{Done: float64(r.next) / float64(len(r.rows))}
+	c := connectors.Chunk{Done: float64(r.next) / float64(len(r.rows))}
 	if r.next > 0 {
-		c.After = connector.Position(fmt.Sprint(r.next))
+		c.After = connectors.Position(fmt.Sprint(r.next))
 	}
 	if n > 0 {
 		all := r.encoder.Flush()
@@ -194,7 +193,7 @@ func (r *rig) job() *sabot.Job {
 	job := sabot.NewJob("seen")
 	in := job.Source("in", &tap{r.rows, &r.limit}, sabot.EventTime("at", sabot.MaxDelay(maxDelay)))
 	sabot.Process(in.KeyBy("user", "region"), "all", function).Sink("none",
-		callback.Committed(func(context.Context, connector.OutputID, []nothing) error { return nil }))
+		callback.Committed(func(context.Context, connectors.OutputID, []nothing) error { return nil }))
 	col := sabot.Col
 	in.Select(col("user"), col("v"), col("x"), col("up"), col("word"), col("at"),
 		sabot.Cast(col("v"), &arrow.Decimal128Type{Precision: 10, Scale: 2}).As("money")).
@@ -202,7 +201,7 @@ func (r *rig) job() *sabot.Job {
 		Aggregate("hops", sabot.Count(), sabot.Sum("v").As("sum"), sabot.Avg("x").As("avg"), sabot.Max("up").As("up"),
 			sabot.Min("word").As("least"), sabot.Last("at").As("latest"),
 			sabot.Sum("money").As("total"), sabot.Min("money").As("cheapest"), sabot.Avg("money").As("mean")).
-		Sink("results", callback.Committed(func(context.Context, connector.OutputID, []result) error { return nil }))
+		Sink("results", callback.Committed(func(context.Context, connectors.OutputID, []result) error { return nil }))
 	return job
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Row is one row of a table. It may be kept and needs no release.
@@ -84,7 +84,7 @@ func valueOf(c arrow.Array, i int) any {
 	case *array.Binary:
 		return c.Value(i)
 	case *array.Timestamp:
-		return event.Time(c.Value(i)).UTC()
+		return base.Time(c.Value(i)).UTC()
 	case *array.Date32:
 		return time.Unix(int64(c.Value(i))*24*3600, 0).UTC()
 	case *array.Decimal128:

@@ -7,9 +7,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
@@ -92,12 +92,12 @@ func (t *table) unique() {
 func tablesOf(root *pb.Root) ([]*table, error) {
 	var job plan.Plan
 	if err := json.Unmarshal(root.Plan, &job); err != nil {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode the plan of job %s: %w", root.Job, err))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", root.Job, err))
 	}
 	if len(root.Tables) == 0 && slices.ContainsFunc(root.Stages, func(s *pb.Stage) bool {
 		return slices.ContainsFunc(s.Partitions, func(p *pb.Partition) bool { return len(p.Refs) > 0 })
 	}) {
-		return nil, sabot.WithKind(sabot.Invalid,
+		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("checkpoint %d of job %s does not describe its tables, because an earlier version "+
 				"of sabot wrote it: run the job with this version until it has made a checkpoint", root.Epoch, root.Job))
 	}
@@ -105,7 +105,7 @@ func tablesOf(root *pb.Root) ([]*table, error) {
 	for _, t := range root.Tables {
 		n := job.Node(t.Operator)
 		if n == nil {
-			return nil, sabot.WithKind(sabot.Corrupt,
+			return nil, base.WithKind(base.Corrupt,
 				fmt.Errorf("table %q of job %s belongs to operator %q, which is not in the job's plan", t.Name,
 					root.Job, t.Operator))
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Text formats a value of a readable row for people. ParseKey accepts the result.
@@ -19,14 +19,14 @@ func Text(c arrow.Array, i int) string {
 	}
 	switch c := c.(type) {
 	case *array.Timestamp:
-		if event.Time(c.Value(i)) == event.EndOfTime {
+		if base.Time(c.Value(i)) == base.EndOfTime {
 			return "end of time"
 		}
-		return jsonl.Time(c.Value(i))
+		return text.FormatTimestamp(c.Value(i))
 	case *array.Decimal128:
 		return decimal.Text(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)
 	case *array.Date32:
-		return jsonl.Date(c.Value(i))
+		return text.FormatDate(c.Value(i))
 	case *array.String: // these would be read as null, and as JSON
 		if v := c.Value(i); v == "null" || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
 			return strconv.Quote(v)
@@ -34,7 +34,7 @@ func Text(c arrow.Array, i int) string {
 	case *array.Binary:
 		return "0x" + hex.EncodeToString(c.Value(i))
 	case *array.Struct, *array.List:
-		if text, err := jsonl.Text(c, i); err == nil {
+		if text, err := text.Format(c, i); err == nil {
 			return text
 		}
 	}

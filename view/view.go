@@ -8,13 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/row"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -55,9 +53,9 @@ type snapshot struct {
 	root   *pb.Root
 	pin    *pb.Pin // keeps the checkpoint; nil if it was the newest
 	tables []*table
-	err    error      // why the tables cannot be read
-	now    event.Time // processing time
-	last   event.Time // see operators.Instant
+	err    error     // why the tables cannot be read
+	now    base.Time // processing time
+	last   base.Time // see operators.Instant
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -84,7 +82,7 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 }
 
 func (v *View) snapshot(root *pb.Root, pin *pb.Pin) *snapshot {
-	s := &snapshot{root: root, pin: pin, now: event.TimeOf(v.now()), last: checkpoint.LastTime(root)}
+	s := &snapshot{root: root, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(root)}
 	s.tables, s.err = tablesOf(root)
 	return s
 }
@@ -136,8 +134,8 @@ func (s *snapshot) table(name string) (*table, error) {
 		}
 		names[i] = t.Name
 	}
-	return nil, sabot.WithKind(sabot.Invalid,
-		fmt.Errorf("job %s has no table %q among %q%s", s.root.Job, name, names, row.DidYouMean(name, names)))
+	return nil, base.WithKind(base.Invalid,
+		fmt.Errorf("job %s has no table %q among %q%s", s.root.Job, name, names, base.DidYouMean(name, names)))
 }
 
 // Refresh moves the view to the job's newest checkpoint. It does nothing for views that At or
@@ -218,7 +216,7 @@ func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*p
 	case pin != nil:
 		root, err = v.store.ReadCopy(ctx, pin)
 	case epoch == nil || root.Epoch != *epoch:
-		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s does not keep %s; %s", root.Job, name,
+		err = base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep %s; %s", root.Job, name,
 			checkpoint.DescribeKept(root)))
 	}
 	if err != nil {
@@ -240,9 +238,9 @@ func (v *View) failed(ctx context.Context, s *snapshot, table string, err error)
 		return rootErr
 	case rootErr == nil && s.pin == nil && root.Nonce == s.root.Nonce, rootErr == nil && s.pin != nil &&
 		checkpoint.PinOf(root, s.pin.Id) != nil:
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("job %s at checkpoint %d: %v", s.root.Job, s.root.Epoch, err))
+		return base.WithKind(base.Corrupt, fmt.Errorf("job %s at checkpoint %d: %v", s.root.Job, s.root.Epoch, err))
 	}
-	return sabot.WithKind(sabot.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.root.Job,
+	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.root.Job,
 		s.root.Epoch, ErrStale))
 }
 
@@ -261,7 +259,7 @@ func (s *snapshot) instant(t *table, p *pb.Partition) operators.Instant {
 func (s *snapshot) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	dead := t.rows.Dead(s.instant(t, p))
 	for _, r := range p.Refs {
-		b := objstate.Period{Lo: event.Time(r.PeriodLo), Hi: event.Time(r.PeriodHi)}
+		b := objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)}
 		if r.Table != t.Name || b != (objstate.Period{}) && b.Hi <= dead {
 			continue
 		}

@@ -9,23 +9,22 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/sabot-stream/sabot/view"
-
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/goleak"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
+	. "github.com/sabot-stream/sabot/view"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func encoded(p pair) []byte {
-	c, err := row.NewCodec(reflect.TypeFor[pair]())
+	c, err := structs.NewCodec(reflect.TypeFor[pair]())
 	if err != nil {
 		panic(err)
 	}
@@ -210,8 +209,8 @@ func TestStale(t *testing.T) {
 		t.Fatal("the view is not stale although its objects are deleted")
 	}
 	_, err := got(t, v, "all", r.rows)
-	if !errors.Is(err, ErrStale) || sabot.KindOf(err) != sabot.Retry {
-		t.Errorf("Get says %v, of kind %s", err, sabot.KindOf(err))
+	if !errors.Is(err, ErrStale) || base.KindOf(err) != base.Retry {
+		t.Errorf("Get says %v, of kind %s", err, base.KindOf(err))
 	}
 	lines, err := got(t, following, "all", r.rows)
 	if want := model(r.rows, r.view())["all"]; err != nil || !slices.Equal(lines, want) {
@@ -250,7 +249,7 @@ func TestErrors(t *testing.T) {
 	if _, err := Open(t.Context(), bucket, "seen"); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("a missing job: %v", err)
 	}
-	if _, err := Open(t.Context(), bucket, "../seen"); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := Open(t.Context(), bucket, "../seen"); base.KindOf(err) != base.Invalid {
 		t.Errorf("an invalid name of a job: %v", err)
 	}
 	r.until(200, nil)
@@ -281,17 +280,17 @@ func TestErrors(t *testing.T) {
 		"type": {"all.words", []any{"user 1", "x"},
 			`key of table "all.words": column "region": x (string) is not of type int64`},
 	} {
-		if _, err := v.Get(t.Context(), c.table, c.key...); sabot.KindOf(err) != sabot.Invalid ||
+		if _, err := v.Get(t.Context(), c.table, c.key...); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %s", what, err, c.want)
 		}
 	}
 	for _, err := range v.Scan(t.Context(), "none") {
-		if sabot.KindOf(err) != sabot.Invalid {
+		if base.KindOf(err) != base.Invalid {
 			t.Errorf("a scan of a missing table: %v", err)
 		}
 	}
-	if _, err := v.At(t.Context(), 1<<40); sabot.KindOf(err) != sabot.Invalid ||
+	if _, err := v.At(t.Context(), 1<<40); base.KindOf(err) != base.Invalid ||
 		!strings.Contains(err.Error(), "does not keep checkpoint 1099511627776; it keeps ") {
 		t.Errorf("a checkpoint that is not kept: %v", err)
 	}
@@ -308,7 +307,7 @@ func TestErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lost.Close()
-	if _, err := got(t, lost, "all", r.rows); sabot.KindOf(err) != sabot.Corrupt || errors.Is(err, ErrStale) ||
+	if _, err := got(t, lost, "all", r.rows); base.KindOf(err) != base.Corrupt || errors.Is(err, ErrStale) ||
 		errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("an object of the newest checkpoint is missing: %v", err)
 	}

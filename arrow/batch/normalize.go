@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // timestampUS is the only type of time within the engine.
@@ -84,7 +84,7 @@ func normalize(rec arrow.RecordBatch, repeats bool) (arrow.RecordBatch, error) {
 			continue
 		}
 		if t == nil {
-			return nil, sabot.WithKind(sabot.Invalid,
+			return nil, base.WithKind(base.Invalid,
 				fmt.Errorf("column %q has type %s, which jobs do not support", f.Name, f.Type))
 		}
 		same = same && arrow.TypeEqual(t, f.Type)
@@ -182,7 +182,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 func convertUUIDs(c array.ExtensionArray) (arrow.Array, error) {
 	ids, ok := c.Storage().(*array.FixedSizeBinary)
 	if !ok || ids.DataType().(*arrow.FixedSizeBinaryType).ByteWidth != 16 {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("a UUID is stored as %s", c.Storage().DataType()))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("a UUID is stored as %s", c.Storage().DataType()))
 	}
 	b := array.NewStringBuilder(memory.DefaultAllocator)
 	defer b.Release()
@@ -206,7 +206,7 @@ func shortOffsets(d arrow.ArrayData, to arrow.DataType) (arrow.Array, error) {
 	if n > 0 && d.Buffers()[1] != nil {
 		in := cast[int64](d.Buffers()[1].Bytes())[d.Offset() : d.Offset()+n+1]
 		if in[n]-in[0] > math.MaxInt32 {
-			return nil, sabot.WithKind(sabot.Invalid,
+			return nil, base.WithKind(base.Invalid,
 				fmt.Errorf("one batch has %d bytes of text, and the limit is 2 GiB: write smaller batches",
 					in[n]-in[0]))
 		}

@@ -12,7 +12,7 @@ import (
 // rows from others shares this data or selects from it with Take, and never copies single fields: a
 // copy without the signs would turn retractions into inserts.
 type Rows struct {
-	Times []int64 // event times as event.Time; nil if the stream has none
+	Times []int64 // event times as base.Time; nil if the stream has none
 
 	// Signs has +1 for an inserted row, and -1 for the retraction of an equal row that was inserted
 	// earlier. It is nil if all rows are inserts, so append-only streams pay nothing for it.

@@ -8,8 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -85,8 +85,8 @@ func (o *scaled) eval(f *frame) *vec {
 	out := &vec{ints: f.newInts(), null: a.null}
 	for i, x := range a.ints {
 		out.ints[i] = x * o.by
-		if x == syntax.InfiniteDate || x == -syntax.InfiniteDate {
-			out.ints[i] = x / syntax.InfiniteDate * syntax.InfiniteTime
+		if x == text.InfiniteDate || x == -text.InfiniteDate {
+			out.ints[i] = x / text.InfiniteDate * text.InfiniteTime
 		}
 	}
 	return out
@@ -102,8 +102,8 @@ func floorDiv(x, by int64) int64 {
 
 // dateOf returns the date of a timestamp. Infinity stays infinite.
 func dateOf(us int64) int64 {
-	if us >= syntax.InfiniteTime || us <= -syntax.InfiniteTime {
-		return max(-syntax.InfiniteDate, min(us, syntax.InfiniteDate))
+	if us >= text.InfiniteTime || us <= -text.InfiniteTime {
+		return max(-text.InfiniteDate, min(us, text.InfiniteDate))
 	}
 	return floorDiv(us, dayMicros)
 }
@@ -187,7 +187,7 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 		if c := castToDecimal(n, t, d); c != nil {
 			return c, d, nil
 		}
-		return nil, nil, fmt.Errorf("%s cannot be cast to %s", typename.Of(t), to)
+		return nil, nil, fmt.Errorf("%s cannot be cast to %s", types.Name(t), to)
 	}
 	u, ok := targets[to]
 	if !ok {
@@ -228,7 +228,7 @@ func castOf(n node, t arrow.DataType, to string) (node, arrow.DataType, error) {
 	case isText(u):
 		return &toText{n, formatter(t)}, u, nil
 	}
-	return nil, nil, fmt.Errorf("%s cannot be cast to %s", typename.Of(t), typename.Of(u))
+	return nil, nil, fmt.Errorf("%s cannot be cast to %s", types.Name(t), types.Name(u))
 }
 
 // same changes the type but not the values. Without it, Eval would return a plain column as it is,
@@ -250,9 +250,9 @@ func formatter(t arrow.DataType) func(*vec, int) string {
 	case isBool(t):
 		return func(v *vec, i int) string { return strconv.FormatBool(v.bools[i]) }
 	case t.ID() == arrow.TIMESTAMP:
-		return func(v *vec, i int) string { return string(syntax.AppendTime(nil, v.ints[i])) }
+		return func(v *vec, i int) string { return string(text.AppendTime(nil, v.ints[i])) }
 	case t.ID() == arrow.DATE32:
-		return func(v *vec, i int) string { return string(syntax.AppendDate(nil, v.ints[i])) }
+		return func(v *vec, i int) string { return string(text.AppendDate(nil, v.ints[i])) }
 	}
 	return func(v *vec, i int) string { return strconv.FormatInt(v.ints[i], 10) }
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Conversions from text to times and truth values.
@@ -32,7 +32,7 @@ func (o *textToTime) eval(f *frame) *vec {
 		}
 		x, ok := timeIn(a.text(i), o.to)
 		if !ok {
-			f.fail(i, fmt.Sprintf("%.40q is not a %s", a.text(i), typename.Of(o.to)))
+			f.fail(i, fmt.Sprintf("%.40q is not a %s", a.text(i), types.Name(o.to)))
 		}
 		out.ints[i] = x
 	}
@@ -56,13 +56,13 @@ func (o *textToBool) eval(f *frame) *vec {
 }
 
 // timeIn parses a date, or a date and a time of day. It returns a value of type t, a timestamp or a date.
-func timeIn(text string, t arrow.DataType) (int64, bool) {
-	if text = strings.TrimSpace(text); len(text) == len("2006-01-02") {
-		text += " 00:00:00"
+func timeIn(raw string, t arrow.DataType) (int64, bool) {
+	if raw = strings.TrimSpace(raw); len(raw) == len("2006-01-02") {
+		raw += " 00:00:00"
 	}
-	us, ok := syntax.ParseMicros(text)
+	us, ok := text.ParseMicros(raw)
 	if !ok {
-		us, ok = syntax.ParseInfinity(text, syntax.InfiniteTime)
+		us, ok = text.ParseInfinity(raw, text.InfiniteTime)
 	}
 	if t.ID() == arrow.DATE32 {
 		return dateOf(us), ok

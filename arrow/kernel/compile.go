@@ -7,8 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -60,7 +60,7 @@ func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) {
 	c := compiler{in, repeatedIn(e)}
 	n, t, err := c.compile(e)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, err)
+		return nil, base.WithKind(base.Invalid, err)
 	}
 	if isDuration(t) {
 		t = arrow.PrimitiveTypes.Int64
@@ -269,13 +269,13 @@ func arithmeticType(op plan.ExprOp, a, b arrow.DataType) arrow.DataType {
 	return nil
 }
 
-func (c compiler) comparison(op plan.ExprOp, args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func (c compiler) comparison(op plan.ExprOp, args []node, dataTypes []arrow.DataType) (node, arrow.DataType, error) {
 	t := arrow.FixedWidthTypes.Boolean
-	x, a, err := constantTime(args[0], types[0], types[1])
+	x, a, err := constantTime(args[0], dataTypes[0], dataTypes[1])
 	if err != nil {
 		return nil, nil, err
 	}
-	y, b, err := constantTime(args[1], types[1], types[0])
+	y, b, err := constantTime(args[1], dataTypes[1], dataTypes[0])
 	if err != nil {
 		return nil, nil, err
 	}
@@ -283,14 +283,14 @@ func (c compiler) comparison(op plan.ExprOp, args []node, types []arrow.DataType
 		x, a = unsignedOf(x, a)
 		y, b = unsignedOf(y, b)
 	}
-	args, types = []node{x, y}, []arrow.DataType{a, b}
+	args, dataTypes = []node{x, y}, []arrow.DataType{a, b}
 	switch {
 	case isNull(a) || isNull(b):
 		return &allNull{}, t, nil
 	case isInt(a) && isInt(b), isTime(a) && isTime(b):
 		return &intCompare{op, dateToTime(args[0], a, b), dateToTime(args[1], b, a)}, t, nil
-	case anyDecimal(types) && (isDecimal(a) || isNumber(a)) && (isDecimal(b) || isNumber(b)):
-		return decimalComparison(op, args, types), t, nil
+	case anyDecimal(dataTypes) && (isDecimal(a) || isNumber(a)) && (isDecimal(b) || isNumber(b)):
+		return decimalComparison(op, args, dataTypes), t, nil
 	case isNumber(a) && isNumber(b):
 		return &floatCompare{op, toFloat(args[0]), toFloat(args[1])}, t, nil
 	case isText(a) && isText(b):
@@ -298,7 +298,7 @@ func (c compiler) comparison(op plan.ExprOp, args []node, types []arrow.DataType
 	case isBool(a) && isBool(b):
 		return &intCompare{op, &boolToInt{args[0]}, &boolToInt{args[1]}}, t, nil
 	}
-	return nil, nil, fmt.Errorf("%s does not compare %s with %s", symbolOf(op), typename.Of(a), typename.Of(b))
+	return nil, nil, fmt.Errorf("%s does not compare %s with %s", symbolOf(op), types.Name(a), types.Name(b))
 }
 
 func literal(l plan.Literal) (node, arrow.DataType, error) {
@@ -324,13 +324,13 @@ func literal(l plan.Literal) (node, arrow.DataType, error) {
 
 // unify returns the common type of arguments of which each row selects one, and converts the
 // arguments to it.
-func unify(op plan.ExprOp, args []node, types []arrow.DataType) (t arrow.DataType, s shape, err error) {
-	if anyDecimal(types) {
-		if t = unifyDecimals(args, types); t != nil {
-			types = []arrow.DataType{t}
+func unify(op plan.ExprOp, args []node, dataTypes []arrow.DataType) (t arrow.DataType, s shape, err error) {
+	if anyDecimal(dataTypes) {
+		if t = unifyDecimals(args, dataTypes); t != nil {
+			dataTypes = []arrow.DataType{t}
 		}
 	}
-	for _, u := range types {
+	for _, u := range dataTypes {
 		switch {
 		case isNull(u):
 		case t == nil:
@@ -343,7 +343,7 @@ func unify(op plan.ExprOp, args []node, types []arrow.DataType) (t arrow.DataTyp
 		case isTime(t) && isTime(u) && !arrow.TypeEqual(t, u):
 			t = timestampUS
 		case !arrow.TypeEqual(t, u):
-			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another", op, typename.Of(t), typename.Of(u))
+			return nil, 0, fmt.Errorf("%s cannot return %s in one row and %s in another", op, types.Name(t), types.Name(u))
 		}
 	}
 	if t == nil {
@@ -353,7 +353,7 @@ func unify(op plan.ExprOp, args []node, types []arrow.DataType) (t arrow.DataTyp
 	if !ok && !isDuration(t) {
 		return nil, 0, doesNotTake(op, []arrow.DataType{t})
 	}
-	for i, u := range types {
+	for i, u := range dataTypes {
 		switch {
 		case isFloat(t):
 			args[i] = toFloat(args[i])

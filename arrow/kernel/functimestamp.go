@@ -12,7 +12,7 @@ import (
 	"github.com/ncruces/go-strftime"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // epochUnits are the units for a time since 1970, as powers of ten of a microsecond.
@@ -20,7 +20,7 @@ var epochUnits = map[string]int32{"s": 6, "ms": 3, "us": 0, "ns": -3}
 
 // toTimestampOf converts a number to a time. The number counts seconds since 1970, or the unit in
 // the second argument.
-func toTimestampOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func toTimestampOf(args []node, dataTypes []arrow.DataType) (node, arrow.DataType, error) {
 	unit, power := "s", epochUnits["s"]
 	if len(args) == 2 {
 		var err error
@@ -30,7 +30,7 @@ func toTimestampOf(args []node, types []arrow.DataType) (node, arrow.DataType, e
 		unit = strings.ToLower(args[1].(*constText).v)
 	}
 	since := &sinceEpoch{unit: unit, power: power}
-	switch t := types[0]; {
+	switch t := dataTypes[0]; {
 	case isFloat(t):
 		since.a = args[0]
 	case isText(t):
@@ -39,7 +39,7 @@ func toTimestampOf(args []node, types []arrow.DataType) (node, arrow.DataType, e
 	default:
 		d, scale, ok := exact(args[0], t)
 		if !ok {
-			return nil, nil, fmt.Errorf("argument 1 has type %s, but must be a number", typename.Of(t))
+			return nil, nil, fmt.Errorf("argument 1 has type %s, but must be a number", types.Name(t))
 		}
 		since.a, since.scale = d, scale
 	}

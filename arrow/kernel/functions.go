@@ -10,8 +10,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -130,7 +130,7 @@ func call(name string, args []node, types []arrow.DataType) (node, arrow.DataTyp
 	}
 	if !ok {
 		names := slices.Sorted(maps.Keys(functions))
-		return nil, nil, fmt.Errorf("unknown function %q%s; the functions are %s", name, row.DidYouMean(name, names),
+		return nil, nil, fmt.Errorf("unknown function %q%s; the functions are %s", name, base.DidYouMean(name, names),
 			strings.Join(names, ", "))
 	}
 	if len(args) < f.min || len(args) > f.max {
@@ -158,10 +158,10 @@ func (f function) arity() string {
 
 // want checks the types of the arguments; the last kind also applies to all further ones. Null fits
 // every type.
-func want(types []arrow.DataType, is ...kind) error {
-	for i, t := range types {
+func want(dataTypes []arrow.DataType, is ...kind) error {
+	for i, t := range dataTypes {
 		if k := is[min(i, len(is)-1)]; !isNull(t) && !k.has(t) {
-			return fmt.Errorf("argument %d has type %s, but must be %s", i+1, typename.Of(t), k.name)
+			return fmt.Errorf("argument %d has type %s, but must be %s", i+1, types.Name(t), k.name)
 		}
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/exprtext"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 var documented = regexp.MustCompile("(?m)^\\|.*\\| `([^`]+)` \\| `([^`]+)` \\|$")
@@ -42,7 +42,7 @@ func TestDocumentedFunctions(t *testing.T) {
 // constant evaluates an expression without columns and returns the value as text.
 func constant(t *testing.T, text string) string {
 	t.Helper()
-	e, err := exprtext.Parse(text)
+	e, err := parser.Parse(text)
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
@@ -95,12 +95,12 @@ func TestFunctionErrors(t *testing.T) {
 		"a > t":                     "> does not compare int64 with timestamp",
 		"parse_time(a, '%Y')":       "argument 1 has type int64, but must be text",
 	} {
-		e, err := exprtext.Parse(text)
+		e, err := parser.Parse(text)
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 			continue
 		}
-		if _, err = Compile(e, schema); sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {
+		if _, err = Compile(e, schema); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want an Invalid error with %q", text, err, want)
 		}
 	}

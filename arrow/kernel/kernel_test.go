@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -205,7 +206,7 @@ func TestWrongTypesAreRefused(t *testing.T) {
 		sabot.Cast(sabot.Col("t"), arrow.PrimitiveTypes.Float64), sabot.Lit(struct{}{}),
 		sabot.Coalesce(sabot.Col("a"), "x"),
 		sabot.If(sabot.Col("a"), 1, 2), sabot.If(sabot.Col("p"), 1, "x")} {
-		if _, err := Compile(e, schema); sabot.KindOf(err) != sabot.Invalid {
+		if _, err := Compile(e, schema); base.KindOf(err) != base.Invalid {
 			t.Errorf("%s: %v, want an Invalid error", name(e), err)
 		}
 	}

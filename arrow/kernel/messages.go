@@ -6,7 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -19,6 +19,6 @@ var symbols = map[plan.ExprOp]string{
 func symbolOf(op plan.ExprOp) string { return cmp.Or(symbols[op], string(op)) }
 
 // doesNotTake returns the error of an operation whose operands have the wrong types.
-func doesNotTake(op plan.ExprOp, types []arrow.DataType) error {
-	return fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), typename.All(types))
+func doesNotTake(op plan.ExprOp, dataTypes []arrow.DataType) error {
+	return fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), types.Names(dataTypes))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot/internal/exprtext"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // coded returns a column of texts as a dictionary, which has a text that no row has.
@@ -44,7 +44,7 @@ func TestDictionaries(t *testing.T) {
 		"case when length(s) > 1 then cast(s, 'int64') else 0 end", "case when p then upper(s) else 'n' end",
 		"regexp_extract(s, '([a-z])b')", "cast(a, 'string') || upper(s)", "cast(substring(s, 1, 1), 'int64') + a",
 	} {
-		e, err := exprtext.Parse(text)
+		e, err := parser.Parse(text)
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/exprtext"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // A column of uint64 may have values beyond int64, such as hashes.
@@ -37,7 +37,7 @@ func TestLargeUnsignedIntegers(t *testing.T) {
 		"cast(u as float64)":                 {"1.8446744073709552e+19", "7", "(null)"},
 		"cast(u as decimal(20, 0)) % 10 = 5": {"true", "false", "(null)"},
 	} {
-		e, err := exprtext.Parse(text)
+		e, err := parser.Parse(text)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Decoder decodes keys. It is safe for concurrent use.
@@ -50,7 +50,7 @@ func (d *Decoder) Len(b []byte) (int, error) {
 }
 
 func (d *Decoder) malformed(f arrow.Field, err error) error {
-	return sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode key field %q: %w", f.Name, err))
+	return base.WithKind(base.Corrupt, fmt.Errorf("decode key field %q: %w", f.Name, err))
 }
 
 func (d *Decoder) decode(key []byte, dst []any) (int, error) {

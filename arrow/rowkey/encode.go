@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 const (
@@ -86,7 +86,7 @@ func NewEncoder(fields []arrow.Field) (*Encoder, error) {
 	for _, f := range fields {
 		a := appender(f.Type)
 		if a == nil {
-			return nil, sabot.WithKind(sabot.Invalid,
+			return nil, base.WithKind(base.Invalid,
 				fmt.Errorf("column %q cannot be a key: its type is %s", f.Name, f.Type))
 		}
 		e.appenders = append(e.appenders, a)

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -23,11 +23,11 @@ type sampler[T any] struct {
 	line   func(T) string
 }
 
-// Roll implements connector.Roller. The rows of each checkpoint are published at once.
+// Roll implements connectors.Roller. The rows of each checkpoint are published at once.
 func (sampler[T]) Roll() (bytes int64, age time.Duration) { return 1, time.Second }
 
-// Publish implements connector.Sink.
-func (s sampler[T]) Publish(_ context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s sampler[T]) Publish(_ context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	if s.folder == "" {
 		return nil
 	}

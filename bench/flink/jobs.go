@@ -11,7 +11,7 @@ import (
 
 	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
-	"github.com/sabot-stream/sabot/internal/amount"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
 // job is a job that both systems run.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/bench/buckets"
-	"github.com/sabot-stream/sabot/internal/oracle"
-	"github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
 // result has processor times in seconds.

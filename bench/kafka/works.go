@@ -16,7 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/micro"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
@@ -87,7 +87,7 @@ func Run(ctx context.Context, o Options) (err error) {
 }
 
 // work returns a work that passes a topic through a job, and through franz-go alone.
-func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream, connector.ImmediateSink)) micro.Work {
+func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) micro.Work {
 	return micro.Work{
 		Name:  name,
 		Units: []micro.Unit{{Name: "Mrows/s", More: true}},
@@ -109,16 +109,16 @@ func rate(n int, f func(context.Context) error) micro.Side {
 }
 
 // read passes all columns of the bids on.
-func read(bids *sabot.Stream, to connector.ImmediateSink) { bids.Immediate("out", to) }
+func read(bids *sabot.Stream, to connectors.ImmediateSink) { bids.Immediate("out", to) }
 
 // window adds up the bids of each auction in every second of event time.
-func window(bids *sabot.Stream, to connector.ImmediateSink) {
+func window(bids *sabot.Stream, to connectors.ImmediateSink) {
 	bids.KeyBy("auction").Window(sabot.Tumbling(time.Second)).
 		Aggregate("sums", sabot.Count().As("n"), sabot.Sum("price")).Immediate("out", to)
 }
 
 // job runs a job until it has read the whole topic. A job of live data never ends, so it is stopped.
-func (b *bench) job(ctx context.Context, source kafka.Source, build func(*sabot.Stream, connector.ImmediateSink)) (
+func (b *bench) job(ctx context.Context, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) (
 	err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -146,7 +146,7 @@ type counter struct {
 	done       func()
 }
 
-// Write implements connector.ImmediateSink.
+// Write implements connectors.ImmediateSink.
 func (c *counter) Write(_ context.Context, rows arrow.RecordBatch) error {
 	n := rows.NumRows()
 	if i := rows.Schema().FieldIndices("n"); len(i) > 0 {

@@ -11,9 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/compaction"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -126,7 +126,7 @@ func (j *job) step(ctx context.Context) error {
 	return j.failed
 }
 
-func (j *job) micros() event.Time { return event.TimeOf(j.now) }
+func (j *job) micros() base.Time { return base.TimeOf(j.now) }
 
 func (j *job) put(x row) {
 	h := rowkey.Hash32(rowkey.HashOf(rowkey.AppendInt64(nil, x.key)))
@@ -270,7 +270,7 @@ func (j *job) compact(ctx context.Context) {
 func (j *job) batch(c *compactor) (tasks []*pb.CompactionTask) {
 	dead := int64(math.MinInt64)
 	if j.spec.Before != nil {
-		dead = int64(j.spec.Before(event.Time(j.root.Stages[0].Partitions[0].WatermarkUs)))
+		dead = int64(j.spec.Before(base.Time(j.root.Stages[0].Partitions[0].WatermarkUs)))
 	}
 	for len(c.waiting) > 0 {
 		t := c.waiting[0]

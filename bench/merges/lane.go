@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -28,7 +28,7 @@ func newLane(spec objstate.Spec, ranges []rowkey.Range) (*lane, error) {
 	var err error
 	l.store, err = objstate.NewStore(objstate.Options{
 		Ranges:    ranges,
-		Watermark: event.NoTime,
+		Watermark: base.NoTime,
 		KeyFields: []arrow.Field{{Name: "key", Type: int64Type}},
 		Refs:      func() objstate.Snapshot { return none },
 	})

@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -16,7 +16,7 @@ import (
 // several.
 type row struct {
 	key    int64
-	at     event.Time
+	at     base.Time
 	values [columns]int64
 }
 
@@ -27,17 +27,17 @@ var int64Type = arrow.PrimitiveTypes.Int64
 // id identifies a row.
 type id struct {
 	key int64
-	at  event.Time
+	at  base.Time
 }
 
 // workload is a table together with the changes to it.
 type workload interface {
 	spec() objstate.Spec
 	// second writes the rows of the second that ends at now.
-	second(now event.Time, put func(row))
+	second(now base.Time, put func(row))
 	// live yields all rows that are live at now; count returns their number.
-	live(now event.Time, yield func(row))
-	count(now event.Time) int
+	live(now base.Time, yield func(row))
+	count(now base.Time) int
 }
 
 // workloads returns all workloads by name.
@@ -58,9 +58,9 @@ func workloads(o Options) []struct {
 			return int64(mix(uint64(rank)) % uint64(o.Keys))
 		})},
 		{"ttl", func(r *rand.Rand) workload {
-			return &sessions{r: r, o: o, rows: map[int64]row{}, used: map[event.Time]int{}}
+			return &sessions{r: r, o: o, rows: map[int64]row{}, used: map[base.Time]int{}}
 		}},
-		{"expire", func(r *rand.Rand) workload { return &appends{r: r, o: o, ends: map[event.Time][]row{}} }},
+		{"expire", func(r *rand.Rand) workload { return &appends{r: r, o: o, ends: map[base.Time][]row{}} }},
 	}
 }
 
@@ -85,7 +85,7 @@ func (u *updates) spec() objstate.Spec {
 	return objstate.Spec{Name: "t", Schema: schemaOf("count", "sum", "last", "time")}
 }
 
-func (u *updates) second(now event.Time, put func(row)) {
+func (u *updates) second(now base.Time, put func(row)) {
 	for range u.o.Rows {
 		k := u.draw(u.r)
 		if u.versions[k]++; u.versions[k] == 1 {
@@ -101,7 +101,7 @@ func (u *updates) row(k int64) row {
 		1_700_000_000_000_000 + v*1_000_003}}
 }
 
-func (u *updates) live(_ event.Time, yield func(row)) {
+func (u *updates) live(_ base.Time, yield func(row)) {
 	for k, v := range u.versions {
 		if v > 0 {
 			yield(u.row(int64(k)))
@@ -109,20 +109,20 @@ func (u *updates) live(_ event.Time, yield func(row)) {
 	}
 }
 
-func (u *updates) count(event.Time) int { return u.rows }
+func (u *updates) count(base.Time) int { return u.rows }
 
-const second = event.Time(1e6)
+const second = base.Time(1e6)
 
 // retention returns the longest lifetime of rows that expire. It is a sixth of the simulated time,
 // so that several generations of rows expire.
-func (o Options) retention() event.Time { return event.Time(max(10, o.Cuts/6)) * second }
+func (o Options) retention() base.Time { return base.Time(max(10, o.Cuts/6)) * second }
 
 // appends only inserts rows. Each has an end time, at which its period expires.
 type appends struct {
 	r    *rand.Rand
 	o    Options
 	next int64
-	ends map[event.Time][]row // live rows by end time
+	ends map[base.Time][]row // live rows by end time
 	rows int
 }
 
@@ -131,19 +131,19 @@ func (a *appends) spec() objstate.Spec {
 		Name:   "t",
 		Schema: schemaOf("count", "sum", "last", "time"),
 		Base:   int64(a.o.retention() / 10),
-		Before: func(w event.Time) event.Time { return w },
-		Time:   func(suffix []byte) event.Time { return event.Time(binary.BigEndian.Uint64(suffix)) },
+		Before: func(w base.Time) base.Time { return w },
+		Time:   func(suffix []byte) base.Time { return base.Time(binary.BigEndian.Uint64(suffix)) },
 	}
 }
 
-func (a *appends) second(now event.Time, put func(row)) {
+func (a *appends) second(now base.Time, put func(row)) {
 	a.rows -= len(a.ends[now])
 	delete(a.ends, now)
 	half := a.o.retention() / second / 2
 	for range a.o.Rows {
 		a.next++
 		n := a.next
-		x := row{key: n, at: now + (half+1+event.Time(a.r.Int64N(int64(half))))*second,
+		x := row{key: n, at: now + (half+1+base.Time(a.r.Int64N(int64(half))))*second,
 			values: [columns]int64{n % 100, n % 10_000, int64(mix(uint64(n)) >> 33), int64(now)}}
 		a.ends[x.at] = append(a.ends[x.at], x)
 		a.rows++
@@ -151,7 +151,7 @@ func (a *appends) second(now event.Time, put func(row)) {
 	}
 }
 
-func (a *appends) live(_ event.Time, yield func(row)) {
+func (a *appends) live(_ base.Time, yield func(row)) {
 	for _, rows := range a.ends {
 		for _, x := range rows {
 			yield(x)
@@ -159,7 +159,7 @@ func (a *appends) live(_ event.Time, yield func(row)) {
 	}
 }
 
-func (a *appends) count(event.Time) int { return a.rows }
+func (a *appends) count(base.Time) int { return a.rows }
 
 // sessions uses each key for a while and then never again. Its rows expire by a TTL, without any
 // further access to them.
@@ -168,11 +168,11 @@ type sessions struct {
 	o     Options
 	first int64         // first key in use
 	rows  map[int64]row // live rows, and some that have expired
-	used  map[event.Time]int
+	used  map[base.Time]int
 	alive int
 }
 
-func (s *sessions) ttl() event.Time { return s.o.retention() / 2 }
+func (s *sessions) ttl() base.Time { return s.o.retention() / 2 }
 
 func (s *sessions) spec() objstate.Spec {
 	spec := objstate.Spec{Name: "t", Schema: schemaOf("count", "sum", "last", "used")}
@@ -184,7 +184,7 @@ func (s *sessions) spec() objstate.Spec {
 
 // second updates random keys out of a window that moves on at a constant rate. A key stays in the
 // window for a tenth of the TTL.
-func (s *sessions) second(now event.Time, put func(row)) {
+func (s *sessions) second(now base.Time, put func(row)) {
 	s.alive -= s.used[now-s.ttl()]
 	delete(s.used, now-s.ttl())
 	fresh := int64(max(1, s.o.Rows/4))
@@ -192,7 +192,7 @@ func (s *sessions) second(now event.Time, put func(row)) {
 	for range s.o.Rows {
 		k := s.first + s.r.Int64N(fresh*int64(max(1, s.ttl()/second/10)))
 		x := s.rows[k]
-		if used := event.Time(x.values[3]); s.isLive(x, now) {
+		if used := base.Time(x.values[3]); s.isLive(x, now) {
 			s.used[used]--
 			s.alive--
 		} else {
@@ -207,11 +207,11 @@ func (s *sessions) second(now event.Time, put func(row)) {
 	}
 }
 
-func (s *sessions) isLive(x row, now event.Time) bool {
-	return x.values[0] > 0 && now-event.Time(x.values[3]) < s.ttl()
+func (s *sessions) isLive(x row, now base.Time) bool {
+	return x.values[0] > 0 && now-base.Time(x.values[3]) < s.ttl()
 }
 
-func (s *sessions) live(now event.Time, yield func(row)) {
+func (s *sessions) live(now base.Time, yield func(row)) {
 	for k, x := range s.rows {
 		if !s.isLive(x, now) {
 			delete(s.rows, k)
@@ -221,7 +221,7 @@ func (s *sessions) live(now event.Time, yield func(row)) {
 	}
 }
 
-func (s *sessions) count(event.Time) int { return s.alive }
+func (s *sessions) count(base.Time) int { return s.alive }
 
 func mix(x uint64) uint64 {
 	x ^= x >> 30

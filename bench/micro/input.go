@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 const (
@@ -100,7 +100,7 @@ func (c *collector) Dead(_ *batch.Batch, i int, reason string) error {
 }
 
 // DeadKey implements operators.Collector.
-func (c *collector) DeadKey(key []byte, _ event.Time, reason string) error {
+func (c *collector) DeadKey(key []byte, _ base.Time, reason string) error {
 	return fmt.Errorf("a timer of key %x became a dead letter: %s", key, reason)
 }
 

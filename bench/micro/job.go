@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/run"
@@ -92,7 +92,7 @@ type samples struct {
 // immediate is a sink that receives rows as they are produced.
 type immediate struct{ s *samples }
 
-// Write implements connector.ImmediateSink.
+// Write implements connectors.ImmediateSink.
 func (i immediate) Write(_ context.Context, b arrow.RecordBatch) error {
 	i.s.note(b)
 	return nil
@@ -101,11 +101,11 @@ func (i immediate) Write(_ context.Context, b arrow.RecordBatch) error {
 // committed is a sink that receives rows after their commit.
 type committed struct{ s *samples }
 
-// Roll implements connector.Roller. The rows of each checkpoint are published at once.
+// Roll implements connectors.Roller. The rows of each checkpoint are published at once.
 func (committed) Roll() (bytes int64, age time.Duration) { return 1, time.Millisecond }
 
-// Publish implements connector.Sink.
-func (c committed) Publish(_ context.Context, _ connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (c committed) Publish(_ context.Context, _ connectors.OutputID, b arrow.RecordBatch) error {
 	c.s.note(b)
 	return nil
 }

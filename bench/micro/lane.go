@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
@@ -53,7 +53,7 @@ func newLane(ctx context.Context, bucket objstore.Bucket, fetcher *fetch.Fetcher
 	l := &Lane{ctx: ctx, bucket: bucket, fetcher: fetcher, refs: refs}
 	o := objstate.Options{
 		Ranges:    rowkey.Even(1),
-		Watermark: event.NoTime,
+		Watermark: base.NoTime,
 		KeyFields: laneKey,
 		Fetch:     l.fetch,
 		Refs: func() objstate.Snapshot {
@@ -133,7 +133,7 @@ func (l *Lane) ReadWhole() (map[string]int64, error) {
 // Barrier freezes the changes since the last barrier.
 func (l *Lane) Barrier() *objstate.Frozen {
 	l.cut++
-	return l.store.Freeze(event.NoTime, l.cut)
+	return l.store.Freeze(base.NoTime, l.cut)
 }
 
 // Write encodes the changes that Barrier has returned, and writes them to the bucket.

@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -80,12 +80,12 @@ func sumJob(source datagen.Source, sink func(*sabot.Stream, *samples), to *sampl
 
 // sumByHand reads the splits of a source in turn, and sums the values of each key.
 func sumByHand(ctx context.Context, source datagen.Source, s *samples) error {
-	env := connector.Env{Now: clock.Real().Now}
+	env := connectors.Env{Now: clock.Real().Now}
 	schema, splits, err := source.Describe(ctx, env)
 	if err != nil {
 		return err
 	}
-	var readers []connector.Reader
+	var readers []connectors.Reader
 	for _, split := range splits {
 		r, err := source.Open(ctx, env, schema, split, "")
 		if err != nil {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/event"
-	"github.com/sabot-stream/sabot/internal/solo"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/solo"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
@@ -127,7 +127,7 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 
 // emptyStore returns a lane's Store without any segments.
 func emptyStore(keyFields []arrow.Field) (*objstate.Store, error) {
-	return objstate.NewStore(objstate.Options{Ranges: rowkey.Even(1), Watermark: event.NoTime, KeyFields: keyFields,
+	return objstate.NewStore(objstate.Options{Ranges: rowkey.Even(1), Watermark: base.NoTime, KeyFields: keyFields,
 		Refs: func() objstate.Snapshot {
 			return objstate.Snapshot{Version: 0, Of: func(string) []objstate.Ref { return nil }}
 		},

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
@@ -35,7 +35,7 @@ func fires(bool) (*Race, error) {
 	r := rand.New(rand.NewPCG(1, 1))
 	in := make([]timers.Timer, timerCount)
 	for i := range in {
-		in[i] = timers.Timer{At: event.Time(r.Int64N(timerSpan)), Slot: uint32(i)}
+		in[i] = timers.Timer{At: base.Time(r.Int64N(timerSpan)), Slot: uint32(i)}
 	}
 	set, h := timers.NewSet(), &timerHeap{}
 	return &Race{
@@ -44,7 +44,7 @@ func fires(bool) (*Race, error) {
 				set.Add(t)
 			}
 			set.Changes(func(timers.Timer) {})
-			return fireAll(func(w event.Time) bool {
+			return fireAll(func(w base.Time) bool {
 				_, _, ok := set.Pop(w)
 				return ok
 			})
@@ -53,7 +53,7 @@ func fires(bool) (*Race, error) {
 			for _, t := range in {
 				heap.Push(h, t)
 			}
-			return fireAll(func(w event.Time) bool {
+			return fireAll(func(w base.Time) bool {
 				if len(*h) == 0 || (*h)[0].At >= w {
 					return false
 				}
@@ -64,9 +64,9 @@ func fires(bool) (*Race, error) {
 	}, nil
 }
 
-func fireAll(pop func(event.Time) bool) error {
+func fireAll(pop func(base.Time) bool) error {
 	n := 0
-	for w := event.Time(0); w <= timerSpan; w += timerStep {
+	for w := base.Time(0); w <= timerSpan; w += timerStep {
 		for pop(w) {
 			n++
 		}
@@ -105,8 +105,8 @@ const (
 // searches for the lowest one.
 func combines(bool) (*Race, error) {
 	tracker := timers.NewTracker(inputs)
-	var plain [inputs]event.Time
-	ours, theirs := event.Time(0), event.Time(0)
+	var plain [inputs]base.Time
+	ours, theirs := base.Time(0), base.Time(0)
 	return &Race{
 		Sabot: WorkedEach(advanced, func() error {
 			for i := range advanced {
@@ -117,7 +117,7 @@ func combines(bool) (*Race, error) {
 			return same("is the watermark", low, ours-inputs+1)
 		}),
 		Baseline: WorkedEach(advanced, func() error {
-			low := event.Time(0)
+			low := base.Time(0)
 			for i := range advanced {
 				theirs++
 				plain[i%inputs] = theirs
@@ -169,7 +169,7 @@ func advances(bool) (*Race, error) {
 			return nil, err
 		}
 	}
-	low, plain, end := event.Time(0), event.Time(0), event.Time(size.Microseconds())
+	low, plain, end := base.Time(0), base.Time(0), base.Time(size.Microseconds())
 	fired := &collector{}
 	return &Race{
 		Sabot: WorkedEach(advanced, func() error {

@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
-	"github.com/sabot-stream/sabot/internal/amount"
-	oracle "github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
 // Options select the queries and how they run.
@@ -69,8 +69,8 @@ func Bench(ctx context.Context, o Options) (err error) {
 	}
 	// The oracle needs much memory, and its speed does not matter.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
-	var expected *oracle.Events // read for the first result
-	var wrong []error           // the other queries still run
+	var expected *nexmark.Events // read for the first result
+	var wrong []error            // the other queries still run
 	for _, q := range o.Queries {
 		m := o.measured(q, events, filepath.Join(work, q))
 		l, err := o.measure(ctx, m)
@@ -78,7 +78,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 			return err
 		}
 		if expected == nil && !o.Unchecked {
-			if expected, err = oracle.Read(events); err != nil {
+			if expected, err = nexmark.Read(events); err != nil {
 				return err
 			}
 		}
@@ -142,7 +142,7 @@ func (o Options) measure(ctx context.Context, m measured) (l line, err error) {
 
 // check compares the result with that of the oracle, and describes how they differ. Without events it does
 // nothing.
-func (l *line) check(events *oracle.Events, output string) (difference string, err error) {
+func (l *line) check(events *nexmark.Events, output string) (difference string, err error) {
 	if events == nil {
 		return "", nil
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	oracle "github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
 // asQuery makes the test's binary run a query, as sabot bench query does.
@@ -77,7 +77,7 @@ func TestBench(t *testing.T) {
 
 // A result that lacks rows is reported as wrong.
 func TestWrongResult(t *testing.T) {
-	events := &oracle.Events{Bids: []oracle.Bid{{Auction: 123, Price: 7}}}
+	events := &nexmark.Events{Bids: []nexmark.Bid{{Auction: 123, Price: 7}}}
 	l := line{Query: "q2"}
 	difference, err := l.check(events, t.TempDir())
 	if err != nil || l.Correct == nil || *l.Correct || !strings.Contains(difference, "missing: auction=123 price=7") {

@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 )
@@ -52,11 +52,11 @@ func writeSideInput(seed uint64, dir string, f file.Format) error {
 
 func writeTable(ctx context.Context, s nexmark.Source, dir string, f file.Format) error {
 	s.Splits = 1
-	schema, splits, err := s.Describe(ctx, connector.Env{})
+	schema, splits, err := s.Describe(ctx, connectors.Env{})
 	if err != nil {
 		return err
 	}
-	r, err := s.Open(ctx, connector.Env{}, schema, splits[0], "")
+	r, err := s.Open(ctx, connectors.Env{}, schema, splits[0], "")
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func writeTable(ctx context.Context, s nexmark.Source, dir string, f file.Format
 }
 
 // chunks yields the rows of a reader that never waits.
-func chunks(ctx context.Context, r connector.Reader) iter.Seq2[arrow.RecordBatch, error] {
+func chunks(ctx context.Context, r connectors.Reader) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
 		for {
 			c, err := r.Read(ctx)

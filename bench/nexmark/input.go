@@ -10,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
-	"github.com/sabot-stream/sabot/internal/amount"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
 // rate is the number of events per second of event time. It makes event times whole milliseconds, since

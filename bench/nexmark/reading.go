@@ -8,10 +8,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
-	"github.com/sabot-stream/sabot/internal/bind"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // read reads the columns of the events that the query uses, and does nothing with them.
@@ -20,29 +20,29 @@ func (m measured) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	env := connector.Env{Job: p.Job, Now: clock.Real().Now}
-	schemas, splits := map[string]*arrow.Schema{}, map[string][]connector.Split{}
+	env := connectors.Env{Job: p.Job, Now: clock.Real().Now}
+	schemas, splits := map[string]*arrow.Schema{}, map[string][]connectors.Split{}
 	for i, n := range p.Nodes {
 		switch from := n.Impl.(type) {
-		case connector.Source:
+		case connectors.Source:
 			schemas[n.Name], splits[n.Name], err = from.Describe(ctx, env)
-		case connector.Table: // small, and not read here
+		case connectors.Table: // small, and not read here
 			var columns *arrow.Schema
 			var version string
 			columns, version, err = from.Describe(ctx, env)
-			p.Nodes[i] = bind.WithTable(n, bind.TableColumns(columns), version)
+			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(columns), version)
 		}
 		if err != nil {
 			return fmt.Errorf("describe %q: %w", n.Name, err)
 		}
 	}
-	graph, err := bind.Bind(p, schemas)
+	graph, err := planner.Bind(p, schemas)
 	if err != nil {
 		return err
 	}
 	for _, n := range graph.Nodes {
 		for _, s := range splits[n.Spec.Name] {
-			if err := readSplit(ctx, n.Spec.Impl.(connector.Source), env, n.Out.Columns, s); err != nil {
+			if err := readSplit(ctx, n.Spec.Impl.(connectors.Source), env, n.Out.Columns, s); err != nil {
 				return fmt.Errorf("read source %q: %w", n.Spec.Name, err)
 			}
 		}
@@ -50,7 +50,7 @@ func (m measured) read(ctx context.Context) error {
 	return nil
 }
 
-func readSplit(ctx context.Context, from connector.Source, env connector.Env, columns *arrow.Schema, s connector.Split) (err error) {
+func readSplit(ctx context.Context, from connectors.Source, env connectors.Env, columns *arrow.Schema, s connectors.Split) (err error) {
 	r, err := from.Open(ctx, env, columns, s, "")
 	if err != nil {
 		return err

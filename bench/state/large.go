@@ -10,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/process"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -109,7 +109,7 @@ func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 		output()
 		return nil
 	}))
-	seen.Sink("committed", prompt{callback.Committed(func(context.Context, connector.OutputID, []state) error {
+	seen.Sink("committed", prompt{callback.Committed(func(context.Context, connectors.OutputID, []state) error {
 		committed()
 		return nil
 	})})
@@ -117,9 +117,9 @@ func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 }
 
 // prompt wraps a sink so that the rows of each checkpoint are published at once.
-type prompt struct{ connector.Sink }
+type prompt struct{ connectors.Sink }
 
-// Roll implements connector.Roller.
+// Roll implements connectors.Roller.
 func (prompt) Roll() (bytes int64, age time.Duration) { return 1, time.Millisecond }
 
 // RunLarge runs a case in this process until all its rows are committed.

@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Distribution is the distribution of keys after each key has occurred once.
@@ -79,19 +79,19 @@ func (p *progress) watch(ctx context.Context, rows int64, stop func()) int64 {
 var fields = []arrow.Field{{Name: "key", Type: arrow.PrimitiveTypes.Int64},
 	{Name: "value", Type: arrow.PrimitiveTypes.Int64}}
 
-// Describe implements connector.Source.
-func (s keyed) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	out := make([]connector.Split, splits)
+// Describe implements connectors.Source.
+func (s keyed) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	out := make([]connectors.Split, splits)
 	for i := range out {
-		out[i] = connector.Split{ID: connector.SplitID(strconv.Itoa(i))}
+		out[i] = connectors.Split{ID: connectors.SplitID(strconv.Itoa(i))}
 	}
 	return arrow.NewSchema(fields, nil), out, nil
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s keyed) Open(
-	_ context.Context, env connector.Env, _ *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	_ context.Context, env connectors.Env, _ *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	r := &reader{s: s, most: cmp.Or(s.most, int64(env.MaxRows))}
 	var err error
 	if r.split, err = strconv.ParseInt(string(split.ID), 10, 64); err == nil && at != "" {
@@ -135,11 +135,11 @@ func (r *reader) key(row int64) int64 {
 	return int64(mix(uint64(rank)) % uint64(r.s.keys))
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 	n := min(r.most, (r.s.keys+r.s.rows)/splits-r.at, r.left())
 	if n <= 0 {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	keys, values := make([]int64, n), make([]int64, n)
 	for i := range keys {
@@ -154,7 +154,7 @@ func (r *reader) Read(context.Context) (connector.Chunk, error) {
 	for _, c := range cols {
 		c.Release()
 	}
-	return connector.Chunk{Rows: rec, After: connector.Position(strconv.FormatInt(r.at, 10))}, nil
+	return connectors.Chunk{Rows: rec, After: connectors.Position(strconv.FormatInt(r.at, 10))}, nil
 }
 
 // left returns how many rows may be delivered before the next pause.
@@ -179,8 +179,8 @@ func int64s(v []int64) arrow.Array {
 	return array.NewInt64Data(d)
 }
 
-// Committed implements connector.CommitListener.
-func (r *reader) Committed(at connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *reader) Committed(at connectors.Position) {
 	if n, err := strconv.ParseInt(string(at), 10, 64); err == nil {
 		r.s.mark.committed[r.split].Store(n)
 		if r.s.burst > 0 && r.s.mark.burst != nil && r.s.mark.all() {
@@ -189,5 +189,5 @@ func (r *reader) Committed(at connector.Position) {
 	}
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }

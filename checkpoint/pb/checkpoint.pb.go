@@ -2097,7 +2097,7 @@ type Split struct {
 	Settled     bool   `protobuf:"varint,17,opt,name=settled,proto3" json:"settled,omitempty"`
 	Problem     string `protobuf:"bytes,45,opt,name=problem,proto3" json:"problem,omitempty"`          // why it was set aside before its end; it then counts as ended
 	Interrupted bool   `protobuf:"varint,46,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it was set aside because it moved or changed, so a successor is likely
-	// Set in listings only, never stored. See connector.Split.
+	// Set in listings only, never stored. See connectors.Split.
 	Replaces      string `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	Warning       string `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2840,7 +2840,7 @@ type Section struct {
 	Crc           uint32                 `protobuf:"varint,4,opt,name=crc,proto3" json:"crc,omitempty"`
 	Rows          int64                  `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
 	Signs         bool                   `protobuf:"varint,6,opt,name=signs,proto3" json:"signs,omitempty"`                              // some rows are retractions
-	StartsPart    bool                   `protobuf:"varint,55,opt,name=starts_part,json=startsPart,proto3" json:"starts_part,omitempty"` // the first section of a further part of its output; see connector.PartSink
+	StartsPart    bool                   `protobuf:"varint,55,opt,name=starts_part,json=startsPart,proto3" json:"starts_part,omitempty"` // the first section of a further part of its output; see connectors.PartSink
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -14,7 +14,7 @@ import (
 	benchcompact "github.com/sabot-stream/sabot/bench/merges"
 	benchmicro "github.com/sabot-stream/sabot/bench/micro"
 	benchstate "github.com/sabot-stream/sabot/bench/state"
-	"github.com/sabot-stream/sabot/internal/amount"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
 type benchCmd struct {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
-	"github.com/sabot-stream/sabot/internal/amount"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
 type benchNexmarkCmd struct {

@@ -8,8 +8,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/amount"
-	"github.com/sabot-stream/sabot/internal/cost"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/cli/cost"
 )
 
 type costCmd struct {

@@ -10,7 +10,7 @@ import (
 	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
-	"github.com/sabot-stream/sabot/internal/amount"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
 type nexmarkCmd struct {

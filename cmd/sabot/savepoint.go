@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
-	"github.com/sabot-stream/sabot/internal/savepoint"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 )
 
 type savepointCmd struct {

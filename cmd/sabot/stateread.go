@@ -10,9 +10,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/amount"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -140,7 +140,7 @@ func (p *printer) print(rec arrow.RecordBatch) error {
 	}
 	if p.json {
 		var b bytes.Buffer
-		if err := jsonl.Encode(&b, rec); err != nil {
+		if err := text.WriteJSONLines(&b, rec); err != nil {
 			return err
 		}
 		_, err := p.w.Write(b.Bytes())

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
-	"github.com/sabot-stream/sabot/internal/status"
+	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 type statusCmd struct {

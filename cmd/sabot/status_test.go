@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
-	"github.com/sabot-stream/sabot/internal/status"
+	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 // reply is a coordinator's reply for a job with three workers, 12 splits and 64 partitions.

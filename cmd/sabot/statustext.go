@@ -9,7 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/sabot-stream/sabot/internal/status"
+	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 // statusWidth is the maximum width of the status in columns.

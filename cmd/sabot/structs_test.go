@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	jobs "github.com/sabot-stream/sabot/run"
@@ -44,7 +44,7 @@ func TestStructsInState(t *testing.T) {
 				seats.Put(seat, []string{"Ada"})
 				return nil
 			})
-		}).Sink("out", callback.Committed(func(context.Context, connector.OutputID, []visits) error { return nil }))
+		}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visits) error { return nil }))
 	if _, err := jobs.Run(t.Context(), job, jobs.Options{Bucket: bucket, Lanes: 1, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -19,12 +19,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	files "github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/jsonl"
 	"github.com/sabot-stream/sabot/objstore/file"
 	jobs "github.com/sabot-stream/sabot/run"
 )
@@ -64,7 +64,7 @@ func runJob(t *testing.T, bucket, name string) {
 			p.Emit(visits{v.Page, v.At, v.At, 1})
 			return nil
 		})
-	}).Sink("out", callback.Committed(func(context.Context, connector.OutputID, []visits) error { return nil }))
+	}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visits) error { return nil }))
 	if _, err := jobs.Run(t.Context(), job, jobs.Options{Bucket: bucket, Lanes: 1, Partitions: 2}); err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +237,7 @@ func TestStateTranscript(t *testing.T) {
 func exported(t *testing.T, path string) string {
 	t.Helper()
 	s := files.Source{URL: path}
-	env := connector.Env{Log: slog.New(slog.DiscardHandler), Now: time.Now, MaxRows: 100}
+	env := connectors.Env{Log: slog.New(slog.DiscardHandler), Now: time.Now, MaxRows: 100}
 	schema, splits, err := s.Describe(t.Context(), env)
 	if err != nil {
 		t.Fatal(err)
@@ -257,7 +257,7 @@ func exported(t *testing.T, path string) string {
 			t.Fatal(err)
 		}
 		if c.Rows != nil {
-			if err := jsonl.Encode(&b, c.Rows); err != nil {
+			if err := text.WriteJSONLines(&b, c.Rows); err != nil {
 				t.Fatal(err)
 			}
 			c.Rows.Release()
@@ -314,7 +314,7 @@ func TestNewerFormat(t *testing.T) {
 	job := sabot.NewJob("visits")
 	in := channel.New[visit]()
 	in.Close()
-	job.Source("visits", in).Sink("out", callback.Committed(func(context.Context, connector.OutputID, []visit) error {
+	job.Source("visits", in).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []visit) error {
 		return nil
 	}))
 	for _, fresh := range []bool{false, true} {

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/web"
 	jobs "github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/web"
 )
 
 // The command serves a job that has ended from its bucket alone, until it is interrupted.
@@ -25,7 +25,7 @@ func TestUI(t *testing.T) {
 	bucket := filepath.Join(t.TempDir(), "bucket")
 	job := sabot.NewJob("done")
 	type row struct{ Key int64 }
-	job.Source("rows", datagen.Source{Rows: 100}).Sink("out", callback.Committed(func(context.Context, connector.OutputID, []row) error { return nil }))
+	job.Source("rows", datagen.Source{Rows: 100}).Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []row) error { return nil }))
 	if _, err := jobs.Run(t.Context(), job, jobs.Options{Bucket: bucket}); err != nil {
 		t.Fatal(err)
 	}

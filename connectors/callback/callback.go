@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Option configures a sink.
@@ -52,7 +52,7 @@ func (g gate) call(ctx context.Context, f func() error) error {
 // after their input. After a failure, f may see rows again, including rows that no checkpoint
 // commits. If f returns an error of kind sabot.Retry, the job restarts from its last checkpoint;
 // any other error ends it.
-func Immediate[T any](f func(ctx context.Context, rows []T) error, opts ...Option) connector.ImmediateSink {
+func Immediate[T any](f func(ctx context.Context, rows []T) error, opts ...Option) connectors.ImmediateSink {
 	return immediate[T]{newGate(opts), f}
 }
 
@@ -61,7 +61,7 @@ type immediate[T any] struct {
 	f func(context.Context, []T) error
 }
 
-// Write implements connector.ImmediateSink.
+// Write implements connectors.ImmediateSink.
 func (s immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](b)
 	if err != nil {
@@ -74,18 +74,18 @@ func (s immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
 // checkpoints, and a repeated call has the same id and the same rows. If f is idempotent by id,
 // every row therefore takes effect exactly once. Errors are retried with backoff, unless they are
 // marked with sabot.Permanent.
-func Committed[T any](f func(ctx context.Context, id connector.OutputID, rows []T) error,
-	opts ...Option) connector.Sink {
+func Committed[T any](f func(ctx context.Context, id connectors.OutputID, rows []T) error,
+	opts ...Option) connectors.Sink {
 	return committed[T]{newGate(opts), f}
 }
 
 type committed[T any] struct {
 	gate
-	f func(context.Context, connector.OutputID, []T) error
+	f func(context.Context, connectors.OutputID, []T) error
 }
 
-// Publish implements connector.Sink.
-func (s committed[T]) Publish(ctx context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s committed[T]) Publish(ctx context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	rows, err := sabot.Rows[T](b)
 	if err != nil {
 		return sabot.Permanent(err)
@@ -93,13 +93,13 @@ func (s committed[T]) Publish(ctx context.Context, id connector.OutputID, b arro
 	return s.call(ctx, func() error { return s.f(ctx, id, rows) })
 }
 
-// Check implements connector.Checker.
-func (s immediate[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
+// Check implements connectors.Checker.
+func (s immediate[T]) Check(_ context.Context, _ connectors.Env, schema *arrow.Schema) error {
 	return check[T](schema)
 }
 
-// Check implements connector.Checker.
-func (s committed[T]) Check(_ context.Context, _ connector.Env, schema *arrow.Schema) error {
+// Check implements connectors.Checker.
+func (s committed[T]) Check(_ context.Context, _ connectors.Env, schema *arrow.Schema) error {
 	return check[T](schema)
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/connectors/stdout"
@@ -69,7 +69,7 @@ func TestRowsReachTheFunctions(t *testing.T) {
 		return nil
 	}))
 	outputs := map[string]bool{}
-	in.Sink("later", callback.Committed(func(_ context.Context, id connector.OutputID, rows []word) error {
+	in.Sink("later", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []word) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if !outputs[id.String()] {
@@ -99,7 +99,7 @@ func TestTypesAreCheckedFirst(t *testing.T) {
 	job := sabot.NewJob("words")
 	in := job.Source("words", words("one"))
 	in.Immediate("now", callback.Immediate(func(context.Context, []other) error { return nil }))
-	in.Sink("later", callback.Committed(func(context.Context, connector.OutputID, []other) error { return nil }))
+	in.Sink("later", callback.Committed(func(context.Context, connectors.OutputID, []other) error { return nil }))
 	err := runJob(t, job)
 	for _, name := range []string{`sink "now"`, `sink "later"`, `"text"`} {
 		if err == nil || !strings.Contains(err.Error(), name) {
@@ -115,7 +115,7 @@ func TestErrorsOfFunctions(t *testing.T) {
 	calls := 0
 	job := sabot.NewJob("words")
 	job.Source("words", words("one")).Sink("later",
-		callback.Committed(func(context.Context, connector.OutputID, []word) error {
+		callback.Committed(func(context.Context, connectors.OutputID, []word) error {
 			if calls++; calls < 3 {
 				return errors.New("not yet")
 			}
@@ -126,7 +126,7 @@ func TestErrorsOfFunctions(t *testing.T) {
 	}
 	job = sabot.NewJob("words")
 	job.Source("words", words("one")).Sink("later",
-		callback.Committed(func(context.Context, connector.OutputID, []word) error {
+		callback.Committed(func(context.Context, connectors.OutputID, []word) error {
 			return sabot.Permanent(errors.New("never"))
 		}))
 	if err := runJob(t, job); err == nil || !strings.Contains(err.Error(), "never") {
@@ -151,11 +151,11 @@ func TestCallsOverlapOnlyOnRequest(t *testing.T) {
 			release := make(chan struct{})
 			block := func() error { active.Add(1); <-release; return nil }
 			now := callback.Immediate(func(context.Context, []number) error { return block() }, opts...)
-			later := callback.Committed(func(context.Context, connector.OutputID, []number) error { return block() }, opts...)
+			later := callback.Committed(func(context.Context, connectors.OutputID, []number) error { return block() }, opts...)
 			errs := make(chan error)
 			for range 3 {
 				go func() { errs <- now.Write(t.Context(), rows) }()
-				go func() { errs <- later.Publish(t.Context(), connector.OutputID{}, rows) }()
+				go func() { errs <- later.Publish(t.Context(), connectors.OutputID{}, rows) }()
 			}
 			synctest.Wait()
 			if got := active.Load(); got != want {

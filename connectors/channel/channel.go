@@ -29,8 +29,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // DefaultCapacity is the number of uncommitted rows that a source keeps before Send blocks.
@@ -39,7 +39,7 @@ const DefaultCapacity = 1 << 20
 // ErrClosed is returned by Send after Close.
 var ErrClosed = errors.New("send to a channel source that is closed")
 
-// Source is a connector.Source of rows of the struct type T. Create it with New, and use it for one job
+// Source is a connectors.Source of rows of the struct type T. Create it with New, and use it for one job
 // only. It is safe for concurrent use.
 type Source[T any] struct {
 	capacity int
@@ -115,17 +115,17 @@ func (s *Source[T]) Close() {
 	}
 }
 
-// Describe implements connector.Source.
-func (s *Source[T]) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	schema, err := row.Schema(reflect.TypeFor[T]())
-	return schema, []connector.Split{{ID: "channel"}}, err
+// Describe implements connectors.Source.
+func (s *Source[T]) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	schema, err := structs.Schema(reflect.TypeFor[T]())
+	return schema, []connectors.Split{{ID: "channel"}}, err
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s *Source[T]) Open(
-	_ context.Context, env connector.Env, schema *arrow.Schema, _ connector.Split, at connector.Position,
-) (connector.Reader, error) {
-	e, err := row.NewEncoder[T]()
+	_ context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
+	e, err := structs.NewEncoder[T]()
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (s *Source[T]) Open(
 	return r, nil
 }
 
-func number(at connector.Position) (int64, error) {
+func number(at connectors.Position) (int64, error) {
 	if at == "" {
 		return 0, nil
 	}
@@ -190,29 +190,29 @@ type reader[T any] struct {
 	s       *Source[T]
 	schema  *arrow.Schema
 	columns []int // indexes in the encoder's schema
-	encoder *row.Encoder[T]
+	encoder *structs.Encoder[T]
 	next    int64
 	most    int
 }
 
-// Committed implements connector.CommitListener.
-func (r *reader[T]) Committed(p connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *reader[T]) Committed(p connectors.Position) {
 	if n, err := number(p); err == nil {
 		r.s.committed(n)
 	}
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader[T]) Notify(wake func()) {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
 	r.s.wake = wake
 }
 
-// Read implements connector.Reader.
-func (r *reader[T]) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	s := r.s
 	s.mu.Lock()
@@ -221,9 +221,9 @@ func (r *reader[T]) Read(ctx context.Context) (connector.Chunk, error) {
 	rows := s.rows[from:min(int64(len(s.rows)), from+int64(r.most))]
 	if len(rows) == 0 {
 		if s.closed {
-			return connector.Chunk{}, io.EOF
+			return connectors.Chunk{}, io.EOF
 		}
-		return connector.Chunk{After: r.position()}, nil
+		return connectors.Chunk{After: r.position()}, nil
 	}
 	for i := range rows {
 		r.encoder.Append(&rows[i])
@@ -239,24 +239,24 @@ func (r *reader[T]) Read(ctx context.Context) (connector.Chunk, error) {
 	for i, c := range r.columns {
 		cols[i] = all[c]
 	}
-	return connector.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(len(rows))), After: r.position()}, nil
+	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(len(rows))), After: r.position()}, nil
 }
 
-// Lag implements connector.Lagger.
-func (r *reader[T]) Lag() connector.Lag {
+// Lag implements connectors.Lagger.
+func (r *reader[T]) Lag() connectors.Lag {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	return connector.Lag{Rows: max(0, r.s.first+int64(len(r.s.rows))-r.next), Bytes: -1, Behind: -1}
+	return connectors.Lag{Rows: max(0, r.s.first+int64(len(r.s.rows))-r.next), Bytes: -1, Behind: -1}
 }
 
-func (r *reader[T]) position() connector.Position {
+func (r *reader[T]) position() connectors.Position {
 	if r.next == 0 {
 		return ""
 	}
-	return connector.Position(strconv.FormatInt(r.next, 10))
+	return connectors.Position(strconv.FormatInt(r.next, 10))
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader[T]) Close() error {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -44,7 +44,7 @@ type book struct {
 	rows map[string][]sales
 }
 
-func (b *book) publish(_ context.Context, id connector.OutputID, rows []sales) error {
+func (b *book) publish(_ context.Context, id connectors.OutputID, rows []sales) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.rows[id.String()] = rows
@@ -62,7 +62,7 @@ func (b *book) total() (n int64) {
 	return n
 }
 
-func salesJob(in connector.Source, b *book) *sabot.Job {
+func salesJob(in connectors.Source, b *book) *sabot.Job {
 	job := sabot.NewJob("sales")
 	job.Source("orders", in, sabot.EventTime("at")).KeyBy("shop").Window(sabot.Tumbling(time.Minute)).
 		Aggregate("count", sabot.Count()).Sink("book", callback.Committed(b.publish))
@@ -159,20 +159,20 @@ func ticks(ctx context.Context) func(func(context.Context) bool) {
 }
 
 // open returns a reader of the source that starts at a position.
-func open[T any](t *testing.T, s *channel.Source[T], at connector.Position) connector.Reader {
+func open[T any](t *testing.T, s *channel.Source[T], at connectors.Position) connectors.Reader {
 	t.Helper()
-	schema, splits, err := s.Describe(t.Context(), connector.Env{})
+	schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil || len(splits) != 1 {
 		t.Fatalf("describe: %v, %v", splits, err)
 	}
-	r, err := s.Open(t.Context(), connector.Env{MaxRows: 7}, schema, splits[0], at)
+	r, err := s.Open(t.Context(), connectors.Env{MaxRows: 7}, schema, splits[0], at)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func drain(t *testing.T, r connector.Reader) (rows []order, after connector.Position) {
+func drain(t *testing.T, r connectors.Reader) (rows []order, after connectors.Position) {
 	t.Helper()
 	for {
 		c, err := r.Read(t.Context())
@@ -204,16 +204,16 @@ func TestUncommittedRowsAreReadAgain(t *testing.T) {
 	if !slices.Equal(got, orders(0, 30)) {
 		t.Fatalf("read %v", got)
 	}
-	r.(connector.CommitListener).Committed("12")
+	r.(connectors.CommitListener).Committed("12")
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if got, at := drain(t, open(t, s, "12")); !slices.Equal(got, orders(12, 30)) || at != "30" {
 		t.Errorf("after a commit at 12 the rest is %d rows up to %q, want rows 12 to 30", len(got), at)
 	}
-	schema, splits, _ := s.Describe(t.Context(), connector.Env{})
-	for _, at := range []connector.Position{"11", "31", "x", "-1"} {
-		if _, err := s.Open(t.Context(), connector.Env{}, schema, splits[0], at); err == nil {
+	schema, splits, _ := s.Describe(t.Context(), connectors.Env{})
+	for _, at := range []connectors.Position{"11", "31", "x", "-1"} {
+		if _, err := s.Open(t.Context(), connectors.Env{}, schema, splits[0], at); err == nil {
 			t.Errorf("position %q was opened although its rows are gone", at)
 		}
 	}
@@ -233,7 +233,7 @@ func TestSendWaitsWhenFull(t *testing.T) {
 		n, _ := s.Send(t.Context(), orders(10, 15)...) // it accepts 5, or the test fails below
 		done <- n
 	}()
-	r.(connector.CommitListener).Committed("10")
+	r.(connectors.CommitListener).Committed("10")
 	if n := <-done; n != 5 {
 		t.Errorf("after a commit Send accepted %d rows, want 5", n)
 	}
@@ -247,17 +247,17 @@ func TestLagCountsUnreadRows(t *testing.T) {
 	if _, err := src.Send(t.Context(), orders(0, 10)...); err != nil {
 		t.Fatal(err)
 	}
-	schema, splits, err := src.Describe(t.Context(), connector.Env{})
+	schema, splits, err := src.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := src.Open(t.Context(), connector.Env{MaxRows: 4}, schema, splits[0], "")
+	r, err := src.Open(t.Context(), connectors.Env{MaxRows: 4}, schema, splits[0], "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
 	for _, want := range []int64{10, 6, 2, 0, 0} {
-		if n := r.(connector.Lagger).Lag().Rows; n != want {
+		if n := r.(connectors.Lagger).Lag().Rows; n != want {
 			t.Errorf("the lag is %d, want %d", n, want)
 		}
 		c, err := r.Read(t.Context())
@@ -267,6 +267,6 @@ func TestLagCountsUnreadRows(t *testing.T) {
 		if c.Rows != nil {
 			c.Rows.Release()
 		}
-		r.(connector.CommitListener).Committed(c.After) // committed rows must not count either
+		r.(connectors.CommitListener).Committed(c.After) // committed rows must not count either
 	}
 }

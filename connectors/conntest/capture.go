@@ -6,14 +6,14 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TableChange is a statement that Capture asks the database to execute.
 type TableChange struct {
 	Table     int    // 0 or 1
-	Op        string // a value of connector.OpColumn
+	Op        string // a value of connectors.OpColumn
 	ID, Value string
 }
 
@@ -23,9 +23,9 @@ type TableChange struct {
 // Whenever the reader is not inside a transaction, the rows so far must add up to a state that the
 // database had. That must also hold for a reader that is reopened at each position, and through a
 // resnapshot.
-func Capture(t *testing.T, sources [2]connector.CaptureSource, commit func([]TableChange)) {
-	const insert, update, remove = connector.OpInsert, connector.OpUpdate, connector.OpDelete
-	c := &captureTrial{t: t, env: connector.Env{Job: "conntest", MaxRows: 1}, got: tableRows{}, want: tableRows{}}
+func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]TableChange)) {
+	const insert, update, remove = connectors.OpInsert, connectors.OpUpdate, connectors.OpDelete
+	c := &captureTrial{t: t, env: connectors.Env{Job: "conntest", MaxRows: 1}, got: tableRows{}, want: tableRows{}}
 	if sources[0].Capture().Log != sources[1].Capture().Log {
 		t.Fatal("the sources do not share a change log")
 	}
@@ -34,16 +34,16 @@ func Capture(t *testing.T, sources [2]connector.CaptureSource, commit func([]Tab
 		if err != nil {
 			t.Fatal(err)
 		}
-		key, ok := connector.ChangeKey(schema)
+		key, ok := connectors.ChangeKey(schema)
 		if !ok || len(key) != 1 || len(splits) != 1 {
 			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key, len(splits))
 		}
-		c.tables = append(c.tables, connector.CapturedTable{Source: source, Schema: schema, Key: key})
+		c.tables = append(c.tables, connectors.CapturedTable{Source: source, Schema: schema, Key: key})
 	}
 	for i, changes := range [][]TableChange{
 		{{0, insert, "a", "1"}, {0, insert, "b", "2"}, {1, insert, "a", "3"}}, // before the snapshot
 		{{0, update, "a", "0"}, {1, update, "a", "4"}, {0, remove, "b", ""}},
-		{{1, insert, "c", "5"}, {1, connector.OpTruncate, "", ""}, {1, insert, "d", "6"}, {0, insert, "e", "7"}},
+		{{1, insert, "c", "5"}, {1, connectors.OpTruncate, "", ""}, {1, insert, "d", "6"}, {0, insert, "e", "7"}},
 		{{0, remove, "a", ""}, {1, update, "d", "8"}}, // before a resnapshot
 	} {
 		before := maps.Clone(c.want)
@@ -67,9 +67,9 @@ type tableRows map[TableChange]string
 
 func (rows tableRows) apply(c TableChange) {
 	switch key := (TableChange{Table: c.Table, ID: c.ID}); c.Op {
-	case connector.OpTruncate:
+	case connectors.OpTruncate:
 		maps.DeleteFunc(rows, func(key TableChange, _ string) bool { return key.Table == c.Table })
-	case connector.OpDelete:
+	case connectors.OpDelete:
 		delete(rows, key)
 	default:
 		rows[key] = c.Value
@@ -78,8 +78,8 @@ func (rows tableRows) apply(c TableChange) {
 
 type captureTrial struct {
 	t         *testing.T
-	env       connector.Env
-	tables    []connector.CapturedTable
+	env       connectors.Env
+	tables    []connectors.CapturedTable
 	got, want tableRows
 	inside    bool // the previous reader ended inside a transaction
 	snapshot  bool // or inside a snapshot
@@ -124,6 +124,6 @@ func (c *captureTrial) step() bool {
 func (c *captureTrial) add(table int, rows arrow.RecordBatch) {
 	defer rows.Release()
 	for i := range int(rows.NumRows()) {
-		c.got.apply(TableChange{table, connector.OpAt(rows, 2, i), rows.Column(0).ValueStr(i), rows.Column(1).ValueStr(i)})
+		c.got.apply(TableChange{table, connectors.OpAt(rows, 2, i), rows.Column(0).ValueStr(i), rows.Column(1).ValueStr(i)})
 	}
 }

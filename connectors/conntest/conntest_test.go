@@ -15,7 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 )
 
@@ -45,14 +45,14 @@ func record(from, to int, of *arrow.Schema) arrow.RecordBatch {
 // reached the last number.
 type counter struct{ bounded bool }
 
-func (c counter) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	return schema, []connector.Split{{ID: "0-20", Version: "1", Bounded: c.bounded},
+func (c counter) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return schema, []connectors.Split{{ID: "0-20", Version: "1", Bounded: c.bounded},
 		{ID: "20-31", Version: "1", Bounded: c.bounded}}, nil
 }
 
 func (c counter) Open(
-	_ context.Context, env connector.Env, s *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	_ context.Context, env connectors.Env, s *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	if split.Version != "1" {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("version %s", split.Version))
 	}
@@ -72,20 +72,20 @@ type count struct {
 	bounded        bool
 }
 
-func (r *count) Read(ctx context.Context) (connector.Chunk, error) {
+func (r *count) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	if r.next == r.to && r.bounded {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	if r.next == r.to {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	n := min(r.next+r.max, r.to)
-	c := connector.Chunk{
+	c := connectors.Chunk{
 		Rows:  record(r.next, n, r.schema),
-		After: connector.Position(strconv.Itoa(n)),
+		After: connectors.Position(strconv.Itoa(n)),
 		Done:  float64(n-r.from) / float64(r.to-r.from),
 	}
 	r.next = n
@@ -97,7 +97,7 @@ func (r *count) Close() error { return nil }
 func TestSourceAcceptsCorrectSources(t *testing.T) {
 	for _, bounded := range []bool{true, false} {
 		t.Run(fmt.Sprintf("bounded %v", bounded), func(t *testing.T) {
-			conntest.Source(t, func() connector.Source { return counter{bounded} }, record(0, 31, schema))
+			conntest.Source(t, func() connectors.Source { return counter{bounded} }, record(0, 31, schema))
 		})
 	}
 }
@@ -109,11 +109,11 @@ type shelf struct {
 	bad bool
 }
 
-func shelfKey(id connector.OutputID) string {
+func shelfKey(id connectors.OutputID) string {
 	return fmt.Sprintf("%s/%s/%s/%s/%d", id.Job, id.Run, id.Sink, id.Range, id.Number)
 }
 
-func (s shelf) Publish(ctx context.Context, id connector.OutputID, rows arrow.RecordBatch) error {
+func (s shelf) Publish(ctx context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, there := s.out[shelfKey(id)]; ctx.Err() == nil && !there {
@@ -122,7 +122,7 @@ func (s shelf) Publish(ctx context.Context, id connector.OutputID, rows arrow.Re
 	return ctx.Err()
 }
 
-func (s shelf) Check(context.Context, connector.Env, *arrow.Schema) error {
+func (s shelf) Check(context.Context, connectors.Env, *arrow.Schema) error {
 	if s.bad {
 		return sabot.WithKind(sabot.Invalid, errors.New("bad shelf"))
 	}
@@ -145,7 +145,7 @@ func TestSinkAcceptsACorrectSink(t *testing.T) {
 	open := func(*testing.T) conntest.Destination {
 		s := shelf{new(sync.Mutex), map[string]string{}, false}
 		return conntest.Destination{
-			Open: func() connector.Sink { return s },
+			Open: func() connectors.Sink { return s },
 			Outputs: func() map[string]string {
 				out := map[string]string{}
 				for k, v := range s.out {
@@ -154,8 +154,8 @@ func TestSinkAcceptsACorrectSink(t *testing.T) {
 				return out
 			},
 			Put:     func(name, content string) { s.out[name] = content },
-			Foreign: func(id connector.OutputID) []string { return []string{shelfKey(id) + ".bak"} },
+			Foreign: func(id connectors.OutputID) []string { return []string{shelfKey(id) + ".bak"} },
 		}
 	}
-	conntest.Sink(t, open, record(0, 10, schema), map[string]connector.Sink{"a bad shelf": shelf{bad: true}})
+	conntest.Sink(t, open, record(0, 10, schema), map[string]connectors.Sink{"a bad shelf": shelf{bad: true}})
 }

@@ -8,19 +8,18 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/sharing"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Discoverer checks a source whose splits come and go. Open returns a new value at each call, always
 // over the same data. Grow adds a split to the data and returns its rows, with all columns.
-func Discoverer(t *testing.T, open func() connector.Discoverer, grow func(t *testing.T) arrow.RecordBatch) {
+func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *testing.T) arrow.RecordBatch) {
 	t.Helper()
 	schema, known, err := open().Describe(t.Context(), env(0))
 	if err != nil {
 		t.Fatalf("Describe: %v", err)
 	}
-	s := &suite{open: func() connector.Source { return open() }, schema: schema, shared: sharing.Values{}}
+	s := &suite{open: func() connectors.Source { return open() }, schema: schema, shared: connectors.SharedClients{}}
 	defer s.close(t)
 	same := s.discover(t, open(), known)
 	if added := without(same, known); len(added) > 0 {
@@ -30,7 +29,7 @@ func Discoverer(t *testing.T, open func() connector.Discoverer, grow func(t *tes
 		rows := grow(t)
 		want := content{rows: rowsOf(t, schema, rows)}
 		rows.Release()
-		var added []connector.Split
+		var added []connectors.Split
 		for last := time.Now(); len(added) == 0 && time.Since(last) < patience; time.Sleep(10 * time.Millisecond) {
 			added = without(s.discover(t, open(), known), known)
 		}
@@ -48,7 +47,7 @@ func Discoverer(t *testing.T, open func() connector.Discoverer, grow func(t *tes
 }
 
 // discover calls Discover and checks that it returns all known splits.
-func (s *suite) discover(t *testing.T, source connector.Discoverer, known []connector.Split) []connector.Split {
+func (s *suite) discover(t *testing.T, source connectors.Discoverer, known []connectors.Split) []connectors.Split {
 	t.Helper()
 	found, err := source.Discover(t.Context(), s.env(0), known)
 	if err != nil {
@@ -61,13 +60,13 @@ func (s *suite) discover(t *testing.T, source connector.Discoverer, known []conn
 }
 
 // without returns the splits that are not among others.
-func without(splits, others []connector.Split) []connector.Split {
-	return slices.DeleteFunc(slices.Clone(splits), func(s connector.Split) bool {
-		return slices.ContainsFunc(others, func(o connector.Split) bool { return o.ID == s.ID && o.Version == s.Version })
+func without(splits, others []connectors.Split) []connectors.Split {
+	return slices.DeleteFunc(slices.Clone(splits), func(s connectors.Split) bool {
+		return slices.ContainsFunc(others, func(o connectors.Split) bool { return o.ID == s.ID && o.Version == s.Version })
 	})
 }
 
-func idsOf(splits []connector.Split) (ids []connector.SplitID) {
+func idsOf(splits []connectors.Split) (ids []connectors.SplitID) {
 	for _, s := range splits {
 		ids = append(ids, s.ID)
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Store is the storage behind a source whose splits can change, such as a folder. The source's first
 // column is an int64. The ID of a split must contain its name.
 type Store interface {
 	// Source returns a new value at each call.
-	Source() connector.Discoverer
+	Source() connectors.Discoverer
 	// Put creates or overwrites a split.
 	Put(name string, values ...int64)
 	// PutDamaged creates or overwrites a split of which no row can be read.
@@ -121,20 +121,20 @@ type modelJob struct {
 	store    Store
 	archives bool // splits that have been read move to the archive at once
 	schema   *arrow.Schema
-	splits   []connector.Split
+	splits   []connectors.Split
 	warnings string
 }
 
 // list returns all splits that the source wants to keep or add, including archived ones.
-func (j *modelJob) list() ([]connector.Split, error) {
-	source, ok := j.store.Source().(connector.Accumulating)
+func (j *modelJob) list() ([]connectors.Split, error) {
+	source, ok := j.store.Source().(connectors.Accumulating)
 	if !ok || !j.archives {
 		return j.store.Source().Discover(j.t.Context(), env(0), j.splits)
 	}
-	known := slices.DeleteFunc(slices.Clone(j.splits), func(s connector.Split) bool { return s.Ended && s.Problem == "" })
+	known := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool { return s.Ended && s.Problem == "" })
 	archive := without(j.splits, known)
-	slices.SortFunc(archive, func(a, b connector.Split) int { return cmp.Compare(a.ID, b.ID) })
-	d, err := source.DiscoverNew(j.t.Context(), env(0), known, func(yield func(connector.Split, error) bool) {
+	slices.SortFunc(archive, func(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) })
+	d, err := source.DiscoverNew(j.t.Context(), env(0), known, func(yield func(connectors.Split, error) bool) {
 		for _, s := range archive {
 			if !yield(s, nil) {
 				return
@@ -144,7 +144,7 @@ func (j *modelJob) list() ([]connector.Split, error) {
 	for _, s := range d.Splits {
 		d.Gone = append(d.Gone, s.Replaces)
 	}
-	archive = slices.DeleteFunc(archive, func(s connector.Split) bool { return slices.Contains(d.Gone, s.ID) })
+	archive = slices.DeleteFunc(archive, func(s connectors.Split) bool { return slices.Contains(d.Gone, s.ID) })
 	return append(d.Splits, archive...), err
 }
 
@@ -171,14 +171,14 @@ func (j *modelJob) discover() {
 }
 
 // read reads a split until it ends or is set aside.
-func (j *modelJob) read(s *connector.Split) (values []int64) {
+func (j *modelJob) read(s *connectors.Split) (values []int64) {
 	j.t.Helper()
 	r, err := j.store.Source().Open(j.t.Context(), env(1), j.schema, *s, s.Position)
 	if err == nil {
 		defer r.Close()
 	}
 	for err == nil {
-		var c connector.Chunk
+		var c connectors.Chunk
 		if c, err = r.Read(j.t.Context()); c.Rows != nil {
 			values = append(values, c.Rows.Column(0).(*array.Int64).Int64Values()...)
 			c.Rows.Release()
@@ -186,7 +186,7 @@ func (j *modelJob) read(s *connector.Split) (values []int64) {
 		s.Position = cmp.Or(c.After, s.Position)
 	}
 	s.Ended = true
-	if aside := (*connector.SetAside)(nil); errors.As(err, &aside) {
+	if aside := (*connectors.SetAside)(nil); errors.As(err, &aside) {
 		s.Problem, s.Interrupted = aside.Error(), aside.Interrupted
 	} else if !errors.Is(err, io.EOF) {
 		j.t.Fatalf("split %q would stop the job: %v", s.ID, err)
@@ -225,7 +225,7 @@ func (j *modelJob) expectWarning(name string) {
 
 func (j *modelJob) expectSetAside(n int) {
 	j.t.Helper()
-	if aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connector.Split) bool { return s.Problem == "" }); len(aside) != n {
+	if aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool { return s.Problem == "" }); len(aside) != n {
 		j.t.Errorf("%d splits are set aside, want %d: %+v", len(aside), n, aside)
 	}
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Destination is the place that a sink under test publishes to. It is empty at first.
 type Destination struct {
-	Open    func() connector.Sink                // returns a new value at each call, always for this destination
-	Outputs func() map[string]string             // returns everything that a consumer sees there: content by name
-	Put     func(name, content string)           // adds a foreign object; nil: the destination can hold outputs only
-	Foreign func(id connector.OutputID) []string // returns names of foreign objects that look like the output id
+	Open    func() connectors.Sink                // returns a new value at each call, always for this destination
+	Outputs func() map[string]string              // returns everything that a consumer sees there: content by name
+	Put     func(name, content string)            // adds a foreign object; nil: the destination can hold outputs only
+	Foreign func(id connectors.OutputID) []string // returns names of foreign objects that look like the output id
 }
 
 // Sink checks a sink. Open returns an empty destination at each call, and rows are the rows to
 // publish. Bad contains sinks that Check must refuse, by the reason for it.
-func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBatch, bad map[string]connector.Sink) {
+func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBatch, bad map[string]connectors.Sink) {
 	t.Helper()
 	t.Run("same id again", func(t *testing.T) { sameID(t, open(t), rows) })
 	t.Run("same id at the same time", func(t *testing.T) { sameIDAtOnce(t, open(t), rows) })
@@ -40,11 +40,11 @@ func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBa
 	t.Run("check", func(t *testing.T) { check(t, open(t), rows.Schema(), bad) })
 }
 
-func firstID() connector.OutputID {
-	return connector.OutputID{Job: "job", Run: "r1x", Sink: "out", Range: "2.80000000", Number: 7}
+func firstID() connectors.OutputID {
+	return connectors.OutputID{Job: "job", Run: "r1x", Sink: "out", Range: "2.80000000", Number: 7}
 }
 
-func publish(t *testing.T, s connector.Sink, id connector.OutputID, rows arrow.RecordBatch) {
+func publish(t *testing.T, s connectors.Sink, id connectors.OutputID, rows arrow.RecordBatch) {
 	t.Helper()
 	if err := s.Publish(t.Context(), id, rows); err != nil {
 		t.Fatalf("Publish %s: %v", id, err)
@@ -61,7 +61,7 @@ func sameID(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	if diff := cmp.Diff(once, d.Outputs()); diff != "" {
 		t.Errorf("the same id published again: outputs (-want +got):\n%s", diff)
 	}
-	s, ok := d.Open().(connector.StreamSink)
+	s, ok := d.Open().(connectors.StreamSink)
 	if !ok {
 		return
 	}
@@ -107,13 +107,13 @@ func sameIDAtOnce(t *testing.T, d Destination, rows arrow.RecordBatch) {
 }
 
 func otherIDs(t *testing.T, d Destination, rows arrow.RecordBatch) {
-	ids := []connector.OutputID{firstID()}
-	for _, change := range []func(*connector.OutputID){
-		func(o *connector.OutputID) { o.Job = "job2" },
-		func(o *connector.OutputID) { o.Run = "r2x" },
-		func(o *connector.OutputID) { o.Sink = "out2" },
-		func(o *connector.OutputID) { o.Range = "2.00000000" },
-		func(o *connector.OutputID) { o.Number = 8 },
+	ids := []connectors.OutputID{firstID()}
+	for _, change := range []func(*connectors.OutputID){
+		func(o *connectors.OutputID) { o.Job = "job2" },
+		func(o *connectors.OutputID) { o.Run = "r2x" },
+		func(o *connectors.OutputID) { o.Sink = "out2" },
+		func(o *connectors.OutputID) { o.Range = "2.00000000" },
+		func(o *connectors.OutputID) { o.Number = 8 },
 	} {
 		id := firstID()
 		change(&id)
@@ -157,7 +157,7 @@ func publishEnded(t *testing.T, d Destination, rows arrow.RecordBatch) {
 // sweep publishes outputs of several jobs, sinks and runs next to foreign objects, and sweeps two
 // runs of one sink.
 func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
-	sw, ok := d.Open().(connector.Sweeper)
+	sw, ok := d.Open().(connectors.Sweeper)
 	if !ok {
 		return
 	}
@@ -175,7 +175,7 @@ func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	for _, job := range []string{"job", "job-r1x", "jo"} {
 		for _, sink := range []string{"out", "out-2", "ou"} {
 			for _, run := range []string{"r1x", "r2x", "r3x", "r1"} {
-				id := connector.OutputID{Job: job, Run: run, Sink: sink, Range: "s001", Number: 12}
+				id := connectors.OutputID{Job: job, Run: run, Sink: sink, Range: "s001", Number: 12}
 				if job == "job" && sink == "out" && (run == "r1x" || run == "r2x") {
 					publish(t, d.Open(), id, rows)
 					goes++
@@ -202,7 +202,7 @@ func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	if diff := cmp.Diff(want, d.Outputs()); diff != "" {
 		t.Errorf("objects after Sweep (-want +got):\n%s", diff)
 	}
-	again, err := d.Open().(connector.Sweeper).Sweep(t.Context(), "job", "out", []string{"r1x", "r2x"})
+	again, err := d.Open().(connectors.Sweeper).Sweep(t.Context(), "job", "out", []string{"r1x", "r2x"})
 	if again != 0 || err != nil {
 		t.Errorf("Sweep again: removed %d, error %v, want 0 and none", again, err)
 	}
@@ -210,14 +210,14 @@ func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
 
 // owners makes one run the owner of a destination and then lets another one take it over.
 func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
-	s, ok := d.Open().(connector.OwnedSink)
+	s, ok := d.Open().(connectors.OwnedSink)
 	if !ok {
 		return
 	}
 	id := firstID()
-	first := []connector.Owner{{Job: id.Job, Run: id.Run, State: "bucket", Since: time.Unix(1, 0).UTC()}}
-	second := []connector.Owner{{Job: "another", Run: "r9x"}}
-	recorded := func(want []connector.Owner) (version string) {
+	first := []connectors.Owner{{Job: id.Job, Run: id.Run, State: "bucket", Since: time.Unix(1, 0).UTC()}}
+	second := []connectors.Owner{{Job: "another", Run: "r9x"}}
+	recorded := func(want []connectors.Owner) (version string) {
 		t.Helper()
 		got, version, err := s.Owners(t.Context())
 		if diff := cmp.Diff(want, got); diff != "" || err != nil || (version == "") != (want == nil) {
@@ -225,7 +225,7 @@ func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 		}
 		return version
 	}
-	set := func(to []connector.Owner, version string) {
+	set := func(to []connectors.Owner, version string) {
 		t.Helper()
 		if err := s.SetOwners(t.Context(), to, version); err != nil {
 			t.Fatalf("SetOwners: %v", err)
@@ -258,8 +258,8 @@ func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	}
 }
 
-func check(t *testing.T, d Destination, schema *arrow.Schema, bad map[string]connector.Sink) {
-	if c, ok := d.Open().(connector.Checker); ok {
+func check(t *testing.T, d Destination, schema *arrow.Schema, bad map[string]connectors.Sink) {
+	if c, ok := d.Open().(connectors.Checker); ok {
 		if err := c.Check(t.Context(), env(0), schema); err != nil {
 			t.Errorf("Check of a good destination: %v", err)
 		}
@@ -268,9 +268,9 @@ func check(t *testing.T, d Destination, schema *arrow.Schema, bad map[string]con
 		t.Errorf("after Check the destination shows %v, want nothing", names(got))
 	}
 	for what, s := range bad {
-		c, ok := s.(connector.Checker)
+		c, ok := s.(connectors.Checker)
 		if !ok {
-			t.Errorf("%s: %T is not a connector.Checker", what, s)
+			t.Errorf("%s: %T is not a connectors.Checker", what, s)
 			continue
 		}
 		if err := c.Check(t.Context(), env(0), schema); err == nil {

@@ -11,8 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/sharing"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // sizes are the values of Env.MaxRows with which a source is read.
@@ -25,7 +24,7 @@ const patience = 10 * time.Second
 // expected rows, those of the first split first. Without it, the source is only compared with
 // itself, and its splits must be bounded. The number of reads grows with the square of the number
 // of rows, so a hundred rows are enough.
-func Source(t *testing.T, open func() connector.Source, want ...arrow.RecordBatch) {
+func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBatch) {
 	t.Helper()
 	ctx := t.Context()
 	schema, splits, err := open().Describe(ctx, env(0))
@@ -66,13 +65,13 @@ func Source(t *testing.T, open func() connector.Source, want ...arrow.RecordBatc
 	t.Run("changed version", s.changedVersion)
 }
 
-func env(maxRows int) connector.Env {
-	return connector.Env{Job: "conntest", Run: "r1", Now: time.Now, MaxRows: maxRows}
+func env(maxRows int) connectors.Env {
+	return connectors.Env{Job: "conntest", Run: "r1", Now: time.Now, MaxRows: maxRows}
 }
 
-func checkDescription(t *testing.T, open func() connector.Source, schema *arrow.Schema, splits []connector.Split) {
+func checkDescription(t *testing.T, open func() connectors.Source, schema *arrow.Schema, splits []connectors.Split) {
 	t.Helper()
-	seen := map[connector.SplitID]bool{}
+	seen := map[connectors.SplitID]bool{}
 	for _, s := range splits {
 		if seen[s.ID] {
 			t.Errorf("Describe: two splits are called %q", s.ID)
@@ -90,7 +89,7 @@ func checkDescription(t *testing.T, open func() connector.Source, schema *arrow.
 		t.Errorf("Describe, again: splits (-want +got):\n%s", d)
 	}
 	resumed := env(0)
-	resumed.Known = &connector.Known{Schema: schema, Splits: splits}
+	resumed.Known = &connectors.Known{Schema: schema, Splits: splits}
 	if _, known, err := open().Describe(t.Context(), resumed); err != nil || !cmp.Equal(splits, known) {
 		t.Errorf("Describe of a run that goes on: splits (-want +got):\n%s%v", cmp.Diff(splits, known), err)
 	}
@@ -98,16 +97,16 @@ func checkDescription(t *testing.T, open func() connector.Source, schema *arrow.
 
 // suite is a source under test and its expected contents.
 type suite struct {
-	open   func() connector.Source
+	open   func() connectors.Source
 	schema *arrow.Schema
-	splits []connector.Split
+	splits []connectors.Split
 	whole  []content // contents of each split, with all columns
 	total  *int      // number of rows of all splits; nil: unknown
-	shared sharing.Values
+	shared connectors.SharedClients
 }
 
 // env returns the environment in which the suite opens readers.
-func (s *suite) env(maxRows int) connector.Env {
+func (s *suite) env(maxRows int) connectors.Env {
 	e := env(maxRows)
 	e.Share = s.shared.Of("source")
 	return e
@@ -129,7 +128,7 @@ type content struct {
 
 // mark is a position, with the number of rows and bad records before it.
 type mark struct {
-	at        connector.Position
+	at        connectors.Position
 	rows, bad int
 	lag       int64 // -1: unknown
 }
@@ -186,7 +185,7 @@ func (s *suite) readWhole(t *testing.T) {
 // reported too early that nothing was left, the split would count as idle, and rows would be late.
 func (r *reading) checkEmpty(t *testing.T) {
 	t.Helper()
-	l, ok := r.reader.(connector.Lagger)
+	l, ok := r.reader.(connectors.Lagger)
 	if !ok {
 		return
 	}
@@ -205,7 +204,7 @@ func (r *reading) checkEmpty(t *testing.T) {
 }
 
 // checkLag checks the lags that the reader of a bounded split has reported, if any.
-func checkLag(t *testing.T, id connector.SplitID, c content) {
+func checkLag(t *testing.T, id connectors.SplitID, c content) {
 	t.Helper()
 	for _, m := range c.marks {
 		if left := len(c.rows) - m.rows + len(c.bad) - m.bad; m.lag >= 0 && m.lag != int64(left) {
@@ -253,7 +252,7 @@ var emptyIsNil = cmp.Transformer("emptyIsNil", func(v []string) []string {
 
 // read reads a split to its end. An unbounded split ends when it has returned as many rows as
 // expect has.
-func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connector.Position, n int, expect *content) content {
+func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int, expect *content) content {
 	t.Helper()
 	r := s.begin(t, schema, split, at, n)
 	defer r.close(t)
@@ -279,17 +278,17 @@ func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connector
 // reading is a reader in use, with everything it has returned.
 type reading struct {
 	s       *suite
-	split   connector.Split
+	split   connectors.Split
 	schema  *arrow.Schema
 	maxRows int
-	reader  connector.Reader
+	reader  connectors.Reader
 	woken   chan struct{} // nil: the reader does not announce new rows
 	content content
-	at      connector.Position
+	at      connectors.Position
 	done    float64
 }
 
-func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connector.Position, n int) *reading {
+func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int) *reading {
 	t.Helper()
 	sp := s.splits[split]
 	r, err := s.open().Open(t.Context(), s.env(n), schema, sp, at)
@@ -297,7 +296,7 @@ func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connecto
 		t.Fatalf("Open split %q at position %q: %v", sp.ID, at, err)
 	}
 	out := &reading{s: s, split: sp, schema: schema, maxRows: n, reader: r, at: at}
-	if n, ok := r.(connector.Notifier); ok {
+	if n, ok := r.(connectors.Notifier); ok {
 		out.woken = make(chan struct{}, 1)
 		n.Notify(func() {
 			select {
@@ -319,7 +318,7 @@ func (r *reading) wait() {
 
 // lag returns the lag that the reader reports, or -1 if it does not know it.
 func (r *reading) lag() int64 {
-	if l, ok := r.reader.(connector.Lagger); ok {
+	if l, ok := r.reader.(connectors.Lagger); ok {
 		return l.Lag().Rows
 	}
 	return -1

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // endedContext checks that Read returns an error once its context has ended.
@@ -37,7 +37,7 @@ func (s *suite) endedContext(t *testing.T) {
 // hangs the test.
 func (s *suite) endsWhileWaiting(t *testing.T, split int) {
 	t.Helper()
-	at := connector.Position("")
+	at := connectors.Position("")
 	if m := s.whole[split].marks; len(m) > 0 {
 		at = m[len(m)-1].at
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Upserts checks a sink with a key, including truncation if the sink supports it. The sink gets the
 // string columns k, which must be its key, and v. Its destination must be empty. Content returns
 // the current v of each k, as a consumer sees it.
-func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]string) {
+func Upserts(t *testing.T, sink connectors.UpsertSink, content func() map[string]string) {
 	t.Helper()
 	type step struct {
 		number  uint64
@@ -28,8 +28,8 @@ func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]
 		{2, "insert a 1, insert b 2, update a 3, insert c 4, delete c", map[string]string{"a": "3", "b": "2"}},
 		{3, "delete a, delete x, delete b, insert b 5, insert d 6", map[string]string{"b": "5", "d": "6"}},
 	}
-	if connector.CanTruncate(sink) {
-		if !connector.IsTransactional(sink) {
+	if connectors.CanTruncate(sink) {
+		if !connectors.IsTransactional(sink) {
 			t.Error("a sink that can truncate must be transactional")
 		}
 		const twice = "insert e 7, truncate, insert f 8, truncate, insert b 9, insert g 1, delete g"
@@ -42,19 +42,19 @@ func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]
 	}
 	for i, s := range steps {
 		rows, id := changeRows(t, s.changes), firstID()
-		if c, ok := sink.(connector.Checker); ok && i == 0 {
+		if c, ok := sink.(connectors.Checker); ok && i == 0 {
 			if err := c.Check(t.Context(), env(0), rows.Schema()); err != nil {
 				t.Fatalf("Check: %v", err)
 			}
 		}
-		if r, ok := sink.(connector.Refuser); ok {
+		if r, ok := sink.(connectors.Refuser); ok {
 			if refused, err := r.Refused(t.Context(), rows); err != nil || len(refused) > 0 {
 				t.Fatalf("%s: refused %+v, error %v", s.changes, refused, err)
 			}
 		}
 		id.Number = s.number
 		publish(t, sink, id, rows)
-		if in, ok := sink.(connector.Inspector); ok && len(s.want) > 0 {
+		if in, ok := sink.(connectors.Inspector); ok && len(s.want) > 0 {
 			if empty, err := in.Empty(t.Context()); empty || err != nil {
 				t.Fatalf("after output %d: Empty returns %t, error %v", s.number, empty, err)
 			}
@@ -68,7 +68,7 @@ func Upserts(t *testing.T, sink connector.UpsertSink, content func() map[string]
 // changeRows parses changes such as "insert a 1, delete b". Missing values are null.
 func changeRows(t *testing.T, changes string) arrow.RecordBatch {
 	var fields []arrow.Field
-	for _, name := range []string{connector.OpColumn, "k", "v"} {
+	for _, name := range []string{connectors.OpColumn, "k", "v"} {
 		fields = append(fields, arrow.Field{Name: name, Type: arrow.BinaryTypes.String, Nullable: true})
 	}
 	b := array.NewRecordBuilder(memory.DefaultAllocator, arrow.NewSchema(fields, nil))
@@ -91,7 +91,7 @@ func changeRows(t *testing.T, changes string) arrow.RecordBatch {
 // Refusals checks that values which a destination cannot hold never block a job. The sink must
 // refuse exactly the rows at the indexes in bad, each once and with a reason, and publish the
 // others. It must refuse the same rows when the output is retried after it was published.
-func Refusals(t *testing.T, sink connector.Sink, rows arrow.RecordBatch, bad ...int) {
+func Refusals(t *testing.T, sink connectors.Sink, rows arrow.RecordBatch, bad ...int) {
 	t.Helper()
 	for range 2 {
 		if diff := cmp.Diff(bad, publishAccepted(t, sink, rows), cmpopts.EquateEmpty()); diff != "" {
@@ -130,10 +130,10 @@ func extremeValues(t *testing.T, d Destination, schema *arrow.Schema) {
 }
 
 // publishAccepted publishes rows as the engine does, and returns the indexes of the refused rows.
-func publishAccepted(t *testing.T, sink connector.Sink, rows arrow.RecordBatch) (bad []int) {
+func publishAccepted(t *testing.T, sink connectors.Sink, rows arrow.RecordBatch) (bad []int) {
 	t.Helper()
-	var refused []connector.Refusal
-	if r, ok := sink.(connector.Refuser); ok {
+	var refused []connectors.Refusal
+	if r, ok := sink.(connectors.Refuser); ok {
 		var err error
 		if refused, err = r.Refused(t.Context(), rows); err != nil {
 			t.Fatalf("Refused: %v", err)
@@ -146,7 +146,7 @@ func publishAccepted(t *testing.T, sink connector.Sink, rows arrow.RecordBatch) 
 		bad = append(bad, r.Row)
 	}
 	id := firstID()
-	for _, part := range connector.Accepted(rows, refused) {
+	for _, part := range connectors.Accepted(rows, refused) {
 		publish(t, sink, id, part)
 		part.Release()
 		id.Number++

@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 )
 
@@ -29,7 +29,7 @@ func TestConformance(t *testing.T) {
 		"rate":       {Rows: 60, Splits: 3, Rate: 999, Begin: noon.Add(-time.Hour)},
 		"rate, time": {Rows: 30, Rate: 1e6, Begin: noon.Add(-time.Hour), Start: noon, Step: time.Minute},
 	} {
-		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connector.Source { return s }) })
+		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connectors.Source { return s }) })
 	}
 }
 
@@ -40,8 +40,8 @@ type clocked struct {
 }
 
 func (c clocked) Open(
-	ctx context.Context, env connector.Env, schema *arrow.Schema, s connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	ctx context.Context, env connectors.Env, schema *arrow.Schema, s connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	env.Now = c.now
 	return c.Source.Open(ctx, env, schema, s, at)
 }
@@ -53,18 +53,18 @@ func TestConformanceUnbounded(t *testing.T) {
 		Rate:   30,
 		Begin:  noon,
 	}, func() time.Time { return noon.Add(1990 * time.Millisecond) }}
-	conntest.Source(t, func() connector.Source { return s }, readAll(t, s, 0, 20), readAll(t, s, 1, 20),
+	conntest.Source(t, func() connectors.Source { return s }, readAll(t, s, 0, 20), readAll(t, s, 1, 20),
 		readAll(t, s, 2, 20))
 }
 
 // readAll returns the first n rows of a split.
-func readAll(t *testing.T, s connector.Source, split, n int) arrow.RecordBatch {
+func readAll(t *testing.T, s connectors.Source, split, n int) arrow.RecordBatch {
 	t.Helper()
-	schema, splits, err := s.Describe(t.Context(), connector.Env{})
+	schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := s.Open(t.Context(), connector.Env{MaxRows: n}, schema, splits[split], "")
+	r, err := s.Open(t.Context(), connectors.Env{MaxRows: n}, schema, splits[split], "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,12 +169,12 @@ func TestKeys(t *testing.T) {
 func TestRate(t *testing.T) {
 	now := noon
 	s := Source{Rate: 100, Splits: 2} // one row of a split every 20 ms
-	schema, splits, err := s.Describe(t.Context(), connector.Env{})
+	schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := connector.Env{Now: func() time.Time { return now }, MaxRows: 8}
-	open := func(s Source, at connector.Position) connector.Reader {
+	env := connectors.Env{Now: func() time.Time { return now }, MaxRows: 8}
+	open := func(s Source, at connectors.Position) connectors.Reader {
 		t.Helper()
 		r, err := s.Open(t.Context(), env, schema, splits[1], at)
 		if err != nil {
@@ -183,8 +183,8 @@ func TestRate(t *testing.T) {
 		t.Cleanup(func() { r.Close() })
 		return r
 	}
-	at := connector.Position("")
-	read := func(r connector.Reader, want ...time.Duration) {
+	at := connectors.Position("")
+	read := func(r connectors.Reader, want ...time.Duration) {
 		t.Helper()
 		c, err := r.Read(t.Context())
 		if err != nil {
@@ -230,16 +230,16 @@ func TestNotifies(t *testing.T) {
 	}{{50, 20 * time.Millisecond, 1}, {10_000, time.Millisecond, 10}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := Source{Rate: c.rate}
-			schema, splits, err := s.Describe(t.Context(), connector.Env{})
+			schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := s.Open(t.Context(), connector.Env{}, schema, splits[0], "")
+			r, err := s.Open(t.Context(), connectors.Env{}, schema, splits[0], "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			woken := make(chan time.Time, 1)
-			r.(connector.Notifier).Notify(func() { woken <- time.Now() })
+			r.(connectors.Notifier).Notify(func() { woken <- time.Now() })
 			last := time.Time{}
 			for range 5 {
 				for empty := false; ; empty = true {
@@ -290,7 +290,7 @@ func TestInvalidFields(t *testing.T) {
 		Disorder: -1,
 		Bytes:    1 << 30,
 		Splits:   -2,
-	}.Describe(t.Context(), connector.Env{})
+	}.Describe(t.Context(), connectors.Env{})
 	if sabot.KindOf(err) != sabot.Invalid {
 		t.Fatalf("the error is %v, want an Invalid one", err)
 	}
@@ -299,26 +299,26 @@ func TestInvalidFields(t *testing.T) {
 			t.Errorf("the error does not name %s: %v", field, err)
 		}
 	}
-	if _, _, err := (Source{Begin: noon}).Describe(t.Context(), connector.Env{}); err == nil ||
+	if _, _, err := (Source{Begin: noon}).Describe(t.Context(), connectors.Env{}); err == nil ||
 		!strings.Contains(err.Error(), "Begin is set") {
 		t.Errorf("Begin without Rate: %v", err)
 	}
-	schema, splits, err := Source{}.Describe(t.Context(), connector.Env{})
+	schema, splits, err := Source{}.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, at := range []connector.Position{"x", "-1", "3@x"} {
-		if _, err := (Source{Rate: 1}).Open(t.Context(), connector.Env{}, schema, splits[0],
+	for _, at := range []connectors.Position{"x", "-1", "3@x"} {
+		if _, err := (Source{Rate: 1}).Open(t.Context(), connectors.Env{}, schema, splits[0],
 			at); sabot.KindOf(err) != sabot.Corrupt {
 			t.Errorf("position %q: %v, want a Corrupt error", at, err)
 		}
 	}
-	if _, err := (Source{}).Open(t.Context(), connector.Env{}, schema, connector.Split{ID: "1"},
+	if _, err := (Source{}).Open(t.Context(), connectors.Env{}, schema, connectors.Split{ID: "1"},
 		""); sabot.KindOf(err) != sabot.Invalid {
 		t.Errorf("a nonexistent split: %v, want an Invalid error", err)
 	}
 	withRate := Source{Rate: 1}.schema()
-	if _, err := (Source{}).Open(t.Context(), connector.Env{}, withRate, splits[0], ""); err == nil ||
+	if _, err := (Source{}).Open(t.Context(), connectors.Env{}, withRate, splits[0], ""); err == nil ||
 		!strings.Contains(err.Error(), `"created"`) {
 		t.Errorf("an unknown column: %v", err)
 	}
@@ -343,11 +343,11 @@ func TestIdentity(t *testing.T) {
 func BenchmarkRead(b *testing.B) {
 	for _, s := range []Source{{}, {Skew: 0.9}, {Bytes: 100}} {
 		b.Run(fmt.Sprintf("skew %v, %d bytes", s.Skew, s.Bytes), func(b *testing.B) {
-			schema, splits, err := s.Describe(b.Context(), connector.Env{})
+			schema, splits, err := s.Describe(b.Context(), connectors.Env{})
 			if err != nil {
 				b.Fatal(err)
 			}
-			r, err := s.Open(b.Context(), connector.Env{}, schema, splits[0], "")
+			r, err := s.Open(b.Context(), connectors.Env{}, schema, splits[0], "")
 			if err != nil {
 				b.Fatal(err)
 			}

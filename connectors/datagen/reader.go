@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // reader reads one split. Its row i is row i*Splits + split of the source.
@@ -39,7 +39,7 @@ type reader struct {
 // If rows are due less often than that, they are produced one by one without a delay.
 const batchDelay = time.Millisecond
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) { r.wake = wake }
 
 // wakeAfter makes the engine read again after d.
@@ -68,7 +68,7 @@ func columnsOf(wanted, have *arrow.Schema) ([]string, error) {
 // seek moves the reader to a position: "<rows>", or with a rate "<rows>@<due>", where due is when
 // the next row is due, in nanoseconds since 1970. The position may come from a run with another
 // rate, or with none.
-func (r *reader) seek(at connector.Position) error {
+func (r *reader) seek(at connectors.Position) error {
 	r.g = newGenerator(r.s)
 	rows, due, timed := strings.Cut(string(at), "@")
 	var err error
@@ -90,37 +90,37 @@ func (r *reader) seek(at connector.Position) error {
 	return nil
 }
 
-func (r *reader) position() connector.Position {
+func (r *reader) position() connectors.Position {
 	p := strconv.FormatInt(r.next, 10)
 	if r.interval > 0 {
 		p += "@" + strconv.FormatInt(r.due, 10)
 	}
-	return connector.Position(p)
+	return connectors.Position(p)
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	n := int64(r.most)
 	if r.s.Rows > 0 {
 		if n = min(n, r.rows-r.next); n <= 0 {
-			return connector.Chunk{}, io.EOF
+			return connectors.Chunk{}, io.EOF
 		}
 	}
 	if r.interval > 0 {
 		late, ripe := r.now().UnixNano()-r.due, max(0, int64(batchDelay-r.interval))
 		if late < ripe {
 			r.wakeAfter(time.Duration(ripe - late))
-			return connector.Chunk{After: r.before()}, nil
+			return connectors.Chunk{After: r.before()}, nil
 		}
 		n = min(n, late/int64(r.interval)+1)
 	}
 	rows := r.build(int(n))
 	r.next += n
 	r.due += n * int64(r.interval)
-	c := connector.Chunk{Rows: rows, After: r.position()}
+	c := connectors.Chunk{Rows: rows, After: r.position()}
 	if r.rows > 0 {
 		c.Done = float64(r.next) / float64(r.rows)
 	}
@@ -128,7 +128,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 }
 
 // before returns the position to report if nothing was read. Before the first row it is empty.
-func (r *reader) before() connector.Position {
+func (r *reader) before() connectors.Position {
 	if r.next == 0 {
 		return ""
 	}
@@ -211,7 +211,7 @@ func (r *reader) payloads(hashes []uint64) arrow.Array {
 	return array.NewStringData(data)
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error {
 	if r.timer != nil {
 		r.timer.Stop()

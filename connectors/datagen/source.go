@@ -11,10 +11,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Source is a connector.Source of generated rows. The zero value produces rows without end, as fast as
+// Source is a connectors.Source of generated rows. The zero value produces rows without end, as fast as
 // the job reads them.
 type Source struct {
 	Seed   uint64
@@ -101,7 +101,7 @@ func (s Source) check() error {
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
-// Identity implements connector.Identifier. It names everything that the rows depend on. Rate is not
+// Identity implements connectors.Identifier. It names everything that the rows depend on. Rate is not
 // among it: another Rate produces the same rows at other times.
 func (s Source) Identity() string {
 	s = s.withDefaults()
@@ -128,23 +128,23 @@ func (s Source) schema() *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	s = s.withDefaults()
 	if err := s.check(); err != nil {
 		return nil, nil, err
 	}
-	splits := make([]connector.Split, s.Splits)
+	splits := make([]connectors.Split, s.Splits)
 	for i := range splits {
-		splits[i] = connector.Split{ID: connector.SplitID(strconv.Itoa(i)), Bounded: s.Rows > 0}
+		splits[i] = connectors.Split{ID: connectors.SplitID(strconv.Itoa(i)), Bounded: s.Rows > 0}
 	}
 	return s.schema(), splits, nil
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s Source) Open(
-	_ context.Context, env connector.Env, schema *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	s = s.withDefaults()
 	if err := s.check(); err != nil {
 		return nil, err

@@ -4,13 +4,13 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // ahead reads one chunk ahead of the engine, so that a file is decoded while the rows before are processed.
 type ahead struct {
-	file   connector.Reader // used by the goroutine while a chunk is pending
-	read   func() (connector.Chunk, error)
+	file   connectors.Reader // used by the goroutine while a chunk is pending
+	read   func() (connectors.Chunk, error)
 	cancel context.CancelFunc // ends a read
 	ask    chan struct{}      // asks the goroutine for a chunk; nil: it does not run yet
 	next   chan readResult
@@ -19,18 +19,18 @@ type ahead struct {
 }
 
 type readResult struct {
-	connector.Chunk
+	connectors.Chunk
 	left     int64 // rows after the chunk, or -1 if unknown
 	err      error
 	panicked any
 }
 
-func readAheadOf(ctx context.Context, file connector.Reader) *ahead {
+func readAheadOf(ctx context.Context, file connectors.Reader) *ahead {
 	// A read outlasts the call of Read that begins it, so it ends with the reader.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	r := &ahead{
 		file:   file,
-		read:   func() (connector.Chunk, error) { return file.Read(ctx) },
+		read:   func() (connectors.Chunk, error) { return file.Read(ctx) },
 		cancel: cancel,
 		next:   make(chan readResult, 1),
 	}
@@ -39,8 +39,8 @@ func readAheadOf(ctx context.Context, file connector.Reader) *ahead {
 }
 
 // rowsLeft returns the number of rows that a file's reader has not returned yet, or -1 if unknown.
-func rowsLeft(file connector.Reader) int64 {
-	if l, ok := file.(connector.Lagger); ok {
+func rowsLeft(file connectors.Reader) int64 {
+	if l, ok := file.(connectors.Lagger); ok {
 		return l.Lag().Rows
 	}
 	return -1
@@ -68,10 +68,10 @@ func (r *ahead) chunk() (c readResult) {
 	return c
 }
 
-// Read implements connector.Reader.
-func (r *ahead) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *ahead) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	if !r.begun {
 		r.begin()
@@ -88,16 +88,16 @@ func (r *ahead) Read(ctx context.Context) (connector.Chunk, error) {
 		}
 		return c.Chunk, c.err
 	case <-ctx.Done():
-		return connector.Chunk{}, ctx.Err()
+		return connectors.Chunk{}, ctx.Err()
 	}
 }
 
-// Lag implements connector.Lagger. The file's own reader does not count the pending chunk any more.
-func (r *ahead) Lag() connector.Lag {
-	return connector.Lag{Rows: r.left.Load(), Bytes: -1, Behind: -1}
+// Lag implements connectors.Lagger. The file's own reader does not count the pending chunk any more.
+func (r *ahead) Lag() connectors.Lag {
+	return connectors.Lag{Rows: r.left.Load(), Bytes: -1, Behind: -1}
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *ahead) Close() error {
 	r.cancel()
 	if r.begun {

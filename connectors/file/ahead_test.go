@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // countdown returns empty chunks. It lowers its lag at the beginning of a Read, which then waits.
@@ -15,18 +15,18 @@ type countdown struct {
 	lowered, goOn chan struct{}
 }
 
-func (c *countdown) Read(context.Context) (connector.Chunk, error) {
+func (c *countdown) Read(context.Context) (connectors.Chunk, error) {
 	if c.left.Load() == 0 {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	c.left.Add(-1)
 	c.lowered <- struct{}{}
 	<-c.goOn
-	return connector.Chunk{}, nil
+	return connectors.Chunk{}, nil
 }
 
-func (c *countdown) Lag() connector.Lag {
-	return connector.Lag{Rows: c.left.Load(), Bytes: -1, Behind: -1}
+func (c *countdown) Lag() connectors.Lag {
+	return connectors.Lag{Rows: c.left.Load(), Bytes: -1, Behind: -1}
 }
 func (c *countdown) Close() error { return nil }
 

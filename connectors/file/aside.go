@@ -8,23 +8,23 @@ import (
 	"io/fs"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // errUnfinished is the error of a growing text file that ends in the middle of a record.
 var errUnfinished = sabot.WithKind(sabot.Invalid, errors.New("its last line has no line end. "+
 	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time"))
 
-// setAside turns an error that concerns only one file into a connector.SetAside. It returns other
+// setAside turns an error that concerns only one file into a connectors.SetAside. It returns other
 // errors unchanged, such as an outage of the bucket, for which the engine retries.
 func setAside(err error) error {
 	var moved *movedError
 	var local *fs.PathError
 	switch kind := sabot.KindOf(err); {
 	case errors.As(err, &moved):
-		return &connector.SetAside{Err: moved, Interrupted: true}
+		return &connectors.SetAside{Err: moved, Interrupted: true}
 	case kind == sabot.Invalid || kind == sabot.Corrupt || kind != sabot.Retry && errors.As(err, &local):
-		return &connector.SetAside{Err: err}
+		return &connectors.SetAside{Err: err}
 	}
 	return err
 }
@@ -32,8 +32,8 @@ func setAside(err error) error {
 // watchedReader reads a watched file, whose errors must not stop the job.
 type watchedReader struct{ *ahead }
 
-// Read implements connector.Reader.
-func (r watchedReader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r watchedReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.ahead.Read(ctx)
 	return c, setAside(err)
 }

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
 // badRecord describes a record that cannot be read, and names the setting of the source that may
 // fix it.
-func badRecord(rec []byte, line int64, err error) connector.BadRecord {
-	bad := connector.BadRecord{
+func badRecord(rec []byte, line int64, err error) connectors.BadRecord {
+	bad := connectors.BadRecord{
 		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
 		Position: fmt.Sprintf("line %d", line),
 		Reason:   err.Error(),

@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -214,7 +214,7 @@ func TestFileNamedLikeAPattern(t *testing.T) {
 	if err := os.WriteFile(path, []byte("a\n1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, splits, err := file.Source{URL: path}.Describe(t.Context(), connector.Env{})
+	_, splits, err := file.Source{URL: path}.Describe(t.Context(), connectors.Env{})
 	if err != nil || len(splits) != 1 || string(splits[0].ID) != path {
 		t.Errorf("found %v, %v", splits, err)
 	}

@@ -9,20 +9,20 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
 // readAll describes the source and reads its splits. It returns the rows, with cells separated by
 // bars, and the bad records.
-func readAll(t testing.TB, s file.Source) (rows []string, bad []connector.BadRecord, err error) {
+func readAll(t testing.TB, s file.Source) (rows []string, bad []connectors.BadRecord, err error) {
 	t.Helper()
-	schema, splits, err := s.Describe(t.Context(), connector.Env{})
+	schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, sp := range splits {
-		r, err := s.Open(t.Context(), connector.Env{}, schema, sp, "")
+		r, err := s.Open(t.Context(), connectors.Env{}, schema, sp, "")
 		if err != nil {
 			return rows, bad, err
 		}

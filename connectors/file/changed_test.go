@@ -19,7 +19,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -63,15 +63,15 @@ type opened struct {
 	ctx    context.Context
 	source file.Source
 	schema *arrow.Schema
-	split  connector.Split
-	reader connector.Reader
-	at     connector.Position
+	split  connectors.Split
+	reader connectors.Reader
+	at     connectors.Position
 }
 
 func open(ctx context.Context, t *testing.T, url string) *opened {
 	t.Helper()
 	o := &opened{T: t, ctx: ctx, source: file.Source{URL: url}}
-	schema, splits, err := o.source.Describe(ctx, connector.Env{})
+	schema, splits, err := o.source.Describe(ctx, connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func open(ctx context.Context, t *testing.T, url string) *opened {
 }
 
 func (o *opened) reopen() error {
-	r, err := o.source.Open(o.ctx, connector.Env{MaxRows: 1000}, o.schema, o.split, o.at)
+	r, err := o.source.Open(o.ctx, connectors.Env{MaxRows: 1000}, o.schema, o.split, o.at)
 	if err == nil {
 		o.Cleanup(func() { r.Close() })
 		o.reader = r
@@ -248,7 +248,7 @@ func versionAfter(t *testing.T, name string, body []byte, same bool, change func
 		t.Errorf("%d more rows, %v, want %d", n, err, manyRows-6000)
 	}
 	_, splits, err := o.source.Describe(t.Context(),
-		connector.Env{Known: &connector.Known{Schema: o.schema, Splits: []connector.Split{o.split}}})
+		connectors.Env{Known: &connectors.Known{Schema: o.schema, Splits: []connectors.Split{o.split}}})
 	if err != nil || splits[0].Version != o.split.Version {
 		t.Errorf("described again: version %s, %v; it was %s", splits[0].Version, err, o.split.Version)
 	}
@@ -347,7 +347,7 @@ func TestTouchedSoon(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s, touched: %v", name, err)
 		}
-		o.at = connector.Position(strings.Replace(string(o.at), " sum ", " sum 1", 1))
+		o.at = connectors.Position(strings.Replace(string(o.at), " sum ", " sum 1", 1))
 		if err := o.reopen(); sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "had read, differ") {
 			t.Errorf("%s with another part that was read: %v, want an Invalid error that says so", name, err)
 		}

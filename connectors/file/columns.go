@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connectors/file/column"
+	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
 // columnReader reads a column of a row group. The caller releases the arrays.
@@ -31,7 +31,7 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 	file := g.file.ParquetReader()
 	of := file.MetaData().Schema.Column(leaf)
 	flat := of.MaxRepetitionLevel() == 0 && of.MaxDefinitionLevel() <= 1
-	if t := column.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.foreign[leaf] {
+	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.foreign[leaf] {
 		f.Type = batch.Canonical(t)
 		open := func() (columnReader, error) {
 			if err := g.verify(leaf); err != nil {
@@ -41,7 +41,7 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 			if err != nil {
 				return nil, err
 			}
-			r := column.NewReader(pages, t, of.MaxDefinitionLevel() == 1, unclearedMemory{g.mem})
+			r := columnreader.NewReader(pages, t, of.MaxDefinitionLevel() == 1, unclearedMemory{g.mem})
 			if g.repeats {
 				r.KeepDictionaries()
 			}
@@ -81,7 +81,7 @@ func (g *rowGroup) verify(leaf int) error {
 }
 
 // fastColumn is a column with the usual encodings.
-type fastColumn struct{ *column.Reader }
+type fastColumn struct{ *columnreader.Reader }
 
 func (c fastColumn) next(n int64) (arrow.Array, error) { return canonical(c.Next(int(n))) }
 func (c fastColumn) some(n int64, rows []int32) (arrow.Array, error) {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -35,19 +35,19 @@ func fixture(t *testing.T, name string) []byte {
 
 // convert reads all rows of a source, and writes each chunk in a format.
 func convert(t *testing.T, s file.Source, to file.Format) (string, error) {
-	schema, splits, err := s.Describe(t.Context(), connector.Env{})
+	schema, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		return "", err
 	}
 	schema = arrow.NewSchema(slices.DeleteFunc(schema.Fields(), func(f arrow.Field) bool { return !batch.Carried(f.Type) }), nil)
 	var out strings.Builder
 	for _, split := range splits {
-		r, err := s.Open(t.Context(), connector.Env{}, schema, split, "")
+		r, err := s.Open(t.Context(), connectors.Env{}, schema, split, "")
 		if err != nil {
 			return "", err
 		}
 		for err == nil {
-			var c connector.Chunk
+			var c connectors.Chunk
 			if c, err = r.Read(t.Context()); c.Rows != nil {
 				rows, _ := array.NewRecordReader(c.Rows.Schema(), []arrow.RecordBatch{c.Rows}) // the schemas are equal
 				err = sabot.WithKind(sabot.Invalid, file.Write(&out, to, rows))

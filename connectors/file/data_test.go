@@ -16,7 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -159,4 +159,4 @@ func arrowBytes(t testing.TB, stream bool, recs ...arrow.RecordBatch) []byte {
 }
 
 // opener returns a function for conntest that opens a source of one file.
-func opener(s file.Source) func() connector.Source { return func() connector.Source { return s } }
+func opener(s file.Source) func() connectors.Source { return func() connectors.Source { return s } }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // A file that has disappeared may come back, as when a volume is mounted late. Its entry is kept for
@@ -24,13 +24,13 @@ const (
 
 // decide turns the candidates and the unmatched entries into splits.
 func (p *poll) decide(context.Context) error {
-	misnamed := map[connector.SplitID]error{}
+	misnamed := map[connectors.SplitID]error{}
 	for _, c := range p.candidates {
 		p.undecided = p.undecided || c.deferred
 		if utf8.ValidString(c.path) {
 			p.decideFile(c)
 		} else if c.err != nil { // a manifest cannot hold the name
-			misnamed[connector.SplitID(strconv.Quote(c.path))] = c.err
+			misnamed[connectors.SplitID(strconv.Quote(c.path))] = c.err
 		}
 	}
 	var missing []*entry
@@ -92,9 +92,9 @@ func (p *poll) decideFile(c *candidate) {
 }
 
 // displace returns the tombstone of an entry whose name now belongs to another split.
-func (p *poll) displace(old *entry, by connector.Split) connector.Split {
+func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 	s := p.tombstone(old)
-	s.ID += connector.SplitID(fmt.Sprintf("%s%016x", replacedMark, xxh3.HashString(s.Version)))
+	s.ID += connectors.SplitID(fmt.Sprintf("%s%016x", replacedMark, xxh3.HashString(s.Version)))
 	const effect = " The new content counts as another file, so rows that both versions contain are duplicated"
 	switch {
 	case !old.consumed() && old.pending():
@@ -109,7 +109,7 @@ func (p *poll) displace(old *entry, by connector.Split) connector.Split {
 }
 
 // splitFor returns the split that reads the new rows of a candidate.
-func (p *poll) splitFor(c *candidate) connector.Split {
+func (p *poll) splitFor(c *candidate) connectors.Split {
 	v, e := c.v, c.origin
 	done := v.role == roleLink || e != nil && e.consumed() && e.finished() && c.same ||
 		p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
@@ -202,7 +202,7 @@ func (p *poll) decideMissing(e *entry) error {
 }
 
 // tombstone returns the successor of an entry whose file is gone.
-func (p *poll) tombstone(e *entry) connector.Split {
+func (p *poll) tombstone(e *entry) connectors.Split {
 	v := e.v
 	if v.missing, v.rest = strconv.FormatInt(p.now().Unix(), 10), ""; !e.finished() {
 		v.rest = restAbandoned

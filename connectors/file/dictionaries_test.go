@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -49,8 +49,8 @@ func growing() (recs []arrow.RecordBatch) {
 
 // A file of Parquet has plain texts, whether or not they come as dictionaries.
 func TestDictionariesBecomeTexts(t *testing.T) {
-	if !connector.TakesDictionaries(file.Sink{}) || connector.TakesDictionaries(file.Sink{Format: file.CSV}) ||
-		connector.TakesDictionaries(file.Sink{PartitionBy: []string{"s"}}) {
+	if !connectors.TakesDictionaries(file.Sink{}) || connectors.TakesDictionaries(file.Sink{Format: file.CSV}) ||
+		connectors.TakesDictionaries(file.Sink{PartitionBy: []string{"s"}}) {
 		t.Error("sinks of whole Parquet files take dictionaries, and no others")
 	}
 	record := func(typ arrow.DataType, rows ...string) arrow.RecordBatch {
@@ -127,7 +127,7 @@ func TestReadDictionaries(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dictionaries := range []bool{false, true} {
-		src, env := file.Source{URL: path}, connector.Env{Dictionaries: dictionaries}
+		src, env := file.Source{URL: path}, connectors.Env{Dictionaries: dictionaries}
 		columns, splits, err := src.Describe(t.Context(), env)
 		if err != nil {
 			t.Fatal(err)

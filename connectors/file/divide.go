@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -37,7 +37,7 @@ func (s Sink) partitionColumns(schema *arrow.Schema) ([]int, error) {
 		at := schema.FieldIndices(name)
 		if len(at) == 0 {
 			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("partition by %q: the rows have no such column%s",
-				name, row.DidYouMean(name, columnNames(schema))))
+				name, base.DidYouMean(name, columnNames(schema))))
 		}
 		if slices.Contains(by, at[0]) {
 			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("partition by %q: the column is named twice", name))

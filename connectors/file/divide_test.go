@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
@@ -22,7 +22,7 @@ import (
 func TestDividedSinkConforms(t *testing.T) {
 	schema := cols("n:int", "at the:text")
 	rows := fromJSON(t, schema, `[{"n": 1, "at the": "x/y"}, {"n": 2, "at the": "x/y"}, {"n": 3, "at the": "x/y"}]`)
-	bad := map[string]connector.Sink{
+	bad := map[string]connectors.Sink{
 		"an unknown column": file.Sink{URL: t.TempDir(), PartitionBy: []string{"at"}},
 		"a column twice":    file.Sink{URL: t.TempDir(), PartitionBy: []string{"n", "n"}},
 		"all columns":       file.Sink{URL: t.TempDir(), PartitionBy: []string{"n", "at the"}},
@@ -30,10 +30,10 @@ func TestDividedSinkConforms(t *testing.T) {
 	conntest.Sink(t, func(t *testing.T) conntest.Destination {
 		dir := t.TempDir()
 		return conntest.Destination{
-			Open:    func() connector.Sink { return file.Sink{URL: dir, PartitionBy: []string{"at the"}} },
+			Open:    func() connectors.Sink { return file.Sink{URL: dir, PartitionBy: []string{"at the"}} },
 			Outputs: func() map[string]string { return visible(t, dir) },
 			Put:     func(name, content string) { place(t, dir, name, []byte(content)) },
-			Foreign: func(id connector.OutputID) []string {
+			Foreign: func(id connectors.OutputID) []string {
 				name := id.String() + ".parquet"
 				return []string{"sub/" + name, "at the=x/sub/" + name, "at the=x%2Fy/" + name + ".bak"}
 			},
@@ -143,7 +143,7 @@ func TestTooLongForAFolder(t *testing.T) {
 	if err != nil || len(refused) != 1 || refused[0].Row != 4 || refused[0].Column != "a" {
 		t.Errorf("the sink refuses %+v, %v, want row 4 for column a", refused, err)
 	}
-	accepted := connector.Accepted(rows, refused)
+	accepted := connectors.Accepted(rows, refused)
 	for _, r := range accepted {
 		if err := sink.Publish(t.Context(), outputID(1), r); err != nil {
 			t.Error(err)

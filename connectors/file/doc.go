@@ -8,7 +8,7 @@
 //
 // Each split is one version of a file, and its reader never returns a row of another version: a local
 // file is checked after each chunk, and every request for an object names the version. If a watched
-// file has changed or cannot be read, the reader returns connector.SetAside. Without Watch, it fails.
+// file has changed or cannot be read, the reader returns connectors.SetAside. Without Watch, it fails.
 //
 // A poll decides what became of each file. It runs at every start and, with Watch, at that interval.
 // If a new or changed file begins with the rows that the job has read from a known one, its split

@@ -11,10 +11,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
-	"github.com/sabot-stream/sabot/connectors/file/columnwriter"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/internal/parquet/columnwriter"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -137,7 +137,7 @@ type jsonlWriter struct {
 // Write implements writer.
 func (w *jsonlWriter) Write(rows arrow.RecordBatch) error {
 	w.lines.Reset()
-	if err := jsonl.Encode(&w.lines, rows); err != nil {
+	if err := text.WriteJSONLines(&w.lines, rows); err != nil {
 		return err
 	}
 	_, err := w.to.Write(w.lines.Bytes())

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// Fixed implements connector.Fixed. It reports whether the URL names a single file that is not watched.
+// Fixed implements connectors.Fixed. It reports whether the URL names a single file that is not watched.
 func (s Source) Fixed() bool {
 	if s.Watch > 0 {
 		return false

@@ -10,8 +10,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Rows of a partition lie in a folder column=value. The column and the value are percent-encoded, so
@@ -62,7 +62,7 @@ func unescaped(name string) string {
 type folderNames struct {
 	columns []arrow.Array
 	keys    []string // the first part of the names: column=
-	texts   []jsonl.Values
+	texts   []text.Formatter
 }
 
 func newFolderNames(by []int, rows arrow.RecordBatch) folderNames {
@@ -70,7 +70,7 @@ func newFolderNames(by []int, rows arrow.RecordBatch) folderNames {
 	for _, c := range by {
 		n.columns = append(n.columns, rows.Column(c))
 		n.keys = append(n.keys, string(appendEscaped(nil, rows.ColumnName(c)))+"=")
-		n.texts = append(n.texts, jsonl.TextsOf(rows.Column(c)))
+		n.texts = append(n.texts, text.PlainFormatter(rows.Column(c)))
 	}
 	return n
 }
@@ -126,15 +126,15 @@ func inPartition(key string) (name string, ok bool) {
 	return name, !slices.ContainsFunc(folders, func(f string) bool { return strings.Index(f, "=") < 1 })
 }
 
-// Refused implements connector.Refuser. It refuses rows whose values are too long for the name of a
+// Refused implements connectors.Refuser. It refuses rows whose values are too long for the name of a
 // folder.
-func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	by, err := s.partitionColumns(rows.Schema())
 	if err != nil || !maybeTooLong(by, rows) {
 		return nil, err
 	}
 	names := newFolderNames(by, rows)
-	var refused []connector.Refusal
+	var refused []connectors.Refusal
 	var name []byte
 	for row := range int(rows.NumRows()) {
 		all := 0
@@ -145,7 +145,7 @@ func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connector.Re
 			if all += 1 + len(name); len(name) <= longestFolder && all <= longestFolders {
 				continue
 			}
-			refused = append(refused, connector.Refusal{
+			refused = append(refused, connectors.Refusal{
 				Row:    row,
 				Reason: fmt.Sprintf("the value of column %q is too long for the name of a folder", rows.ColumnName(c)),
 				Column: rows.ColumnName(c),

@@ -15,8 +15,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 var fuzzSeeds = []string{"", "a,b\n1,2\n", "a,b\r\n\"x\ny\",\"\"\"\"\n\n1", "\xef\xbb\xbfa\n\"",
@@ -105,17 +105,17 @@ func checkRecords(t *testing.T, path string, text []byte, comma byte) (recs []st
 }
 
 // checkAgainstStandard compares the fields with those of encoding/csv, if that accepts the record.
-func checkAgainstStandard(t *testing.T, recs []string, text []byte) {
+func checkAgainstStandard(t *testing.T, recs []string, raw []byte) {
 	t.Helper()
-	r := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))))
+	r := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(raw, []byte("\xef\xbb\xbf"))))
 	r.FieldsPerRecord = -1
 	want, err := r.ReadAll()
-	if err != nil || bytes.ContainsRune(text, '\r') { // encoding/csv turns CR LF inside quotes into LF
+	if err != nil || bytes.ContainsRune(raw, '\r') { // encoding/csv turns CR LF inside quotes into LF
 		return
 	}
 	var got [][]string
 	for _, rec := range recs {
-		fields, err := syntax.SplitCSV([]byte(rec), ',', nil)
+		fields, err := text.SplitCSV([]byte(rec), ',', nil)
 		if err != nil {
 			t.Fatalf("record %q: %v; encoding/csv reads it", rec, err)
 		}
@@ -137,7 +137,7 @@ func checkResume(t *testing.T, s Source, recs []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	split := connector.Split{ID: connector.SplitID(s.URL), Version: v.String(), Bytes: v.size, Bounded: true}
+	split := connectors.Split{ID: connectors.SplitID(s.URL), Version: v.String(), Bytes: v.size, Bounded: true}
 	items, marks, ok := readItems(t, s, split, 1, "")
 	if !ok {
 		return // no record that could be the header
@@ -158,10 +158,10 @@ func checkResume(t *testing.T, s Source, recs []string) {
 
 // readItems returns rows and bad records, and the number of them before each position.
 func readItems(
-	t *testing.T, s Source, split connector.Split, n int, at connector.Position,
-) (items []string, marks map[connector.Position]int, ok bool) {
+	t *testing.T, s Source, split connectors.Split, n int, at connectors.Position,
+) (items []string, marks map[connectors.Position]int, ok bool) {
 	t.Helper()
-	r, err := s.Open(t.Context(), connector.Env{MaxRows: n}, fuzzSchema, split, at)
+	r, err := s.Open(t.Context(), connectors.Env{MaxRows: n}, fuzzSchema, split, at)
 	if sabot.KindOf(err) == sabot.Invalid {
 		return nil, nil, false
 	}
@@ -169,7 +169,7 @@ func readItems(
 		t.Fatal(err)
 	}
 	defer r.Close()
-	marks = map[connector.Position]int{}
+	marks = map[connectors.Position]int{}
 	for {
 		c, err := r.Read(t.Context())
 		if errors.Is(err, io.EOF) {

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/sabot-stream/sabot/internal/syntax"
+
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // kinds is a set of types that values in text form may have.
@@ -158,19 +159,19 @@ func allDigits(s string) bool {
 
 // exactTime reports whether s is a time with at most microsecond precision.
 func exactTime(s string) bool {
-	t, ok := syntax.ParseTime(s)
+	t, ok := text.ParseTime(s)
 	return ok && t.Nanosecond()%int(time.Microsecond) == 0
 }
 
 // seeCSV adds a CSV record and reports whether it fits the columns.
 func (s Source) seeCSV(rec []byte, g *guesses) bool {
-	fields, err := syntax.SplitCSV(rec, s.comma(), nil)
+	fields, err := text.SplitCSV(rec, s.comma(), nil)
 	if err != nil || len(fields) != len(g.all) {
 		return false
 	}
 	for i, f := range fields {
 		if len(f.Text) > 0 && !slices.Contains(s.CSV.Null, string(f.Text)) {
-			g.all[i].text(syntax.String(f.Text))
+			g.all[i].text(text.UnsafeString(f.Text))
 		}
 	}
 	return true
@@ -179,7 +180,7 @@ func (s Source) seeCSV(rec []byte, g *guesses) bool {
 // seeJSON adds a record and reports whether it is a JSON object.
 func seeJSON(rec []byte, g *guesses) bool {
 	i := -1
-	return syntax.Members(rec, func(name []byte, first byte, value []byte) {
+	return text.Members(rec, func(name []byte, first byte, value []byte) {
 		var c *guess
 		if i++; i < len(g.all) && g.all[i].name == string(name) { // the usual case
 			c = g.all[i]
@@ -190,7 +191,7 @@ func seeJSON(rec []byte, g *guesses) bool {
 		case 'n':
 		case '"':
 			c.not |= integer | real | boolean // a number in quotes is text
-			c.text(syntax.String(value))
+			c.text(text.UnsafeString(value))
 		case 't', 'f':
 			c.seen = true
 			c.not |= integer | real | moment
@@ -200,7 +201,7 @@ func seeJSON(rec []byte, g *guesses) bool {
 		default:
 			c.not |= boolean | moment
 			g.buf = jsonNumber(value, g.buf[:0])
-			c.text(syntax.String(g.buf))
+			c.text(text.UnsafeString(g.buf))
 		}
 	})
 }

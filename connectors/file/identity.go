@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -133,7 +133,7 @@ func (v version) sameEnds(o version) bool {
 
 // continuation says how to resume a file that contains the rows that the job has read.
 type continuation struct {
-	start   connector.Position
+	start   connectors.Position
 	same    bool // the content has not changed
 	warning string
 }
@@ -269,9 +269,9 @@ func (s Source) realign(in input, path string, m mark) (*continuation, error) {
 			return nil, ignoreEOF(err)
 		case r.offset < m.offset:
 		case before.offset+int64(len(rec)) <= m.offset: // only the line end was missing
-			return &continuation{start: connector.Position(r.here().String())}, nil
+			return &continuation{start: connectors.Position(r.here().String())}, nil
 		default:
-			return &continuation{start: connector.Position(before.String()), warning: fmt.Sprintf(
+			return &continuation{start: connectors.Position(before.String()), warning: fmt.Sprintf(
 				"line %d of %s was read before its writer had finished it. It is read again in full, so the results "+
 					"have both versions. Rename files into place, or use watch with a longer settle time", line, path)}, nil
 		}

@@ -9,14 +9,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
 // typesOf returns the inferred columns as "name type".
 func typesOf(t *testing.T, s file.Source) string {
 	t.Helper()
-	schema, _, err := s.Describe(t.Context(), connector.Env{})
+	schema, _, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestInferenceNotice(t *testing.T) {
 	var told []string
 	s := file.Source{URL: write(t, "in.csv", []byte("zip,n\n02134,1\n"))}
 	if _, _, err := s.Describe(t.Context(),
-		connector.Env{Notice: func(text string) { told = append(told, text) }}); err != nil {
+		connectors.Env{Notice: func(text string) { told = append(told, text) }}); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff([]string{"Types inferred from " + s.URL + ", and kept for this run: zip: string, n: int64."},
@@ -173,12 +173,12 @@ func TestInferenceNotice(t *testing.T) {
 // A run keeps its columns, even those that an earlier version inferred differently.
 func TestRunKeepsItsColumns(t *testing.T) {
 	s := file.Source{URL: write(t, "in.csv", []byte("zip,n\n02134,1\n"))}
-	_, splits, err := s.Describe(t.Context(), connector.Env{})
+	_, splits, err := s.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	was := cols("zip:int", "n:int")
-	schema, _, err := s.Describe(t.Context(), connector.Env{Known: &connector.Known{Schema: was, Splits: splits}})
+	schema, _, err := s.Describe(t.Context(), connectors.Env{Known: &connectors.Known{Schema: was, Splits: splits}})
 	if err != nil || !schema.Equal(was) {
 		t.Errorf("the columns are %s, %v; want %s", schema, err, was)
 	}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -123,8 +123,8 @@ func causeOf(in input, err error) error {
 // noMatchError reports that a pattern matches nothing, although the place exists.
 type noMatchError struct{ error }
 
-// Unwrap returns connector.ErrNoInput: files may follow.
-func (*noMatchError) Unwrap() error { return connector.ErrNoInput }
+// Unwrap returns connectors.ErrNoInput: files may follow.
+func (*noMatchError) Unwrap() error { return connectors.ErrNoInput }
 
 // globs are the characters that make a name a pattern.
 const globs = "*?[{"

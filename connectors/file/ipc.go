@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // arrowFile is an Arrow IPC file or stream.
@@ -137,7 +137,7 @@ type arrowReader struct {
 	closed  bool
 }
 
-func openArrow(path string, file input, schema *arrow.Schema, rows int, at connector.Position) (*arrowReader, error) {
+func openArrow(path string, file input, schema *arrow.Schema, rows int, at connectors.Position) (*arrowReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
 		return nil, err
@@ -152,8 +152,8 @@ func openArrow(path string, file input, schema *arrow.Schema, rows int, at conne
 	return &arrowReader{path: path, in: in, schema: schema, maxRows: rows, row: row, skip: row}, nil
 }
 
-// Read implements connector.Reader.
-func (r *arrowReader) Read(ctx context.Context) (c connector.Chunk, err error) {
+// Read implements connectors.Reader.
+func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
 	defer recoverMalformed(r.path, &err)
 	if err := ctx.Err(); err != nil {
 		return c, err
@@ -184,19 +184,19 @@ func (r *arrowReader) Read(ctx context.Context) (c connector.Chunk, err error) {
 	}
 	rest.Release()
 	r.row += n
-	c = connector.Chunk{After: connector.Position(fmt.Sprintf("row %d", r.row)), Done: r.ended}
+	c = connectors.Chunk{After: connectors.Position(fmt.Sprintf("row %d", r.row)), Done: r.ended}
 	if r.rec != nil {
 		c.Done -= (r.ended - r.begun) * float64(r.rec.NumRows()) / float64(r.length)
 	}
 	rows, err := ordered(part, r.schema, false)
 	if err != nil {
-		return connector.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
+		return connectors.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
 	}
 	// Only the selected columns are validated, since the others are not used.
 	for i, col := range rows.Columns() {
 		if err := checkArray(col); err != nil {
 			rows.Release()
-			return connector.Chunk{}, sabot.WithKind(sabot.Corrupt,
+			return connectors.Chunk{}, sabot.WithKind(sabot.Corrupt,
 				fmt.Errorf("read %s, rows %d to %d: column %q: %w", r.path, r.row-n+1, r.row, rows.ColumnName(i), err))
 		}
 	}
@@ -234,7 +234,7 @@ func checkArray(c arrow.Array) error {
 	return nil
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *arrowReader) Close() error {
 	if r.closed {
 		return nil

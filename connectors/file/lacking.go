@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // lackingError reports columns that a Parquet or Arrow file does not have, or only without values.
@@ -43,8 +43,8 @@ func lacking(path string, wanted, has *arrow.Schema) error {
 
 // openSplit opens a file, and returns those of the columns that only other files have. A file that has no column of
 // the source at all is probably none of its files, and an error.
-func (s Source) openSplit(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (r steady, absent []arrow.Field, err error) {
+func (s Source) openSplit(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (r steady, absent []arrow.Field, err error) {
 	r, err = s.openColumns(ctx, env, schema, split, at)
 	var lacks *lackingError
 	if !errors.As(err, &lacks) {
@@ -76,7 +76,7 @@ func nullColumns(fields []arrow.Field, n int) map[string]arrow.Array {
 // united returns the columns of the first file, followed by the additional columns of later files. As with CSV, a later
 // file must have all columns of the first one, with the same types, or numbers of another width.
 // A column without values matches any type.
-func united(files []connector.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
+func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
 	var fields []arrow.Field
 	from := map[string]string{} // the file of which a column has its type
 	for i, schema := range schemas {

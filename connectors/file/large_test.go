@@ -16,7 +16,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/compress"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -74,12 +74,12 @@ func TestChunksAreBoundedByBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := file.Source{URL: write(t, name, body), Schema: rec.Schema()}
-			schema, splits, err := src.Describe(t.Context(), connector.Env{})
+			schema, splits, err := src.Describe(t.Context(), connectors.Env{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			reader := func(at connector.Position) connector.Reader {
-				r, err := src.Open(t.Context(), connector.Env{}, schema, splits[0], at)
+			reader := func(at connectors.Position) connectors.Reader {
+				r, err := src.Open(t.Context(), connectors.Env{}, schema, splits[0], at)
 				if err != nil {
 					t.Fatalf("open at %q: %v", at, err)
 				}

@@ -3,7 +3,7 @@ package file
 import (
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connectors/file/column"
+	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
 // lateColumn is a column that is read only if the job needs one of its rows. Otherwise its pages are not even
@@ -18,7 +18,7 @@ type lateColumn struct {
 // next implements columnReader. Only the check for rows behind the last one gets here.
 func (c *lateColumn) next(n int64) (arrow.Array, error) {
 	if c.columnReader == nil {
-		return column.Blank(c.typ, 0), nil
+		return columnreader.Blank(c.typ, 0), nil
 	}
 	return c.columnReader.next(n)
 }
@@ -26,7 +26,7 @@ func (c *lateColumn) next(n int64) (arrow.Array, error) {
 func (c *lateColumn) some(n int64, rows []int32) (arrow.Array, error) {
 	if c.columnReader == nil && len(rows) == 0 {
 		c.passed += n
-		return column.Blank(c.typ, int(n)), nil
+		return columnreader.Blank(c.typ, int(n)), nil
 	}
 	if c.columnReader == nil {
 		r, err := c.open()

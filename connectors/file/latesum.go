@@ -9,7 +9,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -58,17 +58,17 @@ func (s *lateSum) proceed() {
 const sumWord = " content "
 
 // join adds the checksum to a position, if it is known.
-func (s *lateSum) join(at connector.Position) connector.Position {
+func (s *lateSum) join(at connectors.Position) connectors.Position {
 	if s.sum == "" || at == "" {
 		return at
 	}
-	return at + connector.Position(sumWord+s.sum)
+	return at + connectors.Position(sumWord+s.sum)
 }
 
 // cutSum returns a position without the checksum, and the checksum, if it has one.
-func cutSum(at connector.Position) (connector.Position, string) {
+func cutSum(at connectors.Position) (connectors.Position, string) {
 	row, sum, _ := strings.Cut(string(at), sumWord)
-	return connector.Position(row), sum
+	return connectors.Position(row), sum
 }
 
 // sumDigits is the number of digits in a checksum.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // replacedMark follows the path in the id of a file whose name now belongs to another file.
@@ -14,7 +14,7 @@ const replacedMark = "//replaced "
 
 // entry is a file as the last checkpoint records it.
 type entry struct {
-	connector.Split
+	connectors.Split
 	v        version
 	archived bool
 
@@ -52,32 +52,32 @@ func (e *entry) unchanged(f listed) bool {
 }
 
 // amended returns a successor that changes only the recorded version, and is not opened.
-func (e *entry) amended(v version) connector.Split {
+func (e *entry) amended(v version) connectors.Split {
 	s := splitOf(string(e.ID), v)
 	s.Replaces, s.Start, s.Ended = e.ID, e.Position, true
 	return s
 }
 
-func splitOf(path string, v version) connector.Split {
-	return connector.Split{ID: connector.SplitID(path), Version: v.String(), Bytes: v.size, Bounded: true}
+func splitOf(path string, v version) connectors.Split {
+	return connectors.Split{ID: connectors.SplitID(path), Version: v.String(), Bytes: v.size, Bounded: true}
 }
 
 // ledger is the list of all files that a job knows.
 type ledger struct {
-	known   []connector.Split                 // those in the manifest, sorted by id
-	archive iter.Seq2[connector.Split, error] // may be nil
+	known   []connectors.Split                 // those in the manifest, sorted by id
+	archive iter.Seq2[connectors.Split, error] // may be nil
 }
 
-func newLedger(known []connector.Split, archive iter.Seq2[connector.Split, error]) ledger {
+func newLedger(known []connectors.Split, archive iter.Seq2[connectors.Split, error]) ledger {
 	return ledger{slices.SortedFunc(slices.Values(known), byID), archive}
 }
 
-func byID(a, b connector.Split) int { return cmp.Compare(a.ID, b.ID) }
+func byID(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) }
 
 // entries iterates over the manifest and the archive together, in the order of the ids. If both have
 // an id, the manifest is more recent.
 func (l ledger) entries(yield func(*entry, error) bool) {
-	emit := func(s connector.Split, archived bool) bool {
+	emit := func(s connectors.Split, archived bool) bool {
 		e := &entry{Split: s, archived: archived}
 		var err error
 		if s.Version != "" {

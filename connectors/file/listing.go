@@ -186,8 +186,8 @@ func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) e
 	if !doublestar.ValidatePattern(pattern) {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("invalid pattern %s", w.pattern))
 	}
-	base, rest := doublestar.SplitPattern(pattern)
-	must := base
+	origin, rest := doublestar.SplitPattern(pattern)
+	must := origin
 	if !strings.ContainsAny(pattern, globs) {
 		must = pattern
 	}
@@ -203,7 +203,7 @@ func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) e
 	}
 	deep := strings.Contains(rest, "{") || strings.Contains(rest, "**")
 	t := tree{watched: w, ctx: ctx, rest: rest, deep: deep, checked: map[string]bool{}}
-	if err := t.walk(base, "", yield); err != nil {
+	if err := t.walk(origin, "", yield); err != nil {
 		return err
 	}
 	return mounted()

@@ -13,10 +13,9 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -54,15 +53,15 @@ func BenchmarkLook(b *testing.B) {
 				store := checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("job"), Clock: clock.Real()}
 				source := file.Source{URL: dir + "/", Watch: time.Second, Order: order}
 				root := archived(ctx, b, store, source, ids)
-				var shared sharing.Values
-				env := connector.Env{Share: shared.Of("in")}
+				var shared connectors.SharedClients
+				env := connectors.Env{Share: shared.Of("in")}
 				s.listed = 0
 				peak := watchHeap()
 				b.ResetTimer()
 				for range b.N {
-					d, err := source.DiscoverNew(ctx, env, nil, func(yield func(connector.Split, error) bool) {
+					d, err := source.DiscoverNew(ctx, env, nil, func(yield func(connectors.Split, error) bool) {
 						for x, err := range store.Archived(ctx, root, root.Sources[0]) {
-							if !yield(connector.Split{ID: connector.SplitID(x.GetId()), Version: x.GetVersion(), Ended: true}, err) {
+							if !yield(connectors.Split{ID: connectors.SplitID(x.GetId()), Version: x.GetVersion(), Ended: true}, err) {
 								return
 							}
 						}
@@ -110,11 +109,11 @@ func (r *rack) ListFrom(_ context.Context, _, from string) iter.Seq2[objstore.Ob
 func archived(ctx context.Context, b *testing.B, store checkpoint.Store, source file.Source, ids []string) *pb.Root {
 	src := &pb.Source{Name: "in", Live: true}
 	root := &pb.Root{Job: "job", Run: "r", Term: 1, Sources: []*pb.Source{src}}
-	var names []connector.Split
+	var names []connectors.Split
 	for _, id := range ids {
-		names = append(names, connector.Split{ID: connector.SplitID(id), Ended: true})
+		names = append(names, connectors.Split{ID: connectors.SplitID(id), Ended: true})
 	}
-	d, err := source.DiscoverNew(ctx, connector.Env{}, nil, sorted(names)) // adds their versions
+	d, err := source.DiscoverNew(ctx, connectors.Env{}, nil, sorted(names)) // adds their versions
 	if err != nil {
 		b.Fatal(err)
 	}

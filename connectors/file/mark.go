@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // place is the position of a record in a decompressed text.
@@ -41,7 +41,7 @@ func (m mark) String() string {
 }
 
 // parseMark parses a position.
-func parseMark(path string, at connector.Position) (mark, error) {
+func parseMark(path string, at connectors.Position) (mark, error) {
 	m := mark{sum: unknownSum, end: '\n'}
 	bad := sabot.WithKind(sabot.Corrupt, fmt.Errorf("open %s: %q is not a position in a text", path, at))
 	words := strings.Fields(string(at))

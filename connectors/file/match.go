@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -155,7 +155,7 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 	if len(fresh) == 0 {
 		return nil
 	}
-	loose, compared := map[connector.SplitID]bool{}, map[*candidate]int{}
+	loose, compared := map[connectors.SplitID]bool{}, map[*candidate]int{}
 	for _, e := range p.loose {
 		loose[e.ID] = e.occupant == nil || !e.occupant.deferred
 	}

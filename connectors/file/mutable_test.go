@@ -13,7 +13,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -35,25 +35,25 @@ type shelved struct {
 	bucket *shelf
 }
 
-func (s shelved) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (s shelved) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	return s.Source.Describe(s.bucket.known(ctx), env)
 }
 
-func (s shelved) Discover(ctx context.Context, env connector.Env, known []connector.Split) ([]connector.Split, error) {
+func (s shelved) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
 	return s.Source.Discover(s.bucket.known(ctx), env, known)
 }
 
-func (s shelved) DiscoverNew(ctx context.Context, env connector.Env, known []connector.Split,
-	archived iter.Seq2[connector.Split, error]) (connector.Discovery, error) {
+func (s shelved) DiscoverNew(ctx context.Context, env connectors.Env, known []connectors.Split,
+	archived iter.Seq2[connectors.Split, error]) (connectors.Discovery, error) {
 	return s.Source.DiscoverNew(s.bucket.known(ctx), env, known, archived)
 }
 
-func (s shelved) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (s shelved) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	return s.Source.Open(s.bucket.known(ctx), env, schema, split, at)
 }
 
-func (b *inbox) Source() connector.Discoverer {
+func (b *inbox) Source() connectors.Discoverer {
 	return shelved{file.Source{URL: b.dir, Watch: time.Second, Order: b.order}, b.bucket}
 }
 
@@ -145,7 +145,7 @@ func TestFoldersOfOtherTools(t *testing.T) {
 			}
 		}
 		for _, root := range []string{dir + "/", "shelf://b/in/"} {
-			_, splits, err := file.Source{URL: root + c.url}.Describe(b.known(t.Context()), connector.Env{})
+			_, splits, err := file.Source{URL: root + c.url}.Describe(b.known(t.Context()), connectors.Env{})
 			if got := fmt.Sprint(len(splits), " files, ", err); !strings.Contains(got, c.want) {
 				t.Errorf("%s with %s: %s, want %s", root+c.url, c.other, got, c.want)
 			}
@@ -160,17 +160,17 @@ func TestFilesOfEarlyReleases(t *testing.T) {
 		for i, name := range []string{"a", "b", "c"} {
 			b.Put(name, int64(i))
 		}
-		var archive []connector.Split
+		var archive []connectors.Split
 		for _, name := range archived {
-			archive = append(archive, connector.Split{ID: connector.SplitID(filepath.Join(b.dir, name+".csv")), Ended: true})
+			archive = append(archive, connectors.Split{ID: connectors.SplitID(filepath.Join(b.dir, name+".csv")), Ended: true})
 		}
 		s := file.Source{URL: b.dir, Watch: time.Second, Order: order}
-		d, err := s.DiscoverNew(t.Context(), connector.Env{}, nil, sorted(archive))
+		d, err := s.DiscoverNew(t.Context(), connectors.Env{}, nil, sorted(archive))
 		b.must(err)
 		b.Rename("a", "z")
-		splits, err := s.Discover(t.Context(), connector.Env{}, d.Splits)
+		splits, err := s.Discover(t.Context(), connectors.Env{}, d.Splits)
 		b.must(err)
-		splits = slices.DeleteFunc(splits, func(s connector.Split) bool { return s.Ended })
+		splits = slices.DeleteFunc(splits, func(s connectors.Split) bool { return s.Ended })
 		if len(splits) != 1 || filepath.Base(string(splits[0].ID)) != "c.csv" {
 			t.Errorf("by %s, the job would read %+v, want only c.csv", order, splits)
 		}

@@ -6,19 +6,19 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // neededRows finds the rows that a job needs, from columns that are read first. If it is nil, all rows are needed.
 type neededRows struct {
-	*connector.Needed
+	*connectors.Needed
 	schema *arrow.Schema // of these columns
 	first  []int         // their places among the columns of the reader
 	late   []bool        // by column of the reader: it is not one of them
 }
 
 // neededOf returns nil if the file does not have all the columns that decide, such as those of folder names.
-func neededOf(n *connector.Needed, columns *arrow.Schema) *neededRows {
+func neededOf(n *connectors.Needed, columns *arrow.Schema) *neededRows {
 	if n == nil {
 		return nil
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
 // wanted is the column that decides which rows are needed: those that have 1.
 const wanted = "c0_int64"
 
-var onlyWanted = &connector.Needed{Columns: []string{wanted}, Rows: func(columns []arrow.Array, n int) (rows []int32) {
+var onlyWanted = &connectors.Needed{Columns: []string{wanted}, Rows: func(columns []arrow.Array, n int) (rows []int32) {
 	for i := range n {
 		if columns[0].(*array.Int64).Value(i) == 1 {
 			rows = append(rows, int32(i))
@@ -29,10 +29,10 @@ var onlyWanted = &connector.Needed{Columns: []string{wanted}, Rows: func(columns
 }}
 
 // rowsFrom reads a file from a position on, and returns its rows as text and the positions between chunks.
-func rowsFrom(t *testing.T, path string, at connector.Position, needed *connector.Needed) (rows [][]string, after []connector.Position,
+func rowsFrom(t *testing.T, path string, at connectors.Position, needed *connectors.Needed) (rows [][]string, after []connectors.Position,
 	err error) {
 	t.Helper()
-	src, env := file.Source{URL: path}, connector.Env{MaxRows: 50}
+	src, env := file.Source{URL: path}, connectors.Env{MaxRows: 50}
 	schema, splits, err := src.Describe(t.Context(), env)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestParquetReadsNeededRows(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, at := range append([]connector.Position{""}, positions...) {
+		for _, at := range append([]connectors.Position{""}, positions...) {
 			got, _, err := rowsFrom(t, path, at, onlyWanted)
 			if err != nil {
 				t.Fatalf("round %d, after %q: %v", round, at, err)

@@ -13,9 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/sharing"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -51,15 +50,15 @@ type reading struct {
 	t       *testing.T
 	ctx     context.Context
 	source  file.Source
-	known   []connector.Split
-	archive []connector.Split
+	known   []connectors.Split
+	archive []connectors.Split
 	seen    []string // new files, in the order in which they were found
 }
 
 // sorted returns splits as the engine passes an archive.
-func sorted(splits []connector.Split) iter.Seq2[connector.Split, error] {
-	slices.SortFunc(splits, func(a, b connector.Split) int { return cmp.Compare(a.ID, b.ID) })
-	return func(yield func(connector.Split, error) bool) {
+func sorted(splits []connectors.Split) iter.Seq2[connectors.Split, error] {
+	slices.SortFunc(splits, func(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) })
+	return func(yield func(connectors.Split, error) bool) {
 		for _, s := range splits {
 			if !yield(s, nil) {
 				return
@@ -68,24 +67,24 @@ func sorted(splits []connector.Split) iter.Seq2[connector.Split, error] {
 	}
 }
 
-func (r *reading) look() connector.Discovery {
+func (r *reading) look() connectors.Discovery {
 	r.t.Helper()
-	d, err := r.source.DiscoverNew(r.ctx, connector.Env{}, r.known, sorted(r.archive))
+	d, err := r.source.DiscoverNew(r.ctx, connectors.Env{}, r.known, sorted(r.archive))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	for _, s := range d.Splits {
-		if !slices.ContainsFunc(r.known, func(k connector.Split) bool { return k.ID == s.ID }) {
+		if !slices.ContainsFunc(r.known, func(k connectors.Split) bool { return k.ID == s.ID }) {
 			r.seen = append(r.seen, string(s.ID))
 		}
 	}
 	for _, k := range r.known {
-		if !k.Ended && !slices.ContainsFunc(d.Splits, func(s connector.Split) bool { return k.ID == s.ID }) {
+		if !k.Ended && !slices.ContainsFunc(d.Splits, func(s connectors.Split) bool { return k.ID == s.ID }) {
 			r.t.Errorf("%s has not been read, but is reported as missing", k.ID)
 		}
 	}
 	r.known = d.Splits
-	r.archive = slices.DeleteFunc(r.archive, func(s connector.Split) bool { return slices.Contains(d.Gone, s.ID) })
+	r.archive = slices.DeleteFunc(r.archive, func(s connectors.Split) bool { return slices.Contains(d.Gone, s.ID) })
 	return d
 }
 
@@ -97,7 +96,7 @@ func (r *reading) read(rng *rand.Rand) {
 	if rng.IntN(4) > 0 {
 		return
 	}
-	r.known = slices.DeleteFunc(r.known, func(k connector.Split) bool {
+	r.known = slices.DeleteFunc(r.known, func(k connectors.Split) bool {
 		if k.Ended {
 			r.archive = append(r.archive, k)
 		}
@@ -139,7 +138,7 @@ func TestOrders(t *testing.T) {
 						r.look()
 						r.read(rng)
 					}
-					if k := rng.IntN(len(want)); rng.IntN(4) == 0 && !slices.ContainsFunc(r.known, func(s connector.Split) bool {
+					if k := rng.IntN(len(want)); rng.IntN(4) == 0 && !slices.ContainsFunc(r.known, func(s connectors.Split) bool {
 						return string(s.ID) == want[k] && !s.Ended
 					}) && slices.Contains(r.seen, want[k]) {
 						_ = os.Remove(want[k])
@@ -170,7 +169,7 @@ func TestOrderOfNewFiles(t *testing.T) {
 		place(t, dir, name, []byte("n\n1\n")) // not input
 	}
 	for order, want := range map[file.Order]string{file.ByTime: "[c.csv a.csv b.csv]", file.ByName: "[a.csv b.csv c.csv]"} {
-		_, splits, err := file.Source{URL: dir, Watch: time.Second, Order: order}.Describe(t.Context(), connector.Env{})
+		_, splits, err := file.Source{URL: dir, Watch: time.Second, Order: order}.Describe(t.Context(), connectors.Env{})
 		var names []string
 		for _, s := range splits {
 			names = append(names, filepath.Base(string(s.ID)))
@@ -180,9 +179,9 @@ func TestOrderOfNewFiles(t *testing.T) {
 		}
 	}
 	// Earlier versions did read _b.csv. A job that has begun with it must find the rest.
-	begun := connector.Split{ID: connector.SplitID(filepath.Join(dir, "_b.csv"))}
-	found, err := file.Source{URL: dir, Watch: time.Second}.Discover(t.Context(), connector.Env{}, []connector.Split{begun})
-	if err != nil || !slices.ContainsFunc(found, func(s connector.Split) bool { return s.ID == begun.ID }) {
+	begun := connectors.Split{ID: connectors.SplitID(filepath.Join(dir, "_b.csv"))}
+	found, err := file.Source{URL: dir, Watch: time.Second}.Discover(t.Context(), connectors.Env{}, []connectors.Split{begun})
+	if err != nil || !slices.ContainsFunc(found, func(s connectors.Split) bool { return s.ID == begun.ID }) {
 		t.Errorf("an unread file of an earlier version is missing: %v, %v", found, err)
 	}
 }
@@ -199,9 +198,9 @@ func TestManyNewFiles(t *testing.T) {
 	}
 	for _, order := range []file.Order{file.ByTime, file.ByName} {
 		found := 0
-		var archive []connector.Split
+		var archive []connectors.Split
 		for more := true; more; {
-			d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: order}.DiscoverNew(ctx, connector.Env{}, nil,
+			d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: order}.DiscoverNew(ctx, connectors.Env{}, nil,
 				sorted(archive))
 			if err != nil || len(d.Splits) > 10_001 {
 				t.Fatalf("by %s: a look returned %d files, %v", order, len(d.Splits), err)
@@ -233,10 +232,10 @@ func TestPollsByName(t *testing.T) {
 	for i := range 1200 {
 		put(strconv.Itoa(1000 + i))
 	}
-	var shared sharing.Values
-	var archive []connector.Split
+	var shared connectors.SharedClients
+	var archive []connectors.Split
 	poll := func(starting bool) int {
-		env := connector.Env{Share: shared.Of("in"), Now: func() time.Time { return now }, Starting: starting}
+		env := connectors.Env{Share: shared.Of("in"), Now: func() time.Time { return now }, Starting: starting}
 		b.listed = 0
 		d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: file.ByName}.
 			DiscoverNew(ctx, env, nil, sorted(archive))

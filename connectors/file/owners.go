@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -37,11 +37,11 @@ func isRecord(path string) bool {
 const recordFormat = 1
 
 type record struct {
-	Format int               `json:"format"`
-	Owners []connector.Owner `json:"owners"`
+	Format int                `json:"format"`
+	Owners []connectors.Owner `json:"owners"`
 }
 
-// Place implements connector.OwnedSink.
+// Place implements connectors.OwnedSink.
 func (s Sink) Place() string { return s.URL }
 
 // existing opens the folder without creating it. If there is none, it returns nil.
@@ -53,8 +53,8 @@ func (s Sink) existing(ctx context.Context) (objstore.Bucket, error) {
 	return b, err
 }
 
-// Owners implements connector.OwnedSink.
-func (s Sink) Owners(ctx context.Context) ([]connector.Owner, string, error) {
+// Owners implements connectors.OwnedSink.
+func (s Sink) Owners(ctx context.Context) ([]connectors.Owner, string, error) {
 	b, err := s.existing(ctx)
 	if b == nil || err != nil {
 		return nil, "", err
@@ -64,7 +64,7 @@ func (s Sink) Owners(ctx context.Context) ([]connector.Owner, string, error) {
 }
 
 // ownersIn reads the record from an open folder.
-func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connector.Owner, string, error) {
+func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connectors.Owner, string, error) {
 	body, version, err := b.Get(ctx, recordKey)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, "", nil
@@ -88,12 +88,12 @@ func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connector.Owne
 
 // mayPublish returns an Invalid error if the folder belongs only to other runs. In that case one of
 // them has replaced the outputs of this run while it was active.
-func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connector.OutputID) error {
+func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connectors.OutputID) error {
 	owners, _, err := s.ownersIn(ctx, b)
 	if err != nil || len(owners) == 0 {
 		return err
 	}
-	if slices.ContainsFunc(owners, func(o connector.Owner) bool { return o.Job == id.Job && o.Run == id.Run }) {
+	if slices.ContainsFunc(owners, func(o connectors.Owner) bool { return o.Job == id.Job && o.Run == id.Run }) {
 		return nil
 	}
 	now := owners[len(owners)-1]
@@ -101,8 +101,8 @@ func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connector.Ou
 		"start this job again to see your options", s.URL, now.Run, now.Job))
 }
 
-// SetOwners implements connector.OwnedSink.
-func (s Sink) SetOwners(ctx context.Context, owners []connector.Owner, version string) error {
+// SetOwners implements connectors.OwnedSink.
+func (s Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version string) error {
 	body, err := json.MarshalIndent(record{recordFormat, owners}, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode the owners of %s: %w", s.URL, err)
@@ -123,19 +123,19 @@ func (s Sink) SetOwners(ctx context.Context, owners []connector.Owner, version s
 // consists of eight hexadecimal digits, which separate the job's name from the sink's.
 var outputName = regexp.MustCompile(`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
 
-// Published implements connector.OwnedSink. It includes outputs of every format and partitioning, since
+// Published implements connectors.OwnedSink. It includes outputs of every format and partitioning, since
 // the job may have changed. It therefore lists the whole folder.
-func (s Sink) Published(ctx context.Context, owners []connector.Owner) ([]connector.Published, error) {
+func (s Sink) Published(ctx context.Context, owners []connectors.Owner) ([]connectors.Published, error) {
 	b, err := s.existing(ctx)
 	if b == nil || err != nil {
 		return nil, err
 	}
 	defer b.Close()
 	type source struct {
-		owner connector.Owner
+		owner connectors.Owner
 		sink  string
 	}
-	var out []connector.Published
+	var out []connectors.Published
 	at := map[source]int{}
 	for o, err := range b.List(ctx, "") {
 		if err != nil {
@@ -153,7 +153,7 @@ func (s Sink) Published(ctx context.Context, owners []connector.Owner) ([]connec
 		if !known {
 			i = len(out)
 			at[source{owner, sink}] = i
-			out = append(out, connector.Published{Owner: owner, Sink: sink})
+			out = append(out, connectors.Published{Owner: owner, Sink: sink})
 		}
 		out[i].Names = append(out[i].Names, o.Key)
 		out[i].Bytes += o.Size
@@ -163,13 +163,13 @@ func (s Sink) Published(ctx context.Context, owners []connector.Owner) ([]connec
 
 // ownerOf returns the run and the sink that have published a file, if it is one of the given runs, or
 // any run if there are none.
-func ownerOf(name string, owners []connector.Owner) (owner connector.Owner, sink string, ok bool) {
+func ownerOf(name string, owners []connectors.Owner) (owner connectors.Owner, sink string, ok bool) {
 	if owners == nil {
 		m := outputName.FindStringSubmatch(name)
 		if m == nil {
 			return owner, "", false
 		}
-		return connector.Owner{Job: m[1], Run: m[2]}, m[3], true
+		return connectors.Owner{Job: m[1], Run: m[2]}, m[3], true
 	}
 	for _, owner := range owners {
 		if rest, of := strings.CutPrefix(name, owner.Job+"-"+owner.Run+"-"); of {
@@ -198,7 +198,7 @@ func sinkOf(rest string) (string, bool) {
 	return "", false
 }
 
-// Remove implements connector.OwnedSink.
+// Remove implements connectors.OwnedSink.
 func (s Sink) Remove(ctx context.Context, names []string) error {
 	b, err := s.existing(ctx)
 	if b == nil || err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -24,7 +24,7 @@ func TestRecordOfOwners(t *testing.T) {
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("Owners created the folder")
 	}
-	if err := sink.SetOwners(t.Context(), []connector.Owner{{Job: "job", Run: outputID(1).Run}}, ""); err != nil {
+	if err := sink.SetOwners(t.Context(), []connectors.Owner{{Job: "job", Run: outputID(1).Run}}, ""); err != nil {
 		t.Fatal(err)
 	}
 	if err := sink.Publish(t.Context(), outputID(1), small(t)); err != nil {
@@ -51,7 +51,7 @@ func TestRecordOfOwners(t *testing.T) {
 func TestPublishedByRun(t *testing.T) {
 	dir := t.TempDir()
 	sink := file.Sink{URL: dir, Format: file.CSV}
-	ids := []connector.OutputID{
+	ids := []connectors.OutputID{
 		{Job: "etl-20240101", Run: "0000000a", Sink: "by-day", Range: "1.80000000", Number: 7},
 		{Job: "etl-20240101", Run: "0000000a", Sink: "by-day", Range: "s000", Number: 123456789},
 		{Job: "etl", Run: "0000000b", Sink: "out", Range: "s000", Number: 1},
@@ -66,13 +66,13 @@ func TestPublishedByRun(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, asked := range map[string][]connector.Owner{"by names": nil,
+	for name, asked := range map[string][]connectors.Owner{"by names": nil,
 		"by runs": {{Job: ids[0].Job, Run: ids[0].Run}, {Job: "etl", Run: "0000000b"}}} {
 		got, err := sink.Published(t.Context(), asked)
 		if err != nil {
 			t.Fatal(err)
 		}
-		slices.SortFunc(got, func(a, b connector.Published) int { return strings.Compare(a.Owner.Run, b.Owner.Run) })
+		slices.SortFunc(got, func(a, b connectors.Published) int { return strings.Compare(a.Owner.Run, b.Owner.Run) })
 		if len(got) != 2 || got[0].Owner.Job != ids[0].Job || got[0].Sink != "by-day" || len(got[0].Names) != 2 ||
 			got[0].Bytes == 0 ||
 			got[1].Owner.Job != "etl" || got[1].Sink != "out" || len(got[1].Names) != 1 {
@@ -98,7 +98,7 @@ func TestPublishedWithSlashes(t *testing.T) {
 	dir := t.TempDir()
 	sink := file.Sink{URL: dir, Format: file.CSV}
 	const run = "0000000b"
-	for _, id := range []connector.OutputID{
+	for _, id := range []connectors.OutputID{
 		{Job: "etl", Run: run, Sink: "dead-letters", Range: "by-day/s000.0", Number: 1},
 		{Job: "etl", Run: run, Sink: "eu/out", Range: "s000", Number: 1},
 	} {
@@ -109,7 +109,7 @@ func TestPublishedWithSlashes(t *testing.T) {
 	if found, err := filepath.Glob(filepath.Join(dir, "*.csv")); err != nil || len(found) != 2 {
 		t.Errorf("a glob finds %v, error %v, want two files", found, err)
 	}
-	got, err := sink.Published(t.Context(), []connector.Owner{{Job: "etl", Run: run}})
+	got, err := sink.Published(t.Context(), []connectors.Owner{{Job: "etl", Run: run}})
 	if err != nil || len(got) != 2 {
 		t.Errorf("Published returns %+v, error %v, want two sinks", got, err)
 	}
@@ -118,7 +118,7 @@ func TestPublishedWithSlashes(t *testing.T) {
 // Earlier versions made folders of the slashes. Such an output is not published again.
 func TestPublishedInFolderOfEarlierVersion(t *testing.T) {
 	dir := t.TempDir()
-	id := connector.OutputID{Job: "etl", Run: "0000000b", Sink: "eu/out", Range: "s000", Number: 1}
+	id := connectors.OutputID{Job: "etl", Run: "0000000b", Sink: "eu/out", Range: "s000", Number: 1}
 	earlier := filepath.Join(dir, id.String()+".csv")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(earlier), 0o700), os.WriteFile(earlier, nil, 0o600)); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
@@ -96,7 +96,7 @@ func TestCompressedFiles(t *testing.T) {
 		packed(t, ".zst", "a\n1\n")...) // written by pzstd
 	checkRead(t, file.Source{URL: write(t, "parallel.csv.zst", skipped)}, []string{"1"}, nil)
 	path := write(t, "in.parquet.gz", packed(t, ".gz", "x"))
-	if _, _, err := (file.Source{URL: path}).Describe(t.Context(), connector.Env{}); sabot.KindOf(err) != sabot.Invalid ||
+	if _, _, err := (file.Source{URL: path}).Describe(t.Context(), connectors.Env{}); sabot.KindOf(err) != sabot.Invalid ||
 		!strings.Contains(err.Error(), "decompress it first") {
 		t.Errorf("a compressed Parquet file: %v, want an Invalid error that says what to do", err)
 	}

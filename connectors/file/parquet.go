@@ -21,7 +21,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // recoverMalformed turns a panic of the Parquet or Arrow reader on a malformed file into an error.
@@ -122,7 +122,7 @@ type parquetReader struct {
 	closed bool
 }
 
-func openParquet(path string, in input, schema *arrow.Schema, env connector.Env, at connector.Position) (*parquetReader, error) {
+func openParquet(path string, in input, schema *arrow.Schema, env connectors.Env, at connectors.Position) (*parquetReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func openParquet(path string, in input, schema *arrow.Schema, env connector.Env,
 }
 
 // rowPosition parses a position that is a number of rows.
-func rowPosition(path string, at connector.Position) (row int64, err error) {
+func rowPosition(path string, at connectors.Position) (row int64, err error) {
 	if at == "" {
 		return 0, nil
 	}
@@ -198,8 +198,8 @@ func (r *parquetReader) prepare() (err error) {
 	return nil
 }
 
-// Read implements connector.Reader.
-func (r *parquetReader) Read(ctx context.Context) (c connector.Chunk, err error) {
+// Read implements connectors.Reader.
+func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
 	defer recoverMalformed(r.path, &err)
 	if err := ctx.Err(); err != nil {
 		return c, err
@@ -220,16 +220,16 @@ func (r *parquetReader) Read(ctx context.Context) (c connector.Chunk, err error)
 	}
 	r.row += n
 	r.left.Store(r.total - r.row)
-	c = connector.Chunk{After: connector.Position(fmt.Sprintf("row %d", r.row)),
+	c = connectors.Chunk{After: connectors.Position(fmt.Sprintf("row %d", r.row)),
 		Done: float64(r.row) / float64(max(1, r.total))}
 	c.Needed, r.rows = batch.CutRows(r.rows, int(n))
 	c.Rows, err = ordered(part, r.schema, r.repeats)
 	return c, err
 }
 
-// Lag implements connector.Lagger.
-func (r *parquetReader) Lag() connector.Lag {
-	return connector.Lag{Rows: r.left.Load(), Bytes: -1, Behind: -1}
+// Lag implements connectors.Lagger.
+func (r *parquetReader) Lag() connectors.Lag {
+	return connectors.Lag{Rows: r.left.Load(), Bytes: -1, Behind: -1}
 }
 
 // next sets rec to the next rows. It may return without any.
@@ -266,7 +266,7 @@ func (r *parquetReader) failed(group int, err error) error {
 	return sabot.WithKind(sabot.Invalid, err)
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *parquetReader) Close() error {
 	if r.closed {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connectors/file/columnwriter"
+	"github.com/sabot-stream/sabot/internal/parquet/columnwriter"
 )
 
 // A Parquet row group is held in memory until it is complete, both here and in readers that load it

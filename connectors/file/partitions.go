@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -88,7 +88,7 @@ func (s Source) partitionsOf(path string, schema *arrow.Schema, n int) (map[stri
 }
 
 // checkPartitions checks that every file lies in folders for all partitions.
-func (s Source) checkPartitions(files []connector.Split) error {
+func (s Source) checkPartitions(files []connectors.Split) error {
 	if s.Partitions == nil {
 		return nil
 	}
@@ -101,8 +101,8 @@ func (s Source) checkPartitions(files []connector.Split) error {
 }
 
 // openPartitioned opens a file whose folders have columns.
-func (s Source) openPartitioned(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (s Source) openPartitioned(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	columns, err := s.partitionsOf(string(split.ID), schema, 1)
 	if bad := formats.AsBad(err); bad != nil {
 		return &misplaced{path: string(split.ID), why: bad, read: at != ""}, nil
@@ -161,8 +161,8 @@ type partitioned struct {
 	more    func(rows int) (map[string]arrow.Array, error)
 }
 
-// Read implements connector.Reader.
-func (r *partitioned) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *partitioned) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.steady.Read(ctx)
 	if c.Rows == nil {
 		return c, err
@@ -172,7 +172,7 @@ func (r *partitioned) Read(ctx context.Context) (connector.Chunk, error) {
 	if n > r.rows {
 		columns, err := r.more(int(n))
 		if err != nil {
-			return connector.Chunk{}, err
+			return connectors.Chunk{}, err
 		}
 		r.release()
 		r.columns, r.rows = columns, n
@@ -190,7 +190,7 @@ func (r *partitioned) Read(ctx context.Context) (connector.Chunk, error) {
 	return c, err
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *partitioned) Close() error {
 	r.release()
 	return r.steady.Close()
@@ -214,18 +214,18 @@ type misplaced struct {
 	read bool
 }
 
-// Read implements connector.Reader.
-func (r *misplaced) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *misplaced) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	if r.read {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	r.read = true
 	bad := r.why.Record([]byte(r.path), "the whole file")
-	return connector.Chunk{Bad: []connector.BadRecord{bad}, After: misplacedPosition, Done: 1}, nil
+	return connectors.Chunk{Bad: []connectors.BadRecord{bad}, After: misplacedPosition, Done: 1}, nil
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *misplaced) Close() error { return nil }

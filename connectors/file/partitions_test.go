@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
@@ -92,7 +92,7 @@ func TestPartitionProblems(t *testing.T) {
 		dir := t.TempDir()
 		place(t, dir, c.file, []byte(c.body))
 		c.source.URL = filepath.Join(dir, c.file)
-		_, _, err := c.source.Describe(t.Context(), connector.Env{})
+		_, _, err := c.source.Describe(t.Context(), connectors.Env{})
 		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want an Invalid error with %q", c.file, err, c.want)
 		}
@@ -105,8 +105,8 @@ func TestMisplacedFile(t *testing.T) {
 	place(t, dir, "dt=yesterday/a.csv", []byte("n\n1\n2\n"))
 	s := file.Source{URL: dir, Partitions: cols("dt:int")}
 	schema := cols("n:int", "dt:int")
-	split := connector.Split{ID: connector.SplitID(filepath.Join(dir, "dt=yesterday/a.csv"))}
-	r, err := s.Open(t.Context(), connector.Env{}, schema, split, "")
+	split := connectors.Split{ID: connectors.SplitID(filepath.Join(dir, "dt=yesterday/a.csv"))}
+	r, err := s.Open(t.Context(), connectors.Env{}, schema, split, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestMisplacedFile(t *testing.T) {
 	if _, err := r.Read(t.Context()); !errors.Is(err, io.EOF) {
 		t.Errorf("after it: %v, want io.EOF", err)
 	}
-	again, err := s.Open(t.Context(), connector.Env{}, schema, split, c.After)
+	again, err := s.Open(t.Context(), connectors.Env{}, schema, split, c.After)
 	if err != nil {
 		t.Fatal(err)
 	}

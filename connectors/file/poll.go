@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // maxMisses is the number of readers that may fail to find an unchanged file before the job stops.
@@ -27,7 +27,7 @@ const maxMisses = 5
 //  4. decide turns each candidate and each unmatched entry into splits.
 type poll struct {
 	Source
-	env     connector.Env
+	env     connectors.Env
 	ledger  ledger
 	from    string // where the listing of a bucket starts; files before it count as unchanged
 	retry   bool   // try the files that are set aside again, even if they have not changed
@@ -39,7 +39,7 @@ type poll struct {
 	last       string // greatest id of an unchanged file
 	undecided  bool   // a file has to wait for a later poll, and may turn out to be a missing one
 	incomplete bool   // the result depends on a file before from
-	found      connector.Discovery
+	found      connectors.Discovery
 }
 
 // candidate is a new or changed file.
@@ -54,16 +54,16 @@ type candidate struct {
 	continuation
 }
 
-func (p *poll) run(ctx context.Context) (connector.Discovery, error) {
+func (p *poll) run(ctx context.Context) (connectors.Discovery, error) {
 	for _, phase := range []func(context.Context) error{p.scan, p.inspect, p.match, p.decide} {
 		if err := phase(ctx); err != nil {
-			return connector.Discovery{}, err
+			return connectors.Discovery{}, err
 		}
 	}
 	return p.found, nil
 }
 
-func (p *poll) add(s connector.Split) { p.found.Splits = append(p.found.Splits, s) }
+func (p *poll) add(s connectors.Split) { p.found.Splits = append(p.found.Splits, s) }
 
 // keep leaves an entry as it is.
 func (p *poll) keep(e *entry) {
@@ -168,7 +168,7 @@ func (p *poll) visit(e *entry, f listed) error {
 }
 
 // adopt records a file that an early release has read.
-func adopt(f listed) connector.Split {
+func adopt(f listed) connectors.Split {
 	f.stamp.born, f.stamp.role = unknownBirth, roleAdopted
 	s := splitOf(f.path, f.stamp)
 	s.Ended = true
@@ -199,7 +199,7 @@ func (p *poll) revisit(e *entry, f listed) error {
 	return nil
 }
 
-func fatal(err error) error { return sabot.WithKind(sabot.Invalid, &connector.Fatal{Err: err}) }
+func fatal(err error) error { return sabot.WithKind(sabot.Invalid, &connectors.Fatal{Err: err}) }
 
 // room returns the number of new files that the poll may add.
 func (p *poll) room() int {
@@ -265,7 +265,7 @@ func (p *poll) inspect(ctx context.Context) error {
 
 // tolerate records an error that concerns only one watched file, and returns any other error.
 func (p *poll) tolerate(c *candidate, err error) error {
-	var aside *connector.SetAside
+	var aside *connectors.SetAside
 	switch {
 	case err == nil:
 	case p.Watch <= 0 && sabot.KindOf(err) == sabot.Invalid:

@@ -27,7 +27,7 @@ var errTooLong = errors.New("the record is longer than 16 MiB")
 // order mark at the beginning is skipped.
 type records struct {
 	path    string
-	text    text
+	text    textStream
 	comma   byte // 0: lines
 	growing bool // an unterminated last record may be incomplete
 

@@ -11,9 +11,9 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -50,7 +50,7 @@ func TestBuckets(t *testing.T) {
 	for pattern, want := range map[string]struct{ splits, rows int }{"wide.parquet": {1, 12_000},
 		"in/one.csv": {1, 300_000}, "in/*.parquet": {2, 300_000}, "in/**/*.parquet": {3, 450_000}} {
 		src := file.Source{URL: root + "/" + pattern + "?" + query}
-		_, splits, err := src.Describe(t.Context(), connector.Env{})
+		_, splits, err := src.Describe(t.Context(), connectors.Env{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,21 +66,21 @@ func TestBuckets(t *testing.T) {
 		}
 	}
 	watched := file.Source{URL: root + "/in/deep/?" + query, Watch: time.Second}
-	known, err := watched.Discover(t.Context(), connector.Env{}, nil)
+	known, err := watched.Discover(t.Context(), connectors.Env{}, nil)
 	if err != nil || len(known) != 1 {
 		t.Fatalf("the folder in/deep/ has files %v, %v, want one", known, err)
 	}
 	if err := b.Put(t.Context(), "in/deep/dt=2/d.parquet", flights); err != nil {
 		t.Fatal(err)
 	}
-	if now, err := watched.Discover(t.Context(), connector.Env{}, known); err != nil || len(now) != 2 ||
+	if now, err := watched.Discover(t.Context(), connectors.Env{}, known); err != nil || len(now) != 2 ||
 		now[0].Version != known[0].Version {
 		t.Errorf("after another file arrived, the folder has %v, %v; want it beside the first", now, err)
 	}
 	byName := file.Source{URL: root + "/in/deep?" + query, Watch: time.Second, Order: file.ByName}
 	last := known[len(known)-1]
 	last.Ended = true // so the look begins here
-	if now, err := byName.Discover(t.Context(), connector.Env{}, []connector.Split{last}); err != nil || len(now) != 2 ||
+	if now, err := byName.Discover(t.Context(), connectors.Env{}, []connectors.Split{last}); err != nil || len(now) != 2 ||
 		now[0].ID != last.ID || !strings.HasSuffix(string(now[1].ID), "in/deep/dt=2/d.parquet") {
 		t.Errorf("after %s by name, the folder has %v, %v; want d.parquet", last.ID, now, err)
 	}
@@ -99,7 +99,7 @@ func TestBuckets(t *testing.T) {
 	}
 	for _, missing := range []string{"in/none.csv", "out/*.csv"} {
 		src := file.Source{URL: root + "/" + missing + "?" + query}
-		if _, _, err := src.Describe(t.Context(), connector.Env{}); sabot.KindOf(err) != sabot.Invalid {
+		if _, _, err := src.Describe(t.Context(), connectors.Env{}); sabot.KindOf(err) != sabot.Invalid {
 			t.Errorf("%s: %v, want an Invalid error", missing, err)
 		}
 	}
@@ -129,11 +129,11 @@ func publish(t *testing.T, s file.Sink) {
 	t.Helper()
 	rec := small(t)
 	defer rec.Release()
-	if err := s.Check(t.Context(), connector.Env{}, rec.Schema()); err != nil {
+	if err := s.Check(t.Context(), connectors.Env{}, rec.Schema()); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := s.Publish(t.Context(), connector.OutputID{
+		if err := s.Publish(t.Context(), connectors.OutputID{
 			Job:    "job",
 			Run:    "r1",
 			Sink:   "s",

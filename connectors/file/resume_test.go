@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -15,12 +15,12 @@ import (
 // this one, and its metadata omit where the dictionaries are.
 func TestResumeWithinRowGroup(t *testing.T) {
 	src := file.Source{URL: "testdata/polars.parquet"}
-	env := connector.Env{MaxRows: 100}
+	env := connectors.Env{MaxRows: 100}
 	schema, splits, err := src.Describe(t.Context(), env)
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := func(r connector.Reader) connector.Chunk {
+	read := func(r connectors.Reader) connectors.Chunk {
 		t.Helper()
 		for {
 			c, err := r.Read(t.Context())
@@ -32,7 +32,7 @@ func TestResumeWithinRowGroup(t *testing.T) {
 			}
 		}
 	}
-	open := func(at connector.Position) connector.Reader {
+	open := func(at connectors.Position) connectors.Reader {
 		t.Helper()
 		r, err := src.Open(t.Context(), env, schema, splits[0], at)
 		if err != nil {
@@ -42,7 +42,7 @@ func TestResumeWithinRowGroup(t *testing.T) {
 	}
 	whole := open("")
 	defer whole.Close()
-	var at connector.Position
+	var at connectors.Position
 	for n := range 30 {
 		want := read(whole)
 		if n%7 == 3 {

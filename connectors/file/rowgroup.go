@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
-	"github.com/sabot-stream/sabot/connectors/file/column"
+	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
 // decodeBytes is the memory limit for decoding more than one row at a time. A fixed amount per
@@ -98,7 +98,7 @@ func (g *rowGroup) open() error {
 	}
 	for i, c := range g.cols {
 		err := c.skip(g.at)
-		if errors.Is(err, column.ErrUnsupported) {
+		if errors.Is(err, columnreader.ErrUnsupported) {
 			g.foreign[g.leaves[i]] = true
 			return g.open()
 		}
@@ -143,7 +143,7 @@ func (g *rowGroup) skip() error {
 			}
 			continue
 		}
-		if errors.Is(err, column.ErrUnsupported) {
+		if errors.Is(err, columnreader.ErrUnsupported) {
 			return g.open()
 		}
 		if err != nil {
@@ -174,7 +174,7 @@ func (g *rowGroup) next() (arrow.RecordBatch, error) {
 			}
 			continue
 		}
-		if errors.Is(err, column.ErrUnsupported) {
+		if errors.Is(err, columnreader.ErrUnsupported) {
 			if err := g.open(); err != nil {
 				return nil, err
 			}
@@ -241,7 +241,7 @@ func (g *rowGroup) decode(n int64) (rec arrow.RecordBatch, err error) {
 // check returns an error if a column did not return its next n rows.
 func (g *rowGroup) check(i int, rows arrow.Array, n int64, err error) error {
 	if err != nil {
-		if errors.Is(err, column.ErrUnsupported) {
+		if errors.Is(err, columnreader.ErrUnsupported) {
 			g.foreign[g.leaves[i]] = true
 		}
 		return err

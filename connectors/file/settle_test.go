@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -36,7 +36,7 @@ func TestFileIsBeingWritten(t *testing.T) {
 				done <- f.Close()
 			}()
 			s := file.Source{URL: dir, Watch: time.Second, Order: order}
-			first, err := s.Discover(t.Context(), connector.Env{}, nil)
+			first, err := s.Discover(t.Context(), connectors.Env{}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,16 +44,16 @@ func TestFileIsBeingWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i := range first {
-				if first[i].ID == connector.SplitID(filepath.Join(dir, "b.parquet")) {
+				if first[i].ID == connectors.SplitID(filepath.Join(dir, "b.parquet")) {
 					t.Errorf("the first look has found a file that was being written")
 				}
 				first[i].Ended = true
 			}
-			all, err := s.Discover(t.Context(), connector.Env{}, first)
+			all, err := s.Discover(t.Context(), connectors.Env{}, first)
 			if err != nil {
 				t.Fatal(err)
 			}
-			ids := map[connector.SplitID]bool{}
+			ids := map[connectors.SplitID]bool{}
 			for _, x := range append(first, all...) {
 				ids[x.ID] = true
 			}

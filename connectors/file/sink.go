@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -35,7 +35,7 @@ type Sink struct {
 	PartitionBy []string
 }
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s Sink) Identity() string {
 	if len(s.PartitionBy) > 0 {
 		return fmt.Sprintf("%s (%s by %s)", s.URL, s.format(), strings.Join(s.PartitionBy, ", "))
@@ -43,13 +43,13 @@ func (s Sink) Identity() string {
 	return s.URL + " (" + string(s.format()) + ")"
 }
 
-// TakesDictionaries implements connector.DictionarySink.
+// TakesDictionaries implements connectors.DictionarySink.
 func (s Sink) TakesDictionaries() bool { return s.format() == Parquet && len(s.PartitionBy) == 0 }
 
-// TakesParts implements connector.PartSink.
+// TakesParts implements connectors.PartSink.
 func (Sink) TakesParts() {}
 
-// Roll implements connector.Roller.
+// Roll implements connectors.Roller.
 func (s Sink) Roll() (int64, time.Duration) { return s.RollBytes, s.RollAge }
 
 func (s Sink) format() Format {
@@ -67,8 +67,8 @@ func (s Sink) open(ctx context.Context) (objstore.Bucket, error) {
 	return bucketurl.Open(ctx, s.URL)
 }
 
-// Check implements connector.Checker.
-func (s Sink) Check(ctx context.Context, _ connector.Env, schema *arrow.Schema) error {
+// Check implements connectors.Checker.
+func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema) error {
 	if _, err := formatOf("", s.format()); err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (s Sink) Check(ctx context.Context, _ connector.Env, schema *arrow.Schema) 
 	return nil
 }
 
-// Publish implements connector.Sink.
-func (s Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
 	if err != nil {
 		return err
@@ -109,8 +109,8 @@ func (s Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Reco
 	return s.PublishAll(ctx, id, r)
 }
 
-// PublishAll implements connector.StreamSink.
-func (s Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+// PublishAll implements connectors.StreamSink.
+func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	b, err := s.open(ctx)
 	if err != nil {
 		return err
@@ -131,12 +131,12 @@ func (s Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.
 
 // fileName returns the name of an output's files. The names of sinks may contain a slash, and so does the range of rows
 // that a sink has refused. A file in a folder of its own would not be found by a glob, nor deleted by --fresh.
-func (s Sink) fileName(id connector.OutputID) string {
+func (s Sink) fileName(id connectors.OutputID) string {
 	return strings.ReplaceAll(id.String(), "/", "%2F") + "." + string(s.format())
 }
 
 // put creates a file of an output, unless it has been published before.
-func (s Sink) put(ctx context.Context, b objstore.Bucket, id connector.OutputID, folder string, body objstore.Pieces) error {
+func (s Sink) put(ctx context.Context, b objstore.Bucket, id connectors.OutputID, folder string, body objstore.Pieces) error {
 	if strings.Contains(id.String(), "/") { // earlier versions made a folder for it
 		if _, _, err := b.Stat(ctx, folder+id.String()+"."+string(s.format())); !errors.Is(err, objstore.ErrNotFound) {
 			return err
@@ -150,7 +150,7 @@ func (s Sink) put(ctx context.Context, b objstore.Bucket, id connector.OutputID,
 }
 
 // publishDivided publishes an output as one file for each partition.
-func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connector.OutputID, rows array.RecordReader) error {
+func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader) error {
 	by, err := s.partitionColumns(rows.Schema())
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connecto
 	return files.encode(ctx, true)
 }
 
-// Sweep implements connector.Sweeper.
+// Sweep implements connectors.Sweeper.
 func (s Sink) Sweep(ctx context.Context, job, sink string, runs []string) (int, error) {
 	b, err := s.open(ctx)
 	if err != nil {

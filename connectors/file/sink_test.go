@@ -12,15 +12,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
 var formats = []file.Format{file.Parquet, file.Arrow, file.CSV, file.JSONL}
 
-func outputID(number uint64) connector.OutputID {
-	return connector.OutputID{Job: "job", Run: "r1", Sink: "out", Range: "s000", Number: number}
+func outputID(number uint64) connectors.OutputID {
+	return connectors.OutputID{Job: "job", Run: "r1", Sink: "out", Range: "s000", Number: number}
 }
 
 // visible returns the files in a folder that data tools read: all except those that begin with a
@@ -50,7 +50,7 @@ func visible(t *testing.T, dir string) map[string]string {
 
 func TestSinkConforms(t *testing.T) {
 	plain := write(t, "plain", nil)
-	bad := map[string]connector.Sink{
+	bad := map[string]connectors.Sink{
 		"no URL":                            file.Sink{},
 		"an unknown format":                 file.Sink{URL: t.TempDir(), Format: "xml"},
 		"another scheme":                    file.Sink{URL: "ftp://bucket/out"},
@@ -62,7 +62,7 @@ func TestSinkConforms(t *testing.T) {
 			conntest.Sink(t, func(t *testing.T) conntest.Destination {
 				dir := filepath.Join(t.TempDir(), "deep", "out")
 				return conntest.Destination{
-					Open:    func() connector.Sink { return file.Sink{URL: dir, Format: f} },
+					Open:    func() connectors.Sink { return file.Sink{URL: dir, Format: f} },
 					Outputs: func() map[string]string { return visible(t, filepath.Dir(filepath.Dir(dir))) },
 					Put: func(name, content string) {
 						if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
@@ -72,7 +72,7 @@ func TestSinkConforms(t *testing.T) {
 							t.Fatal(err)
 						}
 					},
-					Foreign: func(id connector.OutputID) []string {
+					Foreign: func(id connectors.OutputID) []string {
 						name := id.String() + "." + string(f)
 						prefix := fmt.Sprintf("%s-%s-%s-", id.Job, id.Run, id.Sink)
 						return []string{"notes.txt", name + ".bak", "copy of " + name, "sub/" + name,

@@ -13,9 +13,9 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/row"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Source reads files.
@@ -49,7 +49,7 @@ type CSVOptions struct {
 // defaultRows is the maximum number of rows in a chunk if the engine does not set one.
 const defaultRows = 8192
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s Source) Identity() string {
 	if s.Partitions == nil {
 		return s.URL
@@ -57,8 +57,8 @@ func (s Source) Identity() string {
 	return s.URL + " with partitions " + strings.Join(columnNames(s.Partitions), ", ")
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if s.Watch > 0 && !isStream(s.URL) {
 		return s.describeWatched(ctx, env)
 	}
@@ -66,7 +66,7 @@ func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema,
 }
 
 // columnsOf returns the columns that all of the given files have.
-func (s Source) columnsOf(ctx context.Context, env connector.Env, files []connector.Split) (*arrow.Schema, error) {
+func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []connectors.Split) (*arrow.Schema, error) {
 	if err := s.checkPartitions(files); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (s Source) declared() (*arrow.Schema, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	schema, err := row.Schema(t)
+	schema, err := structs.Schema(t)
 	return s.withoutPartitions(schema), sabot.WithKind(sabot.Invalid, err)
 }
 
@@ -161,7 +161,7 @@ func (s Source) schemaOf(ctx context.Context, path string, f Format) (*arrow.Sch
 func columns(s *arrow.Schema) string {
 	parts := make([]string, s.NumFields())
 	for i, f := range s.Fields() {
-		parts[i] = f.Name + ": " + typename.Of(f.Type)
+		parts[i] = f.Name + ": " + types.Name(f.Type)
 	}
 	return strings.Join(parts, ", ")
 }
@@ -176,10 +176,10 @@ func duplicate(s *arrow.Schema) string {
 	return ""
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s Source) Open(
-	ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	if env.MaxRows <= 0 {
 		env.MaxRows = defaultRows
 	}
@@ -189,7 +189,7 @@ func (s Source) Open(
 	if strings.HasPrefix(split.Version, streamVersion) {
 		return s.openStream(schema, env.MaxRows, split, at)
 	}
-	var r connector.Reader
+	var r connectors.Reader
 	var err error
 	if s.Partitions != nil {
 		r, err = s.openPartitioned(ctx, env, schema, split, at)
@@ -208,8 +208,8 @@ func (s Source) Open(
 }
 
 // openWhole opens a file whose folders have no columns.
-func (s Source) openWhole(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (s Source) openWhole(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	r, absent, err := s.openSplit(ctx, env, schema, split, at)
 	if err != nil || absent == nil {
 		return r, err
@@ -219,8 +219,8 @@ func (s Source) openWhole(ctx context.Context, env connector.Env, schema *arrow.
 }
 
 // openColumns opens a file for columns that it has.
-func (s Source) openColumns(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (r steady, err error) {
+func (s Source) openColumns(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (r steady, err error) {
 	path := withQuery(string(split.ID), s.URL)
 	was, err := parseVersion(split.Version)
 	if err != nil {
@@ -244,9 +244,9 @@ func (s Source) openColumns(ctx context.Context, env connector.Env, schema *arro
 
 // openFile returns a reader of the file, or an error if the file has changed.
 func (s Source) openFile(
-	ctx context.Context, env connector.Env, path string, in input,
-	schema *arrow.Schema, was version, at connector.Position,
-) (connector.Reader, error) {
+	ctx context.Context, env connectors.Env, path string, in input,
+	schema *arrow.Schema, was version, at connectors.Position,
+) (connectors.Reader, error) {
 	f, err := formatOf(path, s.Format)
 	if err != nil {
 		return nil, err
@@ -274,8 +274,8 @@ func (s Source) openFile(
 }
 
 // openTextFile is openFile for CSV and JSON lines. A touched file may differ from its version.
-func (s Source) openTextFile(ctx context.Context, env connector.Env, path string, in input,
-	schema *arrow.Schema, was version, at connector.Position, touched bool) (connector.Reader, error) {
+func (s Source) openTextFile(ctx context.Context, env connectors.Env, path string, in input,
+	schema *arrow.Schema, was version, at connectors.Position, touched bool) (connectors.Reader, error) {
 	f, err := formatOf(path, s.Format)
 	if err == nil && s.Watch > 0 && at == "" {
 		err = verifyCompressed(ctx, path, in)

@@ -17,7 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -274,7 +274,7 @@ func (t *streamText) Close() error {
 
 // describeStream is Describe for a stream. If columns must be inferred, it waits for the first
 // rows.
-func (s Source) describeStream(ctx context.Context, env connector.Env, path string) (*arrow.Schema, []connector.Split, error) {
+func (s Source) describeStream(ctx context.Context, env connectors.Env, path string) (*arrow.Schema, []connectors.Split, error) {
 	if s.Partitions != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("%s is in no folder, so it cannot have partitions", named(path)))
@@ -304,7 +304,7 @@ func (s Source) describeStream(ctx context.Context, env connector.Env, path stri
 				in, columns(schema)))
 		}
 	}
-	return schema, []connector.Split{{ID: connector.SplitID(path), Version: streamVersion + string(f), Bounded: true}}, nil
+	return schema, []connectors.Split{{ID: connectors.SplitID(path), Version: streamVersion + string(f), Bounded: true}}, nil
 }
 
 // streamFormat returns the format of a stream. If neither Format nor the name determines it, the
@@ -340,7 +340,7 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 }
 
 // openStream opens the split of a stream.
-func (s Source) openStream(schema *arrow.Schema, rows int, split connector.Split, at connector.Position) (connector.Reader, error) {
+func (s Source) openStream(schema *arrow.Schema, rows int, split connectors.Split, at connectors.Position) (connectors.Reader, error) {
 	streams.Lock()
 	in := streams.byPath[string(split.ID)]
 	streams.Unlock()
@@ -370,8 +370,8 @@ type streamReader struct {
 	reached atomic.Int64 // offset; 0 until the reader has skipped the committed data
 }
 
-// Read implements connector.Reader.
-func (r *streamReader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *streamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.textReader.Read(ctx)
 	if r.decode != nil {
 		r.reached.Store(r.in.offset)
@@ -386,14 +386,14 @@ func (r *streamReader) Read(ctx context.Context) (connector.Chunk, error) {
 	return c, err
 }
 
-// Committed implements connector.CommitListener.
-func (r *streamReader) Committed(p connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *streamReader) Committed(p connectors.Position) {
 	if m, err := parseMark(r.s.path, p); err == nil && m.offset <= r.reached.Load() {
 		r.s.release(m)
 	}
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *streamReader) Notify(wake func()) {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()

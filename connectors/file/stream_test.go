@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -86,7 +86,7 @@ func TestPipe(t *testing.T) {
 		t.Errorf("rows (-want +got):\n%s", d)
 	}
 	committed := o.at
-	o.reader.(connector.CommitListener).Committed(committed)
+	o.reader.(connectors.CommitListener).Committed(committed)
 	write("3,")
 	write("z\n4,")
 	if d := cmp.Diff([]string{"3"}, o.polled(1)); d != "" {
@@ -125,9 +125,9 @@ func TestPipeAgain(t *testing.T) {
 			}()
 			schema := cols("a:text", "b:text")
 			src := file.Source{URL: path, Schema: schema}
-			split := connector.Split{ID: connector.SplitID(path), Version: "stream of csv", Bounded: true}
-			known := &connector.Known{Schema: schema, Splits: []connector.Split{split}}
-			if _, splits, err := src.Describe(t.Context(), connector.Env{Known: known}); err != nil ||
+			split := connectors.Split{ID: connectors.SplitID(path), Version: "stream of csv", Bounded: true}
+			known := &connectors.Known{Schema: schema, Splits: []connectors.Split{split}}
+			if _, splits, err := src.Describe(t.Context(), connectors.Env{Known: known}); err != nil ||
 				!cmp.Equal(splits, known.Splits) {
 				t.Fatal(splits, err)
 			}
@@ -137,7 +137,7 @@ func TestPipeAgain(t *testing.T) {
 				source: src,
 				schema: schema,
 				split:  split,
-				at:     connector.Position("byte 12 line 4 sum " + sumOf(text[:12])),
+				at:     connectors.Position("byte 12 line 4 sum " + sumOf(text[:12])),
 			}
 			if err := o.reopen(); err != nil {
 				t.Fatal(err)
@@ -183,7 +183,7 @@ func TestFormatOfPipe(t *testing.T) {
 		write("PAR1")
 		end()
 	}()
-	if _, _, err := (file.Source{URL: path}).Describe(t.Context(), connector.Env{}); sabot.KindOf(err) != sabot.Invalid ||
+	if _, _, err := (file.Source{URL: path}).Describe(t.Context(), connectors.Env{}); sabot.KindOf(err) != sabot.Invalid ||
 		!strings.Contains(err.Error(), "only be read from files") {
 		t.Errorf("Parquet through a pipe: %v, want an Invalid error", err)
 	}
@@ -192,9 +192,9 @@ func TestFormatOfPipe(t *testing.T) {
 // A worker of a cluster cannot read the pipe of the process that started the job, and must not read
 // its own instead.
 func TestPipeOfAnotherProcess(t *testing.T) {
-	for _, id := range []connector.SplitID{"-", "/tmp/nobody-reads-this-pipe"} {
-		split := connector.Split{ID: id, Version: "stream of csv", Bounded: true}
-		_, err := file.Source{URL: string(id)}.Open(t.Context(), connector.Env{}, cols("a:int"), split, "")
+	for _, id := range []connectors.SplitID{"-", "/tmp/nobody-reads-this-pipe"} {
+		split := connectors.Split{ID: id, Version: "stream of csv", Bounded: true}
+		_, err := file.Source{URL: string(id)}.Open(t.Context(), connectors.Env{}, cols("a:int"), split, "")
 		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "run the job in one process") {
 			t.Errorf("%s: %v, want an Invalid error that says what to do", id, err)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -33,7 +33,7 @@ var tableLogs = []tableLog{
 }
 
 func (l tableLog) refuse(root string) error {
-	return sabot.WithKind(sabot.Invalid, &connector.Fatal{Err: fmt.Errorf(
+	return sabot.WithKind(sabot.Invalid, &connectors.Fatal{Err: fmt.Errorf(
 		"%s is %s: only its log (%s) says which files are current, and the file source does not read it. "+
 			"Export the current rows to a plain folder", root, l.kind, l.folder)})
 }

@@ -12,10 +12,11 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/row"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // textReader reads CSV or JSON lines. A position is a mark.
@@ -23,7 +24,7 @@ type textReader struct {
 	source  Source
 	in      *records
 	schema  *arrow.Schema
-	build   *row.Builder
+	build   *vector.Builder
 	maxRows int
 	columns *header         // CSV only; read once
 	from    *mark           // mark to start at; nil once reading has begun, or for the first row
@@ -38,13 +39,13 @@ type header struct {
 	rows  mark     // start of the first row
 }
 
-func (s Source) newTextReader(path string, t text, f Format, schema *arrow.Schema, rows int, at connector.Position,
+func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, rows int, at connectors.Position,
 	columns *header) (*textReader, error) {
 	r := &textReader{
 		source:  s,
 		in:      &records{path: path, text: t, mark: startOfText},
 		schema:  schema,
-		build:   row.NewBuilder(schema),
+		build:   vector.NewBuilder(schema),
 		maxRows: rows,
 		columns: columns,
 	}
@@ -103,9 +104,9 @@ func (r *textReader) begin(ctx context.Context) error {
 	return err
 }
 
-// Read implements connector.Reader.
-func (r *textReader) Read(ctx context.Context) (connector.Chunk, error) {
-	var c connector.Chunk
+// Read implements connectors.Reader.
+func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
+	var c connectors.Chunk
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
@@ -141,7 +142,7 @@ func (r *textReader) Read(ctx context.Context) (connector.Chunk, error) {
 			c.Bad = append(c.Bad, badRecord(rec, line, err))
 		}
 	}
-	c.After = connector.Position(r.in.here().String())
+	c.After = connectors.Position(r.in.here().String())
 	c.Done = r.in.done()
 	c.Unknown = r.unknown(int64(read))
 	if n := r.build.Len(); n > 0 {
@@ -178,7 +179,7 @@ func ignoreNotYet(err error) error {
 	return err
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *textReader) Close() error {
 	r.build, r.decode = nil, nil // the engine may keep the reader
 	return r.in.close()
@@ -219,7 +220,7 @@ func (s Source) readHeader(in *records, h *header) error {
 	if err != nil {
 		return err
 	}
-	fields, err := syntax.SplitCSV(rec, s.comma(), nil)
+	fields, err := text.SplitCSV(rec, s.comma(), nil)
 	if err != nil {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read the header of %s: %w", in.path, err))
 	}
@@ -263,7 +264,7 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 	for _, f := range schema.Fields() {
 		if !slices.Contains(header, f.Name) {
 			return sabot.WithKind(sabot.Invalid,
-				fmt.Errorf("read %s: its header has no column %q%s", path, f.Name, row.DidYouMean(f.Name, header)))
+				fmt.Errorf("read %s: its header has no column %q%s", path, f.Name, base.DidYouMean(f.Name, header)))
 		}
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// text is the decompressed content of a CSV or JSON lines input.
-type text interface {
+// textStream is the decompressed content of a CSV or JSON lines input.
+type textStream interface {
 	// Read implements io.Reader. A stream returns errNotYet if no data has arrived.
 	io.ReadCloser
 	// seek moves to an offset and reports whether it could. If not, the caller must read up to it.
@@ -33,7 +33,7 @@ type text interface {
 var errNotYet = errors.New("no data has arrived yet")
 
 // openText opens the text of a location.
-func openText(ctx context.Context, location string) (text, error) {
+func openText(ctx context.Context, location string) (textStream, error) {
 	if isStream(location) {
 		return &streamText{s: beginStream(location, false), sample: ctx}, nil
 	}
@@ -49,7 +49,7 @@ func openText(ctx context.Context, location string) (text, error) {
 }
 
 // newText returns the text of an input and closes the input when it is closed.
-func newText(path string, in input) (text, error) {
+func newText(path string, in input) (textStream, error) {
 	var magic [4]byte
 	n, err := in.ReadAt(magic[:], 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -159,7 +159,7 @@ func (t *compressedText) done(int64) float64 {
 
 // touchedText is a plain text that may have changed before the position to resume from. It is read
 // from its beginning to compare the checksum.
-type touchedText struct{ text }
+type touchedText struct{ textStream }
 
 func (t touchedText) seek(int64) bool { return false }
 

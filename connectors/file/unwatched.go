@@ -14,11 +14,11 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // describeUnwatched is Describe for a source that does not watch. Each start polls once.
-func (s Source) describeUnwatched(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if pipe, err := s.checkLocal(); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	} else if pipe != "" {
@@ -28,7 +28,7 @@ func (s Source) describeUnwatched(ctx context.Context, env connector.Env) (*arro
 	if err != nil {
 		return nil, nil, err
 	}
-	present := slices.DeleteFunc(slices.Clone(splits), func(s connector.Split) bool {
+	present := slices.DeleteFunc(slices.Clone(splits), func(s connectors.Split) bool {
 		v, err := parseVersion(s.Version)
 		return err != nil || v.missing != ""
 	})
@@ -52,7 +52,7 @@ func (s Source) describeUnwatched(ctx context.Context, env connector.Env) (*arro
 }
 
 // unwatchedSplits returns the splits in the order of their names.
-func (s Source) unwatchedSplits(ctx context.Context, env connector.Env) (splits []connector.Split, err error) {
+func (s Source) unwatchedSplits(ctx context.Context, env connectors.Env) (splits []connectors.Split, err error) {
 	if env.Lookup { // a table is always read whole, so it needs no fingerprints
 		for f, err := range s.watched().from(ctx, "") {
 			if err != nil {

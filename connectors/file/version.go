@@ -12,7 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // endBytes is the length of the beginning and of the end of a file that the checksum in its version covers.
@@ -190,14 +190,14 @@ func changedError(path string, was version, why error) error {
 // updates its modification time before the data changes, so rows are valid if the time is still the
 // same after they have been read.
 type steady struct {
-	connector.Reader
+	connectors.Reader
 	path string
 	in   input
 	sum  *lateSum
 }
 
-// Read implements connector.Reader.
-func (r steady) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r steady) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.Reader.Read(ctx)
 	r.sum.proceed()
 	changed := r.in.changed()
@@ -211,15 +211,15 @@ func (r steady) Read(ctx context.Context) (connector.Chunk, error) {
 	// The job returns to its last checkpoint and opens the file again. Open then decides whether
 	// the content differs.
 	err = fmt.Errorf("%s was modified while it was read: %w", r.path, &movedError{changed})
-	return connector.Chunk{}, sabot.WithKind(sabot.Retry, err)
+	return connectors.Chunk{}, sabot.WithKind(sabot.Retry, err)
 }
 
-// Lag implements connector.Lagger.
-func (r steady) Lag() connector.Lag {
-	if l, ok := r.Reader.(connector.Lagger); ok {
+// Lag implements connectors.Lagger.
+func (r steady) Lag() connectors.Lag {
+	if l, ok := r.Reader.(connectors.Lagger); ok {
 		return l.Lag()
 	}
-	return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
+	return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 }
 
 // stampTime formats the modification time of a file.

@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Order is the order in which a source that watches reads new files.
@@ -43,7 +43,7 @@ const (
 	listingPage = 1000
 )
 
-// Every implements connector.Discoverer. A source that does not watch has the files of its first
+// Every implements connectors.Discoverer. A source that does not watch has the files of its first
 // start.
 func (s Source) Every() time.Duration {
 	if s.Watch <= 0 {
@@ -52,25 +52,25 @@ func (s Source) Every() time.Duration {
 	return s.Watch
 }
 
-// Discover implements connector.Discoverer.
-func (s Source) Discover(ctx context.Context, env connector.Env, known []connector.Split) ([]connector.Split, error) {
+// Discover implements connectors.Discoverer.
+func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
 	found, err := s.DiscoverNew(ctx, env, known, nil)
 	return found.Splits, err
 }
 
-// StrictOrder implements connector.OrderedSource.
+// StrictOrder implements connectors.OrderedSource.
 func (s Source) StrictOrder() bool { return s.Order != "" }
 
-// DiscoverNew implements connector.Accumulating.
-func (s Source) DiscoverNew(ctx context.Context, env connector.Env, known []connector.Split,
-	archived iter.Seq2[connector.Split, error]) (found connector.Discovery, err error) {
+// DiscoverNew implements connectors.Accumulating.
+func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []connectors.Split,
+	archived iter.Seq2[connectors.Split, error]) (found connectors.Discovery, err error) {
 	if s.Order != "" && s.Order != ByTime && s.Order != ByName {
 		return found, sabot.WithKind(sabot.Invalid, fmt.Errorf("unknown order %q: use %s or %s", s.Order, ByTime, ByName))
 	}
 	p := &poll{Source: s, env: env, ledger: newLedger(known, archived)}
 	history := historyOf(env, p.now())
 	p.retry = env.Starting || p.now().Sub(history.audited) >= auditEvery
-	interrupted := slices.ContainsFunc(known, func(s connector.Split) bool { return s.Interrupted })
+	interrupted := slices.ContainsFunc(known, func(s connectors.Split) bool { return s.Interrupted })
 	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted {
 		p.from = history.last
 	}
@@ -98,7 +98,7 @@ type pollHistory struct {
 
 func (*pollHistory) Close() error { return nil }
 
-func historyOf(env connector.Env, now time.Time) *pollHistory {
+func historyOf(env connectors.Env, now time.Time) *pollHistory {
 	h := &pollHistory{audited: now}
 	if env.Share != nil {
 		if shared, err := env.Share("polls", func() (io.Closer, error) { return h, nil }); err == nil {
@@ -110,7 +110,7 @@ func historyOf(env connector.Env, now time.Time) *pollHistory {
 
 // describeWatched is Describe for a source that watches. A run keeps its columns, and a user may
 // declare them, so there need not be a file.
-func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if env.Known != nil && env.Known.Schema != nil {
 		schema, err := s.declaredSince(env.Known)
 		return schema, nil, err
@@ -146,7 +146,7 @@ func (s Source) describeWatched(ctx context.Context, env connector.Env) (*arrow.
 
 // readable returns the first files whose columns can be determined, and the error of one whose
 // columns cannot. Such a file is set aside when its turn comes.
-func (s Source) readable(ctx context.Context, splits []connector.Split) (files []connector.Split, unreadable error) {
+func (s Source) readable(ctx context.Context, splits []connectors.Split) (files []connectors.Split, unreadable error) {
 	for _, split := range splits {
 		if split.Problem != "" && unreadable == nil { // the poll could not open it
 			unreadable = sabot.WithKind(sabot.Invalid, errors.New(split.Problem))
@@ -176,7 +176,7 @@ func (s Source) readable(ctx context.Context, splits []connector.Split) (files [
 
 // declaredSince returns the columns of a run that resumes: those of its first start, unless the user declares
 // columns of text files, who may have changed them since.
-func (s Source) declaredSince(known *connector.Known) (*arrow.Schema, error) {
+func (s Source) declaredSince(known *connectors.Known) (*arrow.Schema, error) {
 	path := s.URL
 	if len(known.Splits) > 0 {
 		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)

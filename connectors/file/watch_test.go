@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -29,19 +29,19 @@ func TestWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := file.Source{URL: dir, Watch: time.Second}
-	if _, _, err := s.Describe(t.Context(), connector.Env{}); sabot.KindOf(err) != sabot.Invalid {
+	if _, _, err := s.Describe(t.Context(), connectors.Env{}); sabot.KindOf(err) != sabot.Invalid {
 		t.Errorf("an empty folder without declared columns: %v, want an Invalid error", err)
 	}
 	s.Schema = cols("a:int")
-	if _, splits, err := s.Describe(t.Context(), connector.Env{}); err != nil || len(splits) != 0 {
+	if _, splits, err := s.Describe(t.Context(), connectors.Env{}); err != nil || len(splits) != 0 {
 		t.Errorf("an empty folder with declared columns has splits %v, %v", splits, err)
 	}
 
-	var known []connector.Split
+	var known []connectors.Split
 	want := func(why string, paths ...string) {
 		t.Helper()
 		var err error
-		if known, err = s.Discover(t.Context(), connector.Env{}, known); err != nil {
+		if known, err = s.Discover(t.Context(), connectors.Env{}, known); err != nil {
 			t.Fatalf("%s: %v", why, err)
 		}
 		var got []string
@@ -59,7 +59,7 @@ func TestWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	want("a file has changed", a, b)
-	if !slices.ContainsFunc(known, func(k connector.Split) bool { return k.Version == before }) {
+	if !slices.ContainsFunc(known, func(k connectors.Split) bool { return k.Version == before }) {
 		t.Error("a changed file counts as a new one, so its rows would be read again")
 	}
 	if err := os.Remove(a); err != nil {
@@ -74,7 +74,7 @@ func TestWatch(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.Discover(t.Context(), connector.Env{}, known); err == nil {
+	if got, err := s.Discover(t.Context(), connectors.Env{}, known); err == nil {
 		t.Errorf("without the folder, Discover returned %v and no error", got)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 const (
@@ -120,21 +120,21 @@ func splitJSON(body []byte, limit int) (values [][]byte, err error) {
 			values = append(values, value)
 		}
 	}
-	for at := syntax.SkipSpace(body, 0); at < len(body); {
-		end := syntax.SkipValue(body, at, 0)
+	for at := text.SkipSpace(body, 0); at < len(body); {
+		end := text.SkipValue(body, at, 0)
 		if end < 0 {
 			return nil, refusal(http.StatusBadRequest, "the body is not valid JSON at byte %d", ^end)
 		}
 		if body[at] != '[' {
 			add(body[at:end])
 		} else {
-			for at = syntax.SkipSpace(body, at+1); at < end-1; {
-				next := syntax.SkipValue(body, at, 1)
+			for at = text.SkipSpace(body, at+1); at < end-1; {
+				next := text.SkipValue(body, at, 1)
 				add(body[at:next])
-				at = syntax.SkipSpace(body, syntax.SkipSpace(body, next)+1) // past the comma or bracket
+				at = text.SkipSpace(body, text.SkipSpace(body, next)+1) // past the comma or bracket
 			}
 		}
-		at = syntax.SkipSpace(body, end)
+		at = text.SkipSpace(body, end)
 	}
 	switch {
 	case count == 0:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -17,10 +17,10 @@ var errRejected = errors.New("the receiver rejected the data")
 // delivery is one attempt to publish an output.
 type delivery struct {
 	sink    Sink
-	id      connector.OutputID
+	id      connectors.OutputID
 	token   string
 	encoder formats.Encoder
-	reject  connector.RejectFunc // nil: a rejected row is an error
+	reject  connectors.RejectFunc // nil: a rejected row is an error
 
 	offset   int // rows in earlier batches
 	part     int // number of the next request
@@ -94,7 +94,7 @@ func (d *delivery) send(ctx context.Context, key string, from, to int) error {
 		return err
 	}
 	if o := d.origins[from]; to-from == 1 {
-		return d.reject(ctx, o.batch, o.offset, connector.Refusal{Row: o.row, Reason: err.Error()})
+		return d.reject(ctx, o.batch, o.offset, connectors.Refusal{Row: o.row, Reason: err.Error()})
 	}
 	middle := (from + to) / 2
 	if err := d.send(ctx, key+"a", from, middle); err != nil {

@@ -10,7 +10,7 @@ import (
 	"net/url"
 
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/secret"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 var (

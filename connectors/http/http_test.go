@@ -19,10 +19,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	sabothttp "github.com/sabot-stream/sabot/connectors/http"
-	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -37,9 +37,9 @@ const bufferBytes = 64 << 10
 type inbox struct {
 	t       *testing.T
 	source  sabothttp.Source
-	reader  connector.Reader
+	reader  connectors.Reader
 	schema  *arrow.Schema
-	at      connector.Position
+	at      connectors.Position
 	unknown map[string]int64 // of the last chunk
 }
 
@@ -48,7 +48,7 @@ func open(t *testing.T, s sabothttp.Source) *inbox {
 	s.Listen = freeport.Must(t)
 	i := &inbox{t: t, source: s}
 	var err error
-	if i.schema, _, err = s.Describe(t.Context(), connector.Env{}); err != nil {
+	if i.schema, _, err = s.Describe(t.Context(), connectors.Env{}); err != nil {
 		t.Fatal(err)
 	}
 	i.start()
@@ -59,8 +59,8 @@ func open(t *testing.T, s sabothttp.Source) *inbox {
 func (i *inbox) start() {
 	i.t.Helper()
 	var err error
-	env := connector.Env{MaxRows: 10, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
-	if i.reader, err = i.source.Open(i.t.Context(), env, i.schema, connector.Split{ID: "inbox"}, i.at); err != nil {
+	env := connectors.Env{MaxRows: 10, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
+	if i.reader, err = i.source.Open(i.t.Context(), env, i.schema, connectors.Split{ID: "inbox"}, i.at); err != nil {
 		i.t.Fatal(err)
 	}
 }
@@ -95,7 +95,7 @@ func (i *inbox) read(n int) (rows []string) {
 	return rows
 }
 
-func (i *inbox) commit() { i.reader.(connector.CommitListener).Committed(i.at) }
+func (i *inbox) commit() { i.reader.(connectors.CommitListener).Committed(i.at) }
 
 // post sends a request and returns its status, once there is an answer.
 func (i *inbox) post(body string, headers ...string) <-chan string {
@@ -217,7 +217,7 @@ func TestSink(t *testing.T) {
 		}))
 		t.Cleanup(server.Close)
 		return conntest.Destination{
-			Open: func() connector.Sink { return sabothttp.Sink{URL: server.URL, Rows: 2} },
+			Open: func() connectors.Sink { return sabothttp.Sink{URL: server.URL, Rows: 2} },
 			Outputs: func() map[string]string {
 				mu.Lock()
 				defer mu.Unlock()
@@ -228,7 +228,7 @@ func TestSink(t *testing.T) {
 				return out
 			},
 		}
-	}, rec, map[string]connector.Sink{
+	}, rec, map[string]connectors.Sink{
 		"no URL":         sabothttp.Sink{},
 		"a missing file": sabothttp.Sink{URL: "http://localhost", TokenFile: "/nowhere"},
 	})
@@ -245,12 +245,12 @@ func TestAnswers(t *testing.T) {
 	for status, permanent := range map[int]bool{200: false, 202: false, 400: true, 401: true, 404: true, 409: false, 429: false, 503: false} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		s := sabothttp.Sink{URL: server.URL + "/hooks/s3cret?key=s3cret"}
-		err := s.Publish(t.Context(), connector.OutputID{}, rec)
+		err := s.Publish(t.Context(), connectors.OutputID{}, rec)
 		if (err == nil) != (status < 300) || (sabot.KindOf(err) == sabot.Invalid) != permanent {
 			t.Errorf("status %d: error %v of kind %s", status, err, sabot.KindOf(err))
 		}
 		server.Close()
-		gone := s.Publish(t.Context(), connector.OutputID{}, rec)
+		gone := s.Publish(t.Context(), connectors.OutputID{}, rec)
 		if text := fmt.Sprintf("%v %v %v %+v %#v", err, gone, s, s, s); gone == nil || strings.Contains(text, "s3cret") {
 			t.Errorf("%s", text)
 		}

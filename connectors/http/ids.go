@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -70,13 +70,13 @@ func (l *idLog) expire(now time.Time) {
 
 // position returns the position after a request, as NUMBER:STARTED:COUNTS:DIGESTS. STARTED is in Unix
 // microseconds, and COUNTS is a JSON array.
-func (l *idLog) position(number int64) connector.Position {
+func (l *idLog) position(number int64) connectors.Position {
 	counts, _ := json.Marshal(l.counts) // never fails
-	return connector.Position(fmt.Sprintf("%d:%d:%s:", number, l.started.UnixMicro(), counts) + string(l.digests))
+	return connectors.Position(fmt.Sprintf("%d:%d:%s:", number, l.started.UnixMicro(), counts) + string(l.digests))
 }
 
 // restore fills a new log from a position, and returns the number of the last request.
-func (l *idLog) restore(at connector.Position) (int64, error) {
+func (l *idLog) restore(at connectors.Position) (int64, error) {
 	if at == "" {
 		return 0, nil
 	}

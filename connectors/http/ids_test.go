@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 func fill(l *idLog, n int) {
@@ -43,7 +43,7 @@ func TestRestoreOlderAndInvalidPositions(t *testing.T) {
 	if n, err := l.restore("3:r2PcTIYB7IyvY99MhgHxpQ"); n != 3 || err != nil || !l.index[digestOf("b")] {
 		t.Errorf("restore returned %d, %v, with the ids %s", n, err, l.digests)
 	}
-	for _, at := range []connector.Position{"x:", "1", "1:abc", "1:2:[:", "1:2:[]:short"} {
+	for _, at := range []connectors.Position{"x:", "1", "1:abc", "1:2:[:", "1:2:[]:short"} {
 		if _, err := l.restore(at); err == nil {
 			t.Errorf("position %q is accepted", at)
 		}
@@ -51,7 +51,7 @@ func TestRestoreOlderAndInvalidPositions(t *testing.T) {
 }
 
 func TestTooManyIDsCauseBackpressure(t *testing.T) {
-	b := Source{}.newInbox(connector.Env{}, arrow.NewSchema(nil, nil))
+	b := Source{}.newInbox(connectors.Env{}, arrow.NewSchema(nil, nil))
 	fill(b.ids, maxIDs)
 	for id, want := range map[string]error{"0": nil, "new": errIDs} {
 		if r, err := b.accept(t.Context(), id, []byte("{}"), &reservation{}); r != nil || !errors.Is(err, want) {

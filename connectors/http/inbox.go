@@ -15,7 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -23,7 +23,7 @@ import (
 var wall = clock.Real()
 
 // inbox holds requests from their arrival until a checkpoint has committed their rows. It
-// implements all of connector.Reader but Close.
+// implements all of connectors.Reader but Close.
 type inbox struct {
 	schema       *arrow.Schema
 	most         int  // rows of a chunk, and of a request
@@ -53,7 +53,7 @@ type request struct {
 	number int64
 	id     digest // zero if the request has none
 	rows   int
-	bad    []connector.BadRecord // instead of rows
+	bad    []connectors.BadRecord // instead of rows
 	since  time.Time
 	done   chan struct{} // closed when the outcome is known
 	ok     bool          // the rows are committed
@@ -62,7 +62,7 @@ type request struct {
 // chunk has the rows of whole requests, up to the one with the number last.
 type chunk struct {
 	rows    arrow.RecordBatch // nil if all of the requests are bad
-	bad     []connector.BadRecord
+	bad     []connectors.BadRecord
 	ids     []digest
 	unknown map[string]int64
 	last    int64
@@ -153,13 +153,13 @@ func (b *inbox) before(id string) (r *request, ok bool) {
 }
 
 // reject adds a record that cannot be read, for the dead letters, unless it has been added before.
-func (b *inbox) reject(id string, bad connector.BadRecord) {
+func (b *inbox) reject(id string, bad connectors.BadRecord) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, ok := b.before(id); ok {
 		return
 	}
-	b.add(id, &request{bad: []connector.BadRecord{bad}, since: wall.Now()})
+	b.add(id, &request{bad: []connectors.BadRecord{bad}, since: wall.Now()})
 }
 
 // add numbers a request. The caller holds the lock.
@@ -184,17 +184,17 @@ func (b *inbox) empty() bool {
 	return len(b.open) == 0
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (b *inbox) Notify(wake func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.wake = wake
 }
 
-// Read implements connector.Reader. A chunk has whole requests.
-func (b *inbox) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader. A chunk has whole requests.
+func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -202,7 +202,7 @@ func (b *inbox) Read(ctx context.Context) (connector.Chunk, error) {
 		b.cut()
 	}
 	if len(b.chunks) == 0 {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	c := b.chunks[0]
 	b.chunks, b.read = slices.Delete(b.chunks, 0, 1), c.last
@@ -210,7 +210,7 @@ func (b *inbox) Read(ctx context.Context) (connector.Chunk, error) {
 	for _, id := range c.ids {
 		b.ids.add(id)
 	}
-	return connector.Chunk{Rows: c.rows, Bad: c.bad, Unknown: c.unknown, After: b.ids.position(c.last)}, nil
+	return connectors.Chunk{Rows: c.rows, Bad: c.bad, Unknown: c.unknown, After: b.ids.position(c.last)}, nil
 }
 
 // cut makes chunks of the rows in the builder.
@@ -243,8 +243,8 @@ func (b *inbox) cut() {
 	b.uncut, b.count, b.unknown = nil, 0, map[string]int64{}
 }
 
-// Committed implements connector.CommitListener. It answers the requests up to the position.
-func (b *inbox) Committed(at connector.Position) {
+// Committed implements connectors.CommitListener. It answers the requests up to the position.
+func (b *inbox) Committed(at connectors.Position) {
 	text, _, _ := strings.Cut(string(at), ":")
 	number, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
@@ -260,11 +260,11 @@ func (b *inbox) Committed(at connector.Position) {
 	}
 }
 
-// Lag implements connector.Lagger.
-func (b *inbox) Lag() connector.Lag {
+// Lag implements connectors.Lagger.
+func (b *inbox) Lag() connectors.Lag {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := connector.Lag{Bytes: -1}
+	out := connectors.Lag{Bytes: -1}
 	for _, r := range b.open {
 		if r.number <= b.read {
 			continue

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -13,11 +13,11 @@ import (
 // A message that cannot be read becomes a dead letter, because its sender would only repeat it.
 type mailReader struct {
 	*inbox
-	mail *connector.Mail
+	mail *connectors.Mail
 }
 
 // openMail puts the mail into the inbox. Messages that have been committed before are left out.
-func openMail(ctx context.Context, h *handler, mail *connector.Mail) (connector.Reader, error) {
+func openMail(ctx context.Context, h *handler, mail *connectors.Mail) (connectors.Reader, error) {
 	for _, m := range mail.Messages {
 		_, err := h.inbox.accept(ctx, m.ID, m.Body, nil)
 		if err == nil {
@@ -35,15 +35,15 @@ func openMail(ctx context.Context, h *handler, mail *connector.Mail) (connector.
 	return &mailReader{h.inbox, mail}, nil
 }
 
-// Committed implements connector.CommitListener.
-func (r *mailReader) Committed(at connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *mailReader) Committed(at connectors.Position) {
 	r.inbox.Committed(at)
 	if r.inbox.empty() {
 		r.mail.Commit()
 	}
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *mailReader) Close() error {
 	r.inbox.close()
 	return nil

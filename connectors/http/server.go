@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -31,7 +31,7 @@ type server struct {
 const farewell = 5 * time.Second
 
 // serve starts to listen.
-func serve(ctx context.Context, s Source, h *handler) (connector.Reader, error) {
+func serve(ctx context.Context, s Source, h *handler) (connectors.Reader, error) {
 	var config tls.Config
 	if s.CertFile != "" {
 		cert, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
@@ -55,7 +55,7 @@ func serve(ctx context.Context, s Source, h *handler) (connector.Reader, error) 
 	return out, nil
 }
 
-// Close implements connector.Reader. Requests that have no answer yet must be sent again.
+// Close implements connectors.Reader. Requests that have no answer yet must be sent again.
 func (s *server) Close() error {
 	if s.http == nil {
 		return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
@@ -65,7 +65,7 @@ func (s Sink) rows() int {
 	return max(1, s.Rows)
 }
 
-// Identity implements connector.Identifier. The URL may have a secret in its path or query.
+// Identity implements connectors.Identifier. The URL may have a secret in its path or query.
 func (s Sink) Identity() string {
 	u, err := url.Parse(s.URL)
 	if err != nil {
@@ -80,18 +80,18 @@ func (s Sink) String() string { return s.Identity() }
 // GoString does the same for %#v.
 func (s Sink) GoString() string { return s.Identity() }
 
-// Ordered implements connector.Ordered, so that rows arrive in order.
+// Ordered implements connectors.Ordered, so that rows arrive in order.
 func (s Sink) Ordered() {}
 
-// Relocatable implements connector.Relocatable, so that waiting rows can follow a receiver that has moved.
+// Relocatable implements connectors.Relocatable, so that waiting rows can follow a receiver that has moved.
 func (s Sink) Relocatable() {}
 
-// Roll implements connector.Roller. An output is closed at every checkpoint, so that its rows
+// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows
 // arrive soon.
 func (s Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
-// Check implements connector.Checker. It sends nothing.
-func (s Sink) Check(ctx context.Context, _ connector.Env, rows *arrow.Schema) error {
+// Check implements connectors.Checker. It sends nothing.
+func (s Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) error {
 	var bad []error
 	u, err := url.Parse(s.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -127,8 +127,8 @@ func (s Sink) token() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Publish implements connector.Sink.
-func (s Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
 	if err != nil {
 		return err
@@ -137,15 +137,15 @@ func (s Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Reco
 	return s.PublishAll(ctx, id, r)
 }
 
-// PublishAll implements connector.StreamSink. A row that the receiver rejects is a permanent error.
-func (s Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+// PublishAll implements connectors.StreamSink. A row that the receiver rejects is a permanent error.
+func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	return s.PublishOrReject(ctx, id, rows, nil)
 }
 
-// PublishOrReject implements connector.RejectingSink. The division into requests depends only on the
+// PublishOrReject implements connectors.RejectingSink. The division into requests depends only on the
 // rows, so that each request is the same at every attempt.
-func (s Sink) PublishOrReject(ctx context.Context, id connector.OutputID, rows array.RecordReader,
-	reject connector.RejectFunc) error {
+func (s Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows array.RecordReader,
+	reject connectors.RejectFunc) error {
 	token, err := s.token()
 	if err != nil {
 		return sabot.Permanent(err)

@@ -16,10 +16,10 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/row"
-	"github.com/sabot-stream/sabot/internal/secret"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // Columns that a Source adds to those of the messages.
@@ -48,7 +48,7 @@ type Source struct {
 
 const defaultBody = 16 << 20
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s Source) Identity() string { return "http inbox " + s.path() }
 
 func (s Source) path() string { return cmp.Or(s.Path, "/") }
@@ -75,16 +75,16 @@ func (s Source) topic() (formats.Topic, error) {
 		like = like.Elem()
 	}
 	var err error
-	if t.Columns, err = row.Schema(like); err != nil {
+	if t.Columns, err = structs.Schema(like); err != nil {
 		return t, invalid("the columns of Like: %w", err)
 	}
 	return t, nil
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(ctx context.Context, _ connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	var bad []error
-	if mail := connector.MailOf(ctx); mail != nil {
+	if mail := connectors.MailOf(ctx); mail != nil {
 		mail.Want()
 	} else if _, _, err := net.SplitHostPort(s.Listen); err != nil {
 		bad = append(bad, invalid("the address to listen on is %q, not one such as 127.0.0.1:8080", s.Listen))
@@ -119,7 +119,7 @@ func (s Source) Describe(ctx context.Context, _ connector.Env) (*arrow.Schema, [
 			fields = append(fields, f)
 		}
 	}
-	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), []connector.Split{{ID: "inbox"}}, nil
+	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), []connectors.Split{{ID: "inbox"}}, nil
 }
 
 var added = []arrow.Field{
@@ -127,9 +127,9 @@ var added = []arrow.Field{
 	{Name: ReceivedColumn, Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 }
 
-// Open implements connector.Source. It starts to listen, unless the process was called with its messages.
-func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, _ connector.Split,
-	at connector.Position) (connector.Reader, error) {
+// Open implements connectors.Source. It starts to listen, unless the process was called with its messages.
+func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	topic, err := s.topic()
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 	if s.IDHeader != "" {
 		h.idHeaders = []string{s.IDHeader}
 	}
-	if mail := connector.MailOf(ctx); mail != nil {
+	if mail := connectors.MailOf(ctx); mail != nil {
 		return openMail(ctx, h, mail)
 	}
 	if h.token, err = secret.Read(s.TokenFile); err != nil {
@@ -177,7 +177,7 @@ func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schem
 	return serve(ctx, s, h)
 }
 
-func (s Source) newInbox(env connector.Env, schema *arrow.Schema) *inbox {
+func (s Source) newInbox(env connectors.Env, schema *arrow.Schema) *inbox {
 	_, isJSON := s.format().(formats.JSON)
 	return &inbox{
 		schema:   schema,

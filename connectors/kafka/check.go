@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Check implements connector.Checker. It creates the topic if the user wants that.
-func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema) error {
+// Check implements connectors.Checker. It creates the topic if the user wants that.
+func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema) error {
 	s.log.Store(env.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 }
 
 // checkTransactions checks the rights that publishing needs, with a transaction that is aborted.
-func (s *Sink) checkTransactions(ctx context.Context, env connector.Env) error {
+func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error {
 	name := "sabot." + env.Job + "/check"
 	client, err := s.connection().dial(nil, kgo.TransactionalID(name), kgo.TransactionTimeout(transactionTimeout))
 	if err != nil {

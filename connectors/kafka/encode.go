@@ -8,15 +8,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
 // OpColumn is the column by which a row says that it deletes its key in a compacted topic: its value
 // is then OpDelete.
 const (
-	OpColumn = connector.OpColumn
-	OpDelete = connector.OpDelete
+	OpColumn = connectors.OpColumn
+	OpDelete = connectors.OpDelete
 )
 
 // encoder turns rows into records.
@@ -27,7 +27,7 @@ type encoder struct {
 	op           int  // position of OpColumn, if it is applied; otherwise -1
 	debezium     bool // values are changes of rows
 	compacted    bool
-	truncate     func() error // applies connector.OpTruncate; nil: such rows are skipped
+	truncate     func() error // applies connectors.OpTruncate; nil: such rows are skipped
 }
 
 // projection is a selection of the columns of a batch.
@@ -94,12 +94,12 @@ func (e *encoder) records(ctx context.Context, rows arrow.RecordBatch, send func
 	}
 	// Encode runs of writes and of deletes separately: the format may reject the nulls of a delete.
 	for from, to, n := 0, 0, int(rows.NumRows()); from < n; from = to {
-		op := connector.OpAt(rows, e.op, from)
-		for to = from + 1; to < n && sameKind(op, connector.OpAt(rows, e.op, to)); {
+		op := connectors.OpAt(rows, e.op, from)
+		for to = from + 1; to < n && sameKind(op, connectors.OpAt(rows, e.op, to)); {
 			to++
 		}
 		var err error
-		if op != connector.OpTruncate {
+		if op != connectors.OpTruncate {
 			run := rows.NewSlice(int64(from), int64(to))
 			err = e.encode(ctx, run, op == OpDelete, send)
 			run.Release()
@@ -115,7 +115,7 @@ func (e *encoder) records(ctx context.Context, rows arrow.RecordBatch, send func
 
 // sameKind reports whether two changes both write, both delete or both truncate.
 func sameKind(a, b string) bool {
-	return (a == OpDelete) == (b == OpDelete) && (a == connector.OpTruncate) == (b == connector.OpTruncate)
+	return (a == OpDelete) == (b == OpDelete) && (a == connectors.OpTruncate) == (b == connectors.OpTruncate)
 }
 
 // encode sends the records of rows that all write, or all delete.
@@ -138,7 +138,7 @@ func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bo
 			r.Value = values.At(i)
 		}
 		if e.debezium {
-			r.Value = change(connector.OpAt(rows, e.op, i), r.Value)
+			r.Value = change(connectors.OpAt(rows, e.op, i), r.Value)
 		}
 		send(r)
 		if e.debezium && deletes && e.compacted { // so that the broker can forget the key
@@ -153,7 +153,7 @@ func change(op string, row []byte) []byte {
 	switch op {
 	case OpDelete:
 		return fmt.Appendf(nil, `{"before":%s,"after":null,"op":"d"}`, row)
-	case connector.OpUpdate:
+	case connectors.OpUpdate:
 		return fmt.Appendf(nil, `{"before":null,"after":%s,"op":"u"}`, row)
 	}
 	return fmt.Appendf(nil, `{"before":null,"after":%s,"op":"c"}`, row)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // loop fetches all partitions that a broker leads.
@@ -148,7 +148,7 @@ func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in asked
 				continue
 			}
 			if d := rp.DivergingEpoch; d.EndOffset >= 0 {
-				p.fail(&connector.Lost{After: position(p.next, p.epoch), Next: position(d.EndOffset, -1), Rows: -1})
+				p.fail(&connectors.Lost{After: position(p.next, p.epoch), Next: position(d.EndOffset, -1), Rows: -1})
 				continue
 			}
 			switch err := kerr.ErrorForCode(rp.ErrorCode); {
@@ -199,7 +199,7 @@ func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool,
 }
 
 // outOfRange finds out why a broker has no record at an offset, and ends the partition with a
-// *connector.Lost.
+// *connectors.Lost.
 func (f *fetcher) outOfRange(ctx context.Context, p *partition, offset int64) {
 	admin := kadm.NewClient(f.client)
 	starts, err := admin.ListStartOffsets(ctx, p.topic)
@@ -219,7 +219,7 @@ func (f *fetcher) outOfRange(ctx context.Context, p *partition, offset int64) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	lost := &connector.Lost{After: position(offset, p.epoch), Next: position(offset, -1), Rows: -1}
+	lost := &connectors.Lost{After: position(offset, p.epoch), Next: position(offset, -1), Rows: -1}
 	switch {
 	case offset < start.Offset:
 		lost.Next, lost.Rows = position(start.Offset, -1), start.Offset-offset

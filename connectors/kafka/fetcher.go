@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -90,7 +90,7 @@ type fetched struct {
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // nil for a reader that wants uncommitted records
 }
 
-func newFetcher(client *kgo.Client, committed bool, group *group, env connector.Env) *fetcher {
+func newFetcher(client *kgo.Client, committed bool, group *group, env connectors.Env) *fetcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &fetcher{
 		client:     client,

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Immediate writes rows to a topic as soon as they are produced, milliseconds after their input. A
@@ -16,19 +16,19 @@ import (
 // It has the options of Sink and, like that, is used by pointer.
 type Immediate Sink
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s *Immediate) Identity() string { return (*Sink)(s).Identity() }
 
-// Check implements connector.Checker.
-func (s *Immediate) Check(ctx context.Context, env connector.Env, rows *arrow.Schema) error {
+// Check implements connectors.Checker.
+func (s *Immediate) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema) error {
 	s.log.Store(env.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return (*Sink)(s).checkTopic(ctx, rows)
 }
 
-// Refused implements connector.Refuser, as Sink does.
-func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+// Refused implements connectors.Refuser, as Sink does.
+func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	refused, err := (*Sink)(s).Refused(ctx, rows)
 	if err != nil && sabot.KindOf(err) != sabot.Invalid {
 		err = sabot.WithKind(sabot.Retry, err)
@@ -36,7 +36,7 @@ func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]conn
 	return refused, err
 }
 
-// Write implements connector.ImmediateSink. It returns when the brokers have stored the rows, so a
+// Write implements connectors.ImmediateSink. It returns when the brokers have stored the rows, so a
 // checkpoint never commits the input of a row that is not there.
 func (s *Immediate) Write(ctx context.Context, rows arrow.RecordBatch) error {
 	client, err := s.open()
@@ -89,4 +89,4 @@ func (s *Immediate) Close() error {
 	return nil
 }
 
-var _ connector.ImmediateSink = (*Immediate)(nil)
+var _ connectors.ImmediateSink = (*Immediate)(nil)

@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
-	"github.com/sabot-stream/sabot/connectors/servertest"
-	"github.com/sabot-stream/sabot/internal/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )

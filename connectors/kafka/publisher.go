@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // idHeader is the name of a header with the output's id, on the first record of each output.
@@ -38,7 +38,7 @@ type publisher struct {
 	// disconnected is set once a connection has ended. If that was because a broker died, the last transaction may have
 	// to be settled, which the next publisher does.
 	disconnected atomic.Bool
-	search       func(context.Context, connector.OutputID) (bool, error)
+	search       func(context.Context, connectors.OutputID) (bool, error)
 	test         *hooks
 }
 
@@ -77,18 +77,18 @@ func (h *hooks) at(s step) error {
 
 // transactionalID returns the name that the publishers of a range share. It leaves out the run, so
 // that a new run fences the processes of an earlier one.
-func transactionalID(o connector.OutputID) string {
+func transactionalID(o connectors.OutputID) string {
 	return "sabot." + o.Job + "/" + o.Sink + "/" + o.Range
 }
 
 // numberGroup returns the consumer group whose offset is the number of the last published output.
 // Numbers may start over in another run, so they are kept by run.
-func numberGroup(o connector.OutputID) string {
+func numberGroup(o connectors.OutputID) string {
 	return "sabot." + o.Job + "/" + o.Run + "/" + o.Sink + "/" + o.Range
 }
 
 // openPublisher opens the publisher of a range.
-func (s *Sink) openPublisher(ctx context.Context, id connector.OutputID, timeout time.Duration) (*publisher, error) {
+func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeout time.Duration) (*publisher, error) {
 	p := &publisher{
 		txn:    transactionalID(id),
 		group:  numberGroup(id),
@@ -203,7 +203,7 @@ func (p *publisher) readNumber(ctx context.Context) (int64, error) {
 // publish writes an output and its number in one transaction, unless it has been published before.
 // Produce passes all records of the output to its argument. After an error the publisher is of no
 // further use.
-func (p *publisher) publish(ctx context.Context, id connector.OutputID, produce func(func(*kgo.Record)) error) error {
+func (p *publisher) publish(ctx context.Context, id connectors.OutputID, produce func(func(*kgo.Record)) error) error {
 	number := int64(id.Number)
 	if number <= p.last && (p.test == nil || !p.test.ignoreNumber) {
 		return nil
@@ -259,7 +259,7 @@ func (p *publisher) commitEmpty(ctx context.Context) error {
 
 // produce sends the records of an output and waits until the brokers have stored them. It returns
 // their number.
-func (p *publisher) produce(ctx context.Context, id connector.OutputID, each func(func(*kgo.Record)) error) (
+func (p *publisher) produce(ctx context.Context, id connectors.OutputID, each func(func(*kgo.Record)) error) (
 	int, error) {
 	n := 0
 	var failed firstError

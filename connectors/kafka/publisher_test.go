@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 var (
@@ -121,7 +121,7 @@ func (c *crashes) run() {
 func (c *crashes) publishRange(ctx context.Context, index int) error {
 	r := rand.New(rand.NewSource(*seed + int64(index)))
 	sink := &Sink{Brokers: c.brokers, Topic: c.topic, test: &hooks{ignoreNumber: c.ignoreNumber}}
-	id := connector.OutputID{Job: "job", Run: "run", Sink: "sink", Range: fmt.Sprintf("1.%08x", index<<28)}
+	id := connectors.OutputID{Job: "job", Run: "run", Sink: "sink", Range: fmt.Sprintf("1.%08x", index<<28)}
 	var p *publisher
 	var frozen []*publisher
 	defer func() {
@@ -187,7 +187,7 @@ func wake(ctx context.Context, p *publisher) {
 }
 
 // rival publishes an output and the one before it from another process.
-func (c *crashes) rival(ctx context.Context, id connector.OutputID, delay time.Duration) {
+func (c *crashes) rival(ctx context.Context, id connectors.OutputID, delay time.Duration) {
 	time.Sleep(delay)
 	sink := &Sink{Brokers: c.brokers, Topic: c.topic}
 	p, err := sink.openPublisher(ctx, id, transactionTimeout)
@@ -204,7 +204,7 @@ func (c *crashes) rival(ctx context.Context, id connector.OutputID, delay time.D
 }
 
 // rowsOf returns the records of an output for publish.
-func rowsOf(id connector.OutputID) func(func(*kgo.Record)) error {
+func rowsOf(id connectors.OutputID) func(func(*kgo.Record)) error {
 	return func(send func(*kgo.Record)) error {
 		for i := range rowsOfEach {
 			send(&kgo.Record{Key: fmt.Append(nil, i%testParts), Value: fmt.Appendf(nil, "%s %d %d", id.Range, id.Number, i)})

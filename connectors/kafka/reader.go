@@ -14,7 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -27,11 +27,11 @@ const (
 
 // position returns the position before the record with an offset. The leader epoch of the record
 // before it, if known, lets a broker notice that its log was truncated and has other records now.
-func position(offset int64, epoch int32) connector.Position {
-	return connector.Position(strconv.FormatInt(offset, 10) + "/" + strconv.FormatInt(int64(epoch), 10))
+func position(offset int64, epoch int32) connectors.Position {
+	return connectors.Position(strconv.FormatInt(offset, 10) + "/" + strconv.FormatInt(int64(epoch), 10))
 }
 
-func parsePosition(at connector.Position) (offset int64, epoch int32, err error) {
+func parsePosition(at connectors.Position) (offset int64, epoch int32, err error) {
 	if at == "" {
 		return 0, -1, nil
 	}
@@ -65,19 +65,19 @@ type reader struct {
 	ms      atomic.Int64 // timestamp of the last record; 0: none has been read
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()
 	r.partition.wake = wake
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
-	var chunk connector.Chunk
+	var chunk connectors.Chunk
 	rows, raw := 0, 0 // raw: bytes of bad records, which take memory too
 	var rec record
 	for rows+len(chunk.Bad) < r.maxRows && r.build.Text()+raw < batch.MaxBytes {
@@ -86,7 +86,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 			break // the next call returns the error again
 		}
 		if err != nil {
-			return connector.Chunk{}, r.place(err)
+			return connectors.Chunk{}, r.place(err)
 		}
 		if !ok {
 			break
@@ -103,7 +103,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 			continue
 		}
 		if err != nil {
-			return connector.Chunk{}, r.place(err)
+			return connectors.Chunk{}, r.place(err)
 		}
 		r.ms.Store(rec.ms)
 		rows++
@@ -151,34 +151,34 @@ func (r *reader) place(err error) error {
 	return fmt.Errorf("topic %q, partition %d: %w", r.partition.topic, r.partition.number, err)
 }
 
-// Lag implements connector.Lagger.
-func (r *reader) Lag() connector.Lag {
+// Lag implements connectors.Lagger.
+func (r *reader) Lag() connectors.Lag {
 	end, uncommitted, known := r.fetcher.end(r.partition)
 	rows := max(0, end-r.offset.Load())
 	switch {
 	case !known:
-		return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	case rows == 0:
-		return connector.Lag{Uncommitted: uncommitted}
+		return connectors.Lag{Uncommitted: uncommitted}
 	}
-	lag := connector.Lag{Rows: rows, Bytes: -1, Behind: -1, Uncommitted: uncommitted}
+	lag := connectors.Lag{Rows: rows, Bytes: -1, Behind: -1, Uncommitted: uncommitted}
 	if ms := r.ms.Load(); ms > 0 { // the next record is hardly older than the last one
 		lag.Behind = max(0, r.now().Sub(time.UnixMilli(ms)))
 	}
 	return lag
 }
 
-// Trouble implements connector.Troubled.
+// Trouble implements connectors.Troubled.
 func (r *reader) Trouble() (since time.Time, err error) { return r.fetcher.trouble(r.partition) }
 
-// Committed implements connector.CommitListener.
-func (r *reader) Committed(at connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *reader) Committed(at connectors.Position) {
 	if offset, _, err := parsePosition(at); err == nil && at != "" {
 		r.fetcher.group.commit(r.partition.topic, r.partition.number, offset)
 	}
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error {
 	r.fetcher.remove(r.partition)
 	return r.release()

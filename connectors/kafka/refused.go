@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -76,9 +76,9 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 
 func (s *Sink) maxBytes() int { return cmp.Or(s.MaxBytes, 1_000_000) }
 
-// Refused implements connector.Refuser. It finds the rows that the format cannot encode, records
+// Refused implements connectors.Refuser. It finds the rows that the format cannot encode, records
 // that are too large for the topic, and records without a key for a compacted one.
-func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	l, err := s.limits(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 		return nil, err
 	}
 	// Bisect the batch, so that a few bad rows do not cost one call of the encoder for every row.
-	var found []connector.Refusal
+	var found []connectors.Refusal
 	var search func(from, to int64) error
 	search = func(from, to int64) error {
 		part := rows.NewSlice(from, to)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -85,12 +85,12 @@ func refused(t *testing.T, brokers []string) {
 			if d := cmp.Diff(c.refuse, got); d != "" {
 				t.Errorf("refused rows (-want +got):\n%s", d)
 			}
-			accepted, err := array.NewRecordReader(c.rows.Schema(), connector.Accepted(c.rows, found))
+			accepted, err := array.NewRecordReader(c.rows.Schema(), connectors.Accepted(c.rows, found))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer accepted.Release()
-			id := connector.OutputID{Job: "job", Run: t.Name(), Sink: "out", Range: "r", Number: 1}
+			id := connectors.OutputID{Job: "job", Run: t.Name(), Sink: "out", Range: "r", Number: 1}
 			if err := s.PublishAll(t.Context(), id, accepted); err != nil {
 				t.Errorf("the other rows are refused, too: %v", err)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 var restarts = flag.Int("kafka.restarts", 1, "how often a test kills the broker while outputs are published")
@@ -82,7 +82,7 @@ func TestBrokerThatRestarts(t *testing.T) {
 func publishUntil(ctx context.Context, stop <-chan struct{}, brokers []string, topic string, index int,
 	published *atomic.Int64) {
 	sink := &Sink{Brokers: brokers, Topic: topic}
-	id := connector.OutputID{Job: "job", Run: topic, Sink: "sink", Range: fmt.Sprintf("1.%08x", index<<24), Number: 1}
+	id := connectors.OutputID{Job: "job", Run: topic, Sink: "sink", Range: fmt.Sprintf("1.%08x", index<<24), Number: 1}
 	var p *publisher
 	defer func() {
 		if p != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // searchAge is the age of an output from which a missing number may mean that the brokers have
@@ -18,7 +18,7 @@ const searchAge = time.Hour
 
 // doubts reports whether an output may be in the topic although its number is higher than the last one:
 // the job was down for so long that the number has expired, or the brokers have lost it.
-func (p *publisher) doubts(id connector.OutputID) bool {
+func (p *publisher) doubts(id connectors.OutputID) bool {
 	if p.test != nil && p.test.ignoreNumber {
 		return false
 	}
@@ -26,7 +26,7 @@ func (p *publisher) doubts(id connector.OutputID) bool {
 }
 
 // published searches the topic for an output.
-func (s *Sink) published(ctx context.Context, id connector.OutputID) (bool, error) {
+func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, error) {
 	client, err := s.connection().dial(s.log.Load())
 	if err != nil {
 		return false, err

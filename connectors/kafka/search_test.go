@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // A search finds an output that the open transaction of another client hides from consumers.
@@ -34,7 +34,7 @@ func TestOutputBehindOpenTransaction(t *testing.T) {
 		}
 	}
 	sink := &Sink{Brokers: brokers, Topic: topic}
-	id := connector.OutputID{Job: "job", Run: topic, Sink: "sink", Range: "r", Number: 1, Opened: time.Now()}
+	id := connectors.OutputID{Job: "job", Run: topic, Sink: "sink", Range: "r", Number: 1, Opened: time.Now()}
 	p, err := sink.openPublisher(t.Context(), id, transactionTimeout)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestOldBrokers(t *testing.T) {
 	defer c.Close()
 	sink := &Sink{Brokers: c.ListenAddrs(), Topic: testTopic}
 	for n := range uint64(2) {
-		id := connector.OutputID{Job: "job", Run: "run", Sink: "sink", Range: "r", Number: n + 1, Opened: time.Now()}
+		id := connectors.OutputID{Job: "job", Run: "run", Sink: "sink", Range: "r", Number: n + 1, Opened: time.Now()}
 		p, err := sink.openPublisher(t.Context(), id, transactionTimeout)
 		if err != nil {
 			t.Fatal(err)

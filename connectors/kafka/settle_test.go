@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // A broker was killed, and its coordinator takes a transaction for complete that the partitions have not heard of. The next
@@ -107,7 +107,7 @@ func TestForgottenTransactionWithoutOutcome(t *testing.T) {
 type forgotten struct {
 	t      *testing.T
 	sink   *Sink
-	id     connector.OutputID
+	id     connectors.OutputID
 	client *kgo.Client
 	admin  *kadm.Client
 }
@@ -115,7 +115,7 @@ type forgotten struct {
 func newForgotten(t *testing.T) *forgotten {
 	t.Helper()
 	f := &forgotten{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
-	f.id = connector.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
+	f.id = connectors.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.sink.Brokers...), kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -134,13 +134,13 @@ func (s *Sink) producer(maxBatch int) []kgo.Opt {
 	}
 }
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s *Sink) Identity() string { return "kafka " + s.Topic }
 
 // changes reports whether records replace and delete rows: in a compacted topic, or for readers of Debezium's.
 func (s *Sink) changes() bool { return s.Compacted || s.Debezium }
 
-// UpsertKey implements connector.UpsertSink.
+// UpsertKey implements connectors.UpsertSink.
 func (s *Sink) UpsertKey() []string {
 	if !s.changes() {
 		return nil
@@ -148,16 +148,16 @@ func (s *Sink) UpsertKey() []string {
 	return s.Key
 }
 
-// Ordered implements connector.Ordered. The topic remembers the number of a range's last output
+// Ordered implements connectors.Ordered. The topic remembers the number of a range's last output
 // only, and consumers expect the rows of a key in order.
 func (s *Sink) Ordered() {}
 
-// Roll implements connector.Roller. An output is closed at every checkpoint, so that its rows are
+// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows are
 // visible soon and transactions are short.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
-// Publish implements connector.Sink.
-func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
 	if err != nil {
 		return err
@@ -166,8 +166,8 @@ func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Rec
 	return s.PublishAll(ctx, id, r)
 }
 
-// PublishAll implements connector.StreamSink.
-func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+// PublishAll implements connectors.StreamSink.
+func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	r := s.rangeOf(id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -213,7 +213,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array
 }
 
 // rangeOf returns the range of an output, which keeps its publisher from one output to the next.
-func (s *Sink) rangeOf(id connector.OutputID) *rangePublisher {
+func (s *Sink) rangeOf(id connectors.OutputID) *rangePublisher {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ranges == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
@@ -69,7 +69,7 @@ func TestSink(t *testing.T) {
 	open := func(t *testing.T) conntest.Destination {
 		c := cluster(t, 1)
 		return conntest.Destination{
-			Open: func() connector.Sink {
+			Open: func() connectors.Sink {
 				return &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", Key: []string{"shop"}}
 			},
 			// The first record of each output has its id.
@@ -87,12 +87,12 @@ func TestSink(t *testing.T) {
 		}
 	}
 	c := cluster(t, 1)
-	sink := func(change func(*kafka.Sink)) connector.Sink {
+	sink := func(change func(*kafka.Sink)) connectors.Sink {
 		s := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders"}
 		change(s)
 		return s
 	}
-	conntest.Sink(t, open, rows, map[string]connector.Sink{
+	conntest.Sink(t, open, rows, map[string]connectors.Sink{
 		"no topic":            sink(func(s *kafka.Sink) { s.Topic = "" }),
 		"missing topic":       sink(func(s *kafka.Sink) { s.Topic = "no-such-topic" }),
 		"unknown key":         sink(func(s *kafka.Sink) { s.Key = []string{"store"} }),
@@ -119,7 +119,7 @@ func TestCompacted(t *testing.T) {
 	}
 	rows := totalRows(3)
 	defer rows.Release()
-	id := connector.OutputID{Job: "job", Run: "run", Sink: "totals", Range: "1.00000000", Number: 1}
+	id := connectors.OutputID{Job: "job", Run: "run", Sink: "totals", Range: "1.00000000", Number: 1}
 	if err := s.Publish(t.Context(), id, rows); err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestDebezium(t *testing.T) {
 		}
 		rows := totalRows(3)
 		defer rows.Release()
-		id := connector.OutputID{Job: "job", Run: "run", Sink: "totals", Range: "1.00000000", Number: 1}
+		id := connectors.OutputID{Job: "job", Run: "run", Sink: "totals", Range: "1.00000000", Number: 1}
 		if err := s.Publish(t.Context(), id, rows); err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +179,7 @@ func TestRecordTooLarge(t *testing.T) {
 	b.Field(2).AppendNull()
 	rows := b.NewRecordBatch()
 	defer rows.Release()
-	err := s.Publish(t.Context(), connector.OutputID{Job: "job", Run: "run", Sink: "out", Range: "r", Number: 1}, rows)
+	err := s.Publish(t.Context(), connectors.OutputID{Job: "job", Run: "run", Sink: "out", Range: "r", Number: 1}, rows)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "max.message.bytes") {
 		t.Errorf("Publish: error %v, want one of kind invalid that names max.message.bytes", err)
 	}
@@ -258,7 +258,7 @@ func TestExpiredNumber(t *testing.T) {
 	c := cluster(t, 3)
 	rows := totalRows(4)
 	defer rows.Release()
-	id := connector.OutputID{Job: "job", Run: "run", Sink: "out", Range: "1.00000000", Number: 7,
+	id := connectors.OutputID{Job: "job", Run: "run", Sink: "out", Range: "1.00000000", Number: 7,
 		Opened: time.Now().Add(-8 * 24 * time.Hour)}
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(c.ListenAddrs()...))
 	if err != nil {

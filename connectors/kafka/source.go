@@ -22,9 +22,9 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/row"
 )
 
 // Source reads the records of one or more topics. Each partition is a split.
@@ -59,11 +59,11 @@ func (s Source) format() formats.Format {
 	return s.Format
 }
 
-// Identity implements connector.Identifier. The ids of topics identify the cluster, so brokers may
+// Identity implements connectors.Identifier. The ids of topics identify the cluster, so brokers may
 // change.
 func (s Source) Identity() string { return "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/") }
 
-// Every implements connector.Discoverer.
+// Every implements connectors.Discoverer.
 func (s Source) Every() time.Duration { return s.DiscoverEvery }
 
 // declared returns the columns that the user has set, or nil.
@@ -75,7 +75,7 @@ func (s Source) declared() (*arrow.Schema, error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return row.Schema(t)
+	return structs.Schema(t)
 }
 
 // validate returns the mistakes in the options.
@@ -102,8 +102,8 @@ func (s Source) validate() (wrong []string) {
 	return wrong
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if err := invalid(s.validate()); err != nil {
 		return nil, nil, err
 	}
@@ -165,7 +165,7 @@ func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error
 
 // topics returns the topics of the source. Topics of known splits that no longer exist are left out;
 // that the user may not see a topic is an error.
-func (s Source) topics(ctx context.Context, client *kgo.Client, known []connector.Split) (kadm.TopicDetails, error) {
+func (s Source) topics(ctx context.Context, client *kgo.Client, known []connectors.Split) (kadm.TopicDetails, error) {
 	names := []string{s.Topic}
 	if s.Pattern != "" {
 		all, err := kadm.NewClient(client).ListTopics(ctx)
@@ -207,11 +207,11 @@ func (s Source) topics(ctx context.Context, client *kgo.Client, known []connecto
 }
 
 // splitsOf returns the partitions of topics, as read from their beginning.
-func splitsOf(topics kadm.TopicDetails) (splits []connector.Split) {
+func splitsOf(topics kadm.TopicDetails) (splits []connectors.Split) {
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
-			splits = append(splits, connector.Split{
-				ID:      connector.SplitID(t.Topic + "/" + strconv.Itoa(int(p.Partition))),
+			splits = append(splits, connectors.Split{
+				ID:      connectors.SplitID(t.Topic + "/" + strconv.Itoa(int(p.Partition))),
 				Version: versionOf(t.ID),
 				Start:   position(0, -1),
 			})
@@ -221,7 +221,7 @@ func splitsOf(topics kadm.TopicDetails) (splits []connector.Split) {
 }
 
 // partitionOf returns the topic and the number of a split.
-func partitionOf(id connector.SplitID) (topic string, number int32, err error) {
+func partitionOf(id connectors.SplitID) (topic string, number int32, err error) {
 	topic, text, _ := strings.Cut(string(id), "/") // names of topics have no slash
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
@@ -247,8 +247,8 @@ func idOf(version string) (id [16]byte) {
 	return id
 }
 
-// Discover implements connector.Discoverer.
-func (s Source) Discover(ctx context.Context, env connector.Env, known []connector.Split) ([]connector.Split, error) {
+// Discover implements connectors.Discoverer.
+func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
 	f, release, err := s.fetcher(env)
 	if err != nil {
 		return nil, err
@@ -259,13 +259,13 @@ func (s Source) Discover(ctx context.Context, env connector.Env, known []connect
 	// A broker that has just started may not know every topic yet, and a missing partition stops the
 	// job. It is therefore missing only if it stays so for a while.
 	for attempt := 0; ; attempt++ {
-		topics, err := s.topics(ctx, f.client, append([]connector.Split{}, known...))
+		topics, err := s.topics(ctx, f.client, append([]connectors.Split{}, known...))
 		if err != nil {
 			return nil, err
 		}
 		splits := splitsOf(topics)
-		gone := slices.ContainsFunc(known, func(k connector.Split) bool {
-			return !slices.ContainsFunc(splits, func(s connector.Split) bool { return s.ID == k.ID && s.Version == k.Version })
+		gone := slices.ContainsFunc(known, func(k connectors.Split) bool {
+			return !slices.ContainsFunc(splits, func(s connectors.Split) bool { return s.ID == k.ID && s.Version == k.Version })
 		})
 		if !gone || attempt == 5 {
 			return splits, nil
@@ -276,7 +276,7 @@ func (s Source) Discover(ctx context.Context, env connector.Env, known []connect
 
 // fetcher returns the fetcher that all readers of the source in this process share. Outside of an
 // engine there is one for each reader. Release closes that one, and does nothing to a shared one.
-func (s Source) fetcher(env connector.Env) (f *fetcher, release func() error, err error) {
+func (s Source) fetcher(env connectors.Env) (f *fetcher, release func() error, err error) {
 	open := func() (io.Closer, error) {
 		client, err := s.connection().dial(env.Log)
 		if err != nil {
@@ -298,9 +298,9 @@ func (s Source) fetcher(env connector.Env) (f *fetcher, release func() error, er
 	return c.(*fetcher), func() error { return nil }, nil
 }
 
-// Open implements connector.Source.
-func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+// Open implements connectors.Source.
+func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	topic, number, err := partitionOf(split.ID)
 	if err != nil {
 		return nil, err

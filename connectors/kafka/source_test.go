@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -80,19 +80,19 @@ func TestSource(t *testing.T) {
 	}
 	want := b.NewRecordBatch()
 	defer want.Release()
-	conntest.Source(t, func() connector.Source {
+	conntest.Source(t, func() connectors.Source {
 		return kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders}
 	}, want)
 }
 
 // open opens the splits of a source, each at its start.
-func open(t *testing.T, s kafka.Source) (map[connector.SplitID]connector.Reader, *arrow.Schema) {
+func open(t *testing.T, s kafka.Source) (map[connectors.SplitID]connectors.Reader, *arrow.Schema) {
 	t.Helper()
 	schema, splits, err := s.Describe(t.Context(), env)
 	if err != nil {
 		t.Fatal(err)
 	}
-	readers := map[connector.SplitID]connector.Reader{}
+	readers := map[connectors.SplitID]connectors.Reader{}
 	for _, sp := range splits {
 		r, err := s.Open(t.Context(), env, schema, sp, "")
 		if err != nil {
@@ -108,10 +108,10 @@ func open(t *testing.T, s kafka.Source) (map[connector.SplitID]connector.Reader,
 	return readers, schema
 }
 
-var env = connector.Env{Job: "job", Run: "run", Now: time.Now}
+var env = connectors.Env{Job: "job", Run: "run", Now: time.Now}
 
 // ids reads n rows, and returns the values of their first column and the position after them.
-func ids(t *testing.T, r connector.Reader, n int) (ids []int64, at connector.Position) {
+func ids(t *testing.T, r connectors.Reader, n int) (ids []int64, at connectors.Position) {
 	t.Helper()
 	for deadline := time.Now().Add(tier.Timeout); len(ids) < n; time.Sleep(time.Millisecond) {
 		c, err := r.Read(t.Context())
@@ -143,11 +143,11 @@ func TestLostRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
-		at   connector.Position
-		want connector.Lost
+		at   connectors.Position
+		want connectors.Lost
 	}{
-		{"10/0", connector.Lost{After: "10/0", Next: "60/-1", Rows: 50}},
-		{"200/0", connector.Lost{After: "200/0", Next: "100/-1", Rows: -1}}, // the log was truncated
+		{"10/0", connectors.Lost{After: "10/0", Next: "60/-1", Rows: 50}},
+		{"200/0", connectors.Lost{After: "200/0", Next: "100/-1", Rows: -1}}, // the log was truncated
 	} {
 		r, err := s.Open(t.Context(), env, schema, splits[0], test.at)
 		if err != nil {
@@ -156,11 +156,11 @@ func TestLostRows(t *testing.T) {
 		for err == nil {
 			_, err = r.Read(t.Context())
 		}
-		var lost *connector.Lost
+		var lost *connectors.Lost
 		if !errors.As(err, &lost) || *lost != test.want {
 			t.Errorf("Read after %s: error %v, want %+v", test.at, err, test.want)
 		}
-		if lag := r.(connector.Lagger).Lag(); lag.Empty() {
+		if lag := r.(connectors.Lagger).Lag(); lag.Empty() {
 			t.Errorf("after lost rows the lag is %+v, so the partition would count as idle", lag)
 		}
 		if err := r.Close(); err != nil {
@@ -189,28 +189,28 @@ func TestLagBehindTransactions(t *testing.T) {
 	if err := writer.ProduceSync(t.Context(), kgo.StringRecord("{}")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	await := func(what string, want func(connector.Lag) bool) {
+	await := func(what string, want func(connectors.Lag) bool) {
 		t.Helper()
-		lag := r.(connector.Lagger).Lag()
+		lag := r.(connectors.Lagger).Lag()
 		for range 2000 {
 			chunk, err := r.Read(t.Context())
 			if err != nil || chunk.Rows != nil {
 				t.Fatalf("Read returned rows %v, error %v", chunk.Rows, err)
 			}
-			if lag = r.(connector.Lagger).Lag(); want(lag) {
+			if lag = r.(connectors.Lagger).Lag(); want(lag) {
 				return
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
 		t.Fatalf("%s: lag is %+v", what, lag)
 	}
-	await("open transaction", func(l connector.Lag) bool { return l.Rows == 0 && l.Uncommitted })
+	await("open transaction", func(l connectors.Lag) bool { return l.Rows == 0 && l.Uncommitted })
 	if err := writer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	await("aborted transaction", func(l connector.Lag) bool { return l == connector.Lag{} })
+	await("aborted transaction", func(l connectors.Lag) bool { return l == connectors.Lag{} })
 	c.Close()
-	await("no broker", func(l connector.Lag) bool { return l.Rows == -1 && !l.Empty() })
+	await("no broker", func(l connectors.Lag) bool { return l.Rows == -1 && !l.Empty() })
 }
 
 // Readers follow partitions to other brokers.
@@ -235,16 +235,16 @@ func TestStart(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		start kafka.Start
-		want  map[connector.SplitID]connector.Position
+		want  map[connectors.SplitID]connectors.Position
 	}{
-		{"earliest", kafka.Earliest, map[connector.SplitID]connector.Position{"orders/0": "0/-1", "orders/1": "0/-1"}},
-		{"latest", kafka.Latest, map[connector.SplitID]connector.Position{"orders/0": "20/-1", "orders/1": "20/-1"}},
+		{"earliest", kafka.Earliest, map[connectors.SplitID]connectors.Position{"orders/0": "0/-1", "orders/1": "0/-1"}},
+		{"latest", kafka.Latest, map[connectors.SplitID]connectors.Position{"orders/0": "20/-1", "orders/1": "20/-1"}},
 		{"time", kafka.Since(time.Unix(11, 0)),
-			map[connector.SplitID]connector.Position{"orders/0": "6/-1", "orders/1": "5/-1"}},
+			map[connectors.SplitID]connectors.Position{"orders/0": "6/-1", "orders/1": "5/-1"}},
 		{"time after the end", kafka.Since(time.Unix(1000, 0)),
-			map[connector.SplitID]connector.Position{"orders/0": "20/-1", "orders/1": "20/-1"}},
+			map[connectors.SplitID]connectors.Position{"orders/0": "20/-1", "orders/1": "20/-1"}},
 		{"offsets", kafka.At(map[int32]int64{1: 7}),
-			map[connector.SplitID]connector.Position{"orders/0": "0/-1", "orders/1": "7/-1"}},
+			map[connectors.SplitID]connectors.Position{"orders/0": "0/-1", "orders/1": "7/-1"}},
 	} {
 		s := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders, Start: test.start}
 		_, splits, err := s.Describe(t.Context(), env)
@@ -252,7 +252,7 @@ func TestStart(t *testing.T) {
 			t.Errorf("%s: %v", test.name, err)
 			continue
 		}
-		got := map[connector.SplitID]connector.Position{}
+		got := map[connectors.SplitID]connectors.Position{}
 		for _, sp := range splits {
 			got[sp.ID] = sp.Start
 		}
@@ -266,7 +266,7 @@ func TestDiscoverer(t *testing.T) {
 	c := cluster(t, 2)
 	write(t, c, 0, 10)
 	topics := 0
-	conntest.Discoverer(t, func() connector.Discoverer {
+	conntest.Discoverer(t, func() connectors.Discoverer {
 		return kafka.Source{Brokers: c.ListenAddrs(), Pattern: "orders.*", Schema: numbers, Start: kafka.Latest}
 	}, func(t *testing.T) arrow.RecordBatch {
 		topics++
@@ -317,11 +317,11 @@ func TestDiscover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := map[connector.SplitID]connector.Position{}
+	got := map[connectors.SplitID]connectors.Position{}
 	for _, sp := range found {
 		got[sp.ID] = sp.Start
 	}
-	want := map[connector.SplitID]connector.Position{"orders/0": "0/-1", "orders/1": "0/-1", "order-lines/0": "0/-1"}
+	want := map[connectors.SplitID]connectors.Position{"orders/0": "0/-1", "orders/1": "0/-1", "order-lines/0": "0/-1"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("splits (-want +got):\n%s", diff)
 	}
@@ -333,7 +333,7 @@ func TestCommittedOffsetsAreVisible(t *testing.T) {
 	write(t, c, 0, 10)
 	readers, _ := open(t, kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Schema: orders})
 	_, at := ids(t, readers["orders/0"], 10)
-	readers["orders/0"].(connector.CommitListener).Committed(at)
+	readers["orders/0"].(connectors.CommitListener).Committed(at)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if _, err := c.WaitGroupInfo(ctx, "sabot-job", func(g *kfake.GroupInfo) bool {

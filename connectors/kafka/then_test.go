@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/kafka"
@@ -122,8 +122,8 @@ type expiring struct {
 	expire func() error
 }
 
-func (e expiring) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+func (e expiring) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	if err := e.expire(); err != nil {
 		return nil, err
 	}

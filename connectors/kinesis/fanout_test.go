@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 )
 
@@ -28,14 +28,14 @@ func TestFanOutConformance(t *testing.T) {
 	}
 	want := b.NewRecordBatch()
 	defer want.Release()
-	conntest.Source(t, func() connector.Source { return plainSource{f.source()} }, want)
+	conntest.Source(t, func() connectors.Source { return plainSource{f.source()} }, want)
 	if f.consumers["sabot-conntest"] == 0 {
 		t.Errorf("the registered consumers are %v, want sabot-conntest", f.consumers)
 	}
 }
 
 // numbersOf reads n rows of a shard, or all of them up to its end if n is 0.
-func numbersOf(t *testing.T, r connector.Reader, n int) (numbers []int64) {
+func numbersOf(t *testing.T, r connectors.Reader, n int) (numbers []int64) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); n == 0 || len(numbers) < n; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
@@ -62,12 +62,12 @@ func TestFanOutRenewal(t *testing.T) {
 	f := newFakeStream(t)
 	f.life, f.reserved = 300*time.Millisecond, 200*time.Millisecond
 	src := f.source()
-	schema, splits, err := src.Describe(t.Context(), connector.Env{Job: "j"})
+	schema, splits, err := src.Describe(t.Context(), connectors.Env{Job: "j"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := func(s connector.Split) connector.Reader {
-		r, err := src.Open(t.Context(), connector.Env{Job: "j"}, schema, s, "")
+	open := func(s connectors.Split) connectors.Reader {
+		r, err := src.Open(t.Context(), connectors.Env{Job: "j"}, schema, s, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestFanOutRenewal(t *testing.T) {
 		t.Errorf("there were %d subscriptions, want several", f.subscribed)
 	}
 	f.fill(1, 20, 22)
-	if splits, err = src.Discover(t.Context(), connector.Env{Job: "j"}, splits); err != nil || len(splits) != 2 {
+	if splits, err = src.Discover(t.Context(), connectors.Env{Job: "j"}, splits); err != nil || len(splits) != 2 {
 		t.Fatalf("splits are %v (%v), want the child of the shard, too", splits, err)
 	}
 	if got := fmt.Sprint(numbersOf(t, open(splits[1]), 2)); got != "[20 21]" {
@@ -110,7 +110,7 @@ func TestFanOutNeedsAConsumer(t *testing.T) {
 	f := newFakeStream(t)
 	src := f.source()
 	src.Create = false
-	_, _, err := src.Describe(t.Context(), connector.Env{Job: "j"})
+	_, _, err := src.Describe(t.Context(), connectors.Env{Job: "j"})
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(),
 		"aws kinesis register-stream-consumer --stream-arn "+fakeARN+" --consumer-name sabot-j") {
 		t.Errorf("no consumer: error is %v, want the command that registers it", err)
@@ -119,7 +119,7 @@ func TestFanOutNeedsAConsumer(t *testing.T) {
 		t.Errorf("the source has registered %v without being told to", f.consumers)
 	}
 	src.FanOut, src.Consumer = false, "c"
-	if _, _, err = src.Describe(t.Context(), connector.Env{Job: "j"}); sabot.KindOf(err) != sabot.Invalid {
+	if _, _, err = src.Describe(t.Context(), connectors.Env{Job: "j"}); sabot.KindOf(err) != sabot.Invalid {
 		t.Errorf("a consumer without fan-out: error is %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -55,7 +55,7 @@ func (f *fetcher) checkKept(ctx context.Context, at position) error {
 	if err != nil || age < time.Duration(hours)*time.Hour {
 		return err
 	}
-	return &connector.Lost{After: at.encode(), Rows: -1}
+	return &connectors.Lost{After: at.encode(), Rows: -1}
 }
 
 func (f *fetcher) start(at position) {
@@ -214,17 +214,17 @@ func (f *fetcher) caughtUp() time.Time {
 }
 
 // lag returns how much is left after the records that were taken.
-func (f *fetcher) lag() connector.Lag {
+func (f *fetcher) lag() connectors.Lag {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
 	case f.known && len(f.records) > 0:
-		return connector.Lag{Rows: -1, Bytes: -1,
+		return connectors.Lag{Rows: -1, Bytes: -1,
 			Behind: max(1, wall.Now().Sub(aws.ToTime(f.records[0].ApproximateArrivalTimestamp)))}
 	case f.known && f.behind > 0:
-		return connector.Lag{Rows: -1, Bytes: -1, Behind: f.behind}
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: f.behind}
 	case f.known:
-		return connector.Lag{}
+		return connectors.Lag{}
 	}
-	return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
+	return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 }

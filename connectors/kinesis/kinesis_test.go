@@ -24,10 +24,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
-	"github.com/sabot-stream/sabot/connectors/servertest"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 var server servertest.SharedKinesis
@@ -156,13 +156,13 @@ func TestSourceConformance(t *testing.T) {
 	}
 	want := b.NewRecordBatch()
 	defer want.Release()
-	conntest.Source(t, func() connector.Source { return plainSource{s.source()} }, want)
+	conntest.Source(t, func() connectors.Source { return plainSource{s.source()} }, want)
 }
 
 // plainSource has only the columns of the messages, whose values a test knows.
 type plainSource struct{ Source }
 
-func (p plainSource) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+func (p plainSource) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	schema, splits, err := p.Source.Describe(ctx, env)
 	if err != nil {
 		return nil, nil, err
@@ -174,15 +174,15 @@ func (p plainSource) Describe(ctx context.Context, env connector.Env) (*arrow.Sc
 func TestResharding(t *testing.T) {
 	s := newStream(t, "resharding", 2)
 	src := s.source()
-	schema, splits, err := src.Describe(t.Context(), connector.Env{})
+	schema, splits, err := src.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	type state struct {
-		reader connector.Reader
+		reader connectors.Reader
 		ended  bool
 	}
-	states := map[connector.SplitID]*state{}
+	states := map[connectors.SplitID]*state{}
 	last, total := map[string]int64{}, 0
 	const rows = 200
 	for step, end := 0, time.Now().Add(60*time.Second); total < rows; step++ {
@@ -198,7 +198,7 @@ func TestResharding(t *testing.T) {
 			}
 		}
 		if step%5 == 0 {
-			if splits, err = src.Discover(t.Context(), connector.Env{}, splits); err != nil {
+			if splits, err = src.Discover(t.Context(), connectors.Env{}, splits); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -208,12 +208,12 @@ func TestResharding(t *testing.T) {
 				st = &state{}
 				states[sp.ID] = st
 			}
-			waits := slices.ContainsFunc(sp.After, func(p connector.SplitID) bool { return !states[p].ended })
+			waits := slices.ContainsFunc(sp.After, func(p connectors.SplitID) bool { return !states[p].ended })
 			if st.ended || waits {
 				continue
 			}
 			if st.reader == nil {
-				if st.reader, err = src.Open(t.Context(), connector.Env{}, schema, sp, ""); err != nil {
+				if st.reader, err = src.Open(t.Context(), connectors.Env{}, schema, sp, ""); err != nil {
 					t.Fatal(err)
 				}
 				defer st.reader.Close()
@@ -289,17 +289,17 @@ func TestPackedRecords(t *testing.T) {
 	s.put("x", pack([]string{"a", "b"}, `{"n":1}`, `{"n":"bad"}`, `{"n":3}`))
 	s.put("x", []byte(`{"n":4}`))
 	src := s.source()
-	schema, splits, err := src.Describe(t.Context(), connector.Env{})
+	schema, splits, err := src.Describe(t.Context(), connectors.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for at := connector.Position(""); len(got) < 4; { // every message with a new reader
-		r, err := src.Open(t.Context(), connector.Env{MaxRows: 1}, schema, splits[0], at)
+	for at := connectors.Position(""); len(got) < 4; { // every message with a new reader
+		r, err := src.Open(t.Context(), connectors.Env{MaxRows: 1}, schema, splits[0], at)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for c := (connector.Chunk{}); c.After == ""; {
+		for c := (connectors.Chunk{}); c.After == ""; {
 			if c, err = r.Read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -349,11 +349,11 @@ func TestSinkConformance(t *testing.T) {
 		streams++
 		s := newStream(t, fmt.Sprint("sink", streams), 2)
 		return conntest.Destination{
-			Open: func() connector.Sink { return &Sink{Stream: s.name, Endpoint: s.s.endpoint} },
+			Open: func() connectors.Sink { return &Sink{Stream: s.name, Endpoint: s.s.endpoint} },
 			// A consumer removes duplicates by their id.
 			Outputs: func() map[string]string { return s.outputs() },
 		}
-	}, rec, map[string]connector.Sink{
+	}, rec, map[string]connectors.Sink{
 		"no stream":        &Sink{},
 		"a missing stream": &Sink{Stream: "nothing", Endpoint: server.Get(t).Endpoint},
 		"a missing key":    &Sink{Stream: "sink1", Endpoint: server.Get(t).Endpoint, Key: []string{"x"}},

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // position is a place in a shard: "SEQUENCE/PART/START/UNTIL", with times in milliseconds.
@@ -22,11 +22,11 @@ type position struct {
 	until int64
 }
 
-func (p position) encode() connector.Position {
-	return connector.Position(fmt.Sprintf("%s/%d/%d/%d", p.sequence, p.part, p.start, p.until))
+func (p position) encode() connectors.Position {
+	return connectors.Position(fmt.Sprintf("%s/%d/%d/%d", p.sequence, p.part, p.start, p.until))
 }
 
-func decodePosition(at connector.Position) (p position, err error) {
+func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
 		return p, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -21,7 +21,7 @@ const quietInterval = 10 * time.Minute
 
 const mostText = 1 << 20 // of a chunk
 
-// reader implements connector.Reader.
+// reader implements connectors.Reader.
 type reader struct {
 	fetcher *fetcher
 	hashes  hashRange
@@ -37,34 +37,34 @@ type reader struct {
 	messages []message
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()
 	r.fetcher.wake = wake
 }
 
-// Lag implements connector.Lagger.
-func (r *reader) Lag() connector.Lag { return r.fetcher.lag() }
+// Lag implements connectors.Lagger.
+func (r *reader) Lag() connectors.Lag { return r.fetcher.lag() }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error {
 	r.fetcher.stop()
 	return nil
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
-	var c connector.Chunk
+	var c connectors.Chunk
 	rows, moved := 0, false
 	for rows+len(c.Bad) < r.most && r.build.Text() < mostText {
 		if r.record == nil {
 			record, err := r.fetcher.next()
 			if err != nil && !moved {
-				return connector.Chunk{}, err
+				return connectors.Chunk{}, err
 			}
 			if record == nil {
 				break
@@ -85,7 +85,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 			case bad != nil:
 				c.Bad = append(c.Bad, bad.Record(m.data, r.place()))
 			case !moved:
-				return connector.Chunk{}, fmt.Errorf("decode %s: %w", r.place(), err)
+				return connectors.Chunk{}, fmt.Errorf("decode %s: %w", r.place(), err)
 			default: // the next call decodes it again
 				return r.chunk(c, rows), nil
 			}
@@ -101,7 +101,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 	if !moved {
 		t := r.fetcher.caughtUp()
 		if t.IsZero() || wall.Now().Sub(r.told) < quietInterval {
-			return connector.Chunk{}, nil
+			return connectors.Chunk{}, nil
 		}
 		r.at.until = t.UnixMilli()
 	}
@@ -109,7 +109,7 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 }
 
 // chunk completes a chunk with the rows in the builder and the position after them.
-func (r *reader) chunk(c connector.Chunk, rows int) connector.Chunk {
+func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
 	r.told, c.After = wall.Now(), r.at.encode()
 	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {

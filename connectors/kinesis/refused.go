@@ -10,23 +10,23 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
 // defaultRecordBytes is the size limit of a record, with its key, unless the stream has a higher one.
 const defaultRecordBytes = 1 << 20
 
-// Refused implements connector.Refuser. It refuses rows that the format cannot encode, and records
+// Refused implements connectors.Refuser. It refuses rows that the format cannot encode, and records
 // that are null or too large for the stream.
-func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	encoder, err := s.format().NewEncoder(ctx, formats.Topic{Name: s.Stream}, s.schema(rows.Schema()))
 	if err != nil {
 		return nil, err
 	}
 	const step = 64                                                       // rows per call: after a bad row, the rest of a step is prepared again
 	ids := slices.Repeat([]string{strings.Repeat("0", longestKey)}, step) // the real ids are not known yet
-	var refused []connector.Refusal
+	var refused []connectors.Refusal
 	var messages formats.Messages
 	limit := 0 // looked up for the first large record
 	for row, n := 0, int(rows.NumRows()); row < n; {
@@ -46,9 +46,9 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 				}
 			}
 			if messages.At(i) == nil {
-				refused = append(refused, connector.Refusal{Row: row, Reason: "a Kinesis record cannot be null"})
+				refused = append(refused, connectors.Refusal{Row: row, Reason: "a Kinesis record cannot be null"})
 			} else if size > max(limit, defaultRecordBytes) {
-				refused = append(refused, connector.Refusal{
+				refused = append(refused, connectors.Refusal{
 					Row:    row,
 					Reason: fmt.Sprintf("the record has about %d bytes, and stream %s takes %d", size, s.Stream, limit),
 					Remedy: "raise the maximum record size of the stream",

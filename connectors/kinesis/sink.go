@@ -18,7 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -51,14 +51,14 @@ const (
 
 func (s *Sink) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} }
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s *Sink) Identity() string { return "kinesis " + s.Stream }
 
-// Ordered implements connector.Ordered, so that outputs arrive in order. Within an output, Kinesis
+// Ordered implements connectors.Ordered, so that outputs arrive in order. Within an output, Kinesis
 // may refuse some rows at first, which then arrive after others.
 func (s *Sink) Ordered() {}
 
-// Roll implements connector.Roller. An output is closed at every checkpoint, so that its rows
+// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows
 // arrive soon.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
@@ -77,8 +77,8 @@ func (s *Sink) schema(rows *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(append(rows.Fields(), arrow.Field{Name: IDColumn, Type: arrow.BinaryTypes.String}), nil)
 }
 
-// Check implements connector.Checker.
-func (s *Sink) Check(ctx context.Context, _ connector.Env, rows *arrow.Schema) error {
+// Check implements connectors.Checker.
+func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) error {
 	var bad []error
 	if s.Stream == "" {
 		bad = append(bad, errors.New("the stream is empty"))
@@ -138,8 +138,8 @@ func (s *Sink) connect(ctx context.Context) (*kinesis.Client, error) {
 	return s.client, nil
 }
 
-// Publish implements connector.Sink.
-func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
 	if err != nil {
 		return err
@@ -148,8 +148,8 @@ func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Rec
 	return s.PublishAll(ctx, id, r)
 }
 
-// PublishAll implements connector.StreamSink.
-func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+// PublishAll implements connectors.StreamSink.
+func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	c, err := s.connect(ctx)
 	if err != nil {
 		return err

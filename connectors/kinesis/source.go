@@ -16,10 +16,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/row"
 )
 
 // Columns that a Source adds to those of the messages.
@@ -61,7 +61,7 @@ var wall = clock.Real()
 
 func (s Source) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} }
 
-// Identity implements connector.Identifier.
+// Identity implements connectors.Identifier.
 func (s Source) Identity() string { return "kinesis " + s.Stream }
 
 func (s Source) format() formats.Format {
@@ -81,7 +81,7 @@ func (s Source) topic() (formats.Topic, error) {
 		like = like.Elem()
 	}
 	var err error
-	if t.Columns, err = row.Schema(like); err != nil {
+	if t.Columns, err = structs.Schema(like); err != nil {
 		return t, invalid("the columns of Like: %w", err)
 	}
 	return t, nil
@@ -90,7 +90,7 @@ func (s Source) topic() (formats.Topic, error) {
 // start returns the first position of every shard of a stream that keeps its records for a time. The
 // position also shows whether records have expired when a shard is first read, which may be much
 // later: see sabot.Then.
-func (s Source) start(kept time.Duration) (connector.Position, error) {
+func (s Source) start(kept time.Duration) (connectors.Position, error) {
 	now := wall.Now()
 	switch s.Start {
 	case "", Earliest: // whatever there is then
@@ -116,8 +116,8 @@ var added = []arrow.Field{
 	{Name: SequenceColumn, Type: arrow.BinaryTypes.String, Nullable: true},
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if s.Stream == "" {
 		return nil, nil, invalid("the stream is empty")
 	}
@@ -161,20 +161,20 @@ func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema,
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), splits, nil
 }
 
-// Discover implements connector.Discoverer. The children of a shard are read from their beginning.
-func (s Source) Discover(ctx context.Context, _ connector.Env, _ []connector.Split) ([]connector.Split, error) {
+// Discover implements connectors.Discoverer. The children of a shard are read from their beginning.
+func (s Source) Discover(ctx context.Context, _ connectors.Env, _ []connectors.Split) ([]connectors.Split, error) {
 	splits, _, err := s.shards(ctx)
 	return splits, err
 }
 
-// Every implements connector.Discoverer.
+// Every implements connectors.Discoverer.
 func (s Source) Every() time.Duration { return 0 }
 
 // shards returns a split for every shard that the stream still has, and for how long the stream keeps
 // its records. The version of a split names
 // the stream's time of creation, which distinguishes streams of one name, and the hash keys of the
 // shard.
-func (s Source) shards(ctx context.Context) (splits []connector.Split, kept time.Duration, err error) {
+func (s Source) shards(ctx context.Context) (splits []connectors.Split, kept time.Duration, err error) {
 	c, err := s.stream().client(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -197,10 +197,10 @@ func (s Source) shards(ctx context.Context) (splits []connector.Split, kept time
 		}
 		in = &kinesis.ListShardsInput{NextToken: out.NextToken}
 	}
-	splits = make([]connector.Split, len(shards))
+	splits = make([]connectors.Split, len(shards))
 	for i, sh := range shards {
-		splits[i] = connector.Split{
-			ID: connector.SplitID(aws.ToString(sh.ShardId)),
+		splits[i] = connectors.Split{
+			ID: connectors.SplitID(aws.ToString(sh.ShardId)),
 			Version: fmt.Sprintf("%d/%s-%s", created, aws.ToString(sh.HashKeyRange.StartingHashKey),
 				aws.ToString(sh.HashKeyRange.EndingHashKey)),
 			Bounded: sh.SequenceNumberRange != nil && sh.SequenceNumberRange.EndingSequenceNumber != nil,
@@ -208,14 +208,14 @@ func (s Source) shards(ctx context.Context) (splits []connector.Split, kept time
 		for _, parent := range []*string{sh.ParentShardId, sh.AdjacentParentShardId} {
 			if parent != nil && slices.ContainsFunc(shards,
 				func(o types.Shard) bool { return aws.ToString(o.ShardId) == *parent }) {
-				splits[i].After = append(splits[i].After, connector.SplitID(*parent))
+				splits[i].After = append(splits[i].After, connectors.SplitID(*parent))
 			}
 		}
 	}
 	return splits, time.Duration(hours) * time.Hour, nil
 }
 
-// shared has what the readers of a process share, see connector.Env.Share. It has nothing to close.
+// shared has what the readers of a process share, see connectors.Env.Share. It has nothing to close.
 type shared struct {
 	*kinesis.Client
 	consumer *consumer // nil without enhanced fan-out
@@ -223,9 +223,9 @@ type shared struct {
 
 func (shared) Close() error { return nil }
 
-// Open implements connector.Source.
-func (s Source) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+// Open implements connectors.Source.
+func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	if at == "" {
 		at = split.Start
 	}

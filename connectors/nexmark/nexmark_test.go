@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 )
 
@@ -21,14 +21,14 @@ func TestConformance(t *testing.T) {
 		"fewer events":  {Table: Bids, Events: 30, Splits: 3},
 		"the last bids": {Table: Auctions, Events: 52, Splits: 3, OutOfOrder: -1},
 	} {
-		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connector.Source { return s }) })
+		t.Run(name, func(t *testing.T) { conntest.Source(t, func() connectors.Source { return s }) })
 	}
 }
 
 // each calls f for every value of the given int64 or timestamp columns of a table.
 func each(tb testing.TB, s Source, f func(row []int64), columns ...string) {
 	tb.Helper()
-	schema, splits, err := s.Describe(tb.Context(), connector.Env{})
+	schema, splits, err := s.Describe(tb.Context(), connectors.Env{})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func each(tb testing.TB, s Source, f func(row []int64), columns ...string) {
 	}
 	row := make([]int64, len(columns))
 	for _, split := range splits {
-		r, err := s.Open(tb.Context(), connector.Env{}, arrow.NewSchema(fields, nil), split, "")
+		r, err := s.Open(tb.Context(), connectors.Env{}, arrow.NewSchema(fields, nil), split, "")
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -174,7 +174,7 @@ func BenchmarkBids(b *testing.B) {
 			for _, c := range columns {
 				fields = append(fields, schema.Field(schema.FieldIndices(c)[0]))
 			}
-			r, err := s.Open(b.Context(), connector.Env{}, arrow.NewSchema(fields, nil), connector.Split{ID: "0"}, "")
+			r, err := s.Open(b.Context(), connectors.Env{}, arrow.NewSchema(fields, nil), connectors.Split{ID: "0"}, "")
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -29,14 +29,14 @@ type reader struct {
 	events []int64 // numbers of the events of a chunk, reused
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	n := min(int64(r.most), r.share.rows-r.next)
 	if n <= 0 {
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	if int64(cap(r.events)) < n {
 		r.events = make([]int64, n)
@@ -49,14 +49,14 @@ func (r *reader) Read(ctx context.Context) (connector.Chunk, error) {
 		defer cols[i].Release()
 	}
 	r.next += n
-	return connector.Chunk{
+	return connectors.Chunk{
 		Rows:  array.NewRecordBatch(r.schema, cols, n),
-		After: connector.Position(strconv.FormatInt(r.next, 10)),
+		After: connectors.Position(strconv.FormatInt(r.next, 10)),
 		Done:  float64(r.next) / float64(r.share.rows),
 	}, nil
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }
 
 // column is a column of a table. It has either numbers or text, which depend on the event's number

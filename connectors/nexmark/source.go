@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Table names a kind of event.
@@ -28,7 +28,7 @@ const (
 // MaxDelay is the default of Source.OutOfOrder, and the delay for which the queries of Nexmark wait.
 const MaxDelay = 4 * time.Second
 
-// Source is a connector.Source of one table. Several sources with the same fields, except for Table and
+// Source is a connectors.Source of one table. Several sources with the same fields, except for Table and
 // Splits, have tables that fit together.
 type Source struct {
 	Table  Table
@@ -83,22 +83,22 @@ func (s Source) check() error {
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
-// Identity implements connector.Identifier. It names everything that the rows depend on.
+// Identity implements connectors.Identifier. It names everything that the rows depend on.
 func (s Source) Identity() string {
 	s = s.withDefaults()
 	return fmt.Sprintf("nexmark %s, seed %d, %d events in %d splits, %v per second from %s, out of order by %s", s.Table,
 		s.Seed, s.Events, s.Splits, s.Rate, s.Start.UTC().Format(time.RFC3339Nano), max(0, s.OutOfOrder))
 }
 
-// Describe implements connector.Source.
-func (s Source) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source.
+func (s Source) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	s = s.withDefaults()
 	if err := s.check(); err != nil {
 		return nil, nil, err
 	}
-	splits := make([]connector.Split, s.Splits)
+	splits := make([]connectors.Split, s.Splits)
 	for i := range splits {
-		splits[i] = connector.Split{ID: connector.SplitID(strconv.Itoa(i)), Bounded: s.Events > 0}
+		splits[i] = connectors.Split{ID: connectors.SplitID(strconv.Itoa(i)), Bounded: s.Events > 0}
 	}
 	return s.Table.schema(), splits, nil
 }
@@ -111,10 +111,10 @@ func (t Table) schema() *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// Open implements connector.Source.
+// Open implements connectors.Source.
 func (s Source) Open(
-	_ context.Context, env connector.Env, schema *arrow.Schema, split connector.Split, at connector.Position,
-) (connector.Reader, error) {
+	_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split, at connectors.Position,
+) (connectors.Reader, error) {
 	s = s.withDefaults()
 	if err := s.check(); err != nil {
 		return nil, err

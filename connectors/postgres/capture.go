@@ -10,19 +10,19 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // capture is one table of a feed. Its Position is the one delivered last.
 type capture struct {
-	connector.CapturedTable
+	connectors.CapturedTable
 	source  Source
 	anyKey  bool             // the job does not depend on the table's key
 	columns []string         // of the table that the job reads
 	fields  []int            // by column: its index in the schema
 	types   []arrow.DataType // by column
-	op      int              // index of connector.OpColumn in the schema, or -1
+	op      int              // index of connectors.OpColumn in the schema, or -1
 
 	at      position // after the rows decoded so far
 	step    int64    // changes of the table in the current transaction, including skipped ones
@@ -37,14 +37,14 @@ type capture struct {
 	mismatch string   // why the log's tuples cannot be decoded; empty: they can
 
 	build *batch.Builder
-	bad   []connector.BadRecord
+	bad   []connectors.BadRecord
 }
 
-func newCapture(table connector.CapturedTable) *capture {
+func newCapture(table connectors.CapturedTable) *capture {
 	source := table.Source.(interface{ options() Source }).options()
 	t := &capture{CapturedTable: table, source: source, anyKey: source.InsertsOnly, op: -1, build: batch.NewBuilder(table.Schema)}
 	for i, f := range table.Schema.Fields() {
-		if f.Name == connector.OpColumn && !source.InsertsOnly {
+		if f.Name == connectors.OpColumn && !source.InsertsOnly {
 			t.op = i
 			continue
 		}
@@ -101,17 +101,17 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 		}
 		switch {
 		case row.kinds[at] == textValue && appendParsed(t.build, t.fields[c], t.types[c], value):
-		case row.kinds[at] == unchangedValue && op == connector.OpUpdate:
-			t.build.AppendString(t.fields[c], connector.Unchanged)
-		case row.kinds[at] != textValue, op == connector.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
+		case row.kinds[at] == unchangedValue && op == connectors.OpUpdate:
+			t.build.AppendString(t.fields[c], connectors.Unchanged)
+		case row.kinds[at] != textValue, op == connectors.OpDelete && len(t.keyAt) > 0 && !slices.Contains(t.keyAt, at):
 			t.build.AppendNull(t.fields[c])
 		default:
-			if t.build.Truncate(rows); op != connector.OpDelete {
+			if t.build.Truncate(rows); op != connectors.OpDelete {
 				f.reject(t, row, t.columns[c],
-					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, typename.Of(t.types[c])))
+					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c])))
 			}
-			if op == connector.OpUpdate {
-				f.appendRow(t, connector.OpDelete, row)
+			if op == connectors.OpUpdate {
+				f.appendRow(t, connectors.OpDelete, row)
 			}
 			return
 		}
@@ -123,7 +123,7 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 // reject makes a row a bad record.
 func (f *feed) reject(t *capture, row *tuple, column, reason string) {
 	raw := bytes.Join(row.values, []byte{'\t'})
-	t.bad = append(t.bad, connector.BadRecord{
+	t.bad = append(t.bad, connectors.BadRecord{
 		Raw:      raw[:min(len(raw), 64<<10)],
 		Position: "LSN " + f.lsn.String(),
 		Reason:   reason,
@@ -134,8 +134,8 @@ func (f *feed) reject(t *capture, row *tuple, column, reason string) {
 }
 
 // chunk removes the decoded rows and returns them with the position.
-func (t *capture) chunk() connector.Chunk {
-	c := connector.Chunk{Bad: t.bad, After: t.at.encode(), Unordered: t.at.Copying}
+func (t *capture) chunk() connectors.Chunk {
+	c := connectors.Chunk{Bad: t.bad, After: t.at.encode(), Unordered: t.at.Copying}
 	t.bad = nil
 	if rows := t.build.Len(); rows > 0 {
 		columns := t.build.Build()

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // definition is the part of the system catalog on which a snapshot and the log after it depend. The log
@@ -56,7 +56,7 @@ func (c *sourceColumn) hasLabels(value []byte) bool {
 }
 
 // textual returns the column's type if it is read as strings that do not sort like its values.
-func (c *sourceColumn) textual() (t connector.TextualType, ok bool) {
+func (c *sourceColumn) textual() (t connectors.TextualType, ok bool) {
 	if c.arrowType().ID() != arrow.STRING {
 		return t, false
 	}
@@ -64,11 +64,11 @@ func (c *sourceColumn) textual() (t connector.TextualType, ok bool) {
 	case "text", "varchar", "bpchar", "char", "name", "uuid", "time":
 		return t, false
 	case "numeric", "_numeric":
-		return connector.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true
+		return connectors.TextualType{Name: c.BaseName, Canonical: c.Modifier >= 0}, true
 	case "citext", "_citext", "interval", "_interval", "jsonb", "_jsonb", "numrange":
-		return connector.TextualType{Name: c.BaseName}, true
+		return connectors.TextualType{Name: c.BaseName}, true
 	}
-	return connector.TextualType{Name: c.BaseName, Canonical: true}, true
+	return connectors.TextualType{Name: c.BaseName, Canonical: true}, true
 }
 
 // partition is a partition at any depth.

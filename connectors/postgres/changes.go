@@ -8,7 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // message decodes a message of pgoutput.
@@ -168,14 +168,14 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 ||
 		slices.ContainsFunc(t.keyAt, func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }))
 	if (kind == deleteMessage || moved) && t.copied(&c.old) {
-		s.appendRow(t, connector.OpDelete, &c.old)
+		s.appendRow(t, connectors.OpDelete, &c.old)
 	}
 	if kind == deleteMessage || !t.copied(&c.new) {
 		return nil
 	}
-	op := connector.OpInsert
+	op := connectors.OpInsert
 	if kind == updateMessage && !moved {
-		op = connector.OpUpdate
+		op = connectors.OpUpdate
 	}
 	if err := s.checkLabels(ctx, t); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (f *feed) truncate(ctx context.Context, t *capture, advance func()) error {
 	for _, i := range t.fields {
 		t.build.AppendNull(i)
 	}
-	t.appendOp(connector.OpTruncate)
+	t.appendOp(connectors.OpTruncate)
 	advance()
 	return f.flush(ctx)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // detailed adds the context that the server gives to an error, such as the row and column of a
@@ -57,9 +57,9 @@ func (f *findings) err(hint string) error {
 	return invalid("%s", text)
 }
 
-// Check implements connector.Checker. It creates tables only if Create is set, and only if nothing
+// Check implements connectors.Checker. It creates tables only if Create is set, and only if nothing
 // else is wrong.
-func (s *Sink) Check(ctx context.Context, env connector.Env, rows *arrow.Schema) error {
+func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema) error {
 	if wrong := s.validate(rows); len(wrong) > 0 {
 		return invalid("%s", strings.Join(wrong, "; "))
 	}
@@ -222,7 +222,7 @@ func needs(ctx context.Context, db *pgx.Conn, f *findings, t *table, rights ...s
 	return nil
 }
 
-// Empty implements connector.Inspector.
+// Empty implements connectors.Inspector.
 func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 	db, err := s.database().connect(ctx)
 	if err != nil {
@@ -238,7 +238,7 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 
 // noteEarlier shows a notice at the first start of a run if a table without a key may have rows of
 // another run of the job.
-func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connector.Env, outputs *table) error {
+func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connectors.Env, outputs *table) error {
 	if len(s.Key) > 0 || env.Published || env.Notice == nil {
 		return nil
 	}

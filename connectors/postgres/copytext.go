@@ -15,7 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // copyText is the data of a COPY in the text format, made from rows as they are read. The server
@@ -27,7 +27,7 @@ type copyText struct {
 	// merge is set if the rows are staged for it. They then end with two more columns: whether the
 	// row is a delete, and its number. Deletes and truncates are recorded in merge.
 	merge *merge
-	op    int // index of connector.OpColumn, or -1
+	op    int // index of connectors.OpColumn, or -1
 	rec   arrow.RecordBatch
 	row   int    // next row of rec
 	buf   []byte // text that has not been read yet
@@ -78,11 +78,11 @@ func (c *copyText) encode(size int) {
 			continue
 		}
 		c.merge.rows++
-		switch op := connector.OpAt(c.rec, c.op, c.row); {
-		case op == connector.OpTruncate:
+		switch op := connectors.OpAt(c.rec, c.op, c.row); {
+		case op == connectors.OpTruncate:
 			c.merge.from = c.merge.rows + 1
 			continue
-		case op != connector.OpDelete:
+		case op != connectors.OpDelete:
 			b = append(appendRow(b, c.columns, c.rec, c.row, false), "\tf\t"...)
 		case nullKey(c.columns, c.rec, c.row) != "":
 			continue // the table has no such row

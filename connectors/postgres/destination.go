@@ -175,7 +175,7 @@ type boundColumn struct {
 
 // bind matches the rows' columns with the table's columns. It leaves out generated columns,
 // which the table computes, unless they are needed as the key. It also returns the index of
-// connector.OpColumn, or -1.
+// connectors.OpColumn, or -1.
 func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, op int) {
 	write, op := s.columns(rows)
 	for _, i := range write {

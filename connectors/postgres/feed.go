@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -66,7 +66,7 @@ type outage struct {
 	err   error
 }
 
-func newFeed(env connector.Env, tables []connector.CapturedTable) *feed {
+func newFeed(env connectors.Env, tables []connectors.CapturedTable) *feed {
 	f := &feed{
 		job:     env.Job,
 		maxRows: cmp.Or(env.MaxRows, defaultRows),
@@ -183,7 +183,7 @@ func (f *feed) flush(ctx context.Context) error {
 	if f.until <= f.lsn {
 		f.until = 0
 	}
-	chunks := make([]connector.Chunk, len(f.tables))
+	chunks := make([]connectors.Chunk, len(f.tables))
 	for i, t := range f.tables {
 		t.at.LSN, t.at.Until = f.lsn, f.until
 		chunks[i] = t.chunk()
@@ -200,7 +200,7 @@ func (f *feed) flush(ctx context.Context) error {
 
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
 // backpressure it keeps the replication connection alive.
-func (f *feed) deliver(ctx context.Context, chunks []connector.Chunk) (err error) {
+func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
 	d := delivery{chunks: chunks, inTransaction: f.torn, since: f.since}
 	if !f.torn && !f.copying() {
 		d.read = f.lsn

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Messages of any content are decoded or refused, and rows can be written again.
@@ -35,7 +35,7 @@ func FuzzMessages(f *testing.F) {
 func FuzzPosition(f *testing.F) {
 	f.Add(`{"lsn":"1/A0","step":3,"v":2,"after":["1"],"until":"0/1"}`)
 	f.Fuzz(func(t *testing.T, at string) {
-		p, err := decodePosition(connector.Position(at))
+		p, err := decodePosition(connectors.Position(at))
 		if err != nil {
 			return
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -49,7 +49,7 @@ func copies(p params) *sabot.Job {
 // forgetful publishes every output under a new id, so that its number has no effect.
 type forgetful struct{ *postgres.Sink }
 
-func (f forgetful) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+func (f forgetful) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	id.Run = fmt.Sprint(time.Now().UnixNano())
 	err := f.Sink.PublishAll(ctx, id, rows)
 	time.Sleep(100 * time.Millisecond) // so that kills hit jobs that have yet to learn of it

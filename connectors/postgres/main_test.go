@@ -3,7 +3,7 @@ package postgres
 import (
 	"testing"
 
-	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 // server is shared by the tests. TestMain ends it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // numberColumn has the number of a row in its output. The last row of a key wins.
@@ -57,7 +57,7 @@ func (m merge) stage() string {
 	}
 	return fmt.Sprintf(`create temporary table if not exists %s on commit delete rows as
 		select %s, false as %s, 0::bigint as %s from %s with no data`,
-		m.staged(), strings.Join(columns, ", "), connector.OpColumn, numberColumn, m.table.sql())
+		m.staged(), strings.Join(columns, ", "), connectors.OpColumn, numberColumn, m.table.sql())
 }
 
 // last returns a subquery s with the last row of each key: either the deletes or the
@@ -68,7 +68,7 @@ func (m merge) last(deletes bool) string {
 	}
 	return fmt.Sprintf(`(select * from (select distinct on (%[1]s) * from %[2]s where %[3]s >= %[4]d
 		order by %[1]s, %[3]s desc) l where %[5]s = %[6]t) s`,
-		sqlList("%s", ", ", m.key), m.staged(), numberColumn, m.from, connector.OpColumn, deletes)
+		sqlList("%s", ", ", m.key), m.staged(), numberColumn, m.from, connectors.OpColumn, deletes)
 }
 
 func (m merge) spelled() []string {
@@ -88,10 +88,10 @@ func (m merge) lastSpelled(deletes bool) string {
 		order by %[1]s, %[2]s, %[4]s desc) l`, key, m.spelling("r"), m.staged(), numberColumn, m.from)
 	if deletes {
 		return fmt.Sprintf(`(select * from (select %[1]s, bool_and(%[2]s) over (partition by %[1]s) as %[2]s
-			from %[3]s) d where %[2]s) s`, key, connector.OpColumn, each)
+			from %[3]s) d where %[2]s) s`, key, connectors.OpColumn, each)
 	}
 	return fmt.Sprintf("(select distinct on (%[1]s) * from %[2]s where not %[3]s order by %[1]s, %[4]s desc) s",
-		key, each, connector.OpColumn, numberColumn)
+		key, each, connectors.OpColumn, numberColumn)
 }
 
 func (m merge) sameKey() string { return sqlList("t.%[1]s = s.%[1]s", " and ", m.key) }

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -38,7 +38,7 @@ func TestMergeUnderConstraints(t *testing.T) {
 	db := server.Get(t).Database(t)
 	rec := rows(t, `[{"id":"1","u":"20"},{"id":"2","u":"10","parent":"5"},{"_op":"delete","id":"3"},
 		{"id":"5","u":"30"},{"id":"6","u":"60","parent":"1"}]`,
-		shopAs(connector.OpColumn), shopAs("id"), shopAs("u"), shopAs("parent"))
+		shopAs(connectors.OpColumn), shopAs("id"), shopAs("u"), shopAs("parent"))
 	for i, columns := range []string{
 		"id int primary key, u int unique, parent int",
 		"id int primary key, u int unique deferrable, parent int references t",
@@ -130,7 +130,7 @@ func TestRefusedFollowsTable(t *testing.T) {
 	db := server.Get(t).Database(t)
 	db.Exec("create table t (id int primary key, v varchar(1))", createOutputs("public"))
 	rec := rows(t, `[{"id":"1","v":"long"},{"_op":"delete","id":"2","v":"long"},{"_op":"delete","id":"x"}]`,
-		shopAs(connector.OpColumn), shopAs("id"), shopAs("v"))
+		shopAs(connectors.OpColumn), shopAs("id"), shopAs("v"))
 	s := &Sink{URL: db.URL, Table: "t", Key: []string{"id"}}
 	defer s.Close()
 	conntest.Refusals(t, s, rec, 0, 2)
@@ -174,8 +174,8 @@ func TestTruncateFences(t *testing.T) {
 		_, err = frozen.claim(t.Context(), output(2), 0)
 	}
 	if err == nil {
-		id := connector.OutputID{Job: "job", Run: "run2", Sink: "out", Range: "g0", Number: 3}
-		err = s.Publish(t.Context(), id, rows(t, `[{"_op":"truncate"}]`, shopField, shopAs(connector.OpColumn)))
+		id := connectors.OutputID{Job: "job", Run: "run2", Sink: "out", Range: "g0", Number: 3}
+		err = s.Publish(t.Context(), id, rows(t, `[{"_op":"truncate"}]`, shopField, shopAs(connectors.OpColumn)))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestRespelledKey(t *testing.T) {
 			db.Exec("delete from t", "insert into t values ('"+c.old+"')")
 			for _, out := range strings.Fields(outputs) {
 				number++
-				publish(t, s, number, rows(t, "["+expand.Replace(out)+"]", shopAs(connector.OpColumn), shopAs("k")))
+				publish(t, s, number, rows(t, "["+expand.Replace(out)+"]", shopAs(connectors.OpColumn), shopAs("k")))
 			}
 			if got := strings.Join(db.Rows("select k::text from t"), " "); got != want {
 				t.Errorf("%s after %s: %q, want %q", c.column, outputs, got, want)

@@ -9,13 +9,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // noteMissingRows warns if the run has published rows, but the table has just been created or the
 // database has no record of them.
-func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connector.Env, schema string, created bool) error {
+func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connectors.Env, schema string, created bool) error {
 	if !env.Published || env.Notice == nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connector.
 }
 
 // noteRounding warns about each column in which the server rounds values without an error.
-func (s *Sink) noteRounding(env connector.Env, d *destination, rows *arrow.Schema) {
+func (s *Sink) noteRounding(env connectors.Env, d *destination, rows *arrow.Schema) {
 	if env.Notice == nil {
 		return
 	}
@@ -59,7 +59,7 @@ func (s *Sink) noteRounding(env connector.Env, d *destination, rows *arrow.Schem
 		}
 		env.Notice(fmt.Sprintf("Warning: column %q of table %s is %s, so the job's %s values may lose precision. "+
 			"If that is intended, cast them in a select. Otherwise run: alter table %s alter column %s type %s;",
-			c.name, s.Table, c.baseType, typename.Of(from), plain(d.schema, d.name), plain(c.name), wider))
+			c.name, s.Table, c.baseType, types.Name(from), plain(d.schema, d.name), plain(c.name), wider))
 	}
 }
 

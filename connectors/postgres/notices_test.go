@@ -6,13 +6,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func checkNotices(t *testing.T, s *Sink, published bool, fields ...arrow.Field) (all string) {
 	t.Helper()
-	env := connector.Env{Job: "job", Run: "run1", Published: published, Notice: func(text string) { all += text }}
+	env := connectors.Env{Job: "job", Run: "run1", Published: published, Notice: func(text string) { all += text }}
 	if err := s.Check(t.Context(), env, arrow.NewSchema(fields, nil)); err != nil {
 		t.Fatal(err)
 	}

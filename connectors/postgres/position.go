@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // lsn is a log sequence number: an offset in the write-ahead log.
@@ -33,7 +33,7 @@ func (l *lsn) UnmarshalText(text []byte) error {
 // positionVersion is the format of positions. Those without a version belong to a slot for each table.
 const positionVersion = 2
 
-// position is the decoded connector.Position of one table. The rows returned up to it are the table as
+// position is the decoded connectors.Position of one table. The rows returned up to it are the table as
 // of LSN or, while it is being copied, the part of it up to the key After.
 type position struct {
 	Version int `json:"v"`
@@ -51,7 +51,7 @@ type position struct {
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
 
-func decodePosition(at connector.Position) (p position, err error) {
+func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
 		return position{Version: positionVersion, Copying: true}, nil
 	}
@@ -61,10 +61,10 @@ func decodePosition(at connector.Position) (p position, err error) {
 	return p, nil
 }
 
-func (p position) encode() connector.Position {
+func (p position) encode() connectors.Position {
 	p.Version = positionVersion
 	b, _ := json.Marshal(p) // it has only strings and numbers
-	return connector.Position(b)
+	return connectors.Position(b)
 }
 
 // follows reports whether some of the table's rows depend on the log from LSN on.

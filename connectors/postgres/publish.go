@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // outputsTable is the table with the number of the last output of each range.
@@ -91,9 +91,9 @@ func closeNow(conn *pgx.Conn) {
 	_ = conn.Close(ctx) // nothing depends on the answer
 }
 
-// PublishAll implements connector.StreamSink. One transaction stores the number of the output and
+// PublishAll implements connectors.StreamSink. One transaction stores the number of the output and
 // its rows, so an output is visible as a whole, and a repetition finds its number and does nothing.
-func (s *Sink) PublishAll(ctx context.Context, id connector.OutputID, rows array.RecordReader) error {
+func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	w, err := s.acquire(ctx)
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func (s *Sink) finish(w *writer, err error) error {
 		"correct the table and start the job again", name, detailed(err)))
 }
 
-func (s *Sink) publish(ctx context.Context, w *writer, id connector.OutputID, rows array.RecordReader) error {
+func (s *Sink) publish(ctx context.Context, w *writer, id connectors.OutputID, rows array.RecordReader) error {
 	tx, err := w.claim(ctx, id, cmp.Or(s.patience, 10*time.Second))
 	if err != nil || tx == nil {
 		return err
@@ -163,7 +163,7 @@ on conflict (job, run, sink, range) do update set number = excluded.number where
 
 // claim begins a transaction that publishes an output, and stores the number of the output in it.
 // It returns nil if the output has been published before.
-func (w *writer) claim(ctx context.Context, id connector.OutputID, patience time.Duration) (pgx.Tx, error) {
+func (w *writer) claim(ctx context.Context, id connectors.OutputID, patience time.Duration) (pgx.Tx, error) {
 	name := strings.Join([]string{id.Job, id.Run, id.Sink, id.Range}, "\x1f")
 	for attempt := 1; ; attempt++ {
 		tx, err := w.Begin(ctx)
@@ -203,7 +203,7 @@ func (w *writer) claim(ctx context.Context, id connector.OutputID, patience time
 }
 
 // write writes rows to the table: directly if all are new, or else through a temporary table.
-func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connector.OutputID, rows array.RecordReader) error {
+func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.OutputID, rows array.RecordReader) error {
 	columns, op := s.bind(w.table, rows.Schema())
 	text := &copyText{rows: rows, columns: columns, op: op}
 	if len(s.Key) == 0 {
@@ -227,7 +227,7 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connector.Out
 
 // fence marks all earlier outputs of a sink as published, in every run and range that has published
 // before. Otherwise a frozen process could bring back rows after a truncate.
-func (w *writer) fence(ctx context.Context, tx pgx.Tx, id connector.OutputID) error {
+func (w *writer) fence(ctx context.Context, tx pgx.Tx, id connectors.OutputID) error {
 	const earlier = " where job = $1 and sink = $2 and number < $3"
 	table, args := identifier(w.table.schema, outputsTable), []any{id.Job, id.Sink, int64(id.Number)}
 	rows, _ := tx.Query(ctx, "select concat_ws(chr(31), job, run, sink, range) from "+table+earlier, args...)

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
-// reader implements connector.LogReader. Its feed reads and decodes on another goroutine, because a lane
+// reader implements connectors.LogReader. Its feed reads and decodes on another goroutine, because a lane
 // must not wait for the server.
 type reader struct {
 	feed          *feed
@@ -21,7 +21,7 @@ type reader struct {
 
 // delivery is the result of one Read.
 type delivery struct {
-	chunks        []connector.Chunk
+	chunks        []connectors.Chunk
 	inTransaction bool
 	read          lsn
 	since         time.Time
@@ -35,7 +35,7 @@ func (d delivery) release() {
 	}
 }
 
-func newReader(env connector.Env, tables []connector.CapturedTable) (*reader, error) {
+func newReader(env connectors.Env, tables []connectors.CapturedTable) (*reader, error) {
 	f := newFeed(env, tables)
 	if err := f.rewind(); err != nil {
 		return nil, err
@@ -46,8 +46,8 @@ func newReader(env connector.Env, tables []connector.CapturedTable) (*reader, er
 	return r, nil
 }
 
-// Read implements connector.LogReader.
-func (r *reader) Read(ctx context.Context) ([]connector.Chunk, error) {
+// Read implements connectors.LogReader.
+func (r *reader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -68,33 +68,33 @@ func (r *reader) Read(ctx context.Context) ([]connector.Chunk, error) {
 				return d.chunks, nil
 			}
 		default:
-			return make([]connector.Chunk, len(r.feed.tables)), nil
+			return make([]connectors.Chunk, len(r.feed.tables)), nil
 		}
 	}
 }
 
-// InTransaction implements connector.LogReader.
+// InTransaction implements connectors.LogReader.
 func (r *reader) InTransaction() bool { return r.inTransaction }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) { r.feed.wake = wake }
 
-// Lag implements connector.Lagger. The server does not say how many rows are left.
-func (r *reader) Lag() connector.Lag {
+// Lag implements connectors.Lagger. The server does not say how many rows are left.
+func (r *reader) Lag() connectors.Lag {
 	end, read := r.feed.end.Load(), r.read.Load()
 	behind := max(1, wall.Now().Sub(time.UnixMicro(r.since.Load())))
 	switch {
 	case end == 0:
-		return connector.Lag{Rows: -1, Bytes: -1, Behind: -1}
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	case read == 0:
-		return connector.Lag{Rows: -1, Bytes: -1, Behind: behind}
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: behind}
 	case read < end:
-		return connector.Lag{Rows: -1, Bytes: int64(end - read), Behind: behind}
+		return connectors.Lag{Rows: -1, Bytes: int64(end - read), Behind: behind}
 	}
-	return connector.Lag{}
+	return connectors.Lag{}
 }
 
-// Trouble implements connector.Troubled.
+// Trouble implements connectors.Troubled.
 func (r *reader) Trouble() (time.Time, error) {
 	if o := r.feed.outage.Load(); o != nil {
 		return o.since, o.err
@@ -102,14 +102,14 @@ func (r *reader) Trouble() (time.Time, error) {
 	return time.Time{}, nil
 }
 
-// Committed implements connector.CommitListener. The server may remove its log up to this position.
-func (r *reader) Committed(at connector.Position) {
+// Committed implements connectors.CommitListener. The server may remove its log up to this position.
+func (r *reader) Committed(at connectors.Position) {
 	if p, err := decodePosition(at); err == nil && p.follows() {
 		r.feed.confirmed.Store(uint64(p.LSN))
 	}
 }
 
-// Close implements connector.LogReader.
+// Close implements connectors.LogReader.
 func (r *reader) Close() error {
 	if r.stop != nil {
 		r.stop()
@@ -120,13 +120,13 @@ func (r *reader) Close() error {
 	return nil
 }
 
-// tableReader is the connector.Reader of a single table.
+// tableReader is the connectors.Reader of a single table.
 type tableReader struct{ *reader }
 
-func (r tableReader) Read(ctx context.Context) (connector.Chunk, error) {
+func (r tableReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	chunks, err := r.reader.Read(ctx)
 	if err != nil {
-		return connector.Chunk{}, err
+		return connectors.Chunk{}, err
 	}
 	return chunks[0], nil
 }

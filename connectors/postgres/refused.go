@@ -15,16 +15,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Refused implements connector.Refuser. It refuses rows that the table cannot hold regardless of
+// Refused implements connectors.Refuser. It refuses rows that the table cannot hold regardless of
 // its other rows: because of a column's type, a not-null or check constraint, the encoding of the
 // database, the size of an index entry, or a null in the key. Of a delete, only the key counts.
 //
 // Only the server knows all types, so rows are tried in a temporary table, unless their Arrow
 // types already guarantee that they fit.
-func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connector.Refusal, err error) {
+func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
 	w, err := s.acquire(ctx)
 	if err != nil {
 		return nil, err
@@ -40,22 +40,22 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []c
 	return refused, s.finish(w, err)
 }
 
-func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) ([]connector.Refusal, error) {
+func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	columns, op := s.bind(w.table, rows.Schema())
 	if w.table.holds(columns, rows) {
 		return nil, nil
 	}
-	var refused []connector.Refusal
+	var refused []connectors.Refusal
 	writes := probe{table: w.table, columns: columns}
 	deletes := probe{table: &destination{schema: w.table.schema, name: w.table.name}}
 	deletes.columns = slices.DeleteFunc(slices.Clone(columns), func(c boundColumn) bool { return !c.key })
 	for row := range int(rows.NumRows()) {
-		switch kind, null := connector.OpAt(rows, op, row), nullKey(columns, rows, row); {
-		case kind == connector.OpTruncate, kind == connector.OpDelete && null != "":
-		case kind == connector.OpDelete:
+		switch kind, null := connectors.OpAt(rows, op, row), nullKey(columns, rows, row); {
+		case kind == connectors.OpTruncate, kind == connectors.OpDelete && null != "":
+		case kind == connectors.OpDelete:
 			deletes.rows = append(deletes.rows, row)
 		case null != "": // no null equals another, so no later row could replace this one
-			refused = append(refused, connector.Refusal{
+			refused = append(refused, connectors.Refusal{
 				Row:    row,
 				Reason: fmt.Sprintf("column %q of its key for table %s is null", null, s.Table),
 				Column: null,
@@ -72,7 +72,7 @@ func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) (
 		}
 		refused = append(refused, found...)
 	}
-	slices.SortFunc(refused, func(a, b connector.Refusal) int { return a.Row - b.Row })
+	slices.SortFunc(refused, func(a, b connectors.Refusal) int { return a.Row - b.Row })
 	return refused, nil
 }
 
@@ -164,7 +164,7 @@ func (p probe) create() (name, sql string) {
 }
 
 // run returns the rows that the server rejects. It needs one COPY, and about one more per bad row.
-func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBatch) ([]connector.Refusal, error) {
+func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBatch) ([]connectors.Refusal, error) {
 	if len(p.rows) == 0 {
 		return nil, nil
 	}
@@ -174,7 +174,7 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 	}
 	// COPY buffers rows before it indexes them, so an error may hide one in an earlier row. The
 	// remaining rows are therefore tried again, until they pass together.
-	var refused []connector.Refusal
+	var refused []connectors.Refusal
 	for {
 		found, err := p.pass(ctx, conn, name, rec)
 		if err != nil {
@@ -190,7 +190,7 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 // pass copies the rows into a temporary table, and removes the rejected rows from p. After an error
 // it continues with a chunk of about twice the rows that had passed.
 func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec arrow.RecordBatch) (
-	refused []connector.Refusal, err error) {
+	refused []connectors.Refusal, err error) {
 	sql := fmt.Sprintf("rollback to probe; copy %s (%s) from stdin", temp,
 		sqlList("%s", ", ", columnNames(p.columns, nil)))
 	var good []int
@@ -243,8 +243,8 @@ func rowError(err error) *pgconn.PgError {
 	return nil
 }
 
-func (p probe) refusal(row int, temp string, e *pgconn.PgError) connector.Refusal {
-	r := connector.Refusal{Row: row, Column: e.ColumnName, Remedy: "alter the table, or convert the value in a select"}
+func (p probe) refusal(row int, temp string, e *pgconn.PgError) connectors.Refusal {
+	r := connectors.Refusal{Row: row, Column: e.ColumnName, Remedy: "alter the table, or convert the value in a select"}
 	for _, c := range p.columns {
 		if r.Column == "" && strings.Contains(e.Where, ", column "+c.name+":") { // only in English
 			r.Column = c.name

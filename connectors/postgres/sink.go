@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // OpColumn is the column with the kind of change that a row describes: Insert, Update or Delete.
@@ -56,7 +56,7 @@ type Sink struct {
 
 func (s *Sink) database() database { return database{s.URL, s.PasswordFile} }
 
-// Identity implements connector.Identifier. It leaves out the server, whose address may change.
+// Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s *Sink) Identity() string { return "postgres " + s.database().name() + " " + s.Table }
 
 // String returns the identity, which has no password.
@@ -65,24 +65,24 @@ func (s *Sink) String() string { return s.Identity() }
 // GoString does the same for %#v.
 func (s *Sink) GoString() string { return s.Identity() }
 
-// UpsertKey implements connector.UpsertSink.
+// UpsertKey implements connectors.UpsertSink.
 func (s *Sink) UpsertKey() []string { return s.Key }
 
-// CanTruncate implements connector.Truncater.
+// CanTruncate implements connectors.Truncater.
 func (s *Sink) CanTruncate() bool { return len(s.Key) > 0 }
 
-// Transactional implements connector.Transactional.
+// Transactional implements connectors.Transactional.
 func (s *Sink) Transactional() bool { return true }
 
-// Ordered implements connector.Ordered: the sink remembers only the number of the last output.
+// Ordered implements connectors.Ordered: the sink remembers only the number of the last output.
 func (s *Sink) Ordered() {}
 
-// Roll implements connector.Roller. An output is closed at every checkpoint, so that its rows are
+// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows are
 // visible soon.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
-// Publish implements connector.Sink.
-func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
 	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *Sink) Publish(ctx context.Context, id connector.OutputID, rec arrow.Rec
 func (s *Sink) columns(rows *arrow.Schema) (write []int, op int) {
 	op = -1
 	for i, f := range rows.Fields() {
-		if f.Name == connector.OpColumn && len(s.Key) > 0 {
+		if f.Name == connectors.OpColumn && len(s.Key) > 0 {
 			op = i
 			continue
 		}
@@ -118,7 +118,7 @@ func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
 		if !rows.HasField(k) {
 			missing = append(missing, strconv.Quote(k))
 		}
-		if k == connector.OpColumn || slices.Contains(s.Key[:i], k) {
+		if k == connectors.OpColumn || slices.Contains(s.Key[:i], k) {
 			wrong = append(wrong, fmt.Sprintf("the key cannot have the column %q here", k))
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
-	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 // rows returns a record of rows given as JSON.
@@ -40,13 +40,13 @@ var (
 	opField    = field(OpColumn, arrow.BinaryTypes.String)
 )
 
-func output(number uint64) connector.OutputID {
-	return connector.OutputID{Job: "job", Run: "run1", Sink: "out", Range: "2.80000000", Number: number}
+func output(number uint64) connectors.OutputID {
+	return connectors.OutputID{Job: "job", Run: "run1", Sink: "out", Range: "2.80000000", Number: number}
 }
 
 func check(t *testing.T, s *Sink, rec arrow.RecordBatch) {
 	t.Helper()
-	if err := s.Check(t.Context(), connector.Env{Job: "job", Run: "run1"}, rec.Schema()); err != nil {
+	if err := s.Check(t.Context(), connectors.Env{Job: "job", Run: "run1"}, rec.Schema()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -65,7 +65,7 @@ func TestSinkConformance(t *testing.T) {
 		db := p.Database(t)
 		db.Exec("create table totals (shop text, cents bigint)", createOutputs("public"))
 		return conntest.Destination{
-			Open: func() connector.Sink { return &Sink{URL: db.URL, Table: "totals"} },
+			Open: func() connectors.Sink { return &Sink{URL: db.URL, Table: "totals"} },
 			// Each output inserts the same rows, so every further copy of them is another output.
 			Outputs: func() map[string]string {
 				out := map[string]string{}
@@ -78,7 +78,7 @@ func TestSinkConformance(t *testing.T) {
 			},
 		}
 	}
-	conntest.Sink(t, open, rec, map[string]connector.Sink{
+	conntest.Sink(t, open, rec, map[string]connectors.Sink{
 		"no URL":             &Sink{Table: "totals"},
 		"no table":           &Sink{URL: p.URL("postgres")},
 		"a missing table":    &Sink{URL: p.URL("postgres"), Table: "nothing"},
@@ -226,7 +226,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	rec := rows(t, `[{"shop":"a","cents":1}]`, shopField, centsField)
 	s := &Sink{URL: db.URL, Table: "sales.Totals", Key: []string{"shop"}}
 	problem := func(s *Sink) string {
-		err := s.Check(t.Context(), connector.Env{}, rec.Schema())
+		err := s.Check(t.Context(), connectors.Env{}, rec.Schema())
 		if err == nil {
 			return ""
 		}
@@ -274,7 +274,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	}
 
 	own := rows(t, `[{"shop":"a","_sabot_row":1}]`, shopField, field(numberColumn, arrow.PrimitiveTypes.Int64))
-	if err := old.Check(t.Context(), connector.Env{}, own.Schema()); err == nil || !strings.Contains(err.Error(), "rename the column") {
+	if err := old.Check(t.Context(), connectors.Env{}, own.Schema()); err == nil || !strings.Contains(err.Error(), "rename the column") {
 		t.Errorf("rows with a column of the connector: %v", err)
 	}
 }
@@ -284,7 +284,7 @@ func TestSecrets(t *testing.T) {
 	for _, url := range []string{"postgres://me:hidden@127.0.0.1:1/x", "postgres://me:hidden@127.0.0.1:port/x",
 		"host=127.0.0.1 port=1 password=hidden", "host=127.0.0.1 port=x password=hidden"} {
 		s := &Sink{URL: url, Table: "t"}
-		err := s.Check(t.Context(), connector.Env{}, arrow.NewSchema([]arrow.Field{shopField}, nil))
+		err := s.Check(t.Context(), connectors.Env{}, arrow.NewSchema([]arrow.Field{shopField}, nil))
 		if text := fmt.Sprintf("%v %v %+v %#v", err, s, s, s); err == nil || strings.Contains(text, "hidden") {
 			t.Errorf("%s", text)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's LSN.
@@ -210,7 +210,7 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 		for _, v := range rows.Values() {
 			row.addNullable(v)
 		}
-		if f.appendRow(t, connector.OpInsert, &row); !f.full() {
+		if f.appendRow(t, connectors.OpInsert, &row); !f.full() {
 			continue
 		}
 		// Without a key there is no way to resume, so an interrupted copy starts over.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Source captures a table: it reads a snapshot of the rows, and then each committed change. To the
@@ -38,7 +38,7 @@ type Source struct {
 
 func (s Source) database() database { return database{s.URL, s.PasswordFile} }
 
-// Identity implements connector.Identifier. It leaves out the server, whose address may change.
+// Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s Source) Identity() string { return "postgres " + s.database().name() + " " + s.Table }
 
 // String returns the identity, which has no password.
@@ -50,16 +50,16 @@ func (s Source) GoString() string { return s.Identity() }
 // options returns the Source behind an interface that holds it by value or by pointer.
 func (s Source) options() Source { return s }
 
-// Capture implements connector.CaptureSource.
-func (s Source) Capture() connector.Capture {
-	return connector.Capture{Log: s.database().String() + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
+// Capture implements connectors.CaptureSource.
+func (s Source) Capture() connectors.Capture {
+	return connectors.Capture{Log: s.database().String() + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
 }
 
 // mirrors reports whether the job tracks the whole table, so that a new snapshot can replace it.
 func (s Source) mirrors() bool { return !s.ChangesOnly && !s.InsertsOnly }
 
-// Describe implements connector.Source. The table is one split.
-func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema, []connector.Split, error) {
+// Describe implements connectors.Source. The table is one split.
+func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if s.Table == "" {
 		return nil, nil, invalid("the table is empty")
 	}
@@ -80,27 +80,27 @@ func (s Source) Describe(ctx context.Context, env connector.Env) (*arrow.Schema,
 		}
 	}
 	var fields []arrow.Field
-	textual := map[string]connector.TextualType{}
+	textual := map[string]connectors.TextualType{}
 	for _, column := range c.Columns {
 		if t, ok := column.textual(); ok {
 			textual[column.Name] = t
 		}
 		fields = append(fields, arrow.Field{Name: column.Name, Type: column.arrowType(), Nullable: true})
 	}
-	splits := []connector.Split{{ID: connector.SplitID(c.table.schema + "." + c.table.name)}}
+	splits := []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}
 	if s.InsertsOnly {
-		return connector.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil
+		return connectors.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil
 	}
-	if c.column(connector.OpColumn) != nil {
-		return nil, nil, invalid("table %s has a column %s, which is a reserved name: rename it", s.Table, connector.OpColumn)
+	if c.column(connectors.OpColumn) != nil {
+		return nil, nil, invalid("table %s has a column %s, which is a reserved name: rename it", s.Table, connectors.OpColumn)
 	}
-	return connector.WithTextualColumns(connector.ChangeSchema(fields, c.Key), textual), splits, nil
+	return connectors.WithTextualColumns(connectors.ChangeSchema(fields, c.Key), textual), splits, nil
 }
 
-// Resnapshot implements connector.CaptureSource. With ChangesOnly or InsertsOnly, no snapshot can
+// Resnapshot implements connectors.CaptureSource. With ChangesOnly or InsertsOnly, no snapshot can
 // replace the rows that were read. The source then accepts the table's current definition, and
 // continues with the changes that the log still has.
-func (s Source) Resnapshot(at connector.Position) connector.Position {
+func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 	p, err := decodePosition(at)
 	if s.mirrors() || err != nil {
 		p = position{Copying: true, Truncate: s.mirrors()}
@@ -115,10 +115,10 @@ func (s Source) Resnapshot(at connector.Position) connector.Position {
 	return p.encode()
 }
 
-// Open implements connector.Source, for a table that is read by itself.
-func (s Source) Open(_ context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
-	r, err := newReader(env, []connector.CapturedTable{{Name: string(split.ID), Source: s, Schema: schema, Position: at}})
+// Open implements connectors.Source, for a table that is read by itself.
+func (s Source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
+	r, err := newReader(env, []connectors.CapturedTable{{Name: string(split.ID), Source: s, Schema: schema, Position: at}})
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (s Source) Open(_ context.Context, env connector.Env, schema *arrow.Schema,
 	return tableReader{r}, nil
 }
 
-// OpenLog implements connector.CaptureSource. The first table provides the connection settings.
-func (Source) OpenLog(env connector.Env, tables []connector.CapturedTable) (connector.LogReader, error) {
+// OpenLog implements connectors.CaptureSource. The first table provides the connection settings.
+func (Source) OpenLog(env connectors.Env, tables []connectors.CapturedTable) (connectors.LogReader, error) {
 	return newReader(env, tables)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
-	"github.com/sabot-stream/sabot/connectors/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 // follower reads a source in a test, as the engine does.
@@ -23,9 +23,9 @@ type follower struct {
 	t      *testing.T
 	source Source
 	schema *arrow.Schema
-	split  connector.Split
-	reader connector.Reader
-	at     connector.Position
+	split  connectors.Split
+	reader connectors.Reader
+	at     connectors.Position
 	most   int
 }
 
@@ -41,8 +41,8 @@ func follow(t *testing.T, s Source) *follower {
 	return f
 }
 
-func (f *follower) env() connector.Env {
-	return connector.Env{Job: "test", Run: "run1", MaxRows: f.most, Log: slog.New(slog.NewTextHandler(io.Discard, nil))}
+func (f *follower) env() connectors.Env {
+	return connectors.Env{Job: "test", Run: "run1", MaxRows: f.most, Log: slog.New(slog.NewTextHandler(io.Discard, nil))}
 }
 
 func (f *follower) close() {
@@ -55,7 +55,7 @@ func (f *follower) close() {
 }
 
 // next reads until there is a chunk, or for the given time.
-func (f *follower) next(patience time.Duration) (connector.Chunk, error) {
+func (f *follower) next(patience time.Duration) (connectors.Chunk, error) {
 	f.t.Helper()
 	if f.reader == nil {
 		r, err := f.source.Open(f.t.Context(), f.env(), f.schema, f.split, f.at)
@@ -74,7 +74,7 @@ func (f *follower) next(patience time.Duration) (connector.Chunk, error) {
 			return c, nil
 		}
 	}
-	return connector.Chunk{}, nil
+	return connectors.Chunk{}, nil
 }
 
 // rows reads n rows, bad records included.
@@ -93,7 +93,7 @@ func (f *follower) rows(n int) (out []string) {
 	return out
 }
 
-func texts(c connector.Chunk) (out []string) {
+func texts(c connectors.Chunk) (out []string) {
 	if c.Rows != nil {
 		for i := range int(c.Rows.NumRows()) {
 			cells := make([]string, c.Rows.NumCols())
@@ -153,7 +153,7 @@ func TestReplicaIdentities(t *testing.T) {
 	}
 	db.Exec("create table indexed (a int, b text not null, c int not null, unique (c, b))",
 		"insert into indexed values (1, 'x', 1), (2, 'y', 2)")
-	_, _, err := source("indexed").Describe(t.Context(), connector.Env{Job: "test"})
+	_, _, err := source("indexed").Describe(t.Context(), connectors.Env{Job: "test"})
 	const using = "alter table public.indexed replica identity using index indexed_c_b_key"
 	if err == nil || !strings.Contains(err.Error(), using) {
 		t.Fatalf("a table without an identity: error is %v, want one with %q", err, using)
@@ -175,7 +175,7 @@ func TestReplicaIdentities(t *testing.T) {
 	s := source("events")
 	s.InsertsOnly = true
 	for _, step := range []string{"alter table public.events replica identity full", "changes_only: true"} {
-		if _, _, err = s.Describe(t.Context(), connector.Env{Job: "test"}); err == nil || !strings.Contains(err.Error(), step) {
+		if _, _, err = s.Describe(t.Context(), connectors.Env{Job: "test"}); err == nil || !strings.Contains(err.Error(), step) {
 			t.Fatalf("a table without a key: error is %v, want one with %q", err, step)
 		}
 		db.Exec("alter table events replica identity full")
@@ -204,7 +204,7 @@ func TestCopyWhileRowsChange(t *testing.T) {
 			f := follow(t, Source{URL: db.URL, Table: table, Create: true, Slot: "slot_" + db.Name + "_" + table})
 			state := map[string]string{}
 			changes := 0
-			apply := func(c connector.Chunk) {
+			apply := func(c connectors.Chunk) {
 				for _, row := range texts(c) {
 					changes++
 					cells := strings.Split(row, "|")
@@ -266,14 +266,14 @@ func TestSourceConformance(t *testing.T) {
 	db, s := customers(t)
 	rec := rows(t, `[{"id":1,"name":"c1","_op":"insert"},{"id":2,"name":"c2","_op":"insert"},{"id":3,"name":"c3","_op":"insert"},
 		{"id":4,"name":"c4","_op":"insert"},{"id":5,"name":"c5","_op":"insert"}]`, field("id", arrow.PrimitiveTypes.Int64), shopAs("name"), opField)
-	t.Run("copy", func(t *testing.T) { conntest.Source(t, func() connector.Source { return s }, rec) })
+	t.Run("copy", func(t *testing.T) { conntest.Source(t, func() connectors.Source { return s }, rec) })
 
 	s.ChangesOnly, s.Slot = true, s.Slot+"_changes"
 	db.Exec("select pg_create_logical_replication_slot('"+s.Slot+"', 'pgoutput')",
 		"delete from customers where id > 3", "insert into customers values (7, null)")
 	rec = rows(t, `[{"id":4,"_op":"delete"},{"id":5,"_op":"delete"},{"id":7,"_op":"insert"}]`,
 		field("id", arrow.PrimitiveTypes.Int64), shopAs("name"), opField)
-	t.Run("changes", func(t *testing.T) { conntest.Source(t, func() connector.Source { return s }, rec) })
+	t.Run("changes", func(t *testing.T) { conntest.Source(t, func() connectors.Source { return s }, rec) })
 }
 
 // Large values that an update leaves alone are not in the log.
@@ -316,9 +316,9 @@ func TestServerRestart(t *testing.T) {
 	other.at = f.at
 	db.Exec("insert into customers values (3, 'c')")
 	other.want("3|c|insert")
-	for end := time.Now().Add(15 * time.Second); !other.reader.(connector.Lagger).Lag().Empty(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(15 * time.Second); !other.reader.(connectors.Lagger).Lag().Empty(); time.Sleep(10 * time.Millisecond) {
 		if _, err := other.reader.Read(t.Context()); err != nil || time.Now().After(end) {
-			t.Fatalf("the lag is still %+v, error %v", other.reader.(connector.Lagger).Lag(), err)
+			t.Fatalf("the lag is still %+v, error %v", other.reader.(connectors.Lagger).Lag(), err)
 		}
 	}
 }
@@ -345,7 +345,7 @@ func TestLostChanges(t *testing.T) {
 	lost := func(why string) {
 		t.Helper()
 		var err error
-		for c := (connector.Chunk{After: f.at}); err == nil && c.After != ""; {
+		for c := (connectors.Chunk{After: f.at}); err == nil && c.After != ""; {
 			c, err = f.next(10 * time.Second)
 		}
 		if err == nil || !strings.Contains(err.Error(), why) || !strings.Contains(err.Error(), "--resnapshot") {
@@ -367,7 +367,7 @@ func TestLostChanges(t *testing.T) {
 func TestSourceNamesTheRemedy(t *testing.T) {
 	db, s := customers(t)
 	s.Create = false
-	_, _, err := s.Describe(context.Background(), connector.Env{Job: "test"})
+	_, _, err := s.Describe(context.Background(), connectors.Env{Job: "test"})
 	if err == nil {
 		t.Fatal("no error without publication and slot")
 	}
@@ -382,12 +382,12 @@ func TestCaptureConformance(t *testing.T) {
 	t.Cleanup(db.DropSlots)
 	db.Exec("create table t0 (id text primary key, v text); create table t1 (like t0 including all)")
 	statements := map[string]string{
-		connector.OpInsert:   "insert into t%d values ('%s', '%s');",
-		connector.OpUpdate:   "update t%d set v = '%[3]s' where id = '%[2]s';",
-		connector.OpDelete:   "delete from t%[1]d where id = '%[2]s';",
-		connector.OpTruncate: "truncate t%[1]d;",
+		connectors.OpInsert:   "insert into t%d values ('%s', '%s');",
+		connectors.OpUpdate:   "update t%d set v = '%[3]s' where id = '%[2]s';",
+		connectors.OpDelete:   "delete from t%[1]d where id = '%[2]s';",
+		connectors.OpTruncate: "truncate t%[1]d;",
 	}
-	sources := [2]connector.CaptureSource{Source{URL: db.URL, Table: "t0", Create: true}, Source{URL: db.URL, Table: "t1", Create: true}}
+	sources := [2]connectors.CaptureSource{Source{URL: db.URL, Table: "t0", Create: true}, Source{URL: db.URL, Table: "t1", Create: true}}
 	conntest.Capture(t, sources, func(changes []conntest.TableChange) {
 		var sql strings.Builder
 		for _, c := range changes {

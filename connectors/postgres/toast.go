@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // complete returns the new row of the current change, or nil if it can be skipped.
@@ -21,7 +21,7 @@ func (s *logStream) complete(ctx context.Context, t *capture, op string) (*tuple
 	logged := &s.change.new
 	var missing []int
 	for c, at := range t.columnAt {
-		if logged.kinds[at] == unchangedValue && (op != connector.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
+		if logged.kinds[at] == unchangedValue && (op != connectors.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
 			missing = append(missing, at)
 		}
 	}

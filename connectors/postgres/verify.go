@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sabot-stream/sabot/arrow/typename"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // diverged returns the error that stops a job whose rows may no longer match the table.
@@ -111,7 +111,7 @@ func (t *capture) fits(c *catalog, user string) error {
 	for i, name := range t.columns {
 		want := t.Schema.Field(t.fields[i]).Type
 		if column := c.column(name); column == nil || !arrow.TypeEqual(column.arrowType(), want) {
-			return t.diverged("table %s no longer has a column %s of type %s", t.source.Table, name, typename.Of(want))
+			return t.diverged("table %s no longer has a column %s of type %s", t.source.Table, name, types.Name(want))
 		}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.columns, c.Key)))) {

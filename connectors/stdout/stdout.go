@@ -11,7 +11,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // Sink is an immediate sink that prints each row as a line of JSON. It prints every row at least
@@ -22,10 +22,10 @@ type Sink struct {
 
 var printing sync.Mutex // serializes lanes, which share the writer
 
-// Write implements connector.ImmediateSink.
+// Write implements connectors.ImmediateSink.
 func (s Sink) Write(_ context.Context, rows arrow.RecordBatch) error {
 	var b bytes.Buffer
-	if err := jsonl.Encode(&b, rows); err != nil {
+	if err := text.WriteJSONLines(&b, rows); err != nil {
 		return err
 	}
 	w := s.Writer

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	source "github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
-	oracle "github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -53,7 +53,7 @@ func TestQueries(t *testing.T) {
 		if err := benchnexmark.Generate(t.Context(), from, dir, file.Parquet); err != nil {
 			t.Fatal(err)
 		}
-		events, err := oracle.Read(dir)
+		events, err := nexmark.Read(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -126,7 +126,7 @@ func (r *trial) finish() {
 }
 
 // rows returns the number of rows that the query reads.
-func (r *trial) rows(events *oracle.Events) int {
+func (r *trial) rows(events *nexmark.Events) int {
 	p, err := queries.Job(queries.Params{Query: r.query}).Plan()
 	if err != nil {
 		r.t.Fatal(err)
@@ -191,7 +191,7 @@ func (r *trial) published() (files []string) {
 	return files
 }
 
-func (r *trial) check(events *oracle.Events) {
+func (r *trial) check(events *nexmark.Events) {
 	r.t.Helper()
 	difference, err := events.Check(r.query, filepath.Join(r.dir, "out"))
 	if err != nil {

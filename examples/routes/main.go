@@ -13,7 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/examples/internal/show"
 	"github.com/sabot-stream/sabot/run"
@@ -75,7 +75,7 @@ func routes(p params) *sabot.Job {
 	return build(file.Source{URL: p.Input}, file.Sink{URL: p.Output, Format: file.Parquet})
 }
 
-func build(in connector.Source, out connector.Sink) *sabot.Job {
+func build(in connectors.Source, out connectors.Sink) *sabot.Job {
 	job := sabot.NewJob("routes")
 	flights := job.Source("flights", in, sabot.EventTime("date", sabot.MaxDelay(time.Minute)))
 	sabot.Process(flights.KeyBy("origin", "destination"), "spells", spells, sabot.InTimeOrder()).Sink("parquet", out)

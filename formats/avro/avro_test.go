@@ -11,12 +11,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // rowsOf decodes messages into all columns of a format. It returns a line for each row or bad
@@ -140,8 +140,8 @@ func TestRegistryProblems(t *testing.T) {
 	// While the registry is out of order, the message may be good.
 	server.Fail(http.StatusServiceUnavailable)
 	err = d.Decode(t.Context(), batch.NewBuilder(schema), message)
-	if err == nil || formats.AsBad(err) != nil || sabot.KindOf(err) != sabot.Retry {
-		t.Errorf("the error is %v of kind %v, want one that is worth a retry", err, sabot.KindOf(err))
+	if err == nil || formats.AsBad(err) != nil || base.KindOf(err) != base.Retry {
+		t.Errorf("the error is %v of kind %v, want one that is worth a retry", err, base.KindOf(err))
 	}
 	server.Fail(0)
 	want(t, decode(t, d, schema, message, registry.AppendHeader(nil, 99), registry.AppendHeader(nil, other), []byte("{}")),
@@ -155,7 +155,7 @@ func TestRegistryProblems(t *testing.T) {
 		t.Errorf("known schemas cause %d requests", n)
 	}
 	_, err = f.Describe(t.Context(), formats.Topic{Name: "payments"})
-	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "payments-value") {
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "payments-value") {
 		t.Errorf("without a subject the error is %v", err)
 	}
 }
@@ -229,7 +229,7 @@ func TestSinkSchemas(t *testing.T) {
 		f := avro.Format{Registry: server.Client()}
 		_, err := f.NewEncoder(t.Context(), formats.Topic{Name: c.topic}, arrow.NewSchema(c.columns, nil))
 		if (err == nil) != (c.problem == "") || err != nil && (!strings.Contains(err.Error(), c.problem) ||
-			sabot.KindOf(err) != sabot.Invalid) {
+			base.KindOf(err) != base.Invalid) {
 			t.Errorf("%s with %v: error is %v, want %q", c.topic, c.columns, err, c.problem)
 		}
 	}
@@ -244,7 +244,7 @@ func TestValidate(t *testing.T) {
 		"must not contain":         {Registry: &registry.Client{URL: "http://user:secret@localhost"}},
 	} {
 		err := f.Validate()
-		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), problem) ||
+		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), problem) ||
 			strings.Contains(err.Error(), "secret") {
 			t.Errorf("%v: error is %v, want %q", f, err, problem)
 		}

@@ -74,9 +74,9 @@ func reader(s *schema, c formats.Column) (read, error) {
 		return func(to *batch.Builder, in *input) { appendNull(to, in, &c) }, nil
 	case id == arrow.STRING:
 		return textReader(s, c.At), nil
-	case s.kind == text && id == arrow.BINARY: // Avro widens strings to bytes
+	case s.kind == str && id == arrow.BINARY: // Avro widens strings to bytes
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.bytes()) }, nil
-	case s.kind == text: // as in JSON, a string has the text form of the column's type
+	case s.kind == str: // as in JSON, a string has the text form of the column's type
 		return func(to *batch.Builder, in *input) {
 			if b := in.text(); in.err == nil {
 				if err := formats.AppendText(to, &c, b); err != nil {
@@ -185,7 +185,7 @@ func decimalReader(s *schema, c formats.Column) read {
 // RFC 3339, and all others as JSON.
 func textReader(s *schema, at int) read {
 	switch {
-	case s.kind == text:
+	case s.kind == str:
 		return func(to *batch.Builder, in *input) { to.AppendBytes(at, in.text()) }
 	case s.kind == enum:
 		return func(to *batch.Builder, in *input) { to.AppendString(at, in.symbol(s)) }

@@ -66,5 +66,5 @@ func typeOf(t arrow.DataType) any {
 	case *arrow.Decimal128Type:
 		return map[string]any{"type": octets, "logicalType": "decimal", "precision": t.Precision, "scale": t.Scale}
 	}
-	return text
+	return str
 }

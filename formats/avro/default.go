@@ -44,7 +44,7 @@ func encodeNested(dst []byte, s *schema, value json.RawMessage, depth int) ([]by
 			return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(v))), err
 		}
 		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(v)), err
-	case octets, text, fixed, enum:
+	case octets, str, fixed, enum:
 		return encodeDefaultText(dst, s, value)
 	case union: // usually of the first type, but newer versions of Avro allow all
 		i := slices.IndexFunc(s.branches, func(b *schema) bool { return b.mayHave(value) })
@@ -66,7 +66,7 @@ func (s *schema) mayHave(value json.RawMessage) bool {
 	case 't', 'f':
 		return s.kind == boolean
 	case '"':
-		return s.kind == text || s.kind == octets || s.kind == fixed ||
+		return s.kind == str || s.kind == octets || s.kind == fixed ||
 			s.kind == enum && slices.Contains(s.symbols, string(value[1:len(value)-1]))
 	case '[':
 		return s.kind == list

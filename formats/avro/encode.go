@@ -8,9 +8,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/registry"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 type encoder struct {
@@ -23,7 +23,7 @@ type encoder struct {
 func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.RecordBatch) error {
 	fields, err := writersOf(e.s, rows)
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, err)
+		return base.WithKind(base.Invalid, err)
 	}
 	for i := range int(rows.NumRows()) {
 		if e.header {

@@ -10,10 +10,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/registry"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Format is the Avro format. Its schema comes from a registry or from the user.
@@ -49,7 +49,7 @@ func (f Format) Validate() error {
 		_, err := parse(f.Schema)
 		errs = append(errs, err)
 	}
-	return sabot.WithKind(sabot.Invalid, errors.Join(errs...))
+	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
 func (f Format) subject(t formats.Topic) string {
@@ -77,7 +77,7 @@ func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, erro
 	}
 	s, err := f.load(ctx, r)
 	if formats.AsBad(err) != nil {
-		err = sabot.WithKind(sabot.Invalid, err)
+		err = base.WithKind(base.Invalid, err)
 	}
 	return s, r.ID, err
 }
@@ -87,12 +87,12 @@ func (f Format) own() (*schema, error) {
 	if f.SchemaFile != "" {
 		b, err := os.ReadFile(f.SchemaFile)
 		if err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the Avro schema: %w", err))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("read the Avro schema: %w", err))
 		}
 		text = string(b)
 	}
 	s, err := parse(text)
-	return s, sabot.WithKind(sabot.Invalid, err)
+	return s, base.WithKind(base.Invalid, err)
 }
 
 // load parses a registered schema with those that it refers to. The error is a *formats.Bad if that
@@ -159,7 +159,7 @@ func (f Format) NewDecoder(_ context.Context, t formats.Topic, columns []formats
 		return nil, err
 	}
 	d.only, err = d.planFor(s, func(name string) (*field, error) { return s.field(name), nil })
-	return d, sabot.WithKind(sabot.Invalid, err)
+	return d, base.WithKind(base.Invalid, err)
 }
 
 // NewEncoder implements formats.Format.
@@ -184,7 +184,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 		e.s = e.s.asRecord(rows.Field(0).Name)
 	}
 	if e.s.kind != record {
-		return nil, sabot.WithKind(sabot.Invalid,
+		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("the Avro schema of %s is %s, which does not hold %d columns", f.subject(t), e.s, rows.NumFields()))
 	}
 	none := array.NewRecordBuilder(memory.DefaultAllocator, rows)
@@ -192,5 +192,5 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	empty := none.NewRecordBatch()
 	defer empty.Release()
 	_, err = writersOf(e.s, empty) // which finds columns that do not fit before the job starts
-	return e, sabot.WithKind(sabot.Invalid, err)
+	return e, base.WithKind(base.Invalid, err)
 }

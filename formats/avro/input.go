@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // maxDepth is how deep the values of a message may be nested.
@@ -74,7 +74,7 @@ func (in *input) bytes() []byte { return in.take(int(in.long())) }
 
 func (in *input) text() []byte {
 	b := in.bytes()
-	if !syntax.ValidText(b) {
+	if !text.ValidUTF8(b) {
 		in.invalid("the string that ends at byte %d is not valid UTF-8", in.at)
 	}
 	return b
@@ -160,7 +160,7 @@ func (in *input) skip(s *schema) {
 		in.take(4)
 	case double:
 		in.take(8)
-	case octets, text:
+	case octets, str:
 		in.bytes()
 	case fixed:
 		in.take(s.size)

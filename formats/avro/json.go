@@ -10,8 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/internal/jsonl"
-	"github.com/sabot-stream/sabot/internal/syntax"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // appendJSON reads a value and appends it as JSON, in the form that rows have in files of JSON
@@ -25,9 +24,9 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 		}
 		return append(dst, decimal.Text(v, s.scale)...)
 	case s.logical == "date":
-		return append(syntax.AppendDate(append(dst, '"'), in.long()), '"')
+		return append(text.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":
-		return append(jsonl.AppendTime(append(dst, '"'), arrow.Timestamp(in.micros(s))), '"')
+		return append(text.AppendTimestamp(append(dst, '"'), arrow.Timestamp(in.micros(s))), '"')
 	case s.logical == "uuid" && s.kind == fixed:
 		return appendUUID(dst, in.take(16))
 	}
@@ -37,13 +36,13 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	case integer, long:
 		return strconv.AppendInt(dst, in.long(), 10)
 	case float:
-		return jsonl.AppendFloat(dst, in.float())
+		return text.AppendFloat(dst, in.float())
 	case double:
-		return jsonl.AppendFloat(dst, in.double())
-	case text:
-		return jsonl.AppendString(dst, syntax.String(in.text()))
+		return text.AppendFloat(dst, in.double())
+	case str:
+		return text.AppendJSONString(dst, text.UnsafeString(in.text()))
 	case enum:
-		return jsonl.AppendString(dst, in.symbol(s))
+		return text.AppendJSONString(dst, in.symbol(s))
 	case octets, fixed:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), in.blob(s)), '"')
 	case union:
@@ -56,7 +55,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 			if f != &s.fields[0] {
 				dst = append(dst, ',')
 			}
-			dst = append(jsonl.AppendString(dst, f.name), ':')
+			dst = append(text.AppendJSONString(dst, f.name), ':')
 			dst = in.appendJSON(dst, f.t)
 		})
 		return append(dst, '}')
@@ -70,7 +69,7 @@ func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
 	if !union.ambiguous(branch) {
 		return in.appendJSON(dst, branch)
 	}
-	dst = jsonl.AppendString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
+	dst = text.AppendJSONString(append(dst, '{'), cmp.Or(branch.name, string(branch.kind)))
 	return append(in.appendJSON(append(dst, ':'), branch), '}')
 }
 
@@ -96,7 +95,7 @@ func (in *input) appendItems(dst []byte, s *schema) []byte {
 		}
 		first = false
 		if s.kind == mapping {
-			dst = append(jsonl.AppendString(dst, syntax.String(in.text())), ':')
+			dst = append(text.AppendJSONString(dst, text.UnsafeString(in.text())), ':')
 		}
 		dst = in.appendJSON(dst, s.items)
 	})

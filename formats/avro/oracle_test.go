@@ -17,12 +17,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	oracle "github.com/twmb/avro"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Random messages are written with one version of a random schema and read with the next one. The rows
@@ -117,7 +117,7 @@ func encode(t *testing.T, seed uint64, n *node, rows arrow.RecordBatch) int {
 	defer part.Release()
 	e, err := avro.Format{Schema: textOf(t, flat)}.NewEncoder(t.Context(), formats.Topic{}, part.Schema())
 	if err != nil {
-		t.Fatalf("seed %d: encode %v: %v (%s)", seed, part.Schema(), err, sabot.KindOf(err))
+		t.Fatalf("seed %d: encode %v: %v (%s)", seed, part.Schema(), err, base.KindOf(err))
 	}
 	var out formats.Messages
 	if err := e.Encode(t.Context(), &out, part); err != nil {

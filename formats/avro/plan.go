@@ -4,8 +4,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // plan decodes the messages of one schema into the columns of a decoder. It is made once per
@@ -109,7 +109,7 @@ func stepOf(s *schema, c formats.Column) (step, error) {
 	switch {
 	case s.kind == long && c.Type.ID() == arrow.INT64:
 		st.code = int64s
-	case s.kind == text && c.Type.ID() == arrow.STRING:
+	case s.kind == str && c.Type.ID() == arrow.STRING:
 		st.code = texts
 	default:
 		var err error
@@ -153,7 +153,7 @@ func (p *plan) decode(to *batch.Builder, in *input) error {
 			to.AppendInt(st.at, in.long())
 		case texts:
 			b := in.bytes()
-			if !syntax.ValidText(b) {
+			if !text.ValidUTF8(b) {
 				in.invalid("the string that ends at byte %d is not valid UTF-8", in.at)
 			}
 			to.AppendBytes(st.at, b)

@@ -19,7 +19,7 @@ const (
 	float   kind = "float"
 	double  kind = "double"
 	octets  kind = "bytes"
-	text    kind = "string"
+	str     kind = "string"
 	record  kind = "record"
 	enum    kind = "enum"
 	list    kind = "array"
@@ -28,7 +28,7 @@ const (
 	union   kind = "union"
 )
 
-var primitives = []kind{null, boolean, integer, long, float, double, octets, text}
+var primitives = []kind{null, boolean, integer, long, float, double, octets, str}
 
 // schema is a parsed schema. Types may refer to themselves.
 type schema struct {
@@ -203,7 +203,7 @@ func (p *parser) define(k kind, d definition, namespace string) (*schema, error)
 // the specification says, others are ignored.
 var logicalTypes = map[string][]kind{
 	"decimal":                {octets, fixed},
-	"uuid":                   {text, fixed},
+	"uuid":                   {str, fixed},
 	"date":                   {integer},
 	"timestamp-millis":       {long},
 	"timestamp-micros":       {long},

@@ -14,7 +14,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // valueWriter returns the function that writes the values of a column, which are not null, as a
@@ -24,7 +24,7 @@ func valueWriter(s *schema, c arrow.Array) (write, error) {
 	switch s.kind {
 	case null:
 		return nil, misfit
-	case text:
+	case str:
 		return textWriter(c), nil
 	case boolean:
 		if c, ok := c.(*array.Boolean); ok {
@@ -83,7 +83,7 @@ func textWriter(c arrow.Array) write {
 			return append(binary.AppendVarint(dst, int64(len(v))), v...), nil
 		}
 	}
-	texts := jsonl.TextsOf(c)
+	texts := text.PlainFormatter(c)
 	var buf []byte
 	return func(dst []byte, i int) ([]byte, error) {
 		var err error

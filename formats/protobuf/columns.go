@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 var wireTypes = map[protoreflect.Kind]protowire.Type{
@@ -87,7 +87,7 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 	switch k := f.Kind(); {
 	case k == protoreflect.StringKind, id == arrow.STRING && k == protoreflect.BytesKind:
 		return func(to *batch.Builder, _ uint64, b []byte) error {
-			if !syntax.ValidText(b) {
+			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", f.Number())
 			}
 			return formats.AppendText(to, &c, b) // as in JSON, a string has the text form of the column's type

@@ -11,9 +11,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/registry"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // NewEncoder implements formats.Format.
@@ -35,7 +35,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	empty := none.NewRecordBatch()
 	defer empty.Release()
 	_, err = writersOf(m, empty) // which finds columns that do not fit before the job starts
-	return e, sabot.WithKind(sabot.Invalid, err)
+	return e, base.WithKind(base.Invalid, err)
 }
 
 // output returns the type of the messages of a sink, and the id of its schema.
@@ -46,7 +46,7 @@ func (f Format) output(ctx context.Context, t formats.Topic, rows *arrow.Schema)
 	}
 	m, text, err := created(t, rows)
 	if err != nil {
-		return nil, 0, sabot.WithKind(sabot.Invalid, err)
+		return nil, 0, base.WithKind(base.Invalid, err)
 	}
 	id, err := f.Registry.Register(ctx, f.subject(t), registry.Schema{Type: registry.Protobuf, Text: text})
 	return m, id, err
@@ -79,7 +79,7 @@ type encoder struct {
 func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.RecordBatch) error {
 	fields, err := writersOf(e.message, rows)
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, err)
+		return base.WithKind(base.Invalid, err)
 	}
 	for i := range int(rows.NumRows()) {
 		to.Data = append(to.Data, e.header...)

@@ -9,10 +9,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/registry"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Format is the Protobuf format.
@@ -49,7 +49,7 @@ func (f Format) Validate() error {
 	} else if f.Subject != "" || f.Create {
 		errs = append(errs, errors.New("protobuf has a subject or create, which need a schema registry"))
 	}
-	return sabot.WithKind(sabot.Invalid, errors.Join(errs...))
+	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
 func (f Format) subject(t formats.Topic) string {
@@ -70,7 +70,7 @@ func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.Mess
 		return f.Type, 0, nil
 	case f.Registry == nil:
 		d, err := f.fromFile()
-		return d, 0, sabot.WithKind(sabot.Invalid, err)
+		return d, 0, base.WithKind(base.Invalid, err)
 	}
 	r, err := f.Registry.Latest(ctx, f.subject(t))
 	if errors.Is(err, registry.ErrNotFound) {
@@ -84,13 +84,13 @@ func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.Mess
 		return nil, 0, invalidIfBad(err)
 	}
 	d, err := f.choose(allMessages(file))
-	return d, r.ID, sabot.WithKind(sabot.Invalid, err)
+	return d, r.ID, base.WithKind(base.Invalid, err)
 }
 
 // invalidIfBad gives errors about a schema itself, and not about the way to it, the kind Invalid.
 func invalidIfBad(err error) error {
 	if formats.AsBad(err) != nil {
-		return sabot.WithKind(sabot.Invalid, err)
+		return base.WithKind(base.Invalid, err)
 	}
 	return err
 }

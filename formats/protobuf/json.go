@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // appendField appends the value of a field as JSON, in the form that rows have in files of JSON
@@ -45,7 +45,7 @@ func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map, d
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = append(jsonl.AppendString(dst, k), ':')
+		dst = append(text.AppendJSONString(dst, k), ':')
 		dst = appendValue(dst, f.MapValue(), values[k], depth)
 	}
 	return append(dst, '}')
@@ -57,12 +57,12 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return appendMessage(dst, v.Message(), depth+1)
 	case protoreflect.StringKind:
-		return jsonl.AppendString(dst, v.String())
+		return text.AppendJSONString(dst, v.String())
 	case protoreflect.BytesKind:
 		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.Bytes()), '"')
 	case protoreflect.EnumKind:
 		if d := f.Enum().Values().ByNumber(v.Enum()); d != nil {
-			return jsonl.AppendString(dst, string(d.Name()))
+			return text.AppendJSONString(dst, string(d.Name()))
 		}
 	}
 	return appendScalar(dst, f, v)
@@ -79,9 +79,9 @@ func appendScalar(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Val
 		}
 		return strconv.AppendInt(dst, int64(x), 10)
 	case float32:
-		return jsonl.AppendFloat(dst, float64(x))
+		return text.AppendFloat(dst, float64(x))
 	case float64:
-		return jsonl.AppendFloat(dst, x)
+		return text.AppendFloat(dst, x)
 	case int32:
 		return strconv.AppendInt(dst, int64(x), 10)
 	case int64:
@@ -100,7 +100,7 @@ func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
 	fields := m.Descriptor().Fields()
 	if m.Descriptor().FullName() == "google.protobuf.Timestamp" {
 		us := m.Get(fields.ByNumber(1)).Int()*1_000_000 + m.Get(fields.ByNumber(2)).Int()/1000
-		return append(jsonl.AppendTime(append(dst, '"'), arrow.Timestamp(us)), '"')
+		return append(text.AppendTimestamp(append(dst, '"'), arrow.Timestamp(us)), '"')
 	}
 	dst = append(dst, '{')
 	first := true
@@ -113,7 +113,7 @@ func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
 			dst = append(dst, ',')
 		}
 		first = false
-		dst = append(jsonl.AppendString(dst, string(f.Name())), ':')
+		dst = append(text.AppendJSONString(dst, string(f.Name())), ':')
 		if s := scalarOf(f); s != nil && !f.IsList() && !f.IsMap() {
 			dst = appendValue(dst, s, m.Get(f).Message().Get(s), depth)
 			continue

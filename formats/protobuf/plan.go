@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/syntax"
 )
 
 // maxDepth is how deep values and imports may be nested.
@@ -161,7 +161,7 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 		case int64s:
 			to.AppendInt(e.column.At, int64(value))
 		case texts:
-			if !syntax.ValidText(b) {
+			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", number)
 			}
 			to.AppendBytes(e.column.At, b)

@@ -20,12 +20,12 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/protobuf"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -159,7 +159,7 @@ func TestDescriptorFile(t *testing.T) {
 		"protoc --include_imports":    {Descriptors: os.Args[0]},
 		"no such file":                {Descriptors: path + "x"},
 	} {
-		if _, err := f.Describe(t.Context(), formats.Topic{}); sabot.KindOf(err) != sabot.Invalid ||
+		if _, err := f.Describe(t.Context(), formats.Topic{}); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), name) {
 			t.Errorf("the error is %v, want %q", err, name)
 		}
@@ -255,7 +255,7 @@ func TestRoundTrip(t *testing.T) {
 		"is int64":                {Name: "id", Type: arrow.BinaryTypes.String},
 	} {
 		_, err := f.NewEncoder(t.Context(), formats.Topic{}, arrow.NewSchema([]arrow.Field{field}, nil))
-		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), problem) {
+		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), problem) {
 			t.Errorf("the error for %s is %v, want %q", field, err, problem)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sabot-stream/sabot/internal/jsonl"
+	"github.com/sabot-stream/sabot/arrow/text"
 )
 
 // writer returns the function that writes the values of a column, which are not null, as a field.
@@ -54,7 +54,7 @@ func message(f protoreflect.FieldDescriptor, fields write) write {
 func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	switch f.Kind() {
 	case protoreflect.StringKind:
-		texts := jsonl.TextsOf(c)
+		texts := text.PlainFormatter(c)
 		var buf []byte
 		return func(dst []byte, i int) ([]byte, error) {
 			var err error

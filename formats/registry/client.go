@@ -16,9 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/redirect"
 	"golang.org/x/sync/singleflight"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
 // Client reads and registers schemas. Its zero value with a URL is ready for use; copies of a
@@ -88,7 +89,7 @@ func (c *Client) Validate() error {
 	if c.User != "" && c.Password == "" && c.PasswordFile == "" {
 		errs = append(errs, fmt.Errorf("user %q of the schema registry has no password", c.User))
 	}
-	return sabot.WithKind(sabot.Invalid, errors.Join(errs...))
+	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
 // ByID returns the schema with an id.
@@ -197,7 +198,7 @@ func (c *Client) do(ctx context.Context, method, path string, body, answer any) 
 	}
 	r, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.URL, "/")+path, bytes.NewReader(sent))
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, err)
+		return base.WithKind(base.Invalid, err)
 	}
 	r.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
 	r.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
@@ -210,21 +211,21 @@ func (c *Client) do(ctx context.Context, method, path string, body, answer any) 
 	}
 	a, err := client.Do(r)
 	if errors.Is(err, redirect.ErrRefused) {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("ask the schema registry: %w", err))
+		return base.WithKind(base.Invalid, fmt.Errorf("ask the schema registry: %w", err))
 	}
 	if err != nil {
-		return sabot.WithKind(sabot.Retry, fmt.Errorf("ask the schema registry: %w", err))
+		return base.WithKind(base.Retry, fmt.Errorf("ask the schema registry: %w", err))
 	}
 	defer a.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer))
 	if err != nil {
-		return sabot.WithKind(sabot.Retry, fmt.Errorf("read the schema registry's answer: %w", err))
+		return base.WithKind(base.Retry, fmt.Errorf("read the schema registry's answer: %w", err))
 	}
 	if a.StatusCode != http.StatusOK {
 		return c.refused(a.StatusCode, path, text)
 	}
 	if err := json.Unmarshal(text, answer); err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s does not answer like a schema registry: %w", c.URL, err))
+		return base.WithKind(base.Invalid, fmt.Errorf("%s does not answer like a schema registry: %w", c.URL, err))
 	}
 	return nil
 }
@@ -234,7 +235,7 @@ func (c *Client) authorize(r *http.Request) error {
 	if c.PasswordFile != "" {
 		b, err := os.ReadFile(c.PasswordFile)
 		if err != nil {
-			return sabot.WithKind(sabot.Invalid, fmt.Errorf("read the password of the schema registry: %w", err))
+			return base.WithKind(base.Invalid, fmt.Errorf("read the password of the schema registry: %w", err))
 		}
 		password = strings.TrimSpace(string(b))
 	}
@@ -256,14 +257,14 @@ func (c *Client) refused(status int, path string, text []byte) error {
 	err := fmt.Errorf("the schema registry %s answers %s with %d: %.300s", c.URL, path, status, answer.Message)
 	switch {
 	case status == http.StatusNotFound:
-		return sabot.WithKind(sabot.Invalid, notFound{err})
+		return base.WithKind(base.Invalid, notFound{err})
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return sabot.WithKind(sabot.Invalid,
+		return base.WithKind(base.Invalid,
 			fmt.Errorf("%w: check the user %q, its password and its rights", err, c.User))
 	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
-		return sabot.WithKind(sabot.Retry, err)
+		return base.WithKind(base.Retry, err)
 	}
-	return sabot.WithKind(sabot.Invalid, err)
+	return base.WithKind(base.Invalid, err)
 }
 
 // String returns the URL, so that no message shows a password.

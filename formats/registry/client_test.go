@@ -11,9 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestVersions(t *testing.T) {
@@ -86,12 +86,12 @@ func TestPassword(t *testing.T) {
 		}
 	}
 	_, err := (&registry.Client{URL: server.URL, User: "me", Password: "sesame"}).ByID(t.Context(), 1)
-	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `check the user "me"`) ||
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `check the user "me"`) ||
 		strings.Contains(err.Error(), "sesame") {
 		t.Errorf("a wrong password gives %v", err)
 	}
 	server.Close()
-	if _, err := (&registry.Client{URL: server.URL}).ByID(t.Context(), 1); sabot.KindOf(err) != sabot.Retry {
+	if _, err := (&registry.Client{URL: server.URL}).ByID(t.Context(), 1); base.KindOf(err) != base.Retry {
 		t.Errorf("without a server the error is %v, want one of kind Retry", err)
 	}
 }
@@ -104,7 +104,7 @@ func TestRedirectKeepsThePassword(t *testing.T) {
 	moved := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusTemporaryRedirect))
 	defer moved.Close()
 	c := &registry.Client{URL: moved.URL, Password: "s3cret"}
-	if _, err := c.ByID(t.Context(), 1); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := c.ByID(t.Context(), 1); base.KindOf(err) != base.Invalid {
 		t.Errorf("got %v, want a permanent error", err)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
@@ -56,7 +56,7 @@ func Dial(addr string, sec Security) (*Client, error) {
 			}))
 	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("coordinator address %q: %w", addr, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("coordinator address %q: %w", addr, err))
 	}
 	return &Client{controlpb.NewControlClient(conn), conn}, nil
 }
@@ -112,12 +112,12 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 	var errs []error
 	for i, addr := range addrs {
 		a := <-answers[i]
-		if sabot.KindOf(a.err) == sabot.Invalid {
+		if base.KindOf(a.err) == base.Invalid {
 			return nil, a.err
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", addr, a.err))
 	}
-	return nil, sabot.WithKind(sabot.Retry, fmt.Errorf("no coordinator is available: %w", errors.Join(errs...)))
+	return nil, base.WithKind(base.Retry, fmt.Errorf("no coordinator is available: %w", errors.Join(errs...)))
 }
 
 // connect connects a worker to the coordinator at an address if that one leads the job. A leading
@@ -170,15 +170,15 @@ func meaning(err error) error {
 		return err
 	}
 	if standby := standbyIn(s); standby != nil {
-		return sabot.WithKind(sabot.Retry, standby)
+		return base.WithKind(base.Retry, standby)
 	}
 	text := errors.New(s.Message())
 	switch s.Code() {
 	case codes.Unauthenticated, codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound,
 		codes.Unimplemented, codes.ResourceExhausted:
-		return sabot.WithKind(sabot.Invalid, text)
+		return base.WithKind(base.Invalid, text)
 	}
-	return sabot.WithKind(sabot.Retry, text)
+	return base.WithKind(base.Retry, text)
 }
 
 // Meaning converts the error of a Client's call into one that carries a sabot.Kind.
@@ -201,7 +201,7 @@ func (c *Conn) Send(ctx context.Context, m *pb.FromWorker) error {
 	}
 	defer func() { c.send <- struct{}{} }()
 	if err := sendParts(c.stream.Send, m); err != nil {
-		return sabot.WithKind(sabot.Retry, fmt.Errorf("send to the coordinator: %w", err))
+		return base.WithKind(base.Retry, fmt.Errorf("send to the coordinator: %w", err))
 	}
 	return nil
 }

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
@@ -148,8 +148,8 @@ func TestWorkerReceivesItsShare(t *testing.T) {
 		t.Error("the token appears in the status or in the logs")
 	}
 	if _, err :=
-		cl.Drain(t.Context(), &controlpb.DrainRequest{Worker: "nobody"}); sabot.KindOf(
-		control.Meaning(err)) != sabot.Invalid {
+		cl.Drain(t.Context(), &controlpb.DrainRequest{Worker: "nobody"}); base.KindOf(
+		control.Meaning(err)) != base.Invalid {
 		t.Errorf("draining an unknown worker: %v", err)
 	}
 	if err := cl.Close(); err != nil {
@@ -172,7 +172,7 @@ func TestUnauthenticatedWorkers(t *testing.T) {
 		"no token":      {},
 		"another token": {TokenFile: tokenFile(t, "another-secret-of-enough-characters")},
 	} {
-		if _, err := connect(t, r.addr, sec); sabot.KindOf(err) != sabot.Invalid ||
+		if _, err := connect(t, r.addr, sec); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), "--token-file") {
 			t.Errorf("%s: %v, want an error that names --token-file", name, err)
 		}
@@ -183,18 +183,18 @@ func TestUnauthenticatedWorkers(t *testing.T) {
 		"no certificate": {CertFile: "/nowhere", KeyFile: "/nowhere"},
 		"an invalid CA":  {CAFile: tokenFile(t, secret)},
 	} {
-		if _, err := control.Dial(r.addr, sec); sabot.KindOf(err) != sabot.Invalid ||
+		if _, err := control.Dial(r.addr, sec); base.KindOf(err) != base.Invalid ||
 			strings.Contains(err.Error(), secret) {
 			t.Errorf("%s: %v, want an Invalid error that shows no secret", name, err)
 		}
-		if _, err := control.Listen("127.0.0.1:0", sec, clock.Real(), nil); sabot.KindOf(err) != sabot.Invalid {
+		if _, err := control.Listen("127.0.0.1:0", sec, clock.Real(), nil); base.KindOf(err) != base.Invalid {
 			t.Errorf("%s: a coordinator starts: %v", name, err)
 		}
 	}
 	for _, addr := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
 		if _, err :=
-			control.Listen(addr, control.Security{}, clock.Real(), nil); sabot.KindOf(
-			err) != sabot.Invalid || !strings.Contains(err.Error(), "without a token") {
+			control.Listen(addr, control.Security{}, clock.Real(), nil); base.KindOf(
+			err) != base.Invalid || !strings.Contains(err.Error(), "without a token") {
 			t.Errorf("a coordinator listens on %s without a token: %v", addr, err)
 		}
 	}
@@ -216,7 +216,7 @@ func TestInvalidWorkers(t *testing.T) {
 		}
 		m, err := c.Recv(t.Context())
 		if stop := m.GetStop(); err == nil && (stop == nil || stop.Again) ||
-			err != nil && sabot.KindOf(err) != sabot.Invalid {
+			err != nil && base.KindOf(err) != base.Invalid {
 			t.Errorf("%s: received %v, %v, want a refusal", name, m, err)
 		}
 	}
@@ -238,9 +238,9 @@ func TestInvalidWorkers(t *testing.T) {
 
 func TestConnectWithoutCoordinator(t *testing.T) {
 	_, err := control.Connect(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2"}, control.Security{})
-	if sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "127.0.0.1:1") ||
+	if base.KindOf(err) != base.Retry || !strings.Contains(err.Error(), "127.0.0.1:1") ||
 		!strings.Contains(err.Error(), "127.0.0.1:2") {
-		t.Errorf("%v of kind %s, want both addresses, kind retry", err, sabot.KindOf(err))
+		t.Errorf("%v of kind %s, want both addresses, kind retry", err, base.KindOf(err))
 	}
 }
 
@@ -269,7 +269,7 @@ func TestConnectAmongStandbys(t *testing.T) {
 	go func() { served <- standby.Serve(ctx) }()
 	began := time.Now()
 	_, err = control.Connect(t.Context(), []string{mute.Addr().String(), standby.Addr()}, control.Security{})
-	if sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "about to take over") {
+	if base.KindOf(err) != base.Retry || !strings.Contains(err.Error(), "about to take over") {
 		t.Errorf("without a leader: %v, want the answer of the standby", err)
 	}
 	if took := time.Since(began); tier.IsFull() && took > 2*time.Second {

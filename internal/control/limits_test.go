@@ -12,8 +12,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
@@ -173,7 +173,7 @@ func TestTokenWithoutTLS(t *testing.T) {
 			return err
 		},
 	} {
-		if err := try(sec); sabot.KindOf(err) != sabot.Invalid ||
+		if err := try(sec); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), "--token-without-tls") || bytes.Contains(
 			[]byte(err.Error()), []byte(secret)) {
 			t.Errorf("%s: %v, want an error that explains the alternatives", what, err)

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/secret"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
 // Security configures authentication and encryption. The files are read whenever a connection is
@@ -43,7 +43,7 @@ func (s Security) tls() (*tls.Config, error) {
 	if s.CertFile != "" || s.KeyFile != "" {
 		pair, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
 		if err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+			return nil, base.WithKind(base.Invalid, fmt.Errorf(
 				"load the certificate %s and key %s: %w", s.CertFile, s.KeyFile, err))
 		}
 		c.Certificates = []tls.Certificate{pair}
@@ -51,11 +51,11 @@ func (s Security) tls() (*tls.Config, error) {
 	if s.CAFile != "" {
 		pem, err := os.ReadFile(s.CAFile)
 		if err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the CA certificates: %w", err))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("read the CA certificates: %w", err))
 		}
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(pem) {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s contains no certificate in PEM format", s.CAFile))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("%s contains no certificate in PEM format", s.CAFile))
 		}
 		c.RootCAs, c.ClientCAs, c.ClientAuth = pool, pool, tls.RequireAndVerifyClientCert
 	}
@@ -78,7 +78,7 @@ func (s Security) exposed(token secret.Token, conf *tls.Config, addr string) err
 	if !token.Set() || conf != nil || s.PlainToken || loopback(addr) {
 		return nil
 	}
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+	return base.WithKind(base.Invalid, fmt.Errorf(
 		"%s can be reached from other machines, and without TLS others could read the token on the network: "+
 			"give --tls-cert, "+"--tls-key and --tls-ca, or --token-without-tls if you trust the network",
 		addr))
@@ -96,7 +96,7 @@ func (s Security) server(addr string, admitted func(addr string)) ([]grpc.Server
 		return nil, err
 	}
 	if !token.Set() && (conf == nil || conf.ClientCAs == nil) && !loopback(addr) {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"listening on %s without a token would let anyone take part in the job: give --token-file or $SABOT_TOKEN, or "+
 				"--tls-cert, --tls-key and --tls-ca, or listen on 127.0.0.1",
 			addr))
@@ -105,7 +105,7 @@ func (s Security) server(addr string, admitted func(addr string)) ([]grpc.Server
 		return nil, err
 	}
 	if conf != nil && len(conf.Certificates) == 0 {
-		return nil, sabot.WithKind(sabot.Invalid, errors.New("a server with TLS needs --tls-cert and --tls-key"))
+		return nil, base.WithKind(base.Invalid, errors.New("a server with TLS needs --tls-cert and --tls-key"))
 	}
 	var opts []grpc.ServerOption
 	if conf != nil {

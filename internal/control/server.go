@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -74,7 +74,7 @@ func Listen(addr string, sec Security, c clock.Clock, standing func() Standing) 
 	}
 	tcp, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("listen for workers: %w", err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("listen for workers: %w", err))
 	}
 	l = guardListener(tcp)
 	opts = append(
@@ -281,7 +281,7 @@ func (s *Server) do(ctx context.Context, f func(*coord.Machine, time.Time) error
 	switch {
 	case err != nil:
 		return unavailable(err)
-	case sabot.KindOf(refused) == sabot.Invalid:
+	case base.KindOf(refused) == base.Invalid:
 		return status.Error(codes.InvalidArgument, refused.Error())
 	}
 	return unavailable(refused)

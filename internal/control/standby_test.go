@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -98,7 +98,7 @@ func TestUnauthenticatedStandbys(t *testing.T) {
 	} {
 		a := &control.Asker{Security: sec}
 		err := ask(t, a, "mine", s.Addr())
-		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "--token-file") ||
+		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "--token-file") ||
 			strings.Contains(err.Error(), secret) {
 			t.Errorf("%s: %v, want to be told of the token", name, err)
 		}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 )
@@ -21,7 +21,7 @@ func TestTokenInEnvironment(t *testing.T) {
 	}
 
 	t.Setenv("SABOT_TOKEN", "another-secret-of-enough-characters")
-	if _, err := connect(t, r.addr, control.Security{}); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := connect(t, r.addr, control.Security{}); base.KindOf(err) != base.Invalid {
 		t.Errorf("a worker with another token in the environment connects: %v", err)
 	}
 	if _, err := connect(t, r.addr, control.Security{TokenFile: file}); err != nil {
@@ -30,7 +30,7 @@ func TestTokenInEnvironment(t *testing.T) {
 
 	t.Setenv("SABOT_TOKEN", "short")
 	_, err := control.Listen("127.0.0.1:0", control.Security{}, clock.Real(), nil)
-	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "$SABOT_TOKEN") {
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "$SABOT_TOKEN") {
 		t.Errorf("a short token: %v, want an error that names $SABOT_TOKEN", err)
 	}
 }

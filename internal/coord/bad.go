@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // minRecords is the number of records that a source or operator must have seen before its share of
@@ -49,7 +49,7 @@ func (m *Machine) tooManyBad(root *pb.Root, r *pb.Report) error {
 		b.WriteString(
 			"\nTo continue without these records, raise the limit, up to --max-bad 100%; they are then kept as " +
 				"dead letters.")
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s", b.String()))
+		return base.WithKind(base.Invalid, fmt.Errorf("%s", b.String()))
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -25,7 +25,7 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	if r.End == nil || r.End.Err == nil {
 		return
 	}
-	if kind := sabot.KindOf(r.End.Err); kind == sabot.Fenced || kind == sabot.Retry {
+	if kind := base.KindOf(r.End.Err); kind == base.Fenced || kind == base.Retry {
 		return
 	}
 	err := l.leads(ctx)
@@ -49,7 +49,7 @@ func (l *loop) leads(ctx context.Context) error {
 		case err == nil && root.Term == mine:
 			return nil
 		case err == nil:
-			return sabot.WithKind(sabot.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+
+			return base.WithKind(base.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+
 				"and this process at term %d", root.Term, mine))
 		case errors.Is(err, objstore.ErrNotFound), !objstore.MayPass(err),
 			l.opt.Clock.Now().Sub(began) >= confirmPatience:

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // maxRefusals is the number of consecutive refused cuts of a worker after which the job stops.
@@ -75,11 +75,11 @@ func (m *Machine) stopTimedOut() {
 	switch {
 	case m.draining:
 		err := errors.New("stopped before everything was drained, because it took too long; continue with --drain")
-		m.finish(&End{Err: sabot.WithKind(sabot.Retry, err)}, "stop")
+		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
 	case late || m.commit != nil || !m.unfinished():
 		err := errors.New("stopped before the last checkpoint was committed, because it took too long; " +
 			"the job resumes from the one before")
-		m.finish(&End{Err: sabot.WithKind(sabot.Retry, err)}, "stop")
+		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
 	default:
 		m.log(true, "stopped with rows on their way between stages; they are read when the job resumes")
 		m.finish(&End{}, "stop")
@@ -255,7 +255,7 @@ func (m *Machine) take(body *pb.Root, r *pb.Report) bool {
 		if w.refusals++; w.refusals > maxRefusals {
 			err := fmt.Errorf("the worker's reports cannot be committed: cut %d was refused like the %d before it: %s",
 				r.Cut, maxRefusals, out)
-			m.finish(&End{Err: sabot.WithKind(sabot.Internal, err)}, "reports are refused")
+			m.finish(&End{Err: base.WithKind(base.Internal, err)}, "reports are refused")
 		}
 	}
 	return false

@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Discovery finds the splits of a live source.
@@ -84,17 +84,17 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 	}
 }
 
-// giveUp ends the job if discoveries have failed with connector.Fatal for missingPatience, and
+// giveUp ends the job if discoveries have failed with connectors.Fatal for missingPatience, and
 // reports whether it has. It keeps the time of the first such failure in since.
 func (d *Driver) giveUp(ctx context.Context, source string, err error, since *time.Time) bool {
-	var fatal *connector.Fatal
+	var fatal *connectors.Fatal
 	switch now := d.opt.Clock.Now(); {
 	case !errors.As(err, &fatal):
 		*since = time.Time{}
 	case since.IsZero():
 		*since = now
 	case now.Sub(*since) >= missingPatience:
-		end := &End{Err: sabot.WithKind(sabot.Invalid, fmt.Errorf("source %q: %w", source, err))}
+		end := &End{Err: base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", source, err))}
 		_ = d.Do(ctx, func(m *Machine, _ time.Time) { // fails only if the machine has ended
 			if m.end == nil {
 				m.finish(end, "the input cannot be read")
@@ -224,7 +224,7 @@ func (m *Machine) lose(src *pb.Source, missing []*pb.Split, now time.Time) {
 				"its rows after position %q are lost (%d rows had been read). To continue without them, "+
 				"allow the source to lose rows (on_loss: skip in a job file, sabot.SkipLost in Go)",
 				s.Id, src.Name, s.Position, s.Rows)
-			m.finish(&End{Err: sabot.WithKind(sabot.Invalid, err)}, "input is lost")
+			m.finish(&End{Err: base.WithKind(base.Invalid, err)}, "input is lost")
 			return
 		}
 	}

@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -74,7 +74,7 @@ func TestMachineMissingSplit(t *testing.T) {
 	r.wait(missingPatience)
 	r.discover()
 	r.want("stop", "end finished=false")
-	if err := r.end.Err; sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `split "a" of source "src"`) ||
+	if err := r.end.Err; base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `split "a" of source "src"`) ||
 		!strings.Contains(err.Error(), "on_loss") {
 		t.Errorf("the job ended with %v; want the name of the split and the way to continue", err)
 	}

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
@@ -298,11 +298,11 @@ func TestDriverFenced(t *testing.T) {
 		t.Error("the worker was not told to stop")
 	}
 	<-h.done
-	if sabot.KindOf(h.err) != sabot.Fenced {
+	if base.KindOf(h.err) != base.Fenced {
 		t.Errorf("error %v, want a Fenced one", h.err)
 	}
 	second := begin(t, b, firstRoot(), objstore.Absent)
-	if <-second.done; sabot.KindOf(second.err) != sabot.Fenced || second.last != nil {
+	if <-second.done; base.KindOf(second.err) != base.Fenced || second.last != nil {
 		t.Errorf("a start on an outdated version: root %v, error %v", second.last, second.err)
 	}
 }
@@ -430,9 +430,9 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 				b := &recording{Bucket: mem.New()}
 				h := begin(t, b, firstRoot(), objstore.Absent)
 				h.recv()
-				want := sabot.Invalid
+				want := base.Invalid
 				if deposed {
-					want = sabot.Fenced
+					want = base.Fenced
 					store := checkpoint.Store{Bucket: b, Paths: h.paths, Clock: clock.Real()}
 					root, v, err := store.Read(h.ctx)
 					if err == nil {
@@ -445,8 +445,8 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 				conclude(h)
 				stop := h.recv().GetStop()
 				<-h.done
-				if stop == nil || stop.Again != deposed || sabot.KindOf(h.err) != want {
-					t.Errorf("the worker is told %v, and the run ends with %v (%s), want kind %s", stop, h.err, sabot.KindOf(h.err), want)
+				if stop == nil || stop.Again != deposed || base.KindOf(h.err) != want {
+					t.Errorf("the worker is told %v, and the run ends with %v (%s), want kind %s", stop, h.err, base.KindOf(h.err), want)
 				}
 			})
 		}

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Settings configures a Machine. See Options for the defaults.
@@ -394,8 +394,8 @@ func (m *Machine) anyOpen() bool {
 // workers look for it.
 func (m *Machine) finish(e *End, why string) {
 	m.end = e
-	kind := sabot.KindOf(e.Err)
-	again := e.Err != nil && (kind == sabot.Fenced || kind == sabot.Retry)
+	kind := base.KindOf(e.Err)
+	again := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
 	if e.Err != nil && !again {
 		why += ": " + e.Err.Error()
 	}
@@ -414,11 +414,11 @@ func (m *Machine) log(warn bool, text string, args ...any) {
 }
 
 // kindNamed returns the kind of error with a name.
-func kindNamed(name string) sabot.Kind {
-	for _, k := range []sabot.Kind{sabot.Retry, sabot.Fenced, sabot.Invalid, sabot.Corrupt} {
+func kindNamed(name string) base.Kind {
+	for _, k := range []base.Kind{base.Retry, base.Fenced, base.Invalid, base.Corrupt} {
 		if k.String() == name {
 			return k
 		}
 	}
-	return sabot.Internal
+	return base.Internal
 }

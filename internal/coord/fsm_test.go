@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // rig drives a machine and records the actions that it requests.
@@ -201,7 +201,7 @@ func TestMachineGivesUpOnRefusals(t *testing.T) {
 		bad.Splits = nil
 		r.report(bad)
 	}
-	if r.end == nil || sabot.KindOf(r.end.Err) != sabot.Internal ||
+	if r.end == nil || base.KindOf(r.end.Err) != base.Internal ||
 		!strings.Contains(r.end.Err.Error(), "0 of 1 splits") {
 		t.Errorf("end %+v", r.end)
 	}
@@ -224,10 +224,10 @@ func TestMachineWaitsForTheCommit(t *testing.T) {
 	r.m.Tick(r.now.Add(time.Hour))
 	r.act(false)
 	r.want() // no action while the commit is in flight
-	r.m.CommitFailed(sabot.WithKind(sabot.Fenced, errors.New("deposed")))
+	r.m.CommitFailed(base.WithKind(base.Fenced, errors.New("deposed")))
 	r.act(false)
 	r.want("stop", "end finished=false")
-	if sabot.KindOf(r.end.Err) != sabot.Fenced {
+	if base.KindOf(r.end.Err) != base.Fenced {
 		t.Errorf("error %v", r.end.Err)
 	}
 }
@@ -273,13 +273,13 @@ func TestMachineStops(t *testing.T) {
 func TestMachineFailures(t *testing.T) {
 	r := newRig(t)
 	r.step(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{Worker: "w", Fingerprint: "other"}}})
-	if r.end == nil || sabot.KindOf(r.end.Err) != sabot.Invalid {
+	if r.end == nil || base.KindOf(r.end.Err) != base.Invalid {
 		t.Errorf("a worker of another plan: %v", r.end)
 	}
 	r = newRig(t)
 	r.register()
 	r.step(&pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: &pb.Failed{Error: "boom", Kind: "corrupt"}}})
-	if r.end == nil || sabot.KindOf(r.end.Err) != sabot.Corrupt || !strings.Contains(r.end.Err.Error(), "boom") {
+	if r.end == nil || base.KindOf(r.end.Err) != base.Corrupt || !strings.Contains(r.end.Err.Error(), "boom") {
 		t.Errorf("a failed worker: %v", r.end)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // WorkerID identifies a connection of a worker. A worker that reconnects has a new one.
@@ -68,7 +68,7 @@ func (m *Machine) member(id WorkerID) *member {
 // register handles a worker that has connected, or that has lost the state of its group.
 func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time) {
 	if have := m.root.Fingerprint; have != "" && r.Fingerprint != "" && have != r.Fingerprint {
-		err := sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		err := base.WithKind(base.Invalid, fmt.Errorf(
 			"worker %q runs another job than the one committed (its plan has fingerprint %s, the job has %s): "+
 				"start it with the job's own program",
 			r.Worker, r.Fingerprint, have))
@@ -166,14 +166,14 @@ func (m *Machine) leave(w *member, now time.Time) {
 // job ends.
 func (m *Machine) failed(id WorkerID, w *member, f *pb.Failed, now time.Time) {
 	kind := kindNamed(f.Kind)
-	if m.set.Settle > 0 && kind != sabot.Invalid && kind != sabot.Corrupt {
+	if m.set.Settle > 0 && kind != base.Invalid && kind != base.Corrupt {
 		m.log(true, "worker failed", "error", f.Error)
 		if w != nil {
 			m.leave(w, now)
 		}
 		return
 	}
-	m.finish(&End{Err: sabot.WithKind(kind, fmt.Errorf("worker: %s", f.Error))}, "the worker failed")
+	m.finish(&End{Err: base.WithKind(kind, fmt.Errorf("worker: %s", f.Error))}, "the worker failed")
 }
 
 // change schedules a reassignment. It is planned unless a worker has been lost: then it must not
@@ -222,17 +222,17 @@ func (m *Machine) Rescale(n int, now time.Time) error {
 	running := slices.ContainsFunc(m.members, func(w *member) bool { return w.assigned })
 	switch {
 	case n < 1 || n > checkpoint.MaxPartitions:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return base.WithKind(base.Invalid, fmt.Errorf(
 			"invalid number of partitions %d: it must be between 1 and %d", n, checkpoint.MaxPartitions))
 	case len(m.root.Stages) == 0:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s has no keyed stage, and so no partitions", m.root.Job))
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no keyed stage, and so no partitions", m.root.Job))
 	case m.root.Ended || m.end != nil || m.stopping:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s is about to end", m.root.Job))
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s is about to end", m.root.Job))
 	case m.reassign != nil && m.rescale == 0 || !running:
-		return sabot.WithKind(sabot.Retry, fmt.Errorf(
+		return base.WithKind(base.Retry, fmt.Errorf(
 			"the splits and partitions of job %s are being reassigned; try again in a few seconds", m.root.Job))
 	case m.rescale != 0:
-		return sabot.WithKind(sabot.Retry, fmt.Errorf(
+		return base.WithKind(base.Retry, fmt.Errorf(
 			"job %s is already being rescaled to %d partitions; try again when that is done", m.root.Job, m.rescale))
 	}
 	if checkpoint.CountOf(m.root.Stages[0]) == n {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // pinning holds pending changes to the pins of the root.
@@ -45,7 +45,7 @@ func (m *Machine) Savepoint(id, name string, now time.Time) error {
 // Repeating a request with the same id has no effect.
 func (m *Machine) PinClone(of, id, job string, now time.Time) error {
 	if checkpoint.PinOf(m.root, of) == nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, of))
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, of))
 	}
 	return m.requestPin(pinRequest{kind: pb.PinKind_CLONE, id: id, name: job, of: of}, now)
 }
@@ -77,11 +77,11 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.kind == r.kind && x.name == r.name })
 	switch {
 	case taken:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+		return base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s already has a %s %q; choose another name or remove it",
 			m.root.Job, checkpoint.KindName(r.kind), r.name))
 	case m.end != nil || m.stopping:
-		return sabot.WithKind(sabot.Retry, fmt.Errorf(
+		return base.WithKind(base.Retry, fmt.Errorf(
 			"job %s is about to end; try again when it has stopped", m.root.Job))
 	}
 	m.pins.wanted = append(m.pins.wanted, r)
@@ -93,9 +93,9 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 func (m *Machine) RemovePin(id string, now time.Time) error {
 	switch {
 	case checkpoint.PinOf(m.root, id) == nil:
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, id))
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, id))
 	case m.end != nil:
-		return sabot.WithKind(sabot.Retry, fmt.Errorf("job %s has just ended; try again", m.root.Job))
+		return base.WithKind(base.Retry, fmt.Errorf("job %s has just ended; try again", m.root.Job))
 	}
 	m.pins.unwanted = append(m.pins.unwanted, id)
 	m.advance(now)

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // copies records the copies that the machine has requested since the last call.
@@ -55,11 +55,11 @@ func TestMachineSavepoint(t *testing.T) {
 	if err := r.m.Savepoint("s1", "monday", r.now); err != nil {
 		t.Errorf("repeated request: %v", err)
 	}
-	if err := r.m.Savepoint("s2", "monday", r.now); sabot.KindOf(err) != sabot.Invalid {
+	if err := r.m.Savepoint("s2", "monday", r.now); base.KindOf(err) != base.Invalid {
 		t.Errorf("a second savepoint with the same name: %v", err)
 	}
 	for _, bad := range [][2]string{{"S", "x"}, {"", "x"}, {"s3", "../x"}, {"s3", ""}} {
-		if err := r.m.Savepoint(bad[0], bad[1], r.now); sabot.KindOf(err) != sabot.Invalid {
+		if err := r.m.Savepoint(bad[0], bad[1], r.now); base.KindOf(err) != base.Invalid {
 			t.Errorf("id %q, name %q: %v", bad[0], bad[1], err)
 		}
 	}
@@ -72,7 +72,7 @@ func TestMachineSavepoint(t *testing.T) {
 	}
 	r.act(true)
 	r.wantPins("s1", "c1")
-	if err := r.m.PinClone("s9", "c2", "third", r.now); sabot.KindOf(err) != sabot.Invalid {
+	if err := r.m.PinClone("s9", "c2", "third", r.now); base.KindOf(err) != base.Invalid {
 		t.Errorf("a clone of an unknown savepoint: %v", err)
 	}
 	r.log = nil
@@ -90,7 +90,7 @@ func TestMachineSavepoint(t *testing.T) {
 		x.Garbage[0] != want {
 		t.Errorf("to delete: %q, want the copy %q", x.Garbage, want)
 	}
-	if err := r.m.RemovePin("s1", r.now); sabot.KindOf(err) != sabot.Invalid {
+	if err := r.m.RemovePin("s1", r.now); base.KindOf(err) != base.Invalid {
 		t.Errorf("removed twice: %v", err)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/objstore"
@@ -183,8 +183,8 @@ func (c *coordinator) act() {
 	if r.End != nil && !c.ended {
 		c.ended = true
 		c.j.note("the coordinator ends: finished %v, %v", r.End.Finished, r.End.Err)
-		switch k := sabot.KindOf(r.End.Err); {
-		case r.End.Err == nil, k == sabot.Fenced, k == sabot.Retry:
+		switch k := base.KindOf(r.End.Err); {
+		case r.End.Err == nil, k == base.Fenced, k == base.Retry:
 		case c.j.current.Term != c.root.Term: // the Driver reads CURRENT, and does not report the error
 			c.j.stats["false conclusions of former leaders"]++
 		case !c.lossOf(r.End):
@@ -367,7 +367,7 @@ func (c *coordinator) doCommit() {
 	if err != nil {
 		if !c.claimed {
 			c.j.stats["turns that were too late"]++
-		} else if sabot.KindOf(err) == sabot.Fenced && c.j.current.Term == body.Term {
+		} else if base.KindOf(err) == base.Fenced && c.j.current.Term == body.Term {
 			c.j.fail("the coordinator of term %d is deposed by its own commit", body.Term)
 		}
 		c.m.CommitFailed(err)

@@ -2,14 +2,14 @@ package sim
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
 // sourceLane is one of the two source lanes of a group. Split s belongs to lane s%2.
 type sourceLane struct {
-	found uint64     // the lane has adopted the splits of this many discoveries
-	sent  event.Time // its watermark
+	found uint64    // the lane has adopted the splits of this many discoveries
+	sent  base.Time // its watermark
 }
 
 // laneWatermark returns the watermark that the source lanes of a single group pass on in memory. The
@@ -22,7 +22,7 @@ func (g *group) laneWatermark() int64 {
 		peers := []timers.Source{g.summary(0), g.summary(1)}
 		for i, own := range peers {
 			w := own.Watermark(peers...)
-			if !own.Active() && w != event.EndOfTime && w > want {
+			if !own.Active() && w != base.EndOfTime && w > want {
 				g.j.fail("lane %d has no rows, and advances to %d although the source is at %d", i, w, want)
 			}
 			g.lanes[i].sent = max(g.lanes[i].sent, w)
@@ -45,7 +45,7 @@ func (g *group) summary(lane int) timers.Source {
 	for s, split := range g.splits {
 		if s%len(g.lanes) == lane && (split.Added <= found || !src.Live) {
 			sum.Add(timers.Split{
-				Watermark: event.Time(g.low(s)),
+				Watermark: base.Time(g.low(s)),
 				Idle:      g.idle(s),
 				Ended:     g.pos[s] == splitRows,
 				Bounded:   split.Bounded,

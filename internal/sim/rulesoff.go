@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -231,9 +231,9 @@ func (c *coordinator) commitAgain(body *pb.Root, expected objstore.Version) (obj
 		case now.Nonce == body.Nonce && !off[OwnNonce]:
 			return at, nil
 		}
-		return "", sabot.WithKind(sabot.Fenced, errors.New("another root was committed"))
+		return "", base.WithKind(base.Fenced, errors.New("another root was committed"))
 	}
-	return "", sabot.WithKind(sabot.Retry, objstore.ErrAmbiguous)
+	return "", base.WithKind(base.Retry, objstore.ErrAmbiguous)
 }
 
 // heldBack lowers the floor of a root to the last cut of each group that owns a share.

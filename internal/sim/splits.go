@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
@@ -147,7 +147,7 @@ func (j *job) exhausted() bool {
 // lossOf reports whether a coordinator may end because rows are lost. The user then accepts the
 // loss, so the next coordinator goes on.
 func (c *coordinator) lossOf(end *coord.End) bool {
-	if sabot.KindOf(end.Err) != sabot.Invalid || !c.j.vanished(fleeting) || c.skips {
+	if base.KindOf(end.Err) != base.Invalid || !c.j.vanished(fleeting) || c.skips {
 		return false
 	}
 	if c.j.covered(c.j.current)[rowOf(fleeting, splitRows-1)] {

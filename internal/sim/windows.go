@@ -5,7 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Each keyed stage has two inputs. All rows arrive at rowInput, and the windows read only that one.
@@ -16,8 +16,8 @@ const (
 )
 
 // inputWatermarks returns the watermarks of both inputs of a partition.
-func (p *part) inputWatermarks() []event.Time {
-	return []event.Time{event.Time(p.mark), event.Time(p.mark - p.mark%slowStep)}
+func (p *part) inputWatermarks() []base.Time {
+	return []base.Time{base.Time(p.mark), base.Time(p.mark - p.mark%slowStep)}
 }
 
 // markOf returns the committed watermark of a partition's windows, or 0 if they have none.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -152,12 +152,12 @@ func (g scrape) load(l *pb.Load) {
 		keyed               bool
 	}
 	stages := map[uint32]stage{}
-	low, ok := event.EndOfTime, false
+	low, ok := base.EndOfTime, false
 	for _, x := range l.Lanes {
 		s := stages[x.Stage]
 		stages[x.Stage] = stage{max(s.busy, x.Busy), max(s.blocked, x.Blocked), max(s.full, x.Full), x.Hi > 0}
 		if x.HasWatermark {
-			low, ok = min(low, event.Time(x.WatermarkUs)), true
+			low, ok = min(low, base.Time(x.WatermarkUs)), true
 		}
 	}
 	for id, s := range stages {
@@ -171,7 +171,7 @@ func (g scrape) load(l *pb.Load) {
 				"Fill level of a stage's fullest input queue, 0 to 1.", s.full)
 		}
 	}
-	if ok && low < event.EndOfTime {
+	if ok && low < base.EndOfTime {
 		g.emit(gauge, "worker_watermark_delay_seconds", "Delay of this worker's lowest watermark behind the clock.",
 			g.now.Sub(low.UTC()).Seconds())
 	}
@@ -221,7 +221,7 @@ func (g scrape) root(root *pb.Root) {
 	}
 	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
 		float64(unread))
-	if low, _ := checkpoint.SourceWatermark(root.Sources...); low != event.NoTime && low != event.EndOfTime {
+	if low, _ := checkpoint.SourceWatermark(root.Sources...); low != base.NoTime && low != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
 			g.now.Sub(low.UTC()).Seconds())
 	}

@@ -27,9 +27,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/secret"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
@@ -143,7 +143,7 @@ type Endpoints struct {
 func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at string, stop func(), err error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return "", nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("listen for HTTP: %w", err))
+		return "", nil, base.WithKind(base.Invalid, fmt.Errorf("listen for HTTP: %w", err))
 	}
 	mux := http.NewServeMux()
 	own := guarded(e.Token, p.Handler(e.Pprof, e.More))

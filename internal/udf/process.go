@@ -5,7 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -60,9 +60,9 @@ type Host interface {
 	Emitted(text int)
 	// Now returns the event time of the current row, the latest one if there are several rows, or
 	// the time for which the current timer was set.
-	Now() event.Time
+	Now() base.Time
 	// Watermark returns the current watermark.
-	Watermark() event.Time
+	Watermark() base.Time
 }
 
 // ValueCell is a value of the current key.
@@ -84,6 +84,6 @@ type MapCell[K, V any] interface {
 
 // TimerCell sets timers of the current key.
 type TimerCell interface {
-	Set(event.Time)    // no effect if already set for this time
-	Cancel(event.Time) // no effect if not set for this time
+	Set(base.Time)    // no effect if already set for this time
+	Cancel(base.Time) // no effect if not set for this time
 }

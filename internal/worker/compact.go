@@ -7,13 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/compaction"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/internal/worker/compaction"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -109,7 +108,7 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 		},
 		Output: c.outputBytes(),
 		TTLs:   c.ttls,
-		Now:    func() event.Time { return event.TimeOf(c.clock.Now()) },
+		Now:    func() base.Time { return base.TimeOf(c.clock.Now()) },
 		Failed: func(t *pb.CompactionTask, err error) { c.failed(ctx, t, err) },
 	}
 	if c.memory != nil {
@@ -124,8 +123,8 @@ func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error)
 	c.storage.forget(err, compaction.Inputs(t))
 	var gone *missingError
 	if errors.As(err, &gone) {
-		err = c.storage.checkMissing(ctx, c.root(), gone, sabot.WithKind(sabot.Corrupt, err))
-		if k := sabot.KindOf(err); k == sabot.Retry || k == sabot.Fenced {
+		err = c.storage.checkMissing(ctx, c.root(), gone, base.WithKind(base.Corrupt, err))
+		if k := base.KindOf(err); k == base.Retry || k == base.Fenced {
 			return
 		}
 	}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/exchange"
-	"github.com/sabot-stream/sabot/internal/bind"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -22,9 +22,9 @@ import (
 // allows a zero value.
 type Config struct {
 	Name  string // of the worker, in logs and status
-	Graph *bind.Graph
+	Graph *planner.Graph
 
-	DeadLetters connector.Sink // nil: JSON lines in the bucket
+	DeadLetters connectors.Sink // nil: JSON lines in the bucket
 	Bucket      objstore.Bucket
 	Fetch       *fetch.Fetcher // reads state from the bucket; nil: one request for each range
 	Paths       checkpoint.Paths
@@ -61,8 +61,8 @@ type resources struct {
 	cfg      Config
 	memory   *objstate.Memory // nil: unbounded
 	storage  *storage
-	sinks    map[string]connector.Sink // committed sinks, by node name
-	in, out  map[string]*lane.Counter  // by source and by committed sink
+	sinks    map[string]connectors.Sink // committed sinks, by node name
+	in, out  map[string]*lane.Counter   // by source and by committed sink
 	troubles troubles
 	// nudge makes the worker send its progress soon, because there is something new to cut.
 	nudge func()
@@ -79,7 +79,7 @@ func newResources(cfg Config) *resources {
 	}
 	r := &resources{
 		cfg:   cfg,
-		sinks: map[string]connector.Sink{},
+		sinks: map[string]connectors.Sink{},
 		in:    map[string]*lane.Counter{},
 		out:   map[string]*lane.Counter{},
 	}
@@ -99,7 +99,7 @@ func newResources(cfg Config) *resources {
 		case n.Spec.Source != nil:
 			r.in[name] = &lane.Counter{}
 		case n.Spec.Publishes():
-			r.out[name], r.sinks[name] = &lane.Counter{}, n.Spec.Impl.(connector.Sink)
+			r.out[name], r.sinks[name] = &lane.Counter{}, n.Spec.Impl.(connectors.Sink)
 		}
 	}
 	return r

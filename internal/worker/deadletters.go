@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // deadSink stands for the sink in the output ids of dead letters.
@@ -27,7 +27,7 @@ type deadKey struct {
 // order of their cuts. The caller holds the lock.
 func (p *publisher) nextDead(ctx context.Context) {
 	root := p.root
-	_, ordered := p.dead.(connector.Ordered)
+	_, ordered := p.dead.(connectors.Ordered)
 	listed, busy := map[deadKey]bool{}, map[string]bool{}
 	for _, d := range root.DeadSections {
 		if d.Group != p.group {
@@ -56,8 +56,8 @@ func (p *publisher) nextDead(ctx context.Context) {
 }
 
 // deadID returns the id under which a sink gets the dead letters of a section.
-func (p *publisher) deadID(root *pb.Root, d *pb.DeadSection, ordered bool) connector.OutputID {
-	id := connector.OutputID{Job: root.Job, Run: p.run, Sink: deadSink, Range: fmt.Sprint(d.Index), Number: d.Cut}
+func (p *publisher) deadID(root *pb.Root, d *pb.DeadSection, ordered bool) connectors.OutputID {
+	id := connectors.OutputID{Job: root.Job, Run: p.run, Sink: deadSink, Range: fmt.Sprint(d.Index), Number: d.Cut}
 	if ordered {
 		id.Range = cmp.Or(d.Range, id.Range) // earlier versions recorded no range
 	}
@@ -65,7 +65,7 @@ func (p *publisher) deadID(root *pb.Root, d *pb.DeadSection, ordered bool) conne
 }
 
 // writeDead writes the dead letters of a cut.
-func (p *publisher) writeDead(ctx context.Context, root *pb.Root, d *pb.DeadSection, id connector.OutputID) error {
+func (p *publisher) writeDead(ctx context.Context, root *pb.Root, d *pb.DeadSection, id connectors.OutputID) error {
 	lines, err := p.storage.section(ctx, root, d.Section)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (p *publisher) writeDead(ctx context.Context, root *pb.Root, d *pb.DeadSect
 
 // writeLetters writes dead letters to their sink or, if there is none, to a file in the bucket. The
 // file also gets the letters that the sink refuses.
-func (p *publisher) writeLetters(ctx context.Context, id connector.OutputID, key string, lines []byte) error {
+func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, key string, lines []byte) error {
 	if p.dead == nil {
 		return p.storage.put(ctx, key, lines)
 	}
@@ -84,8 +84,8 @@ func (p *publisher) writeLetters(ctx context.Context, id connector.OutputID, key
 		return err
 	}
 	defer rec.Release()
-	var refused []connector.Refusal
-	if r, ok := p.dead.(connector.Refuser); ok {
+	var refused []connectors.Refusal
+	if r, ok := p.dead.(connectors.Refuser); ok {
 		if refused, err = r.Refused(ctx, rec); err != nil {
 			return &sinkError{deadSink, err}
 		}
@@ -100,7 +100,7 @@ func (p *publisher) writeLetters(ctx context.Context, id connector.OutputID, key
 			return err
 		}
 	}
-	accepted := connector.Accepted(rec, refused)
+	accepted := connectors.Accepted(rec, refused)
 	defer releaseAll(accepted)
 	if len(accepted) == 0 {
 		return nil

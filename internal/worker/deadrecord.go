@@ -8,8 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/lane"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 // DeadSchema is the schema of dead letters in a sink.
@@ -28,7 +29,7 @@ func deadRecord(lines []byte) (arrow.RecordBatch, error) {
 	for line := range bytes.Lines(lines) {
 		var l lane.DeadLetter
 		if err := json.Unmarshal(line, &l); err != nil {
-			return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode dead letter: %w", err))
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode dead letter: %w", err))
 		}
 		b.Field(0).(*array.StringBuilder).Append(l.Operator)
 		b.Field(1).(*array.StringBuilder).Append(l.Reason)

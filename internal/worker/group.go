@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/exchange"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 // sectionBudget bounds the output rows, in bytes, that stay in memory until they are published.
@@ -47,7 +47,7 @@ type group struct {
 // startGroup builds a group from a root and starts its goroutines. They run until stop.
 func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (*group, error) {
 	if checkpoint.GroupOf(root, id) == nil {
-		return nil, sabot.WithKind(sabot.Internal, fmt.Errorf("the root has no group %d", id))
+		return nil, base.WithKind(base.Internal, fmt.Errorf("the root has no group %d", id))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ledger := checkpoint.NewLedger(root, id)
@@ -158,7 +158,7 @@ func (g *group) outOfMemory(err *memlimit.ExceededError) error {
 		cause = fmt.Sprintf("operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
 			name, bytes>>20)
 	}
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf(
+	return base.WithKind(base.Invalid, fmt.Errorf(
 		"%w: %s; start the job again with a larger --memory, and it resumes from its last checkpoint", err, cause))
 }
 

@@ -16,9 +16,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sabottest"
@@ -82,7 +83,7 @@ func TestPanicThatStays(t *testing.T) {
 		return s, nil
 	}), func(h *sabottest.Harness) {
 		sales(h)
-		err := sabottest.WantError(h, sabot.Invalid)
+		err := sabottest.WantError(h, base.Invalid)
 		for _, part := range []string{
 			`panic in operator "broken"`, `fed row 1: {"at":"2026-`, `"cents":2,"shop":"b"}`,
 			"index out of range", "after 3 restarts", "jobs_test.go:",
@@ -112,7 +113,7 @@ func TestRowNumbersBehindFunctions(t *testing.T) {
 	}
 	sabottest.Run(t, job, func(h *sabottest.Harness) {
 		sales(h)
-		err := sabottest.WantError(h, sabot.Invalid)
+		err := sabottest.WantError(h, base.Invalid)
 		if want := "rows 2 to 2 of fed"; !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %q, want %q in it", err, want)
 		}
@@ -135,7 +136,7 @@ func TestPanicNamesTheKey(t *testing.T) {
 	}
 	sabottest.Run(t, job, func(h *sabottest.Harness) {
 		sales(h)
-		err := sabottest.WantError(h, sabot.Invalid)
+		err := sabottest.WantError(h, base.Invalid)
 		for _, part := range []string{
 			`panic in operator "audit"`, `key {"shop":"b"}`, `"cents":2`, "bad luck", "jobs_test.go:",
 		} {
@@ -168,7 +169,7 @@ func TestNamesOfKeysThatMeet(t *testing.T) {
 	}
 	sabottest.Run(t, job, func(h *sabottest.Harness) {
 		sales(h)
-		err := sabottest.WantError(h, sabot.Invalid)
+		err := sabottest.WantError(h, base.Invalid)
 		if want := `key {"store":`; !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %q, want %q in it", err, want)
 		}
@@ -187,7 +188,7 @@ func TestPanicNamesTheSink(t *testing.T) {
 	}
 	sabottest.Run(t, job, func(h *sabottest.Harness) {
 		sales(h)
-		err := sabottest.WantError(h, sabot.Invalid)
+		err := sabottest.WantError(h, base.Invalid)
 		if want := `panic in operator "alarms": no such table`; !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %q, want %q in it", err, want)
 		}
@@ -293,7 +294,7 @@ func TestNothingIsLeftRunning(t *testing.T) {
 		job := sabot.NewJob("shops")
 		job.Source("sales", in, sabot.EventTime("at")).KeyBy("shop").Window(sabot.Tumbling(time.Minute)).
 			Aggregate("totals", sabot.Sum("cents").As("sum")).
-			Sink("out", callback.Committed(func(context.Context, connector.OutputID, []total) error { return nil }))
+			Sink("out", callback.Committed(func(context.Context, connectors.OutputID, []total) error { return nil }))
 		return job
 	}
 	abort := make(chan struct{})

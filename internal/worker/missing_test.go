@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -51,20 +51,20 @@ func TestMissingObjects(t *testing.T) {
 	for _, c := range []struct {
 		name, key string
 		known     *pb.Root
-		want      sabot.Kind
+		want      base.Kind
 	}{
-		{"dropped, and the worker has the latest root", s.paths.Pack(1, 1, "0123456789abcdef"), last, sabot.Retry},
-		{"named by the latest root", kept, last, sabot.Corrupt},
-		{"named, but by a newer term", kept, earlier, sabot.Fenced},
+		{"dropped, and the worker has the latest root", s.paths.Pack(1, 1, "0123456789abcdef"), last, base.Retry},
+		{"named by the latest root", kept, last, base.Corrupt},
+		{"named, but by a newer term", kept, earlier, base.Fenced},
 	} {
 		_, err := s.GetRange(t.Context(), c.key, 0, 10)
 		var gone *missingError
 		if !errors.As(err, &gone) || gone.key != c.key {
 			t.Fatalf("%s: %v, want an error that names %s", c.name, err, c.key)
 		}
-		err = sabot.WithKind(sabot.Corrupt, fmt.Errorf("read state: %w", err)) // as objstate does
-		if got := s.checkMissing(t.Context(), c.known, gone, err); sabot.KindOf(got) != c.want {
-			t.Errorf("an object that is %s: %v, of kind %s, want %s", c.name, got, sabot.KindOf(got), c.want)
+		err = base.WithKind(base.Corrupt, fmt.Errorf("read state: %w", err)) // as objstate does
+		if got := s.checkMissing(t.Context(), c.known, gone, err); base.KindOf(got) != c.want {
+			t.Errorf("an object that is %s: %v, of kind %s, want %s", c.name, got, base.KindOf(got), c.want)
 		}
 	}
 }

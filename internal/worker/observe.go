@@ -2,7 +2,7 @@ package worker
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 // Stats returns the state of the job for status displays, or false before the first assignment.

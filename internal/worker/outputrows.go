@@ -4,7 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // readPart returns the next part of an output, such as a section, and whether more may follow. The
@@ -81,8 +81,8 @@ func (r *outputRows) close() {
 }
 
 // partsOf divides the sections of an output into the parts in which a sink gets them.
-func partsOf(sink connector.Sink, sections []*pb.Section) (parts [][]*pb.Section) {
-	_, divides := sink.(connector.PartSink)
+func partsOf(sink connectors.Sink, sections []*pb.Section) (parts [][]*pb.Section) {
+	_, divides := sink.(connectors.PartSink)
 	from := 0
 	for i, s := range sections {
 		if divides && s.StartsPart {

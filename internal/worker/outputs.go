@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/lane"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // An output closes at this size or age, unless its sink sets others.
@@ -18,7 +18,7 @@ const (
 	rollAge   = time.Minute
 )
 
-// minPart is the least size of a part of an output; see connector.PartSink.
+// minPart is the least size of a part of an output; see connectors.PartSink.
 const minPart = 1 << 20
 
 // outputs tracks the open outputs of a group. Only the goroutine that writes cuts uses it, except
@@ -26,7 +26,7 @@ const minPart = 1 << 20
 type outputs struct {
 	open  map[lane.Place]*openOutput
 	rolls map[string]roll // by sink
-	sinks map[string]connector.Sink
+	sinks map[string]connectors.Sink
 	cache *sectionCache
 	part  int64 // size at which an output starts another part; 0: never
 
@@ -55,7 +55,7 @@ type roll struct {
 // newOutputs returns the open outputs of a group, as of root. Unless most is 0, outputs close at
 // that size at the latest, even if their sink allows more.
 func newOutputs(
-	root *pb.Root, group uint32, sinks map[string]connector.Sink, cache *sectionCache, most int64,
+	root *pb.Root, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
 ) *outputs {
 	o := &outputs{
 		open:    map[lane.Place]*openOutput{},
@@ -68,7 +68,7 @@ func newOutputs(
 	o.layout.Store(root.Layout)
 	for name, s := range sinks {
 		o.rolls[name] = roll{rollBytes, rollAge}
-		if r, ok := s.(connector.Roller); ok {
+		if r, ok := s.(connectors.Roller); ok {
 			b, a := r.Roll()
 			o.rolls[name] = roll{cmp.Or(b, rollBytes), cmp.Or(a, rollAge)}
 		}
@@ -124,7 +124,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Places, at) {
 			continue
 		}
-		if c.Partial() && connector.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Places, at) {
+		if c.Partial() && connectors.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Places, at) {
 			continue // its readers must not see a part of a source transaction
 		}
 		if said[at] == nil {

@@ -14,13 +14,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/lane"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -29,8 +29,8 @@ import (
 type publisher struct {
 	run     string
 	group   uint32
-	sinks   map[string]connector.Sink
-	dead    connector.Sink // for dead letters; nil: files in the bucket
+	sinks   map[string]connectors.Sink
+	dead    connectors.Sink // for dead letters; nil: files in the bucket
 	flows   map[string]*lane.Counter
 	storage *storage
 	clock   clock.Clock
@@ -64,10 +64,10 @@ type outputKey struct {
 func keyOf(o *pb.Output) outputKey { return outputKey{o.Sink, o.Range, o.Number} }
 
 // orderedOf returns the sinks whose outputs must be published one after another.
-func orderedOf(sinks map[string]connector.Sink) map[string]bool {
+func orderedOf(sinks map[string]connectors.Sink) map[string]bool {
 	ordered := map[string]bool{}
 	for name, s := range sinks {
-		_, ordered[name] = s.(connector.Ordered)
+		_, ordered[name] = s.(connectors.Ordered)
 	}
 	return ordered
 }
@@ -177,7 +177,7 @@ func (p *publisher) retry(ctx context.Context, yield bool, do func() error) erro
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if k := sabot.KindOf(err); k == sabot.Invalid || k == sabot.Corrupt {
+		if k := base.KindOf(err); k == base.Invalid || k == base.Corrupt {
 			return err
 		}
 		t.failed(p.clock.Now(), err)
@@ -201,7 +201,7 @@ func guarded(do func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			stack := strings.Join(lane.PanicStack(), "\n  at ")
-			err = sabot.WithKind(sabot.Invalid, fmt.Errorf("panic while publishing: %v\n  at %s", v, stack))
+			err = base.WithKind(base.Invalid, fmt.Errorf("panic while publishing: %v\n  at %s", v, stack))
 		}
 	}()
 	return do()
@@ -210,7 +210,7 @@ func guarded(do func() error) (err error) {
 // publish publishes one output. It returns the rows that the sink refuses, which are in the dead
 // letters.
 func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (refused refusals, err error) {
-	id := connector.OutputID{
+	id := connectors.OutputID{
 		Job:    root.Job,
 		Run:    p.run,
 		Sink:   o.Sink,
@@ -221,13 +221,13 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 	sink := p.sinks[o.Sink]
 	if sink == nil {
 		err := fmt.Errorf("publish %s: the job has no committed sink %q", id, o.Sink)
-		return refused, sabot.WithKind(sabot.Internal, err)
+		return refused, base.WithKind(base.Internal, err)
 	}
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
 		// Binding refuses a sink whose rows are retracted, except for rows that were final.
 		err := fmt.Errorf("publish %s: the input had ended and has gone on, and rows that were final have changed, but "+
 			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)", id)
-		return refused, sabot.Permanent(err)
+		return refused, base.WithKind(base.Invalid, err)
 	}
 	sift := newSieve(p, sink, id)
 	for part, sections := range partsOf(sink, o.Sections) {
@@ -251,10 +251,10 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 }
 
 // deliver passes the rows of next to a sink in one call. sift may be nil.
-func deliver(ctx context.Context, sink connector.Sink, id connector.OutputID, next readPart, sift *sieve) (err error) {
+func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, sift *sieve) (err error) {
 	read := func() ([]arrow.RecordBatch, bool, error) {
 		recs, more, err := next()
-		if err == nil && !connector.TakesDictionaries(sink) { // it may have replaced one that does
+		if err == nil && !connectors.TakesDictionaries(sink) { // it may have replaced one that does
 			recs, err = pack.WithoutDictionaries(recs)
 		}
 		if err == nil && sift != nil {
@@ -265,7 +265,7 @@ func deliver(ctx context.Context, sink connector.Sink, id connector.OutputID, ne
 	rows := &outputRows{read: read}
 	defer rows.close()
 	if rows.fill() {
-		if s, ok := sink.(connector.RejectingSink); ok {
+		if s, ok := sink.(connectors.RejectingSink); ok {
 			err = s.PublishOrReject(ctx, id, rows, sift.reject)
 		} else {
 			err = publishTo(ctx, sink, id, rows)
@@ -312,8 +312,8 @@ func (p *publisher) parts(
 
 // publishTo passes the rows of an output to its sink: one by one to a StreamSink, and to others as
 // a single record.
-func publishTo(ctx context.Context, sink connector.Sink, id connector.OutputID, rows array.RecordReader) error {
-	if s, ok := sink.(connector.StreamSink); ok {
+func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID, rows array.RecordReader) error {
+	if s, ok := sink.(connectors.StreamSink); ok {
 		return s.PublishAll(ctx, id, rows)
 	}
 	var recs []arrow.RecordBatch
@@ -390,15 +390,15 @@ func (p *publisher) sweep(ctx context.Context, root *pb.Root) error {
 	return nil
 }
 
-func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, sink connector.Sink) error {
-	if s, ok := sink.(connector.OwnedSink); ok {
+func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, sink connectors.Sink) error {
+	if s, ok := sink.(connectors.OwnedSink); ok {
 		if err := removeRuns(ctx, s, root.Job, root.OldRuns); err != nil {
 			return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
 		}
 		return nil
 	}
-	s, ok := sink.(connector.Sweeper)
-	if connector.CanTruncate(sink) && !ok {
+	s, ok := sink.(connectors.Sweeper)
+	if connectors.CanTruncate(sink) && !ok {
 		return nil // the start of the run has decided about its rows
 	}
 	if !ok {
@@ -417,10 +417,10 @@ func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, s
 // removeRuns removes everything that the given runs of a job have published to a sink's
 // destination, also through sinks that the job no longer has. The user was shown the same list
 // before the start.
-func removeRuns(ctx context.Context, s connector.OwnedSink, job string, runs []string) error {
-	owners := make([]connector.Owner, len(runs))
+func removeRuns(ctx context.Context, s connectors.OwnedSink, job string, runs []string) error {
+	owners := make([]connectors.Owner, len(runs))
 	for i, run := range runs {
-		owners[i] = connector.Owner{Job: job, Run: run}
+		owners[i] = connectors.Owner{Job: job, Run: run}
 	}
 	outputs, err := s.Published(ctx, owners)
 	if err != nil {

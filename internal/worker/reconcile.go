@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/compaction"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/compaction"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/operators"
 )
@@ -54,9 +54,9 @@ func (p *publisher) reconciliation(ctx context.Context, root *pb.Root, o *pb.Out
 	}, nil
 }
 
-// truncateRow returns a row with connector.OpTruncate. The caller releases it.
+// truncateRow returns a row with connectors.OpTruncate. The caller releases it.
 func truncateRow(schema *arrow.Schema) arrow.RecordBatch {
-	fields, op := schema.Fields(), arrow.Field{Name: connector.OpColumn, Type: arrow.BinaryTypes.String}
+	fields, op := schema.Fields(), arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
 	if !schema.HasField(op.Name) { // the stream is append-only
 		fields = append(fields, op)
 	}
@@ -64,7 +64,7 @@ func truncateRow(schema *arrow.Schema) arrow.RecordBatch {
 	defer b.Release()
 	for i, column := range b.Fields() {
 		if ops, ok := column.(*array.StringBuilder); ok && fields[i].Name == op.Name {
-			ops.Append(connector.OpTruncate)
+			ops.Append(connectors.OpTruncate)
 		} else {
 			column.AppendNull()
 		}

@@ -7,10 +7,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 // sieve keeps the rows of one output that its sink refuses as dead letters.
@@ -21,8 +21,8 @@ import (
 // lost between the two.
 type sieve struct {
 	*publisher
-	sink     connector.Refuser // nil if the sink only rejects rows while it publishes
-	id       connector.OutputID
+	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes
+	id       connectors.OutputID
 	sections int // that have been read
 	rows     int // before the present batch
 	refused  refusals
@@ -30,9 +30,9 @@ type sieve struct {
 
 // newSieve returns the sieve for one attempt to publish an output, or nil if the sink takes every
 // row.
-func newSieve(p *publisher, sink connector.Sink, id connector.OutputID) *sieve {
-	_, rejects := sink.(connector.RejectingSink)
-	if r, ok := sink.(connector.Refuser); ok || rejects {
+func newSieve(p *publisher, sink connectors.Sink, id connectors.OutputID) *sieve {
+	_, rejects := sink.(connectors.RejectingSink)
+	if r, ok := sink.(connectors.Refuser); ok || rejects {
 		return &sieve{publisher: p, sink: r, id: id}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 		return recs, nil
 	}
 	// The sink may ask its server about each batch, so small batches are combined.
-	if len(recs) > 1 && rowsIn(recs) < smallBatch*len(recs) && !connector.TakesDictionaries(s.sink) {
+	if len(recs) > 1 && rowsIn(recs) < smallBatch*len(recs) && !connectors.TakesDictionaries(s.sink) {
 		one, err := concatenate(recs)
 		if releaseAll(recs); err != nil {
 			return nil, err
@@ -66,7 +66,7 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 			releaseAll(accepted)
 			return nil, err
 		}
-		accepted = append(accepted, connector.Accepted(rec, refused)...)
+		accepted = append(accepted, connectors.Accepted(rec, refused)...)
 		s.rows += int(rec.NumRows())
 	}
 	index := s.sections
@@ -81,10 +81,10 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 	return accepted, nil
 }
 
-// reject implements connector.RejectFunc. Attempts may reject different rows, so each letter is named
+// reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is named
 // after its row.
-func (s *sieve) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connector.Refusal) error {
-	letter, err := s.letters(nil, batch, offset, []connector.Refusal{r})
+func (s *sieve) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connectors.Refusal) error {
+	letter, err := s.letters(nil, batch, offset, []connectors.Refusal{r})
 	if err != nil {
 		return err
 	}
@@ -113,12 +113,12 @@ func releaseAll(recs []arrow.RecordBatch) {
 }
 
 // letters appends the dead letters of the refused rows of a batch.
-func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connector.Refusal) ([]byte, error) {
+func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal) ([]byte, error) {
 	for _, r := range refused {
 		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
 		letter := lane.RefusedRow(s.id.Sink, rows, r.Row, r.Reason, where)
 		if s.failBad {
-			return nil, sabot.WithKind(sabot.Invalid, &lane.BadRecordError{Letter: letter})
+			return nil, base.WithKind(base.Invalid, &lane.BadRecordError{Letter: letter})
 		}
 		var err error
 		if to, err = letter.AppendLine(to); err != nil {
@@ -132,7 +132,7 @@ func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused [
 }
 
 // warn logs the first refusal of each sink. The reason may quote a value, so it is left out.
-func (s *sieve) warn(r connector.Refusal) {
+func (s *sieve) warn(r connectors.Refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.begin("refusal/" + s.id.Sink) {

@@ -12,9 +12,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -27,16 +28,16 @@ type picky struct {
 	fails   int // so many publications succeed, but report an error that stops the job
 }
 
-func (s *picky) Refused(_ context.Context, rows arrow.RecordBatch) (refused []connector.Refusal, err error) {
+func (s *picky) Refused(_ context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
 	for i, n := range rows.Column(0).(*array.Int64).Int64Values() {
 		if n%10 == 0 {
-			refused = append(refused, connector.Refusal{Row: i, Reason: "it ends in 0"})
+			refused = append(refused, connectors.Refusal{Row: i, Reason: "it ends in 0"})
 		}
 	}
 	return refused, nil
 }
 
-func (s *picky) Publish(_ context.Context, id connector.OutputID, rows arrow.RecordBatch) error {
+func (s *picky) Publish(_ context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, there := s.outputs[id.String()]; !there {
@@ -116,12 +117,12 @@ func TestRefusedRowStopsJob(t *testing.T) {
 	job := sabot.NewJob("numbers")
 	job.Source("in", numbers(5)).Sink("out", &picky{outputs: map[string][]int64{}})
 	_, err := run.Run(t.Context(), job, run.Options{Store: mem.New(), FailOnBadRecord: true})
-	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `bad record in "out" at row 0 of output`) {
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `bad record in "out" at row 0 of output`) {
 		t.Errorf("error %v, want one of kind invalid that names the row", err)
 	}
 }
 
-func numbers(n int64) connector.Source { return datagen.Source{Rows: n, Splits: 2} }
+func numbers(n int64) connectors.Source { return datagen.Source{Rows: n, Splits: 2} }
 
 // letters is a sink of dead letters that takes the outputs of a range in order only.
 type letters struct {
@@ -132,7 +133,7 @@ type letters struct {
 
 func (*letters) Ordered() {}
 
-func (s *letters) Publish(_ context.Context, id connector.OutputID, rows arrow.RecordBatch) error {
+func (s *letters) Publish(_ context.Context, id connectors.OutputID, rows arrow.RecordBatch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil {

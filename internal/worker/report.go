@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/lane"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // reporter turns cuts into packs and reports. Only the goroutine that writes cuts uses it.

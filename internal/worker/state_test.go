@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -47,7 +47,7 @@ func TestStateIsFetched(t *testing.T) {
 	if n := cache.Stats().Pages; n != 2 {
 		t.Errorf("%d pages are cached after an error that is not about corruption, want 2", n)
 	}
-	s.forget(sabot.WithKind(sabot.Corrupt, errors.New("checksum")), refs)
+	s.forget(base.WithKind(base.Corrupt, errors.New("checksum")), refs)
 	if n := cache.Stats().Pages; n != 0 {
 		t.Errorf("%d pages of corrupt state are still cached", n)
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/event"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -16,7 +16,7 @@ type Stats struct {
 	RowsIn, RowsOut int64 // since the run began; RowsOut counts committed rows only
 	Late, Dead      int64 // committed rows
 	Done            float64
-	Watermark       event.Time // as of the last checkpoint; NoTime: none
+	Watermark       base.Time // as of the last checkpoint; NoTime: none
 	Epoch           uint64
 	Committed       time.Time // time of the last checkpoint
 	Ended           bool      // all input has been read

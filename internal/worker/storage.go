@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/pack"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fetch"
@@ -46,7 +46,7 @@ func (s *storage) putPieces(ctx context.Context, key string, body objstore.Piece
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case sabot.KindOf(err) == sabot.Invalid:
+		case base.KindOf(err) == base.Invalid:
 			return err // the error names the key
 		}
 		t.failed(s.clock.Now(), fmt.Errorf("write %s: %w", key, err))
@@ -70,12 +70,12 @@ func (s *storage) section(ctx context.Context, root *pb.Root, x *pb.Section) ([]
 	if err != nil {
 		var gone *missingError
 		if errors.As(err, &gone) {
-			err = sabot.WithKind(sabot.Corrupt, err)
+			err = base.WithKind(base.Corrupt, err)
 		}
 		return nil, fmt.Errorf("output section: %w", err)
 	}
 	if got := pack.Checksum(b); got != x.Crc {
-		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf(
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf(
 			"read output section of %s at %d: checksum %08x, want %08x", key, x.Offset, got, x.Crc))
 	}
 	return b, nil
@@ -152,7 +152,7 @@ func (s *storage) direct(ctx context.Context) objstate.Fetch {
 // forget removes the pages of corrupt segments from the disk cache, so that the next attempt reads
 // the bucket. It does nothing if err is not about corruption.
 func (s *storage) forget(err error, refs []objstate.Ref) {
-	if s.fetcher == nil || sabot.KindOf(err) != sabot.Corrupt {
+	if s.fetcher == nil || base.KindOf(err) != base.Corrupt {
 		return
 	}
 	for _, r := range refs {
@@ -194,10 +194,10 @@ func (s *storage) checkMissing(ctx context.Context, root *pb.Root, gone *missing
 	case readErr != nil:
 		return errors.Join(err, readErr)
 	case now.Term > root.Term:
-		return sabot.WithKind(sabot.Fenced, fmt.Errorf(
+		return base.WithKind(base.Fenced, fmt.Errorf(
 			"another process has taken the job over (term %d, ours is %d): %w", now.Term, root.Term, err))
 	case !slices.ContainsFunc(now.Objects, func(o *pb.Object) bool { return o.Key == gone.key }):
-		return sabot.WithKind(sabot.Retry, fmt.Errorf("checkpoint %d no longer names it: %w", now.Epoch, err))
+		return base.WithKind(base.Retry, fmt.Errorf("checkpoint %d no longer names it: %w", now.Epoch, err))
 	}
 	return err
 }

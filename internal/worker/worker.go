@@ -11,10 +11,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connector"
-	"github.com/sabot-stream/sabot/internal/lane"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -95,7 +95,7 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 		g.stop()
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) { // a refused worker must not end the job
-		failed := &pb.Failed{Error: err.Error(), Kind: sabot.KindOf(err).String()}
+		failed := &pb.Failed{Error: err.Error(), Kind: base.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 	}
 	return err
@@ -116,7 +116,7 @@ func (w *Worker) Close(context.Context) {
 func (w *Worker) closeSink(name string, impl any) {
 	c, ok := impl.(io.Closer)
 	switch impl.(type) {
-	case connector.Sink, connector.ImmediateSink:
+	case connectors.Sink, connectors.ImmediateSink:
 	default:
 		ok = false
 	}
@@ -140,10 +140,10 @@ func (w *Worker) send(ctx context.Context, m *pb.FromWorker) error {
 // lost wraps the error of a connection in ErrLost. An invalid message is not the connection's fault
 // and stays as it is.
 func lost(err error) error {
-	if err == nil || sabot.KindOf(err) == sabot.Invalid {
+	if err == nil || base.KindOf(err) == base.Invalid {
 		return err
 	}
-	return sabot.WithKind(sabot.Retry, fmt.Errorf("%w: %w", ErrLost, err))
+	return base.WithKind(base.Retry, fmt.Errorf("%w: %w", ErrLost, err))
 }
 
 // serve serves one connection. Groups that it starts run under ctx, and the connection under conns.
@@ -311,7 +311,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		}
 		if m.Stop.Refused {
 			refused := fmt.Errorf("%w: %s", ErrRefused, m.Stop.Reason)
-			return true, sabot.WithKind(sabot.Invalid, refused)
+			return true, base.WithKind(base.Invalid, refused)
 		}
 		w.cfg.Log.Info("stopped by the coordinator", "reason", m.Stop.Reason)
 		return true, nil
@@ -361,7 +361,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, root *pb.Root, err err
 	// A missing object may only mean that this worker's root is out of date.
 	var gone *missingError
 	if errors.As(err, &gone) {
-		if err = w.storage.checkMissing(ctx, root, gone, err); sabot.KindOf(err) == sabot.Fenced {
+		if err = w.storage.checkMissing(ctx, root, gone, err); base.KindOf(err) == base.Fenced {
 			return err
 		}
 	}
@@ -376,12 +376,12 @@ func (w *Worker) failure(ctx context.Context, b *backoff, root *pb.Root, err err
 	case errors.As(err, &crash):
 		if b.n > maxPanics {
 			crash.Restarts = maxPanics
-			return sabot.WithKind(sabot.Invalid, err)
+			return base.WithKind(base.Invalid, err)
 		}
 		err = errors.New(crash.Brief()) // the stack is shown once, when the job ends
-	case b.n == 1 && sabot.KindOf(err) == sabot.Corrupt && w.storage.forgetPages():
+	case b.n == 1 && base.KindOf(err) == base.Corrupt && w.storage.forgetPages():
 		// The damage may be in the disk cache alone. The next attempt reads the bucket.
-	case sabot.KindOf(err) == sabot.Retry || errors.As(err, &storage) && sabot.KindOf(err) != sabot.Corrupt:
+	case base.KindOf(err) == base.Retry || errors.As(err, &storage) && base.KindOf(err) != base.Corrupt:
 	default:
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Checksums normally keep damaged bytes from the decoders. The targets below bypass them: no input
@@ -17,8 +17,8 @@ import (
 
 func wantCorrupt(t *testing.T, err error) {
 	t.Helper()
-	if err != nil && sabot.KindOf(err) != sabot.Corrupt {
-		t.Fatalf("an error of kind %v: %v", sabot.KindOf(err), err)
+	if err != nil && base.KindOf(err) != base.Corrupt {
+		t.Fatalf("an error of kind %v: %v", base.KindOf(err), err)
 	}
 }
 

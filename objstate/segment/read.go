@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // BlockInfo is a block's entry in the index.
@@ -59,7 +59,7 @@ func TailBytes(size int64) int64 { return min(size, 64<<10+size/24) }
 const runBytes = 4 << 20
 
 func corrupt(format string, args ...any) error {
-	return sabot.WithKind(sabot.Corrupt, fmt.Errorf("segment: "+format, args...))
+	return base.WithKind(base.Corrupt, fmt.Errorf("segment: "+format, args...))
 }
 
 // guard converts a panic of the flatbuffers runtime, caused by malformed bytes, into an error.

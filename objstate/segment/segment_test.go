@@ -17,7 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -271,7 +271,7 @@ func TestDamageIsFound(t *testing.T) {
 	for _, bi := range r.Blocks() {
 		for at := bi.Offset; at < bi.end(); at += 3 {
 			b[at] ^= 1 << (at % 8)
-			if err := readAll(b); sabot.KindOf(err) != sabot.Corrupt {
+			if err := readAll(b); base.KindOf(err) != base.Corrupt {
 				t.Fatalf("got error %v after a flipped bit in byte %d, want one of kind Corrupt", err, at)
 			}
 			b[at] ^= 1 << (at % 8)

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 )
@@ -158,8 +158,8 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 		b, requests := answering(t, a)
 		_, putIf := b.PutIf(t.Context(), "k", nil, objstore.Absent)
 		for what, err := range map[string]error{"put": b.Put(t.Context(), "k", nil), "put if": putIf} {
-			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), says) {
-				t.Errorf("%s, %v: %v of kind %s, want %q, kind invalid", what, a, err, sabot.KindOf(err), says)
+			if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), says) {
+				t.Errorf("%s, %v: %v of kind %s, want %q, kind invalid", what, a, err, base.KindOf(err), says)
 			}
 			if err != nil && strings.Contains(err.Error(), "\n") {
 				t.Errorf("%s: the error has several lines: %v", what, err)

@@ -31,7 +31,7 @@ import (
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/azureblob"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
 )
@@ -78,7 +78,7 @@ type Bucket struct {
 // Open returns a bucket. It sends no request.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	failed := func(err error) (*Bucket, error) {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open Azure container %s: %w", o.Container, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open Azure container %s: %w", o.Container, err))
 	}
 	if o.Container == "" {
 		return failed(errors.New("the URL names none; write azblob://container/prefix"))

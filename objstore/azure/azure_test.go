@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -105,8 +106,8 @@ func TestEscapedKeys(t *testing.T) {
 func TestBadOptionsAndCredentials(t *testing.T) {
 	invalid := func(what, says string, err error) {
 		t.Helper()
-		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v of kind %s, want an Invalid error with %q", what, err, sabot.KindOf(err), says)
+		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v of kind %s, want an Invalid error with %q", what, err, base.KindOf(err), says)
 		}
 	}
 	for _, name := range []string{"AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN",

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -70,7 +70,7 @@ func carriedBy(ctx context.Context) []objstore.Scheme {
 
 func open(ctx context.Context, raw string, create bool, schemes []objstore.Scheme) (objstore.Bucket, error) {
 	if raw == "" {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket: the URL is empty"))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket: the URL is empty"))
 	}
 	path, query, _ := strings.Cut(raw, "?")
 	scheme, rest, hasScheme := strings.Cut(path, ":")
@@ -88,22 +88,22 @@ func open(ctx context.Context, raw string, create bool, schemes []objstore.Schem
 			return s.OpenURL(ctx, raw)
 		}
 	}
-	return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket %q: %s", path, unknown(scheme, all)))
+	return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %q: %s", path, unknown(scheme, all)))
 }
 
 func folder(path, query string, create bool) (objstore.Bucket, error) {
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket %s: %w", path, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: %w", path, err))
 	}
 	for name := range values {
 		if name != "force" { // most likely a part of the path, which would lead to another folder
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket %s: unknown parameter %q; a folder takes force, "+
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: unknown parameter %q; a folder takes force, "+
 				"and its path cannot contain a question mark", path, name))
 		}
 	}
 	if _, err := os.Stat(path); err != nil && !create {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open bucket %s: %w", path, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open bucket %s: %w", path, err))
 	}
 	return file.Open(path, file.Options{Force: values.Get("force") == "true", ReadOnly: !create})
 }

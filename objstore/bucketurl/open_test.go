@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -61,15 +61,15 @@ func TestBadURLs(t *testing.T) {
 		"s3://bucket?endpoint=nonsense": "http://host:port",
 	} {
 		_, err := bucketurl.Open(t.Context(), url, noting("one", new(objstore.Location)))
-		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), says) {
-			t.Errorf("%q: %v of kind %s, want an Invalid error with %q", url, err, sabot.KindOf(err), says)
+		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), says) {
+			t.Errorf("%q: %v of kind %s, want an Invalid error with %q", url, err, base.KindOf(err), says)
 		}
 	}
 }
 
 func TestOpenExistingCreatesNothing(t *testing.T) {
 	missing := t.TempDir() + "/missing"
-	if _, err := bucketurl.OpenExisting(t.Context(), missing); sabot.KindOf(err) != sabot.Invalid {
+	if _, err := bucketurl.OpenExisting(t.Context(), missing); base.KindOf(err) != base.Invalid {
 		t.Errorf("a missing folder: %v, want an Invalid error", err)
 	}
 	b, err := bucketurl.Open(t.Context(), "file://"+missing)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -91,10 +91,10 @@ func Open(dir string, o Options) (*Cache, error) {
 	fits := (o.Bytes - superSize) / int64(o.PageSize+headerSize)
 	switch {
 	case o.PageSize < 4096 || o.PageSize%4096 != 0 || o.PageSize > 1<<30:
-		return nil, sabot.WithKind(sabot.Invalid,
+		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("open disk cache %s: pages of %d bytes; they are a multiple of 4096", dir, o.PageSize))
 	case fits < 1 || fits > 1<<31:
-		return nil, sabot.WithKind(sabot.Invalid,
+		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("open disk cache %s: %d bytes; they must hold at least one page of %d, and at most %d",
 				dir, o.Bytes, o.PageSize, int64(1<<31)))
 	}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/diskcache"
@@ -148,7 +148,7 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	asked := int64(0)
 	for _, r := range ranges {
 		if r.Off < 0 || r.N < 0 || r.Off > math.MaxInt64/2-r.N {
-			return nil, sabot.WithKind(sabot.Internal,
+			return nil, base.WithKind(base.Internal,
 				fmt.Errorf("read %s at %d: a range of %d bytes", r.Object, r.Off, r.N))
 		}
 		asked += r.N

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 func TestExplain(t *testing.T) {
@@ -15,35 +15,35 @@ func TestExplain(t *testing.T) {
 	for _, c := range []struct {
 		err    error
 		advice string
-		kind   sabot.Kind
+		kind   base.Kind
 	}{
 		{&fs.PathError{
 			Op:   "open",
 			Path: "p",
 			Err:  syscall.EACCES,
-		}, "give this user the right to write there", sabot.Invalid},
+		}, "give this user the right to write there", base.Invalid},
 		{&fs.PathError{
 			Op:   "write",
 			Path: "p",
 			Err:  syscall.ENOSPC,
-		}, "free space and start the job again", sabot.Invalid},
+		}, "free space and start the job again", base.Invalid},
 		{&fs.PathError{
 			Op:   "write",
 			Path: "p",
 			Err:  syscall.EDQUOT,
-		}, "free space and start the job again", sabot.Invalid},
-		{&fs.PathError{Op: "write", Path: "p", Err: syscall.EROFS}, "read-only", sabot.Invalid},
+		}, "free space and start the job again", base.Invalid},
+		{&fs.PathError{Op: "write", Path: "p", Err: syscall.EROFS}, "read-only", base.Invalid},
 		{&fs.PathError{
 			Op:   "mkdir",
 			Path: "p",
 			Err:  syscall.ENOTDIR,
-		}, "a file is in the place of a folder", sabot.Invalid},
-		{&fs.PathError{Op: "read", Path: "p", Err: syscall.EIO}, "input/output error", sabot.Internal},
+		}, "a file is in the place of a folder", base.Invalid},
+		{&fs.PathError{Op: "read", Path: "p", Err: syscall.EIO}, "input/output error", base.Internal},
 	} {
 		got := b.explain("write k", fmt.Errorf("more: %w", c.err))
 		if !strings.HasPrefix(got.Error(), "write k: ") || !strings.Contains(got.Error(), c.advice) ||
-			sabot.KindOf(got) != c.kind {
-			t.Errorf("%v is explained as %q of kind %s, want %q of kind %s", c.err, got, sabot.KindOf(got), c.advice,
+			base.KindOf(got) != c.kind {
+			t.Errorf("%v is explained as %q of kind %s, want %q of kind %s", c.err, got, base.KindOf(got), c.advice,
 				c.kind)
 		}
 	}

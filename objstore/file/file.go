@@ -36,7 +36,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -104,7 +104,7 @@ func (b *Bucket) checkFS() error {
 	}
 	name, bad := networkFS[int64(st.Type)&0xffffffff]
 	if b.network = bad; bad && !b.opt.Force {
-		return sabot.WithKind(sabot.Invalid,
+		return base.WithKind(base.Invalid,
 			fmt.Errorf("open bucket %s: the folder is on %s, whose locks and renames are not safe for commits;  "+
 				"choose a local folder, or append ?force=true to the URL to use it anyway", b.dir, name))
 	}
@@ -129,7 +129,7 @@ func (b *Bucket) explain(doing string, err error) error {
 	default:
 		return fmt.Errorf("%s: %w", doing, err)
 	}
-	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s: %w%s", doing, err, advice))
+	return base.WithKind(base.Invalid, fmt.Errorf("%s: %w%s", doing, err, advice))
 }
 
 func (b *Bucket) path(ctx context.Context, key string) (string, error) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/objstore/storetest"
@@ -143,8 +143,8 @@ func TestFoldersThatCannotServe(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.path) || !strings.Contains(err.Error(), c.advice) {
 				t.Fatalf("open %s: %v, want its path and %q", c.path, err, c.advice)
 			}
-			if c.advice != "" && sabot.KindOf(err) != sabot.Invalid {
-				t.Errorf("its kind is %s, want invalid", sabot.KindOf(err))
+			if c.advice != "" && base.KindOf(err) != base.Invalid {
+				t.Errorf("its kind is %s, want invalid", base.KindOf(err))
 			}
 		})
 	}

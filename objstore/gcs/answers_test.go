@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/gcs"
 )
@@ -142,8 +142,8 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 		b, requests := answering(t, status)
 		_, putIf := b.PutIf(t.Context(), "k", nil, objstore.Absent)
 		for what, err := range map[string]error{"put": b.Put(t.Context(), "k", nil), "put if": putIf} {
-			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), says) {
-				t.Errorf("%s, status %d: %v of kind %s, want %q, kind invalid", what, status, err, sabot.KindOf(err),
+			if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), says) {
+				t.Errorf("%s, status %d: %v of kind %s, want %q, kind invalid", what, status, err, base.KindOf(err),
 					says)
 			}
 		}

@@ -24,7 +24,7 @@ import (
 	"gocloud.dev/gcp"
 	"google.golang.org/api/option"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
@@ -66,7 +66,7 @@ type Bucket struct {
 // Open returns a bucket. It looks for credentials but sends no request to the store.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	failed := func(err error) (*Bucket, error) {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open GCS bucket %s: %w", o.Bucket, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open GCS bucket %s: %w", o.Bucket, err))
 	}
 	if o.Bucket == "" {
 		return failed(errors.New("the URL names none; write gs://bucket/prefix"))
@@ -146,7 +146,7 @@ func (b *Bucket) Create(ctx context.Context) error {
 	}
 	project := os.Getenv("GOOGLE_CLOUD_PROJECT")
 	if project == "" {
-		return sabot.WithKind(sabot.Invalid,
+		return base.WithKind(base.Invalid,
 			fmt.Errorf("create GCS bucket %s: set GOOGLE_CLOUD_PROJECT to the project that shall own it", b.name))
 	}
 	return b.Do(ctx, "create the bucket", func(ctx context.Context) error { return b.handle.Create(ctx, project, nil) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/gcs"
@@ -81,12 +82,12 @@ func TestLongListings(t *testing.T) {
 func TestCreate(t *testing.T) {
 	endpoint := fake(t)
 	b := open(t, gcs.Options{Bucket: "fresh", Endpoint: endpoint})
-	if err := b.Put(t.Context(), "k", nil); sabot.KindOf(err) != sabot.Invalid ||
+	if err := b.Put(t.Context(), "k", nil); base.KindOf(err) != base.Invalid ||
 		!strings.Contains(err.Error(), "create the bucket first") {
-		t.Errorf("before: %v of kind %s, want an Invalid error that says to create it", err, sabot.KindOf(err))
+		t.Errorf("before: %v of kind %s, want an Invalid error that says to create it", err, base.KindOf(err))
 	}
 	t.Setenv("GOOGLE_CLOUD_PROJECT", "")
-	if err := b.Create(t.Context()); sabot.KindOf(err) != sabot.Invalid ||
+	if err := b.Create(t.Context()); base.KindOf(err) != base.Invalid ||
 		!strings.Contains(err.Error(), "GOOGLE_CLOUD_PROJECT") {
 		t.Errorf("without a project: %v, want an Invalid error that names it", err)
 	}
@@ -104,16 +105,16 @@ func TestCreate(t *testing.T) {
 func TestBadOptionsAndCredentials(t *testing.T) {
 	for _, o := range []gcs.Options{{Bucket: "b", Endpoint: "localhost:9000"}, {Bucket: "b", Endpoint: "ftp://x"},
 		{Bucket: "b", Endpoint: "http://x/path"}, {Endpoint: "http://x"}} {
-		if _, err := gcs.Open(t.Context(), o); sabot.KindOf(err) != sabot.Invalid {
+		if _, err := gcs.Open(t.Context(), o); base.KindOf(err) != base.Invalid {
 			t.Errorf("%+v: %v, want an Invalid error", o, err)
 		}
 	}
 	t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", t.TempDir()+"/none.json")
-	if _, err := gcs.Open(t.Context(), gcs.Options{Bucket: "b"}); sabot.KindOf(err) != sabot.Invalid ||
+	if _, err := gcs.Open(t.Context(), gcs.Options{Bucket: "b"}); base.KindOf(err) != base.Invalid ||
 		!strings.Contains(err.Error(), "gcloud auth") {
 		t.Errorf("no credentials: %v, want an Invalid error that says where they come from", err)
 	}
-	if _, err := bucketurl.Open(t.Context(), "gs://b?region=x", gcs.Scheme()); sabot.KindOf(err) != sabot.Invalid ||
+	if _, err := bucketurl.Open(t.Context(), "gs://b?region=x", gcs.Scheme()); base.KindOf(err) != base.Invalid ||
 		!strings.Contains(err.Error(), "endpoint") {
 		t.Errorf("an unknown parameter: %v, want an Invalid error that names those known", err)
 	}

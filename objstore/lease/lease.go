@@ -32,7 +32,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -167,7 +167,7 @@ func Leader(ctx context.Context, b objstore.Bucket, prefix string) (objstore.Lea
 	}
 	var r record
 	if err := json.Unmarshal(body, &r); err != nil {
-		return objstore.Leader{}, sabot.WithKind(sabot.Corrupt, fmt.Errorf("read the lease: %w", err))
+		return objstore.Leader{}, base.WithKind(base.Corrupt, fmt.Errorf("read the lease: %w", err))
 	}
 	if r.Free {
 		return objstore.Leader{}, nil
@@ -206,7 +206,7 @@ func (h *Holder) renew(ctx context.Context, every time.Duration) error {
 		h.version = v
 		h.reachedBucket()
 		return nil
-	case errors.Is(err, objstore.ErrPrecondition), sabot.KindOf(err) == sabot.Invalid:
+	case errors.Is(err, objstore.ErrPrecondition), base.KindOf(err) == base.Invalid:
 		return fmt.Errorf("take the lease: %w", err)
 	}
 	// The error leaves the effect unknown, so the object decides. If it has this nonce and this

@@ -8,7 +8,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -22,9 +22,9 @@ func (b *Bucket) failed(doing string, err error) error {
 	case r.Code == minio.NoSuchKey, r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket:
 		return fmt.Errorf("%s: %w", doing, objstore.ErrNotFound)
 	case advice != "":
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s in S3 bucket %s: %w: %s", doing, b.name, err, advice))
+		return base.WithKind(base.Invalid, fmt.Errorf("%s in S3 bucket %s: %w: %s", doing, b.name, err, advice))
 	}
-	return sabot.WithKind(sabot.Retry, fmt.Errorf("%s in S3 bucket %s: %w", doing, b.name, err))
+	return base.WithKind(base.Retry, fmt.Errorf("%s in S3 bucket %s: %w", doing, b.name, err))
 }
 
 // refusal returns advice for the user if retries cannot help, and "" otherwise.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/sabot-stream/sabot/internal/mototest"
+	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/s3"
 	"github.com/sabot-stream/sabot/objstore/storetest"

@@ -29,7 +29,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -71,11 +71,11 @@ func Open(o Options) (*Bucket, error) {
 		return nil, err
 	}
 	if o.Bucket == "" {
-		return nil, sabot.WithKind(sabot.Invalid,
+		return nil, base.WithKind(base.Invalid,
 			errors.New("open an S3 bucket: the URL names none; write s3://bucket/prefix"))
 	}
 	if err := s3utils.CheckValidBucketName(o.Bucket); err != nil {
-		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
 	}
 	if o.Credentials == nil {
 		o.Credentials = credentials.NewChainCredentials([]credentials.Provider{
@@ -107,7 +107,7 @@ func Open(o Options) (*Bucket, error) {
 		}
 		c, err := minio.NewCore(host, opt)
 		if err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
 		}
 		*core = *c
 	}
@@ -123,7 +123,7 @@ func (o *Options) endpoint() (host string, secure bool, err error) {
 	}
 	u, err := url.Parse(o.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
-		return "", false, sabot.WithKind(sabot.Invalid,
+		return "", false, base.WithKind(base.Invalid,
 			fmt.Errorf("S3 endpoint %q: write it as http://host:port or https://host", o.Endpoint))
 	}
 	return u.Host, u.Scheme == "https", nil

@@ -12,8 +12,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/miniotest"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/s3"
 	"github.com/sabot-stream/sabot/objstore/storetest"
@@ -59,8 +59,8 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 			}
 			_, putIf := b.PutIf(t.Context(), "k", nil, objstore.Absent)
 			for what, err := range map[string]error{"put": b.Put(t.Context(), "k", nil), "put if": putIf} {
-				if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), c.says) {
-					t.Errorf("%s: %v of kind %s, want %q, kind invalid", what, err, sabot.KindOf(err), c.says)
+				if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), c.says) {
+					t.Errorf("%s: %v of kind %s, want %q, kind invalid", what, err, base.KindOf(err), c.says)
 				}
 				if err != nil && strings.Contains(err.Error(), c.password) {
 					t.Errorf("%s: the error shows the secret", what)
@@ -71,7 +71,7 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 	for _, o := range []s3.Options{{Bucket: "bucket", Endpoint: "localhost:9000"},
 		{Bucket: "bucket", Endpoint: "ftp://x"}, {Endpoint: "http://x"}, {Bucket: "b"},
 		{Bucket: "bucket", Endpoint: "http://x/path"}} {
-		if _, err := s3.Open(o); sabot.KindOf(err) != sabot.Invalid {
+		if _, err := s3.Open(o); base.KindOf(err) != base.Invalid {
 			t.Errorf("%+v: %v, want an Invalid error", o, err)
 		}
 	}

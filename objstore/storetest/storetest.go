@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -437,10 +437,10 @@ func (s *suite) keys() {
 	for _, key := range []string{"", "/a", "a/", "a//b", "../a", "a/../b", "a/./b", ".hidden", "a/.b", "a\\b", "a\x00b",
 		"a\nb", strings.Repeat("k", 1000), "\xff"} {
 		err := s.b.Put(s.ctx, key, nil)
-		if err == nil || sabot.KindOf(err) != sabot.Invalid {
+		if err == nil || base.KindOf(err) != base.Invalid {
 			s.Errorf("put %q: %v, want an Invalid error", key, err)
 		}
-		if _, _, err := s.b.Get(s.ctx, key); err == nil || sabot.KindOf(err) != sabot.Invalid {
+		if _, _, err := s.b.Get(s.ctx, key); err == nil || base.KindOf(err) != base.Invalid {
 			s.Errorf("get %q: %v, want an Invalid error", key, err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 )
 
@@ -36,7 +36,7 @@ type builder struct {
 	r       *rand.Rand
 	url     string
 	slot    string
-	folder  connector.Source
+	folder  connectors.Source
 	sources map[string]relation
 	names   int
 	timed   bool // the tables have an event time
@@ -45,7 +45,7 @@ type builder struct {
 var id, k, v, s = sabot.Col("id"), sabot.Col("k"), sabot.Col("v"), sabot.Col("s")
 
 // NewQuery returns the job of a seed. Folder is a source with the columns of a relation.
-func NewQuery(seed uint64, job, url, slot string, folder connector.Source) Query {
+func NewQuery(seed uint64, job, url, slot string, folder connectors.Source) Query {
 	b := &builder{r: rand.New(rand.NewPCG(seed, 0)), url: url, slot: slot, folder: folder, sources: map[string]relation{}}
 	b.Job, b.Columns = sabot.NewJob(job), "id, k, v, s"
 	b.timed = b.r.IntN(4) == 0

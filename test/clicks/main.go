@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/run"
@@ -108,7 +108,7 @@ func clicks(p params) *sabot.Job {
 	return job
 }
 
-func (p params) sink(name string) connector.Sink {
+func (p params) sink(name string) connectors.Sink {
 	return file.Sink{URL: fmt.Sprintf("%s/%s", p.Output, name), Format: file.Parquet}
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
-	"github.com/sabot-stream/sabot/internal/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 
 // How configures the files.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sabot-stream/sabot/web"
+	"github.com/sabot-stream/sabot/internal/web"
 )
 
 // bucket answers like a process that serves the page.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/status"
-	"github.com/sabot-stream/sabot/web"
+	"github.com/sabot-stream/sabot/internal/control/status"
+	"github.com/sabot-stream/sabot/internal/web"
 )
 
 // shares divides the splits and partitions between the workers.

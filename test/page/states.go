@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/status"
-	"github.com/sabot-stream/sabot/web"
+	"github.com/sabot-stream/sabot/internal/control/status"
+	"github.com/sabot-stream/sabot/internal/web"
 )
 
 // everyState returns a job in each state that the page has to make recognisable.

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/status"
-	"github.com/sabot-stream/sabot/web"
+	"github.com/sabot-stream/sabot/internal/control/status"
+	"github.com/sabot-stream/sabot/internal/web"
 )
 
 // story is how a job went. Its replies follow from it.

@@ -17,7 +17,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // row is a row of a source. The pointers may be nil, for null.
@@ -106,18 +106,18 @@ func (s *source) watermark(read func(n int64) bool) (low int64, known bool) {
 	return low, true
 }
 
-// Describe implements connector.Source.
-func (s *source) Describe(context.Context, connector.Env) (*arrow.Schema, []connector.Split, error) {
-	var out []connector.Split
+// Describe implements connectors.Source.
+func (s *source) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	var out []connectors.Split
 	for i := range s.splits {
-		out = append(out, connector.Split{ID: connector.SplitID(fmt.Sprint(i)), Bounded: true})
+		out = append(out, connectors.Split{ID: connectors.SplitID(fmt.Sprint(i)), Bounded: true})
 	}
 	return sourceSchema, out, nil
 }
 
-// Open implements connector.Source.
-func (s *source) Open(_ context.Context, _ connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+// Open implements connectors.Source.
+func (s *source) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	i, next := 0, 0
 	if _, err := fmt.Sscan(string(split.ID), &i); err != nil {
 		return nil, err
@@ -150,15 +150,15 @@ type reader struct {
 	wake  func()
 }
 
-// Notify implements connector.Notifier.
+// Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.wake = wake
 }
 
-// Committed implements connector.CommitListener.
-func (r *reader) Committed(p connector.Position) {
+// Committed implements connectors.CommitListener.
+func (r *reader) Committed(p connectors.Position) {
 	n := 0
 	if _, err := fmt.Sscan(string(p), &n); err != nil {
 		return // the beginning
@@ -172,16 +172,16 @@ func (r *reader) Committed(p connector.Position) {
 	}
 }
 
-// Read implements connector.Reader.
-func (r *reader) Read(context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 	r.mu.Lock()
 	waits := r.known < r.until
 	r.mu.Unlock()
 	switch {
 	case waits:
-		return connector.Chunk{After: connector.Position(fmt.Sprint(r.next))}, nil
+		return connectors.Chunk{After: connectors.Position(fmt.Sprint(r.next))}, nil
 	case r.next == len(r.rows):
-		return connector.Chunk{}, io.EOF
+		return connectors.Chunk{}, io.EOF
 	}
 	end := min(len(r.rows), r.next+1+r.r.IntN(r.source.most))
 	rows := r.rows[r.next:end]
@@ -189,10 +189,10 @@ func (r *reader) Read(context.Context) (connector.Chunk, error) {
 	if r.r.IntN(100) < r.source.waits {
 		r.until = end
 	}
-	return connector.Chunk{Rows: record(r.schema, rows), After: connector.Position(fmt.Sprint(end))}, nil
+	return connectors.Chunk{Rows: record(r.schema, rows), After: connectors.Position(fmt.Sprint(end))}, nil
 }
 
-// Close implements connector.Reader.
+// Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }
 
 // record returns rows with those of their columns that are in the schema.
@@ -244,13 +244,13 @@ type output struct {
 	rows []string
 }
 
-// Publish implements connector.Sink.
-func (s *recorder) Publish(_ context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s *recorder) Publish(_ context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	return s.publish(id, b, "")
 }
 
 // publish records the rows, each with the same text in front.
-func (s *recorder) publish(id connector.OutputID, b arrow.RecordBatch, before string) error {
+func (s *recorder) publish(id connectors.OutputID, b arrow.RecordBatch, before string) error {
 	rows := make([]string, b.NumRows())
 	for i := range rows {
 		values := make([]string, b.NumCols())
@@ -281,12 +281,12 @@ type named struct {
 	source string
 }
 
-// Publish implements connector.Sink.
-func (s named) Publish(ctx context.Context, id connector.OutputID, b arrow.RecordBatch) error {
+// Publish implements connectors.Sink.
+func (s named) Publish(ctx context.Context, id connectors.OutputID, b arrow.RecordBatch) error {
 	return s.publish(id, b, s.source+" ")
 }
 
-// Roll implements connector.Roller. Each checkpoint has outputs of its own.
+// Roll implements connectors.Roller. Each checkpoint has outputs of its own.
 func (s *recorder) Roll() (int64, time.Duration) { return 1, 0 }
 
 // textOf formats a value as DuckDB's answers have it.

@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // steps is the number of steps in which growing input arrives.
@@ -71,12 +71,12 @@ type growingSource struct {
 	ends, fixed bool
 }
 
-// Fixed implements connector.Fixed.
+// Fixed implements connectors.Fixed.
 func (s *growingSource) Fixed() bool { return s.fixed }
 
-// Open implements connector.Source.
-func (s *growingSource) Open(ctx context.Context, env connector.Env, schema *arrow.Schema, split connector.Split,
-	at connector.Position) (connector.Reader, error) {
+// Open implements connectors.Source.
+func (s *growingSource) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+	at connectors.Position) (connectors.Reader, error) {
 	r, err := s.source.Open(ctx, env, schema, split, at)
 	if err != nil || s.ends || s.fixed {
 		return r, err
@@ -85,13 +85,13 @@ func (s *growingSource) Open(ctx context.Context, env connector.Env, schema *arr
 }
 
 // endlessReader returns empty chunks after its last row.
-type endlessReader struct{ connector.Reader }
+type endlessReader struct{ connectors.Reader }
 
-// Read implements connector.Reader.
-func (r endlessReader) Read(ctx context.Context) (connector.Chunk, error) {
+// Read implements connectors.Reader.
+func (r endlessReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	chunk, err := r.Reader.Read(ctx)
 	if err == io.EOF {
-		return connector.Chunk{}, nil
+		return connectors.Chunk{}, nil
 	}
 	return chunk, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/sabot-stream/sabot/connector"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
@@ -24,7 +24,7 @@ func Batches(ctx context.Context, url string, f func(arrow.RecordBatch) error) e
 		pattern += "?" + query
 	}
 	src := file.Source{URL: pattern}
-	schema, splits, err := src.Describe(ctx, connector.Env{})
+	schema, splits, err := src.Describe(ctx, connectors.Env{})
 	if err != nil {
 		return err
 	}
@@ -36,9 +36,9 @@ func Batches(ctx context.Context, url string, f func(arrow.RecordBatch) error) e
 	return nil
 }
 
-func readFile(ctx context.Context, src file.Source, schema *arrow.Schema, s connector.Split,
+func readFile(ctx context.Context, src file.Source, schema *arrow.Schema, s connectors.Split,
 	f func(arrow.RecordBatch) error) (err error) {
-	r, err := src.Open(ctx, connector.Env{MaxRows: 16 << 10}, schema, s, "")
+	r, err := src.Open(ctx, connectors.Env{MaxRows: 16 << 10}, schema, s, "")
 	if err != nil {
 		return err
 	}

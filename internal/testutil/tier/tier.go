@@ -8,6 +8,7 @@ package tier
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -53,3 +54,17 @@ func Full(t testing.TB) {
 // IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds,
 // or to add an assertion about elapsed time.
 func IsFull() bool { return selected() == full }
+
+// Tool returns the path at which the Makefile installs a test tool. The file may not exist.
+func Tool(name string) string { return filepath.Join(repository, ".tools", name) }
+
+// repository is found at startup, because tests may change the working directory.
+var repository = func() string {
+	dir, _ := os.Getwd()
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, ".ci", "run")); err == nil {
+			break
+		}
+	}
+	return dir
+}()

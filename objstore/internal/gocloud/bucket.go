@@ -20,7 +20,7 @@ import (
 
 	"gocloud.dev/blob"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -310,7 +310,7 @@ func (b *Bucket) ListFrom(ctx context.Context, prefix, from string) iter.Seq2[ob
 				}
 				if key <= last {
 					yield(objstore.Object{},
-						sabot.WithKind(sabot.Invalid,
+						base.WithKind(base.Invalid,
 							fmt.Errorf("list %s in %s: %s came after %s: this store does not list keys in order, as "+
 								"with a "+
 								"hierarchical namespace; use a store with a flat one", prefix, b.name, key, last)))
@@ -372,11 +372,11 @@ func (b *Bucket) failed(doing string, err error) error {
 	}
 	switch a := b.store.Answer(err); {
 	case a.Advice != "":
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s in %s: %w: %s", doing, b.name, b.brief(err), a.Advice))
+		return base.WithKind(base.Invalid, fmt.Errorf("%s in %s: %w: %s", doing, b.name, b.brief(err), a.Advice))
 	case a.Status == http.StatusNotFound:
 		return fmt.Errorf("%s: %w", doing, objstore.ErrNotFound)
 	}
-	return sabot.WithKind(sabot.Retry, fmt.Errorf("%s in %s: %w", doing, b.name, b.brief(err)))
+	return base.WithKind(base.Retry, fmt.Errorf("%s in %s: %w", doing, b.name, b.brief(err)))
 }
 
 // brief returns a short form of an error.

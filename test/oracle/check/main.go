@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/sabot-stream/sabot/internal/oracle/nexmark"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
 func main() {

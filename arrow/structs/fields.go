@@ -1,0 +1,147 @@
+package structs
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+// field is an exported field of a struct, with its column.
+type field struct {
+	name    string // of the column
+	goName  string
+	offset  uintptr
+	typ     reflect.Type // without the pointer
+	pointer bool
+	arrow   arrow.DataType
+}
+
+var (
+	timeType     = reflect.TypeFor[time.Time]()
+	durationType = reflect.TypeFor[time.Duration]()
+	timestampUS  = &arrow.TimestampType{Unit: arrow.Microsecond}
+)
+
+// fieldsOf returns the fields of a struct type that are columns.
+func fieldsOf(t reflect.Type) ([]field, error) {
+	if t.Kind() != reflect.Struct || t == timeType {
+		return nil, fmt.Errorf("%s is not a struct: the type of a row must have one field per column", t)
+	}
+	out, err := appendFields(nil, t, t, 0)
+	if err == nil && len(out) == 0 {
+		return nil, fmt.Errorf("%s has no exported fields: the type of a row must have one per column", t)
+	}
+	return out, err
+}
+
+// appendFields appends the fields of the struct type t, which lies at an offset in the type of a row. The fields of
+// an embedded struct are columns of the row, whether its own type is exported or not.
+func appendFields(out []field, row, t reflect.Type, offset uintptr) ([]field, error) {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		name, tagged := f.Tag.Lookup("sabot")
+		if name == "-" {
+			continue
+		}
+		if f.Anonymous && !tagged && f.Type.Kind() == reflect.Struct && TypeOf(f.Type) == nil {
+			var err error
+			if out, err = appendFields(out, row, f.Type, offset+f.Offset); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if !f.IsExported() {
+			continue
+		}
+		if !tagged {
+			name = snake(f.Name)
+		}
+		if name == "" {
+			return nil, fmt.Errorf("the tag of field %s of %s has no column name", f.Name, row)
+		}
+		if k := slices.IndexFunc(out, func(o field) bool { return o.name == name }); k >= 0 {
+			return nil, fmt.Errorf("fields %s and %s of %s are both column %q", out[k].goName, f.Name, row, name)
+		}
+		c := field{name: name, goName: f.Name, offset: offset + f.Offset, typ: f.Type}
+		if f.Type.Kind() == reflect.Pointer {
+			c.typ, c.pointer = f.Type.Elem(), true
+		}
+		if c.arrow = TypeOf(c.typ); c.arrow == nil {
+			return nil, fmt.Errorf("field %s of %s has type %s, which cannot be a column", f.Name, row, f.Type)
+		}
+		out = append(out, c)
+	}
+	return out, nil
+}
+
+// TypeOf returns the Arrow type for a Go type that can be a column, or nil.
+func TypeOf(t reflect.Type) arrow.DataType {
+	switch t {
+	case timeType:
+		return timestampUS
+	case durationType:
+		return arrow.PrimitiveTypes.Int64
+	}
+	switch t.Kind() {
+	case reflect.Bool:
+		return arrow.FixedWidthTypes.Boolean
+	case reflect.Int, reflect.Int64:
+		return arrow.PrimitiveTypes.Int64
+	case reflect.Int8:
+		return arrow.PrimitiveTypes.Int8
+	case reflect.Int16:
+		return arrow.PrimitiveTypes.Int16
+	case reflect.Int32:
+		return arrow.PrimitiveTypes.Int32
+	case reflect.Uint, reflect.Uint64:
+		return arrow.PrimitiveTypes.Uint64
+	case reflect.Uint8:
+		return arrow.PrimitiveTypes.Uint8
+	case reflect.Uint16:
+		return arrow.PrimitiveTypes.Uint16
+	case reflect.Uint32:
+		return arrow.PrimitiveTypes.Uint32
+	case reflect.Float32:
+		return arrow.PrimitiveTypes.Float32
+	case reflect.Float64:
+		return arrow.PrimitiveTypes.Float64
+	case reflect.String:
+		return arrow.BinaryTypes.String
+	case reflect.Slice:
+		if t.Elem().Kind() == reflect.Uint8 {
+			return arrow.BinaryTypes.Binary
+		}
+	}
+	return nil
+}
+
+// Schema returns the schema of the columns of a struct type.
+func Schema(t reflect.Type) (*arrow.Schema, error) {
+	fs, err := fieldsOf(t)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]arrow.Field, len(fs))
+	for i, f := range fs {
+		out[i] = arrow.Field{Name: f.name, Type: f.arrow, Nullable: f.pointer}
+	}
+	return arrow.NewSchema(out, nil), nil
+}
+
+// snake converts QuietFrom to quiet_from, and HTTPStatus to http_status.
+func snake(name string) string {
+	var b strings.Builder
+	rs := []rune(name)
+	for i, r := range rs {
+		if unicode.IsUpper(r) && i > 0 && (!unicode.IsUpper(rs[i-1]) || i+1 < len(rs) && unicode.IsLower(rs[i+1])) {
+			b.WriteByte('_')
+		}
+		b.WriteRune(unicode.ToLower(r))
+	}
+	return b.String()
+}

@@ -1,0 +1,288 @@
+package text
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// The functions of this file that return a position take a position in a JSON text and return the
+// one after the token or value there. If that is invalid, they return ^p, a negative number, where
+// p is the position of the mistake.
+//
+// They follow RFC 8259, but accept control characters in strings, which careless producers write,
+// and the numbers NaN, Infinity and -Infinity, which Python writes.
+
+// maxDepth is how deep the values of a message may be nested.
+const maxDepth = 300
+
+// SkipSpace returns the position of the next character that is not white space, or len(m).
+func SkipSpace(m []byte, at int) int {
+	for at < len(m) && m[at] <= ' ' && (m[at] == ' ' || m[at] == '\n' || m[at] == '\r' || m[at] == '\t') {
+		at++
+	}
+	return at
+}
+
+// StringStop returns the position of the next quote or backslash, or len(m). It looks at eight
+// bytes at a time: the top bit of a byte of found is set if the byte is either of them. Above the
+// lowest such byte the bits may be wrong, and are not looked at.
+func StringStop(m []byte, at int) int {
+	const low, high = 0x0101010101010101, 0x8080808080808080
+	for ; at+8 <= len(m); at += 8 {
+		w := binary.LittleEndian.Uint64(m[at:])
+		quote, backslash := w^(low*'"'), w^(low*'\\')
+		if found := ((quote-low)&^quote | (backslash-low)&^backslash) & high; found != 0 {
+			return at + bits.TrailingZeros64(found)>>3
+		}
+	}
+	for at < len(m) && m[at] != '"' && m[at] != '\\' {
+		at++
+	}
+	return at
+}
+
+// ShortInteger parses an integer of up to 18 digits, which cannot overflow. The end is 0 if there
+// is anything else. It takes up to eight digits at a time: after the subtraction of '0', the top
+// bit of a byte of others is set if the byte is not a digit. The digits are then moved to the end of
+// the word, where three steps add up pairs, fours and eights of them.
+func ShortInteger(m []byte, at int) (v int64, end int) {
+	const high = 0x8080808080808080
+	negative := at < len(m) && m[at] == '-'
+	if negative {
+		at++
+	}
+	first, n := at, 8
+	for ; n == 8 && at+8 <= len(m); at += n {
+		w := binary.LittleEndian.Uint64(m[at:]) ^ 0x3030303030303030
+		if others := (w + 0x7676767676767676 | w) & high; others != 0 {
+			n = bits.TrailingZeros64(others) >> 3
+		}
+		w <<= 64 - 8*n
+		w = (w*10 + w>>8) & 0x00ff00ff00ff00ff
+		w = (w*100 + w>>16) & 0x0000ffff0000ffff
+		w = (w*10000 + w>>32) & 0xffffffff
+		v = v*powers[n&15] + int64(w)
+	}
+	for ; n == 8 && at < len(m) && m[at]-'0' < 10; at++ { // the last bytes of the message
+		v = v*10 + int64(m[at]-'0')
+	}
+	if n := at - first; n == 0 || n > 18 || n > 1 && m[first] == '0' || at == len(m) {
+		return 0, 0
+	}
+	if c := m[at]; c == '.' || c|0x20 == 'e' {
+		return 0, 0
+	}
+	if negative {
+		v = -v
+	}
+	return v, at
+}
+
+var powers = [16]int64{1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000}
+
+// SkipString skips a string, whose opening quote is at position at. Escaped reports whether it has
+// a backslash.
+func SkipString(m []byte, at int) (end int, escaped bool) {
+	for at++; ; escaped = true {
+		at = StringStop(m, at)
+		if at >= len(m) {
+			return ^at, escaped
+		}
+		if m[at] == '"' {
+			return at + 1, escaped
+		}
+		if at+1 >= len(m) {
+			return ^at, true
+		}
+		switch m[at+1] {
+		case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
+			at += 2
+		case 'u':
+			if _, ok := hex4(m, at+2); !ok {
+				return ^at, true
+			}
+			at += 6
+		default:
+			return ^at, true
+		}
+	}
+}
+
+func hex4(m []byte, at int) (rune, bool) {
+	if at+4 > len(m) {
+		return 0, false
+	}
+	v, err := strconv.ParseUint(UnsafeString(m[at:at+4]), 16, 16)
+	return rune(v), err == nil && m[at] != '+'
+}
+
+// Unescape appends the text of a string without its quotes, which SkipString has accepted.
+func Unescape(dst, s []byte) []byte {
+	for {
+		n := StringStop(s, 0)
+		dst = append(dst, s[:n]...)
+		if n == len(s) {
+			return dst
+		}
+		c := s[n+1]
+		s = s[n+2:]
+		switch c {
+		case 'b':
+			c = '\b'
+		case 'f':
+			c = '\f'
+		case 'n':
+			c = '\n'
+		case 'r':
+			c = '\r'
+		case 't':
+			c = '\t'
+		case 'u':
+			r, _ := hex4(s, 0)
+			s = s[4:]
+			if utf16.IsSurrogate(r) { // the first half of a pair, unless something is missing
+				second, ok := rune(0), false
+				if len(s) >= 6 && s[0] == '\\' && s[1] == 'u' {
+					second, ok = hex4(s, 2)
+				}
+				if r = utf16.DecodeRune(r, second); ok && r != utf8.RuneError {
+					s = s[6:]
+				}
+			}
+			dst = utf8.AppendRune(dst, r)
+			continue
+		}
+		dst = append(dst, c)
+	}
+}
+
+// skipNumber skips a number.
+func skipNumber(m []byte, at int) int {
+	if at < len(m) && m[at] == '-' {
+		at++
+	}
+	digits := func() bool {
+		from := at
+		for at < len(m) && m[at]-'0' < 10 {
+			at++
+		}
+		return at > from
+	}
+	switch {
+	case HasWord(m, at, "Infinity"):
+		return at + len("Infinity")
+	case HasWord(m, at, "NaN"):
+		return at + len("NaN")
+	case at < len(m) && m[at] == '0':
+		at++
+	case !digits():
+		return ^at
+	}
+	if at < len(m) && m[at] == '.' {
+		if at++; !digits() {
+			return ^at
+		}
+	}
+	if at < len(m) && m[at]|0x20 == 'e' {
+		if at++; at < len(m) && (m[at] == '+' || m[at] == '-') {
+			at++
+		}
+		if !digits() {
+			return ^at
+		}
+	}
+	return at
+}
+
+func HasWord(m []byte, at int, word string) bool {
+	return len(m)-at >= len(word) && string(m[at:at+len(word)]) == word
+}
+
+// SkipValue skips a value of any type.
+func SkipValue(m []byte, at, depth int) int {
+	if at >= len(m) || depth > maxDepth {
+		return ^at
+	}
+	switch m[at] {
+	case '"':
+		end, _ := SkipString(m, at)
+		return end
+	case '{', '[':
+		return skipNested(m, at, depth)
+	}
+	for _, word := range [...]string{"null", "true", "false"} {
+		if HasWord(m, at, word) {
+			return at + len(word)
+		}
+	}
+	return skipNumber(m, at)
+}
+
+// skipNested skips an object or an array.
+func skipNested(m []byte, at, depth int) int {
+	object, closing := m[at] == '{', m[at]+2 // } or ]
+	if at = SkipSpace(m, at+1); at < len(m) && m[at] == closing {
+		return at + 1
+	}
+	for {
+		if object {
+			if at >= len(m) || m[at] != '"' {
+				return ^at
+			}
+			if at, _ = SkipString(m, at); at < 0 {
+				return at
+			}
+			if at = SkipSpace(m, at); at >= len(m) || m[at] != ':' {
+				return ^at
+			}
+			at = SkipSpace(m, at+1)
+		}
+		if at = SkipValue(m, at, depth+1); at < 0 {
+			return at
+		}
+		at = SkipSpace(m, at)
+		switch {
+		case at < len(m) && m[at] == ',':
+			at = SkipSpace(m, at+1)
+		case at < len(m) && m[at] == closing:
+			return at + 1
+		default:
+			return ^at
+		}
+	}
+}
+
+// Members calls each for the members of an object. A name or a string comes without quotes and
+// escapes, and any other value as it is written; first is the first character of the value. Both
+// are valid only during the call. Members reports whether m is an object.
+func Members(m []byte, each func(name []byte, first byte, value []byte)) bool {
+	at := SkipSpace(m, 0)
+	if end := SkipValue(m, at, 0); end < 0 || SkipSpace(m, end) < len(m) || m[at] != '{' {
+		return false
+	}
+	text := func(end int, escaped bool) []byte {
+		if escaped {
+			return Unescape(nil, m[at+1:end-1])
+		}
+		return m[at+1 : end-1]
+	}
+	for at = SkipSpace(m, at+1); m[at] != '}'; {
+		end, escaped := SkipString(m, at)
+		name := text(end, escaped)
+		at = SkipSpace(m, SkipSpace(m, end)+1) // after the colon
+		end = SkipValue(m, at, 1)
+		value := m[at:end]
+		if m[at] == '"' {
+			_, escaped = SkipString(m, at)
+			value = text(end, escaped)
+		}
+		each(name, m[at], value)
+		if at = SkipSpace(m, end); m[at] == ',' {
+			at = SkipSpace(m, at+1)
+		}
+	}
+	return true
+}

@@ -1,0 +1,69 @@
+package connectors
+
+import (
+	"context"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+// CaptureSource is a Source that captures a database table: it returns a snapshot of the table and
+// then follows the database's change log. It has exactly one split.
+//
+// Unless Capture.InsertsOnly is set, Describe returns a [ChangeSchema], and each row says in
+// OpColumn what happened. OpInsert and OpUpdate carry the new row, and OpDelete at least its key. A
+// change of the key is a delete followed by an insert, as is every update of a table without a key.
+// OpTruncate removes all rows; it has only nulls, and is the only row of its LogReader.Read. The
+// planner turns these upserts into retractions, so jobs never see OpColumn.
+type CaptureSource interface {
+	Source
+	// Capture describes the source. It does no I/O, and its result must not change.
+	Capture() Capture
+	// OpenLog returns one reader for all tables of a job that have this source's Capture.Log. The
+	// engine calls it instead of Open. It must not wait for the database.
+	OpenLog(Env, []CapturedTable) (LogReader, error)
+	// Resnapshot returns the position at which a reader truncates the table, takes a new snapshot
+	// and follows the log from there. At is the committed position.
+	Resnapshot(at Position) Position
+}
+
+// Capture describes a CaptureSource.
+type Capture struct {
+	Log         string // identifies the change log; it is compared within a process and never stored
+	ChangesOnly bool   // there is no snapshot, so the job never sees the whole table
+	InsertsOnly bool   // the source is an append-only stream of inserted rows, without OpColumn
+}
+
+// CapturedTable is one of the tables that a LogReader reads.
+type CapturedTable struct {
+	Name     string // of the source in the job, for messages
+	Source   CaptureSource
+	Schema   *arrow.Schema // the columns to return, as for Source.Open
+	Key      []string      // as in the ChangeSchema that the job was planned with
+	Position Position
+	// Stored lists the string and binary columns whose previous value the job keeps by key. In an
+	// OpUpdate, they may hold Unchanged.
+	Stored   []string
+	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
+}
+
+// Unchanged stands for a large value that an update did not modify and the log does not repeat.
+const Unchanged = "\x00unchanged\x00a1f4c0de-5b7e-4d29-9c63-7e0b8d2f6a15"
+
+// LogReader reads several tables from one change log, in commit order. It is used by one goroutine,
+// and may implement Lagger, Notifier and CommitListener as a Reader does.
+type LogReader interface {
+	// Read returns a chunk for each table, in the order given to OpenLog, without waiting for rows.
+	// The engine commits all of their positions together. The chunks may exceed Env.MaxRows by one
+	// row. A call that begins inside a transaction returns at its end at the latest.
+	Read(context.Context) ([]Chunk, error)
+	// InTransaction reports whether the rows returned so far, by this reader or before its initial
+	// positions, end inside a transaction. The engine then delays checkpoints and publication.
+	InTransaction() bool
+	Close() error
+}
+
+// IsChangelog reports whether a source is a CaptureSource whose rows can be updated and deleted.
+func IsChangelog(source any) bool {
+	s, ok := source.(CaptureSource)
+	return ok && !s.Capture().InsertsOnly
+}

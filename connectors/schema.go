@@ -1,0 +1,68 @@
+package connectors
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+// The keys of schema metadata, whose values are JSON. A run stores them with the columns of its sources.
+const (
+	keyMetadata     = "sabot.change_key"
+	textualMetadata = "sabot.textual"
+)
+
+func annotate(s *arrow.Schema, key string, value any) *arrow.Schema {
+	encoded, _ := json.Marshal(value) // it has only strings and booleans
+	all := s.Metadata().ToMap()
+	all[key] = string(encoded)
+	return arrow.NewSchema(s.Fields(), new(arrow.MetadataFrom(all)))
+}
+
+func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
+	encoded, ok := s.Metadata().GetValue(key)
+	ok = ok && json.Unmarshal([]byte(encoded), &value) == nil
+	return value, ok
+}
+
+// KeepAnnotations returns s with the key and the textual columns of the schema from.
+func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
+	for _, key := range []string{keyMetadata, textualMetadata} {
+		if value, ok := annotation[json.RawMessage](from, key); ok {
+			s = annotate(s, key, value)
+		}
+	}
+	return s
+}
+
+// ChangeSchema returns the schema of a captured table: its columns, followed by OpColumn. Key lists
+// the columns that identify a row, and is empty if rows may be duplicates.
+func ChangeSchema(columns []arrow.Field, key []string) *arrow.Schema {
+	op := arrow.Field{Name: OpColumn, Type: arrow.BinaryTypes.String, Nullable: true}
+	return annotate(arrow.NewSchema(append(slices.Clip(columns), op), nil), keyMetadata, key)
+}
+
+// ChangeKey returns the key of a ChangeSchema. For any other schema, ok is false.
+func ChangeKey(s *arrow.Schema) (key []string, ok bool) { return annotation[[]string](s, keyMetadata) }
+
+// TextualType is a type that a source returns as strings which do not sort like its values. The
+// planner refuses to order such a column without a cast.
+type TextualType struct {
+	Name      string
+	Canonical bool // equal values have equal text, so the column may be grouped, joined and tested for equality
+}
+
+// WithTextualColumns returns s with the types that its string columns stand for, by column name.
+func WithTextualColumns(s *arrow.Schema, types map[string]TextualType) *arrow.Schema {
+	if len(types) == 0 {
+		return s
+	}
+	return annotate(s, textualMetadata, types)
+}
+
+// TextualColumns returns the types that were passed to WithTextualColumns, or nil.
+func TextualColumns(s *arrow.Schema) map[string]TextualType {
+	types, _ := annotation[map[string]TextualType](s, textualMetadata)
+	return types
+}

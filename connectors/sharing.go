@@ -1,0 +1,84 @@
+package connectors
+
+import (
+	"errors"
+	"io"
+	"sync"
+)
+
+// SharedClients are the shared values of one process or test. The zero value is ready for use.
+type SharedClients struct {
+	mu     sync.Mutex
+	byKey  map[clientKey]*sharedClient
+	opened []io.Closer // in the order in which they were opened
+	closed bool
+}
+
+type clientKey struct{ source, name string }
+
+// sharedClient is opened once, by the first caller; the others wait for ready.
+type sharedClient struct {
+	ready chan struct{}
+	it    io.Closer
+	err   error
+}
+
+var errClosed = errors.New("the source is closed, and shares no more values")
+
+// Of returns the function Share of one source's Env.
+func (v *SharedClients) Of(source string) func(name string, open func() (io.Closer, error)) (io.Closer, error) {
+	return func(name string, open func() (io.Closer, error)) (io.Closer, error) {
+		return v.share(clientKey{source, name}, open)
+	}
+}
+
+func (v *SharedClients) share(k clientKey, open func() (io.Closer, error)) (it io.Closer, err error) {
+	v.mu.Lock()
+	if v.closed {
+		v.mu.Unlock()
+		return nil, errClosed
+	}
+	if x := v.byKey[k]; x != nil {
+		v.mu.Unlock()
+		<-x.ready
+		return x.it, x.err
+	}
+	x := &sharedClient{ready: make(chan struct{}), err: errors.New("opening the shared value panicked")}
+	if v.byKey == nil {
+		v.byKey = map[clientKey]*sharedClient{}
+	}
+	v.byKey[k] = x
+	v.mu.Unlock()
+
+	// Waiting callers must go on even if open panics, which the engine reports as a fault of the
+	// connector.
+	defer func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		defer close(x.ready)
+		switch {
+		case x.err != nil:
+			delete(v.byKey, k) // the next call tries again
+		case v.closed: // nobody else would close it
+			x.err = errors.Join(errClosed, x.it.Close())
+		default:
+			v.opened = append(v.opened, x.it)
+		}
+		it, err = x.it, x.err
+	}()
+	x.it, x.err = open()
+	return x.it, x.err
+}
+
+// Close closes all values, the latest first. Later calls of Share fail.
+func (v *SharedClients) Close() error {
+	v.mu.Lock()
+	opened := v.opened
+	v.opened, v.byKey, v.closed = nil, nil, true
+	v.mu.Unlock()
+	var errs []error
+	for i := len(opened) - 1; i >= 0; i-- {
+		errs = append(errs, opened[i].Close())
+	}
+	return errors.Join(errs...)
+}

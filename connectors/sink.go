@@ -1,0 +1,232 @@
+package connectors
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+)
+
+// OutputID identifies one output of a committed sink. It stays the same for every retry of
+// Publish, even after a crash.
+type OutputID struct {
+	Job    string
+	Run    string // random; chosen when a job starts with empty state
+	Sink   string // the sink node's name
+	Range  string // the key range, source lane or worker that wrote the output
+	Number uint64 // the cut that opened the output; rises
+	Part   int    // counts the parts of a large output from 0; always 0 unless the sink is a PartSink
+	// Opened is the time at which the output was opened, before its first row was published. Zero if it
+	// is not known. It identifies nothing.
+	Opened time.Time
+}
+
+// String returns the id in a form that is fit for file names and idempotency keys: lower-case
+// letters, digits, '-' and '_', provided that the names of the job and the sink have no others.
+func (o OutputID) String() string {
+	s := fmt.Sprintf("%s-%s-%s-%s-%08d", o.Job, o.Run, o.Sink, o.Range, o.Number)
+	if o.Part > 0 {
+		s += fmt.Sprintf("_%06d", o.Part)
+	}
+	return s
+}
+
+// Sink is a committed sink. It gets only rows of committed checkpoints, in complete outputs, each
+// at least once and always under the same id.
+//
+// A Sink or an ImmediateSink that keeps connections between calls implements io.Closer. The engine
+// calls Close when a process has ended its work for the job. A later run in the same process may use
+// the sink again, which then connects anew.
+type Sink interface {
+	// Publish makes one output visible. Every retry has the same id and the same rows, so an
+	// implementation that ignores ids it has seen delivers exactly once. Each output is published
+	// from one goroutine, but several outputs may be published concurrently. The batch is valid
+	// only during the call. Errors are retried with backoff, unless they are wrapped by
+	// Permanent, which stops the job.
+	Publish(context.Context, OutputID, arrow.RecordBatch) error
+}
+
+// StreamSink is a Sink that takes an output as a series of batches, so that the engine need not
+// hold all of it in memory.
+type StreamSink interface {
+	Sink
+	PublishAll(context.Context, OutputID, array.RecordReader) error
+}
+
+// PartSink marks a Sink that holds each output in memory, for example to build a file. If one checkpoint
+// makes an output too large for the memory limit, the engine publishes it in parts, in order, with ids
+// that differ in Part. Every retry has the same parts, even under another limit.
+type PartSink interface {
+	Sink
+	TakesParts()
+}
+
+// DictionarySink is a Sink that can take columns of text as Arrow dictionaries. Others get them as plain text.
+type DictionarySink interface {
+	Sink
+	// TakesDictionaries reports whether batches may have dictionaries of text with indexes of 32 bits. A column may
+	// be a dictionary in one batch, and plain in another one of the same output.
+	TakesDictionaries() bool
+}
+
+// TakesDictionaries reports whether a sink is a DictionarySink that takes them.
+func TakesDictionaries(sink any) bool {
+	s, ok := sink.(DictionarySink)
+	return ok && s.TakesDictionaries()
+}
+
+// Ordered marks a Sink whose outputs must be published one after another, for example because its
+// destination remembers only the number of the last one. The engine then calls Publish for an output
+// only after it has succeeded for every earlier output of the same range, and for every output of
+// an earlier division of the keys among ranges. Outputs of different ranges may still be published
+// concurrently. The rows of a key are thus published in order, also when workers come and go.
+type Ordered interface {
+	Sink
+	Ordered()
+}
+
+// Transactional is an Ordered sink that applies each output atomically. The engine puts the rows of
+// all lanes of a worker into one output, so with one worker a reader sees whole checkpoints.
+type Transactional interface {
+	Ordered
+	// Transactional reports whether this applies to the sink as it is configured.
+	Transactional() bool
+}
+
+// IsTransactional reports whether a sink takes one output per worker instead of one per lane.
+func IsTransactional(sink any) bool {
+	s, ok := sink.(Transactional)
+	return ok && s.Transactional()
+}
+
+// OpColumn is the string column with the kind of change in the rows of an UpsertSink. A sink does
+// not write it. If the column is missing or null, the row is written.
+const OpColumn = "_op"
+
+// The values of OpColumn.
+const (
+	OpInsert = "insert" // writes the row
+	OpUpdate = "update" // writes the row, whose key had another row before
+	OpDelete = "delete" // deletes the row's key; the other columns may be null
+	// OpTruncate deletes every row in the destination, including earlier rows of the same output.
+	// All other columns are null. Only a Truncater gets it.
+	OpTruncate = "truncate"
+)
+
+// OpAt returns the kind of change of a row, given the index of OpColumn. It returns "" if the index
+// is negative, the value is null, or the column does not hold strings.
+func OpAt(rows arrow.RecordBatch, column, row int) string {
+	if column >= 0 {
+		if ops, ok := rows.Column(column).(*array.String); ok && ops.IsValid(row) {
+			return ops.Value(row)
+		}
+	}
+	return ""
+}
+
+// UpsertSink is a Sink whose rows replace and delete one another by key, as OpColumn says. An
+// output may hold several rows of a key; the last one wins.
+type UpsertSink interface {
+	Sink
+	// UpsertKey returns the columns that identify a row. Without any, the sink can only add rows.
+	UpsertKey() []string
+}
+
+// Truncater is an UpsertSink that can apply OpTruncate. It must also be Transactional, so that a
+// truncate is ordered with the rows of all lanes.
+type Truncater interface {
+	UpsertSink
+	// CanTruncate reports whether the sink, as it is configured, applies OpTruncate.
+	CanTruncate() bool
+}
+
+// CanTruncate reports whether a sink applies OpTruncate.
+func CanTruncate(sink any) bool {
+	s, ok := sink.(Truncater)
+	return ok && s.CanTruncate()
+}
+
+// Inspector is an UpsertSink that reports whether its destination has rows. The engine asks at the
+// first start of a run, after Check. Unless the destination was empty then, the engine needs the
+// user's consent to truncate it.
+type Inspector interface {
+	// Empty reports whether the destination is certain to have no rows.
+	Empty(context.Context) (bool, error)
+}
+
+// Relocatable is a Sink whose unpublished outputs follow it if its identity changes. Any other sink
+// must be drained before it moves.
+type Relocatable interface {
+	Relocatable()
+}
+
+// Roller is a Sink that determines when an output is closed. The default is after 128 MiB, after
+// one minute, or at the end of input.
+type Roller interface {
+	Roll() (bytes int64, age time.Duration)
+}
+
+// Checker is a sink that checks its destination and the schema of its rows before the job starts, and
+// whenever it resumes.
+type Checker interface {
+	// Check returns an error of kind Retry if the destination cannot be reached. A job resumes all the
+	// same: its rows are safe, and Publish is repeated until it succeeds.
+	Check(context.Context, Env, *arrow.Schema) error
+}
+
+// Sweeper is a Sink that can remove the outputs of earlier runs of a job. With --fresh, the
+// engine calls Sweep at the start and again at the end of input, in case a process of an earlier
+// run has published something in between. The engine prefers the methods of OwnedSink, which also
+// list the outputs beforehand.
+type Sweeper interface {
+	// Sweep removes the outputs of a job and sink that belong to one of the runs, and nothing
+	// else. It returns the number of removed outputs.
+	Sweep(ctx context.Context, job, sink string, runs []string) (int, error)
+}
+
+// ImmediateSink gets rows as soon as they are produced, before their checkpoint is committed.
+// After a failure it may get rows again, and rows that it got may never be committed.
+type ImmediateSink interface {
+	// Write writes a batch, which is valid only during the call. Each lane has at most one call
+	// in flight.
+	Write(context.Context, arrow.RecordBatch) error
+}
+
+// Owner is a run that publishes to a destination.
+type Owner struct {
+	Job   string    `json:"job"`
+	Run   string    `json:"run"`
+	State string    `json:"state,omitempty"` // the bucket of the job's state, for people; empty if not known
+	Since time.Time `json:"since,omitzero"`
+}
+
+// Published lists the outputs that one sink of a run has at a destination.
+type Published struct {
+	Owner Owner
+	Sink  string
+	Names []string // of the outputs, for Remove
+	Bytes int64
+}
+
+// OwnedSink is a Sink whose destination records the runs that publish there. A run that starts
+// with empty state publishes every row anew, so the engine refuses a destination that belongs to
+// another run unless the user decides otherwise. All methods may be called before the first
+// Publish.
+type OwnedSink interface {
+	Sink
+	// Place returns a name of the destination for messages. All sinks that publish to one
+	// destination must return the same name.
+	Place() string
+	// Owners returns the recorded owners and the record's version, which is empty if there is none.
+	Owners(context.Context) (owners []Owner, version string, err error)
+	// SetOwners replaces the record if it still has the given version, or creates it if version
+	// is empty. Otherwise it changes nothing and returns an error of kind Retry.
+	SetOwners(ctx context.Context, owners []Owner, version string) error
+	// Published returns the outputs of the given runs, or of all runs it can find if the list is
+	// nil.
+	Published(context.Context, []Owner) ([]Published, error)
+	// Remove deletes outputs listed by Published.
+	Remove(ctx context.Context, names []string) error
+}

@@ -1,0 +1,45 @@
+package base
+
+import "errors"
+
+// Kind classifies an error by how the caller should react to it.
+type Kind uint8
+
+// The kinds of error.
+const (
+	Internal Kind = iota // a bug in the engine: report it
+	Retry                // transient: the same call may succeed later
+	Fenced               // another process has taken over: stop, and read the current state again
+	Invalid              // the user's input, configuration or code is wrong: change it
+	Corrupt              // stored bytes differ from those that were written
+)
+
+func (k Kind) String() string {
+	return [...]string{"internal", "retry", "fenced", "invalid", "corrupt"}[k]
+}
+
+type kindError struct {
+	kind Kind
+	err  error
+}
+
+func (e *kindError) Error() string { return e.err.Error() }
+func (e *kindError) Unwrap() error { return e.err }
+
+// WithKind returns err with a kind, for KindOf. If err is nil, WithKind returns nil.
+func WithKind(k Kind, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &kindError{k, err}
+}
+
+// KindOf returns the outermost kind that WithKind gave to err or to an error it wraps, and
+// Internal if there is none.
+func KindOf(err error) Kind {
+	var e *kindError
+	if errors.As(err, &e) {
+		return e.kind
+	}
+	return Internal
+}

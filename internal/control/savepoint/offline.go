@@ -1,0 +1,150 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/lease"
+)
+
+// Offline changes the pins of a stopped job. For each change it takes the lease and leads the job.
+type Offline struct {
+	Bucket objstore.Bucket
+	Job    string
+	Clock  clock.Clock
+}
+
+// leaseTime is how long the lease lasts if this process stops without releasing it.
+const leaseTime = 5 * time.Second
+
+// term is a period in which this process leads the job. Its root is the last committed one.
+type term struct {
+	checkpoint.Store
+	root    *pb.Root
+	version objstore.Version
+}
+
+// lead calls f while this process leads the job.
+func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
+	s := store(o.Bucket, o.Job, o.Clock)
+	if _, _, err := s.Read(ctx); err != nil { // do not create a lock for a job that does not exist
+		return err
+	}
+	if !o.Bucket.Limits().Private {
+		locker := objstore.LockerOf(o.Bucket)
+		if locker == nil {
+			locker = &lease.Locker{Bucket: o.Bucket, Clock: o.Clock}
+		}
+		leader, err := locker.Lead(ctx, s.Paths.Prefix(), leaseTime, false)
+		if held := (*objstore.HeldError)(nil); errors.As(err, &held) {
+			return base.WithKind(base.Fenced,
+				fmt.Errorf("job %s: %w; pass the address of its coordinator with --coordinator, or stop the job first",
+					o.Job, err))
+		}
+		if err != nil {
+			return err
+		}
+		defer func() { _ = leader.Release() }() // the lease expires anyway
+	}
+	root, version, err := s.Read(ctx)
+	if err != nil {
+		return err
+	}
+	return f(&term{s, root, version})
+}
+
+// commit replaces the term's root with body, and deletes the objects that become garbage.
+func (t *term) commit(ctx context.Context, body *pb.Root) error {
+	v, err := t.Commit(ctx, body, t.version)
+	if err != nil {
+		return err
+	}
+	old := t.root
+	t.root, t.version = body, v
+	for _, k := range checkpoint.Collectable(body, checkpoint.Garbage(old, body)) {
+		if err := t.Bucket.Delete(ctx, k); err != nil {
+			return fmt.Errorf("the change is committed, but deleting %s failed; the job's next start deletes it: %w",
+				k, err)
+		}
+	}
+	return nil
+}
+
+// Create implements Keeper.
+func (o Offline) Create(ctx context.Context, id, name string) error {
+	if err := errors.Join(checkpoint.CheckPinID(id), checkpoint.CheckPinName(name)); err != nil {
+		return err
+	}
+	return o.lead(ctx, func(t *term) error {
+		body := checkpoint.TakeOver(t.root)
+		pin, err := checkpoint.AddPin(body, pb.PinKind_SAVEPOINT, id, name, o.Clock.Now())
+		if err != nil {
+			return err
+		}
+		if err := t.commit(ctx, body); err != nil {
+			return err
+		}
+		if err := t.WriteCopy(ctx, body, pin); err != nil {
+			return err
+		}
+		body = next(body)
+		checkpoint.MarkWritten(body, id)
+		return t.commit(ctx, body)
+	})
+}
+
+// next returns a copy of root for a further commit in the same term.
+func next(root *pb.Root) *pb.Root {
+	c := proto.Clone(root).(*pb.Root)
+	c.Nonce = ""
+	return c
+}
+
+// Remove implements Keeper.
+func (o Offline) Remove(ctx context.Context, id string) error {
+	return o.lead(ctx, func(t *term) error {
+		body := checkpoint.TakeOver(t.root)
+		checkpoint.DropPins(body, func(p *pb.Pin) bool { return p.Id == id })
+		return t.commit(ctx, body)
+	})
+}
+
+// Clone implements Keeper.
+func (o Offline) Clone(ctx context.Context, of, id, job string) error {
+	return o.lead(ctx, func(t *term) error {
+		body := checkpoint.TakeOver(t.root)
+		if _, err := checkpoint.AddClone(body, of, id, job, o.Clock.Now()); err != nil {
+			return err
+		}
+		return t.commit(ctx, body)
+	})
+}
+
+// Restore lets the job resume from a pin, given a savepoint's name or any pin's id. It returns the
+// new root and the outputs that the job will publish again.
+func (o Offline) Restore(ctx context.Context, nameOrID string) (root *pb.Root, rep checkpoint.Repeated, err error) {
+	err = o.lead(ctx, func(t *term) error {
+		pin, err := checkpoint.FindPin(t.root, nameOrID)
+		if err != nil {
+			return err
+		}
+		copied, err := readable(ctx, t.Store, pin)
+		if err != nil {
+			return err
+		}
+		if root, rep, err = checkpoint.Restored(t.root, copied, pin); err != nil {
+			return fmt.Errorf("restore %s: %w", nameOrID, err)
+		}
+		return t.commit(ctx, root)
+	})
+	return root, rep, err
+}

@@ -1,0 +1,222 @@
+package exchange
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// ErrStopped is returned to a producer that is still waiting when the group stops.
+var ErrStopped = errors.New("exchange stopped")
+
+// Cut is the number of a barrier.
+type Cut uint64
+
+// Message is sent by a producer. It carries rows, a watermark, or both; or a barrier.
+type Message struct {
+	Batch     *batch.Batch // may be nil; the receiver takes over one reference
+	Watermark base.Time    // the producer's watermark after the rows; never falls
+	Barrier   Cut          // if not 0, the cut that ends here; Batch is then nil
+}
+
+// Event is received by the consumer. If it has both rows and a watermark, the rows come first.
+type Event struct {
+	Input     int          // the input of the stage that it belongs to; not set for a barrier
+	Batch     *batch.Batch // may be nil; the consumer takes over one reference
+	Watermark base.Time    // the minimum over all producers of the input; valid if Rose
+	Rose      bool
+	Barrier   Cut // if not 0, the barriers of all producers have arrived
+}
+
+// Inbox is the input of one lane, with a bounded queue for each producer. Each producer and the
+// single consumer may run in goroutines of their own.
+type Inbox struct {
+	capacity int
+	bytes    int64 // bound on the batches in one queue; the last one may exceed it
+
+	mu      sync.Mutex
+	queues  []queue
+	inputs  []input
+	next    int // the queue to look at first, so that all producers get their turn
+	blocked int // queues behind a barrier
+	ready   chan struct{}
+}
+
+// queue holds the messages of one producer.
+type queue struct {
+	input, producer int
+	items           []Message     // at most capacity items, so that a ring buffer would save little
+	bytes           int64         // size of their batches
+	barred          bool          // its barrier has been taken, and others are missing
+	space           chan struct{} // signalled when a message is taken
+}
+
+// input is an input of the stage. Its watermark does not depend on that of other inputs.
+type input struct {
+	tracker *timers.Tracker
+}
+
+// NewInbox returns an inbox for inputs with the given numbers of producers. The producers are
+// numbered from 0 through all inputs. A queue accepts messages until it holds capacity of them, or
+// the given number of bytes in batches.
+func NewInbox(producers []int, capacity int, bytes int64) *Inbox {
+	in := &Inbox{capacity: capacity, bytes: bytes, ready: make(chan struct{}, 1)}
+	for e, n := range producers {
+		in.inputs = append(in.inputs, input{timers.NewTracker(n)})
+		for i := range n {
+			in.queues = append(in.queues, queue{input: e, producer: i, space: make(chan struct{}, 1)})
+		}
+	}
+	return in
+}
+
+// Put appends m to the queue of a producer, and waits while that queue is full. If done closes
+// first, Put releases m and returns ErrStopped.
+func (in *Inbox) Put(done <-chan struct{}, producer int, m Message) error {
+	for !in.Offer(producer, m) {
+		select {
+		case <-in.queues[producer].space:
+		case <-done:
+			if m.Batch != nil {
+				m.Batch.Release()
+			}
+			return ErrStopped
+		}
+	}
+	return nil
+}
+
+// Offer is Put without waiting. It reports whether the message was accepted; if not, it still
+// belongs to the caller. A watermark without rows never needs room of its own if it can be merged
+// into the last message of the queue.
+func (in *Inbox) Offer(producer int, m Message) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	q := &in.queues[producer]
+	if n := len(q.items); n > 0 && m.Batch == nil && m.Barrier == 0 && q.items[n-1].Barrier == 0 {
+		q.items[n-1].Watermark = m.Watermark
+		return true
+	}
+	if len(q.items) >= in.capacity || q.bytes >= in.bytes {
+		return false
+	}
+	q.items = append(q.items, m)
+	if m.Batch != nil {
+		q.bytes += m.Batch.Bytes()
+	}
+	signal(in.ready)
+	return true
+}
+
+// Flush waits until the consumer has taken every message of a producer. Only the producer may call
+// it. If done closes first, Flush returns ErrStopped.
+func (in *Inbox) Flush(done <-chan struct{}, producer int) error {
+	for in.waiting(producer) > 0 {
+		select {
+		case <-in.queues[producer].space:
+		case <-done:
+			return ErrStopped
+		}
+	}
+	return nil
+}
+
+// waiting returns the number of messages in the queue of a producer.
+func (in *Inbox) waiting(producer int) int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.queues[producer].items)
+}
+
+// Take returns the next event, or false if there is none; the consumer then waits for Ready. Only
+// the consumer may call it.
+func (in *Inbox) Take() (Event, bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for idle := 0; idle < len(in.queues); {
+		p := in.next
+		in.next = (p + 1) % len(in.queues)
+		q := &in.queues[p]
+		if q.barred || len(q.items) == 0 {
+			idle++
+			continue
+		}
+		idle = 0
+		m := q.items[0]
+		n := copy(q.items, q.items[1:])
+		q.items[n] = Message{}
+		q.items = q.items[:n]
+		if m.Batch != nil {
+			q.bytes -= m.Batch.Bytes()
+		}
+		signal(q.space)
+		if ev, ok := in.event(q, m); ok {
+			return ev, true
+		}
+	}
+	return Event{}, false
+}
+
+// event turns a message into the consumer's event. It returns false if the consumer has nothing to
+// do: a barrier before the last one, or a watermark that does not raise that of the input.
+func (in *Inbox) event(q *queue, m Message) (Event, bool) {
+	if m.Barrier != 0 {
+		q.barred = true
+		if in.blocked++; in.blocked < len(in.queues) {
+			return Event{}, false
+		}
+		in.unblock()
+		return Event{Barrier: m.Barrier}, true
+	}
+	ev := Event{Input: q.input, Batch: m.Batch}
+	ev.Watermark, ev.Rose = in.inputs[q.input].tracker.Set(q.producer, m.Watermark)
+	return ev, ev.Batch != nil || ev.Rose
+}
+
+// unblock reopens all queues after the last barrier has arrived.
+func (in *Inbox) unblock() {
+	in.blocked = 0
+	for i := range in.queues {
+		in.queues[i].barred = false
+	}
+}
+
+// Ready is signalled when a message may have arrived.
+func (in *Inbox) Ready() <-chan struct{} { return in.ready }
+
+// Full returns the average fill level of the queues, from 0 to 1. Any goroutine may call it.
+func (in *Inbox) Full() float64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	sum := 0.0
+	for i := range in.queues {
+		q := &in.queues[i]
+		sum += min(1, max(float64(len(q.items))/float64(in.capacity), float64(q.bytes)/float64(in.bytes)))
+	}
+	return sum / float64(max(1, len(in.queues)))
+}
+
+// Drain releases all messages in the queues. The producers and the consumer must have ended.
+func (in *Inbox) Drain() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for i := range in.queues {
+		for _, m := range in.queues[i].items {
+			if m.Batch != nil {
+				m.Batch.Release()
+			}
+		}
+		in.queues[i].items, in.queues[i].bytes = nil, 0
+	}
+}
+
+// signal sends on a channel of capacity 1 unless a signal is pending there already.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

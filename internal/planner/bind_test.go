@@ -1,0 +1,261 @@
+package planner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// events are the columns that the tests' jobs read, and all is their names on one line.
+var events = arrow.NewSchema([]arrow.Field{
+	{Name: "t", Type: timestampUS, Nullable: true},
+	{Name: "user", Type: arrow.BinaryTypes.String, Nullable: true},
+	{Name: "amount", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
+	{Name: "price", Type: arrow.PrimitiveTypes.Float64, Nullable: true},
+	{Name: "paid", Type: arrow.FixedWidthTypes.Boolean, Nullable: true},
+	{Name: "list", Type: arrow.BinaryTypes.String, Nullable: true},
+}, nil)
+
+// lists has the same columns, and one of a type that jobs do not support.
+var lists = arrow.NewSchema(append(events.Fields()[:5:5],
+	arrow.Field{Name: "list", Type: arrow.ListOf(arrow.PrimitiveTypes.Int64), Nullable: true}), nil)
+
+const all = "t, user, amount, price, paid, list"
+
+// place is a connector that consists only of its identity.
+type place string
+
+var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
+
+func (place) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return nil, nil, errors.New("binding must not call this")
+}
+
+func (place) Open(context.Context, connectors.Env, *arrow.Schema, connectors.Split, connectors.Position) (connectors.Reader, error) {
+	return nil, errors.New("binding must not call this")
+}
+
+func (place) Publish(context.Context, connectors.OutputID, arrow.RecordBatch) error { return nil }
+func (p place) Identity() string                                                    { return string(p) }
+
+// read adds a source of events with event time t.
+func read(j *sabot.Job, name string) *sabot.Stream {
+	return j.Source(name, place("here"), sabot.EventTime("t"))
+}
+
+// bound binds a job. All of its sources have the columns of events, except for those named lists
+// and unknown.
+func bound(t *testing.T, j *sabot.Job) (*Graph, error) {
+	t.Helper()
+	p, err := j.Plan()
+	if err != nil {
+		t.Fatal(err)
+	}
+	schemas := map[string]*arrow.Schema{}
+	for _, n := range p.Nodes {
+		if n.Kind == plan.KindSource && n.Name != "unknown" {
+			schemas[n.Name] = events
+		}
+		if n.Name == "lists" {
+			schemas[n.Name] = lists
+		}
+	}
+	return Bind(p, schemas)
+}
+
+// placeIn returns the line that a message names, provided that it lies within the given function,
+// which makes its mistake in one statement.
+func placeIn(build any, message string) string {
+	pc := reflect.ValueOf(build).Pointer()
+	file, first := runtime.FuncForPC(pc).FileLine(pc)
+	for line := first; line <= first+1; line++ {
+		if p := fmt.Sprintf("%s:%d", filepath.Base(file), line); strings.HasPrefix(message, p+":") {
+			return p
+		}
+	}
+	return fmt.Sprintf("%s:%d or the line behind it", filepath.Base(file), first)
+}
+
+type (
+	order  struct{ User *string }
+	deal   struct{ Amount *float64 }
+	typo   struct{ Amuont int64 }
+	many   struct{ User, Paid int64 }
+	nested struct{ In order }
+	//lint:ignore U1000 the field must be refused
+	hidden  struct{ user string }
+	byTwo   struct{ User, Amount string }
+	stateOf = sabot.Proc[string, order, order]
+)
+
+func as[Out, In any](In) (o Out, err error) { return o, nil }
+
+func process(s *sabot.Stream, setup func(p *stateOf)) *sabot.Stream {
+	return sabot.Process(s.KeyBy("user"), "p", func(p *stateOf) {
+		setup(p)
+		p.OnRow(func(order) error { return nil })
+	})
+}
+
+func none[K, In, Out any](*sabot.Proc[K, In, Out]) {}
+
+func aggregate(aggs ...sabot.Agg) func(k *sabot.Keyed) *sabot.Stream {
+	return func(k *sabot.Keyed) *sabot.Stream {
+		return k.Window(sabot.Tumbling(time.Hour)).Aggregate("w", aggs...).Stream
+	}
+}
+
+type (
+	stream   = sabot.Stream
+	mistakes = map[string]struct {
+		build func(s *stream) *stream // a single statement with one mistake
+		want  string                  // "@" stands for its file and line
+	}
+)
+
+// The error of a mistake is one line that begins with the file and line of the user's call.
+func TestBindErrors(t *testing.T) {
+	col, hour := sabot.Col, sabot.Tumbling(time.Hour)
+	for name, c := range (mistakes{
+		"unknown column": {func(s *stream) *stream { return s.Filter(col("amuont").Gt(1)) },
+			`@: filter "filter-1": there is no column "amuont" among ` + all + ` (did you mean "amount"?)`},
+		"unknown column, no similar one": {func(s *stream) *stream { return s.Filter(col("zzzzzz")) },
+			`@: filter "filter-1": there is no column "zzzzzz" among ` + all},
+		"unknown column, other case": {func(s *stream) *stream { return s.Filter(col("PAID")) },
+			`@: filter "filter-1": there is no column "PAID" among ` + all + ` (did you mean "paid"?)`},
+		"filter that is not bool": {func(s *stream) *stream { return s.Filter(col("amount").Add(1)) },
+			`@: filter "filter-1": the expression has type int64, but must be bool`},
+		"clashing types": {func(s *stream) *stream { return s.Filter(col("user").Gt(1)) },
+			`@: filter "filter-1": > does not compare string with int64`},
+		"constant of unknown type": {func(s *stream) *stream { return s.Filter(col("amount").Eq(uint64(1))) },
+			`@: filter "filter-1": a constant of unknown type uint64 is not supported: use nil, a bool, a number, a string or a time`},
+		"empty expression": {func(s *stream) *stream { return s.Filter(sabot.Expr{}) },
+			`@: filter "filter-1": an expression is empty`},
+		"cast to nil": {func(s *stream) *stream { return s.Select(sabot.Cast(col("user"), nil).As("x")) },
+			`@: project "project-1": cannot cast to "": use int64, float64, decimal(p, s), string, bool, timestamp or date`},
+		"select with clashing types": {func(s *stream) *stream { return s.Select(col("user").Add(1).As("x")) },
+			`@: project "project-1": + does not take string and int64: cast(a as TYPE) converts a value`},
+		"truncation to zero": {func(s *stream) *stream { return s.Select(sabot.TruncateTime(col("t"), 0).As("x")) },
+			`@: project "project-1": truncate: the width 0s is not positive`},
+		"unknown part": {func(s *stream) *stream { return s.Select(sabot.Extract("age", col("t")).As("x")) },
+			`@: project "project-1": extract: the part must be one of day, dow, doy, epoch, hour, isodow, ` +
+				`minute, month, quarter, second, week, year, not "age"`},
+		"select drops column": {func(s *stream) *stream {
+			return s.Select(col("t"), col("user")).Filter(col("amount").Gt(1))
+		},
+			`@: filter "filter-1": there is no column "amount" among t, user`},
+		"key by unknown column": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("usr")) },
+			`@: the key of "lists": there is no column "usr" among ` + all + ` (did you mean "user"?)`},
+		"key by a list": {func(s *stream) *stream { return aggregate(sabot.Count())(s.KeyBy("list")) },
+			`@: the key of "lists": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+		"sum of text": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Sum("user")).Stream
+		},
+			`@: window "w": sum does not support column "user" of type string`},
+		"mean of time": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Avg("t")).Stream
+		},
+			`@: window "w": avg does not support column "t" of type timestamp`},
+		"greatest list": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Max("list")).Stream
+		},
+			`@: window "w": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+		"select of a list": {func(s *stream) *stream { return s.Select(col("user"), col("list")) },
+			`@: project "project-1": column "list" has type list<item: int64, nullable>, which jobs do not support`},
+		"all columns to a batch function": {func(s *stream) *stream {
+			return sabot.MapBatch(s, "b", arrow.NewSchema(events.Fields()[:1], nil),
+				as[arrow.RecordBatch, arrow.RecordBatch])
+		}, `@: func "b": it reads all columns, but column "list" of source "lists" has type list<item: int64, nullable>, which jobs do not support: ` +
+			`remove it with drop, or select the columns that are needed, before it`},
+		"count of unknown column": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.CountOf("prize")).Stream
+		},
+			`@: window "w": there is no column "prize" among ` + all + ` (did you mean "price"?)`},
+		"aggregate named as the key": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Count().As("user")).Stream
+		},
+			`@: window "w": its output has two columns "user": give the aggregate another name`},
+		"aggregate named as the bound": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Count().As("window_end")).Stream
+		}, `@: window "w": its output has two columns "window_end": give the aggregate another name`},
+		"aggregate named pane": {func(s *stream) *stream {
+			return s.KeyBy("user").Window(hour.Lateness(1000)).Aggregate("w", sabot.Count().As("pane")).Stream
+		}, `@: window "w": its output has two columns "pane": give the aggregate another name`},
+		"column of the other input of a semi join": {func(s *stream) *stream {
+			return s.KeyBy("user").SemiJoin("j", s.KeyBy("user"), sabot.Names("a", "b"), sabot.Columns(col("t"), col("b.paid")))
+		}, `@: join "j": the result has only the rows of a, and not the column "paid" of b: use an inner or left join`},
+		"union of other columns": {func(s *stream) *stream { return s.Union(s.Select(col("t"), col("user"))) },
+			`@: union "union-1": the streams have different columns: "lists" has t timestamp, user string, amount int64, price float64, paid bool, ` +
+				`list list<item: int64, nullable>, but "project-1" has t timestamp, user string`},
+		"union of other order": {func(s *stream) *stream {
+			return s.Select(col("t"), col("user")).Union(s.Select(col("user"), col("t")))
+		},
+			`@: union "union-1": the streams have different columns: "project-1" has t timestamp, user string, but "project-2" has user string, t timestamp`},
+		"field of another type": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, deal]) },
+			`@: func "m": field Amount of bind.deal has type float64, but column "amount" has type int64`},
+		"field without a column": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, typo]) },
+			`@: func "m": field Amuont of bind.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
+		"two fields of other types": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, many]) },
+			`@: func "m": field User of bind.many has type int64, but column "user" has type utf8; field Paid of bind.many has type int64, but column "paid" has type bool`},
+		"rows that are not structs": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, int64]) },
+			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
+		"output that is not a struct": {func(s *stream) *stream { return sabot.Map(s, "m", as[int64, order]) },
+			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
+		"output nested": {func(s *stream) *stream { return sabot.Map(s, "m", as[nested, order]) },
+			`@: func "m": field In of bind.nested has type bind.order, which cannot be a column`},
+		"output without fields": {func(s *stream) *stream { return sabot.Map(s, "m", as[hidden, order]) },
+			`@: func "m": bind.hidden has no exported fields: the type of a row must have one per column`},
+		"filter's field": {func(s *stream) *stream { return sabot.FilterFunc(s, "f", as[bool, typo]) },
+			`@: func "f": field Amuont of bind.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
+		"key of another type": {func(s *stream) *stream {
+			return sabot.Process(s.KeyBy("user"), "p", none[int64, order, order])
+		},
+			`@: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`},
+		"key of fewer columns": {func(s *stream) *stream {
+			return sabot.Process(s.KeyBy("user", "amount"), "p", none[string, order, order])
+		}, `@: process "p": the key has the columns user, amount, so the function's key type string must be a struct with one field for each, in this order`},
+		"key's field": {func(s *stream) *stream {
+			return sabot.Process(s.KeyBy("user", "amount"), "p", none[byTwo, order, order])
+		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of bind.byTwo, of type string`},
+		"late rows of a filter": {func(s *stream) *stream { return s.Filter(col("paid")).Late() },
+			`@: late "late-1": "filter-1" has no late rows: only windows have, and process functions with InTimeOrder`},
+		"map with a reserved name": {func(s *stream) *stream {
+			return sabot.Process(s.KeyBy("user"), "p", func(p *stateOf) {
+				sabot.NewMap[string, int64](p, "waiting")
+				p.OnRow(func(order) error { return nil })
+			}, sabot.InTimeOrder())
+		}, `@: process "p": with InTimeOrder, the name of the map "waiting" is reserved: choose another`},
+		"no handler": {func(s *stream) *stream {
+			return sabot.Process(s.KeyBy("user"), "p", none[string, order, order])
+		},
+			`@: process "p": the set-up registers no handler of rows: call OnRow or OnRows`},
+	}) {
+		t.Run(name, func(t *testing.T) {
+			j := sabot.NewJob("job")
+			c.build(read(j, "lists")).Sink("end", place("there"))
+			_, err := bound(t, j)
+			if err == nil {
+				t.Fatalf("no error, want %s", c.want)
+			}
+			if want := strings.Replace(c.want, "@", placeIn(c.build, err.Error()), 1); err.Error() != want {
+				t.Errorf("Bind's error is\n  %s\nwant\n  %s", err, want)
+			}
+			if k := base.KindOf(err); k != base.Invalid {
+				t.Errorf("the error's kind is %s, want invalid", k)
+			}
+		})
+	}
+}

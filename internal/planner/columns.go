@@ -1,0 +1,130 @@
+package planner
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// uses is a set of columns, each with the first node found that reads it, which errors name.
+type uses map[string]*Node
+
+func (u uses) add(by *Node, columns ...string) {
+	for _, c := range columns {
+		if u[c] == nil {
+			u[c] = by
+		}
+	}
+}
+
+// addAll adds the columns of another set.
+func (u uses) addAll(others uses) {
+	for c, by := range others {
+		u.add(by, c)
+	}
+}
+
+// used returns, for each node, the columns of its output that later nodes read. It goes backward,
+// because a node such as a filter also passes on the columns that its own readers use.
+func (b *binder) used() []uses {
+	used, late := make([]uses, len(b.nodes)), make([]uses, len(b.nodes)) // late: of its late output
+	for i := range used {
+		used[i], late[i] = uses{}, uses{}
+	}
+	for _, n := range slices.Backward(b.nodes) {
+		id := n.Spec.ID
+		for i, in := range n.Spec.Inputs {
+			of := used[in]
+			if n.Out.Late {
+				of = late[in]
+			}
+			if n.Out.Reads != nil {
+				of.add(n, n.Out.Reads[i]...)
+			}
+			for _, c := range n.Out.Copies {
+				if by := used[id][c.Name]; by != nil && c.Input == i {
+					of.add(by, c.Column)
+				}
+			}
+			if n.Out.Passes {
+				of.addAll(used[id])
+			}
+			of.addAll(late[id]) // late rows have the columns of the input
+		}
+	}
+	return used
+}
+
+// ofTable returns the columns that a lookup needs from its table, if others use some of its output.
+func (n *Node) ofTable(used uses) *arrow.Schema {
+	read := uses{}
+	read.add(n, n.Out.Reads[1]...)
+	for _, c := range n.Out.Copies {
+		if used[c.Name] != nil && c.Input == 1 {
+			read.add(n, c.Column)
+		}
+	}
+	var fields []arrow.Field
+	for _, f := range n.In[1].Columns.Fields() {
+		if read[f.Name] != nil {
+			fields = append(fields, f)
+		}
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+// TableColumns returns the columns that jobs can use of a table, as a plan records them.
+func TableColumns(s *arrow.Schema) []plan.Column { return operators.TableColumns(s) }
+
+// WithTable returns a lookup with the columns and version of its table.
+func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {
+	node, lookup := *n, *n.Lookup
+	lookup.Columns, lookup.Version = columns, version
+	node.Lookup = &lookup
+	return &node
+}
+
+// projected returns the columns of each source and table that are used, in their order there. If jobs do
+// not support the type of one, it reports a problem of the node that reads it.
+func (b *binder) projected() map[string]*arrow.Schema {
+	used := b.used()
+	out := map[string]*arrow.Schema{}
+	for _, n := range b.nodes {
+		if n.Spec.Lookup != nil {
+			out[n.Spec.Name] = n.ofTable(used[n.Spec.ID])
+		}
+		if n.Spec.Source == nil {
+			continue
+		}
+		in := used[n.Spec.ID]
+		for _, time := range n.Out.Reads {
+			in.add(n, time...)
+		}
+		var fields []arrow.Field
+		for _, f := range n.Out.Columns.Fields() {
+			by := in[f.Name]
+			if by != nil && !batch.Carried(f.Type) {
+				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
+					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
+					f.Name, n.Spec.Name, f.Type)
+			}
+			if by != nil {
+				fields = append(fields, f)
+			}
+		}
+		if len(fields) == 0 { // the job only counts rows, and a batch needs at least one column
+			i := slices.IndexFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool { return batch.Carried(f.Type) })
+			if i < 0 {
+				b.problem(n.Spec, "jobs do not support the type of any of its columns: %s", n.Out)
+				continue
+			}
+			fields = n.Out.Columns.Fields()[i : i+1]
+		}
+		out[n.Spec.Name] = arrow.NewSchema(fields, nil)
+	}
+	return out
+}

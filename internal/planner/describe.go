@@ -1,0 +1,83 @@
+package planner
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// Fingerprint returns the fingerprint of the plan with the columns of the graph. A job can only
+// resume if it is the same, see Matches.
+func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
+
+// Matches reports whether the graph is that of a committed root.
+func (g *Graph) Matches(root *pb.Root) bool {
+	return g.Plan.Matches(root.Fingerprint, root.Plan, g.columns())
+}
+
+// columns returns the columns of each node as text.
+func (g *Graph) columns() []string {
+	out := make([]string, len(g.Nodes))
+	for i, n := range g.Nodes {
+		if n.Out.Columns != nil {
+			out[i] = n.Out.String()
+		}
+	}
+	return out
+}
+
+// Describe returns the stages with their operators and columns as text.
+func (g *Graph) Describe() string {
+	var b strings.Builder
+	for _, st := range g.Stages {
+		fmt.Fprintf(&b, "stage %d", st.ID)
+		if st.Keyed() {
+			fmt.Fprintf(&b, ", by %s", strings.Join(st.keys(), ", "))
+		}
+		b.WriteByte('\n')
+		for _, n := range st.Nodes {
+			fmt.Fprintf(&b, "  %-9s %s", n.Spec.Kind, n.Spec.Name)
+			if n.Out.Columns != nil {
+				fmt.Fprintf(&b, " -> %s", n.Out)
+			}
+			b.WriteByte('\n')
+			for _, state := range operators.Keeps(&n.Node) {
+				fmt.Fprintf(&b, "            keeps %s\n", state)
+			}
+			if n.Best != nil {
+				fmt.Fprintf(&b, "            returns only %s\n", n.Best)
+			}
+		}
+	}
+	return b.String()
+}
+
+// Described returns the description of the nodes for the root, so that tools can show the graph without the program.
+func (g *Graph) Described() (out []*pb.Described) {
+	for _, st := range g.Stages {
+		for _, n := range st.Nodes {
+			d := &pb.Described{
+				Name:      n.Spec.Name,
+				Stage:     uint32(st.ID),
+				Key:       st.keys(),
+				Keeps:     operators.Keeps(&n.Node),
+				Publishes: n.Spec.Publishes(),
+			}
+			if n.Out.Columns != nil {
+				d.Columns = n.Out.String()
+			}
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// keys returns the names of the columns by which the stage is partitioned.
+func (s *Stage) keys() (names []string) {
+	for _, f := range s.KeyFields {
+		names = append(names, f.Name)
+	}
+	return names
+}

@@ -1,0 +1,90 @@
+package planner
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Graph is a plan with the columns, types and stages of its nodes.
+type Graph struct {
+	Plan   *plan.Plan
+	Nodes  []*Node // in the plan's order
+	Stages []*Stage
+}
+
+// Node is a node of the plan with its place in the graph.
+type Node struct {
+	operators.Node
+	Stage int
+	// Inputs lists the inputs of the stage whose rows reach the node, in ascending order. The node's
+	// watermark is the lowest of theirs. It is empty in stage 0.
+	Inputs []uint32
+}
+
+// Shuffles reports whether the node sends its rows to another stage.
+func (n *Node) Shuffles() bool { return n.Spec.Key != nil && !n.Out.Here }
+
+// Stage holds the nodes between two shuffles.
+type Stage struct {
+	ID        int
+	Nodes     []*Node // in the plan's order, sources included
+	Sources   []*Node
+	Inputs    []*Input      // none in stage 0
+	KeyFields []arrow.Field // all inputs have keys of these types; the names are those of the first
+}
+
+// Keyed reports whether the stage has keys, and therefore partitions.
+func (s *Stage) Keyed() bool { return len(s.Inputs) > 0 }
+
+// Input is a shuffle that feeds a stage.
+type Input struct {
+	From *Node // the KeyBy, a node of the producing stage
+}
+
+// Together reports whether one group must run the whole job, because rows that may be retracted pass
+// between stages. Several groups commit independently, so a commit could have the retraction of a row
+// without the row that replaces it. Captured tables that share a change log need one group too.
+func (g *Graph) Together() bool {
+	logs := map[string]bool{}
+	for _, n := range g.Stages[0].Sources {
+		if s, ok := n.Spec.Impl.(connectors.CaptureSource); ok {
+			if logs[s.Capture().Log] {
+				return true
+			}
+			logs[s.Capture().Log] = true
+		}
+	}
+	return slices.ContainsFunc(g.Nodes, func(n *Node) bool {
+		return n.Shuffles() && n.In[0].Changelog || n.Spec.Normalize != nil
+	})
+}
+
+// Tables returns the tables of keyed state of all operators.
+func (g *Graph) Tables() ([]*pb.Table, error) {
+	var out []*pb.Table
+	for _, n := range g.Nodes {
+		kind, err := operators.KindOf(n.Spec)
+		if err != nil {
+			return nil, err
+		}
+		tables, err := kind.Tables(&n.Node)
+		if err != nil {
+			return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Name, n.Spec.At, err)
+		}
+		for _, t := range tables {
+			t.Stage = uint32(n.Stage)
+			if len(n.Inputs) < len(g.Stages[n.Stage].Inputs) {
+				t.Inputs = n.Inputs
+			}
+		}
+		out = append(out, tables...)
+	}
+	return out, nil
+}

@@ -1,0 +1,153 @@
+package planner
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// textual maps the string columns of a node that stand for another type to that type.
+type textual map[string]connectors.TextualType
+
+// checkTextual refuses operators that compare such columns if their text compares differently from their
+// values: as a string, the numeric 9 is greater than 100. Any cast states the user's intent.
+func (b *binder) checkTextual() {
+	outputs := make([]textual, len(b.nodes))
+	for id, n := range b.nodes {
+		if n.Spec.Source != nil {
+			outputs[id] = connectors.TextualColumns(b.schemas[n.Spec.Name])
+			continue
+		}
+		in := textual{}
+		for i, from := range n.Spec.Inputs {
+			for name, t := range outputs[from] {
+				if in[name] = t; n.Spec.Join != nil {
+					in[n.Spec.Join.Names[i]+"."+name] = t
+				} else if n.Spec.Lookup != nil {
+					in[n.Spec.Lookup.Names[0]+"."+name] = t
+				}
+			}
+		}
+		if len(in) == 0 {
+			continue
+		}
+		use := usesOf(n)
+		for _, name := range slices.Sorted(maps.Keys(in)) {
+			if t := in[name]; slices.Contains(use.ordered, name) || !t.Canonical && slices.Contains(use.equated, name) {
+				b.problem(n.Spec, "column %q has type %s in its source and is read as a string, which compares differently: "+
+					"convert it first, as in cast(%[1]s as decimal(18, 2)) for a number, or cast(%[1]s as string) to compare its text",
+					name, t.Name)
+			}
+		}
+		outputs[id] = in.through(n, use.selected)
+	}
+}
+
+// comparisons lists the columns that an operator compares, and the expressions of its output columns.
+type comparisons struct {
+	ordered, equated []string
+	selected         []plan.Expr
+}
+
+func usesOf(n *Node) (c comparisons) {
+	spec := n.Spec
+	var aggs []plan.Agg
+	var by []plan.Order
+	switch {
+	case spec.Join != nil:
+		c.selected = spec.Join.Select
+		c.expr(spec.Join.Where)
+	case spec.Lookup != nil:
+		c.selected = spec.Lookup.Select
+		c.expr(spec.Lookup.Where)
+	case spec.Aggregate != nil:
+		aggs = spec.Aggregate.Aggs
+	case spec.Window != nil:
+		aggs = spec.Window.Aggs
+	case spec.Over != nil:
+		aggs, by = spec.Over.Aggs, spec.Over.By
+	case spec.Top != nil:
+		by = spec.Top.By
+	default:
+		c.selected = spec.Project
+		c.expr(spec.Filter)
+	}
+	if spec.Join != nil || spec.Top != nil || aggs != nil { // other keys only identify or distribute rows
+		for _, in := range n.In {
+			c.equated = append(c.equated, in.Key...)
+		}
+	}
+	for _, o := range by {
+		c.ordered = append(c.ordered, o.Column)
+	}
+	for _, a := range aggs {
+		c.expr(a.Filter)
+		c.ordered = append(c.ordered, a.By)
+		result := plan.Expr{Name: a.Name}
+		switch {
+		case a.Func == plan.MinAgg || a.Func == plan.MaxAgg:
+			c.ordered = append(c.ordered, a.Column)
+		case a.Distinct || a.Func == plan.ApproxDistinctAgg:
+			c.equated = append(c.equated, a.Column)
+		case a.By != "" || a.Func == plan.FirstAgg || a.Func == plan.LastAgg:
+			result = plan.Col(a.Column).As(a.Name)
+		}
+		c.selected = append(c.selected, result)
+	}
+	for _, e := range c.selected {
+		c.expr(&e)
+	}
+	return c
+}
+
+func (c *comparisons) expr(e *plan.Expr) {
+	if e == nil {
+		return
+	}
+	for _, arg := range e.Args {
+		switch c.expr(&arg); {
+		case e.Op == plan.OpLt, e.Op == plan.OpLe, e.Op == plan.OpGt, e.Op == plan.OpGe, e.Func == "greatest", e.Func == "least":
+			c.ordered = append(c.ordered, returned(arg)...)
+		case e.Op == plan.OpEq, e.Op == plan.OpNe, e.Func == "nullif":
+			c.equated = append(c.equated, returned(arg)...)
+		}
+	}
+}
+
+// returned lists the columns whose values an expression may return unchanged.
+func returned(e plan.Expr) (columns []string) {
+	switch e.Op {
+	case plan.OpCol:
+		return []string{e.Column}
+	case plan.OpCoalesce, plan.OpIf:
+		for _, arg := range e.Args {
+			columns = append(columns, returned(arg)...)
+		}
+	}
+	return columns
+}
+
+// through returns the textual columns of a node's output.
+func (in textual) through(n *Node, selected []plan.Expr) textual {
+	out := textual{}
+	if n.Out.Columns == nil || n.Spec.Process != nil || n.Spec.Func != nil && !n.Out.Passes {
+		return out
+	}
+	for _, name := range n.Out.Names() {
+		from := []string{name}
+		if i := slices.IndexFunc(selected, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
+			from = returned(selected[i])
+		} else if i := slices.IndexFunc(n.Out.Copies, func(c operators.Copy) bool { return c.Name == name }); i >= 0 && n.Spec.Join != nil {
+			from = []string{n.Spec.Join.Names[n.Out.Copies[i].Input] + "." + n.Out.Copies[i].Column}
+		}
+		for _, column := range from {
+			if t, ok := in[column]; ok {
+				out[name] = t
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,305 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Outcome is the decision on an operator or a part of its state.
+type Outcome uint8
+
+// The outcomes, by increasing severity.
+const (
+	Kept    Outcome = iota // unchanged
+	Changed                // resumes, but behaves differently
+	New                    // starts empty
+	Removed                // removed without any loss
+	Dropped                // state or positions are lost; the user must allow it
+	Drain                  // the old program must first finish work in progress
+	Refused                // impossible
+)
+
+var outcomeNames = [...]string{"kept", "changed", "new", "removed", "dropped", "drain first", "refused"}
+
+func (o Outcome) String() string { return outcomeNames[o] }
+
+// MarshalText implements encoding.TextMarshaler.
+func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
+
+// Item is the decision on one operator, or on a part of its state.
+type Item struct {
+	Operator string  `json:"operator"`       // name of the operator; empty: the whole job
+	Part     string  `json:"part,omitempty"` // a handle or an aggregate, for example; empty: the whole operator
+	Outcome  Outcome `json:"outcome"`
+	Reason   string  `json:"reason,omitempty"`
+}
+
+func (i Item) String() string {
+	name := "the job"
+	if i.Operator != "" {
+		name = fmt.Sprintf("%q", i.Operator)
+	}
+	if i.Part != "" {
+		name += ", " + i.Part
+	}
+	if i.Reason == "" {
+		return fmt.Sprintf("%s: %s", i.Outcome, name)
+	}
+	return fmt.Sprintf("%s: %s: %s", i.Outcome, name, i.Reason)
+}
+
+// Job describes the new plan and the state that its operators keep.
+type Job struct {
+	Plan       *plan.Plan
+	Tables     []*pb.Table
+	Stages     []Stage           // keyed stages, ascending by id
+	Sources    []*pb.Source      // current splits, without positions
+	Discovers  map[string]bool   // sources whose splits come and go, so that other splits are no change
+	Sinks      map[string][]byte // columns of each committed sink, encoded as in pb.Output
+	Partitions int               // partitions per stage, for a job without keyed stages so far
+	Changelogs map[string]bool   // operators that may take back rows that they have returned
+	Described  []*pb.Described   // the columns of each node
+	Resnapshot []string          // captured tables that the user wants read again
+}
+
+// Stage is a keyed stage with its inputs.
+type Stage struct {
+	ID      uint32
+	Sources []string // sources that reach the stage without passing another keyed stage
+	From    []uint32 // keyed stages that send rows to it; their ids are lower
+	Inputs  int      // number of shuffles that feed it
+}
+
+// Decision is the result of Decide.
+type Decision struct {
+	Items    []Item // in the order of the new plan; removed operators come last
+	edit     checkpoint.Change
+	replaced []replacement
+}
+
+// Verdict returns the most severe outcome, or Kept if there are no items.
+func (d Decision) Verdict() (worst Outcome) {
+	for _, i := range d.Items {
+		worst = max(worst, i.Outcome)
+	}
+	return worst
+}
+
+// Of returns the items with the given outcome.
+func (d Decision) Of(o Outcome) (items []Item) {
+	for _, i := range d.Items {
+		if i.Outcome == o {
+			items = append(items, i)
+		}
+	}
+	return items
+}
+
+// Root returns the root from which the changed job resumes. The given root must be the one that was
+// passed to Decide, and the verdict must be less severe than Drain. Plan is the new plan as JSON.
+func (d Decision) Root(root *pb.Root, plan []byte, fingerprint string) *pb.Root {
+	edit := d.edit
+	edit.Plan, edit.Fingerprint = plan, fingerprint
+	root = checkpoint.Changed(root, edit)
+	for _, r := range d.replaced {
+		checkpoint.Replace(root, r.sink, r.schema)
+	}
+	return root
+}
+
+// Decide compares a committed root with the new plan. It modifies neither. It returns an error only
+// if the root's plan cannot be decoded.
+func Decide(root *pb.Root, now Job) (Decision, error) {
+	d := &decider{root: root, now: now, kept: map[string]*pb.Table{}, stored: storedRows(root), emptied: map[string]bool{}}
+	if err := json.Unmarshal(root.Plan, &d.was); err != nil {
+		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
+	}
+	d.job()
+	d.planRebuild()
+	for _, n := range now.Plan.Nodes {
+		d.node(n)
+	}
+	for _, n := range d.was.Nodes {
+		if now.Plan.Node(n.Name) == nil {
+			d.removed(n)
+		}
+	}
+	d.results()
+	d.stages()
+	d.outputs()
+	d.edit.Tables = d.tables
+	for _, o := range root.Operators {
+		if now.Plan.Node(o.Name) != nil {
+			d.edit.Operators = append(d.edit.Operators, o)
+		}
+	}
+	return Decision{d.items, d.edit, d.replaced}, nil
+}
+
+// decider collects the items of one decision and the edit of the root.
+type decider struct {
+	root   *pb.Root
+	was    plan.Plan
+	now    Job
+	items  []Item
+	edit   checkpoint.Change
+	tables []*pb.Table          // tables of the new root
+	kept   map[string]*pb.Table // old tables whose references are kept, by name
+	stored map[string]int64     // stored rows by table
+	// emptied has the operators of the new plan that have lost rows.
+	emptied  map[string]bool
+	rebuilt  map[string]bool // captured tables whose results are computed again
+	replaced []replacement   // sinks whose rows the rebuilt results replace
+}
+
+func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
+	d.items = append(d.items, Item{operator, part, o, fmt.Sprintf(format, args...)})
+}
+
+// job checks the conditions that concern the job as a whole.
+func (d *decider) job() {
+	switch {
+	case d.root.FinishedUs != 0:
+		d.report("", "", Refused, "it has finished, and there is no new input; use --fresh to start it again from the beginning")
+	case d.root.Ended:
+		d.report("", "", Refused,
+			"all its input has been read: start the unchanged job to let it finish, or use --fresh to start again "+
+				"from the beginning")
+	}
+	if len(d.root.Tables) == 0 && len(d.stored) > 0 {
+		d.report("", "", Refused,
+			"its last checkpoint does not describe its tables: start the unchanged job once with this version, then "+
+				"stop it")
+	}
+	rows := int64(0)
+	for _, e := range d.root.Exchanges {
+		for _, b := range e.Blocks {
+			rows += b.Rows
+		}
+	}
+	if rows > 0 {
+		d.report("", "", Drain, "%d rows are on their way between stages", rows)
+	}
+}
+
+// node decides on an operator of the new plan. An operator that has changed its kind counts as
+// removed and added again.
+func (d *decider) node(n *plan.Node) {
+	was := d.was.Node(n.Name)
+	if was != nil && was.Kind != n.Kind {
+		d.release(was)
+		was = nil
+	}
+	hasState := func(t *pb.Table) bool { return t.Operator == n.Name }
+	switch {
+	case d.rebuilds(n):
+		d.rebuild(was, n)
+	case n.Source != nil:
+		d.source(was, n)
+	case n.Publishes():
+		d.sink(was, n)
+	case slices.ContainsFunc(d.now.Tables, hasState) || was != nil && slices.ContainsFunc(d.root.Tables, hasState):
+		d.stateful(was, n)
+	default:
+		d.stateless(was, n)
+	}
+}
+
+func (d *decider) stateless(was, n *plan.Node) {
+	if was == nil {
+		d.report(n.Name, "", New, "")
+		return
+	}
+	if how := d.differs(was, n); how != "" {
+		d.report(n.Name, "", Changed, "%s", how)
+		return
+	}
+	d.report(n.Name, "", Kept, "")
+}
+
+// differs describes how a node has changed, or returns "" if it has not. It ignores the identities
+// of sources and sinks, on which source and sink decide.
+func (d *decider) differs(was, n *plan.Node) string {
+	from, to := inputs(&d.was, was), inputs(d.now.Plan, n)
+	if !slices.Equal(from, to) {
+		return fmt.Sprintf("its input was %s and is %s", strings.Join(from, ", "), strings.Join(to, ", "))
+	}
+	if sameOptions(was, n) {
+		return ""
+	}
+	return "its options have changed"
+}
+
+// sameOptions compares all of two nodes but their names, inputs and places in the plan.
+func sameOptions(was, n *plan.Node) bool {
+	x, y := *was, *n
+	if x.Process != nil && y.Process != nil { // values decides on each handle
+		p, q := *x.Process, *y.Process
+		p.State, q.State = nil, nil
+		x.Process, y.Process = &p, &q
+	}
+	x.ID, y.ID, x.Name, y.Name, x.Inputs, y.Inputs, x.Sink, y.Sink = 0, 0, "", "", nil, nil, nil, nil
+	if x.Source != nil && y.Source != nil {
+		s := *x.Source
+		s.Identity = y.Source.Identity
+		x.Source = &s
+	}
+	a, err1 := json.Marshal(x)
+	b, err2 := json.Marshal(y)
+	return err1 != nil || err2 != nil || string(a) == string(b)
+}
+
+// removed decides on an operator that the new plan does not have.
+func (d *decider) removed(n *plan.Node) {
+	before := len(d.items)
+	d.release(n)
+	if len(d.items) == before {
+		d.report(n.Name, "", Removed, "")
+	}
+}
+
+// release reports the state, positions and waiting outputs of an operator that ends with the old
+// plan.
+func (d *decider) release(n *plan.Node) {
+	switch {
+	case n.Source != nil:
+		d.sourceRemoved(n)
+	case n.Publishes():
+		d.sinkRemoved(n)
+	case !d.onlyRebuilt(&d.was, n):
+		d.tablesRemoved(n)
+	}
+}
+
+func inputs(p *plan.Plan, n *plan.Node) []string {
+	out := make([]string, len(n.Inputs))
+	for i, in := range n.Inputs {
+		out[i] = p.Nodes[in].Name
+	}
+	return out
+}
+
+// storedRows counts the rows of each table in the root's segments. A row that has been replaced may
+// count more than once. Partitions that were split name the same segment, which counts once.
+func storedRows(root *pb.Root) map[string]int64 {
+	type place struct {
+		object uint32
+		offset int64
+	}
+	seen := map[place]bool{}
+	rows := map[string]int64{}
+	for _, r := range checkpoint.References(root) {
+		if at := (place{r.Object, r.Offset}); !seen[at] {
+			seen[at] = true
+			rows[r.Table] += r.Rows
+		}
+	}
+	return rows
+}

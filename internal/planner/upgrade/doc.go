@@ -1,0 +1,24 @@
+// Package upgrade decides whether a job may resume from its last checkpoint after its plan has
+// changed. For each operator and each part of its state, it decides whether the state is kept,
+// starts empty, is dropped, must first be drained by the old program, or makes the change
+// impossible. It then edits the root accordingly. No state is rewritten or copied.
+//
+// Operators are matched by name:
+//
+//   - A table of keyed state is kept if the new plan has a table with the same name, kind of
+//     operator and key, and if its rows have the same meaning. The operator may have moved within
+//     the plan, and the steps before it may differ.
+//   - A source keeps its positions if its name and its identity are the same.
+//   - An output that is not published yet is kept if the new plan would publish it to the same
+//     place with the same columns. Otherwise the old program must publish it first.
+//
+// State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
+// it commits the new root:
+//
+//	d, err := change.Decide(root, job)
+//	if d.Verdict() <= change.Dropped { // and the user accepts what d.Of(change.Dropped) lists
+//		root = d.Root(root, plan, fingerprint)
+//	}
+//
+// The package does no I/O. It neither reads segments nor commits the root.
+package upgrade

@@ -1,0 +1,150 @@
+package upgrade
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// replacement is a sink whose destination is truncated, with the encoded schema of its new rows.
+type replacement struct {
+	sink   string
+	schema []byte
+}
+
+// mirrors reports whether n is a source that can read its whole table again.
+func mirrors(n *plan.Node) bool {
+	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
+}
+
+// planRebuild finds the captured tables whose results must be computed again. A result over a table must
+// equal the query over all its rows, so a new or changed operator cannot just apply to future changes.
+// Everything downstream of such a table starts empty, which in turn needs all rows of the tables that it
+// is combined with.
+func (d *decider) planRebuild() {
+	d.rebuilt = map[string]bool{}
+	for before := -1; len(d.rebuilt) > before; {
+		before = len(d.rebuilt)
+		for _, n := range d.now.Plan.Nodes {
+			if n.Sink == nil || !d.rebuilds(n) && d.intact(d.was.Node(n.Name), n) {
+				continue
+			}
+			for _, source := range d.now.Plan.SourcesOf(n) {
+				if mirrors(source) {
+					d.rebuilt[source.Name] = true
+				}
+			}
+		}
+	}
+}
+
+// rebuilds reports whether n reads a table that is rebuilt.
+func (d *decider) rebuilds(n *plan.Node) bool {
+	return slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
+}
+
+// onlyRebuilt reports whether the rebuilt tables provide all rows that a node of p has seen.
+func (d *decider) onlyRebuilt(p *plan.Plan, n *plan.Node) bool {
+	return !slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool { return !d.rebuilt[s.Name] })
+}
+
+// intact reports whether n computes the same from its captured tables as was did.
+func (d *decider) intact(was, n *plan.Node) bool {
+	switch {
+	case !slices.ContainsFunc(d.now.Plan.SourcesOf(n), mirrors):
+		return true
+	case was == nil || len(was.Inputs) != len(n.Inputs):
+		return false
+	case n.Source != nil:
+		a, b := was.Source, n.Source
+		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity && !timeChanged(a, b) && !timeChanged(b, a) &&
+			slices.Equal(a.Capture.Key, b.Capture.Key) && columnsOf(d.root.Described, n.Name) == columnsOf(d.now.Described, n.Name)
+	case was.Kind == plan.KindInserts && n.Changes != nil && n.Changes.Key == nil: // the log continues the inserts
+	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity: // includes the version of a lookup table
+		return false
+	}
+	for _, t := range d.now.Tables {
+		if old := tableOf(d.root.Tables, t.Name); t.Operator == n.Name &&
+			(was.Name != n.Name || old == nil || !sameColumns(old.Columns, t.Columns)) {
+			return false
+		}
+	}
+	for i, in := range n.Inputs {
+		if !d.intact(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]) {
+			return false
+		}
+	}
+	return true
+}
+
+func columnsOf(nodes []*pb.Described, name string) string {
+	if i := slices.IndexFunc(nodes, func(n *pb.Described) bool { return n.Name == name }); i >= 0 {
+		return nodes[i].Columns
+	}
+	return ""
+}
+
+// rebuild decides on a node that reads a rebuilt table.
+func (d *decider) rebuild(was, n *plan.Node) {
+	switch {
+	case n.Source != nil:
+		d.rebuildSource(was, n)
+	case n.Sink != nil:
+		d.rebuildSink(was, n)
+	default:
+		for _, t := range d.now.Tables {
+			if t.Operator != n.Name {
+				continue
+			}
+			d.tables = append(d.tables, proto.Clone(t).(*pb.Table))
+			if old := tableOf(d.root.Tables, t.Name); old != nil && was != nil && !d.onlyRebuilt(&d.was, was) {
+				d.lost(old, "it is rebuilt from a new snapshot, but also holds rows of a source that is not read again", true)
+			}
+		}
+		d.retractsUnseen(n)
+	}
+}
+
+func (d *decider) rebuildSource(was, n *plan.Node) {
+	source := proto.Clone(sourceOf(d.now.Sources, n.Name)).(*pb.Source)
+	split := source.Splits[0]
+	split.Group = d.owner()
+	d.edit.Sources = append(d.edit.Sources, source)
+	switch {
+	case was == nil:
+		d.report(n.Name, "", New, "it is read from the beginning")
+	case slices.ContainsFunc(d.now.Resnapshot, func(name string) bool { return d.rebuilt[name] }):
+		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(""))
+		d.report(n.Name, "", Changed, "its table is read again, and the results are rebuilt")
+	default:
+		d.report(n.Name, "", Refused, "its columns or the operators that read it have changed, so their results must be "+
+			"rebuilt: start the job with --resnapshot %s", n.Name)
+	}
+}
+
+// rebuildSink decides on a sink whose input starts over. Its old rows can no longer be retracted one by one.
+func (d *decider) rebuildSink(was, n *plan.Node) {
+	if renamed := d.was.SharesDestination(n); was == nil && renamed != nil {
+		was = renamed
+	}
+	switch {
+	case was == nil && connectors.CanTruncate(n.Impl):
+		d.report(n.Name, "", New, "rows that its destination already has stay unless their keys come again")
+	case was == nil || was.Sink == nil || was.Sink.Identity != n.Sink.Identity:
+		if n.Publishes() {
+			d.sink(was, n)
+		}
+	case !connectors.CanTruncate(n.Impl) || d.now.Plan.SharesDestination(n) != nil:
+		d.report(n.Name, "", Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")
+	case !d.onlyRebuilt(&d.was, was):
+		d.report(n.Name, "", Dropped, "its rows are replaced, including those from a source that is not read again")
+		d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
+	default:
+		d.report(n.Name, "", Changed, "its rows are replaced")
+		d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
+	}
+}

@@ -1,0 +1,34 @@
+package upgrade
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// results decides on the result tables of sinks. No operator reads them, so dropping one needs no
+// permission. A table that starts empty is not marked complete, which a later restore reports.
+func (d *decider) results() {
+	for _, t := range d.now.Tables {
+		if t.Kind != checkpoint.ResultKind {
+			continue
+		}
+		t = proto.Clone(t).(*pb.Table)
+		d.tables = append(d.tables, t)
+		was := checkpoint.ResultOf(d.root, t.Name)
+		if d.rebuilds(d.now.Plan.Node(t.Name)) {
+			t.Complete = true
+			continue
+		}
+		if was == nil || !sameColumns(was.Key, t.Key) || !sameColumns(was.Columns, t.Columns) {
+			continue
+		}
+		if d.published(d.now.Plan.Node(t.Name)) != "" { // its rows will not be retracted, and would look like duplicates
+			continue
+		}
+		d.kept[t.Name] = was
+		t.Complete = was.Complete
+		t.Exclusive = was.Exclusive && d.was.Node(t.Name).Sink.Identity == d.now.Plan.Node(t.Name).Sink.Identity
+	}
+}

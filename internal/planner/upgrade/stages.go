@@ -1,0 +1,174 @@
+package upgrade
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// stages gives each keyed stage of the new plan its partitions.
+//
+// A stage that keeps a table continues with the partitions of the table's old stage, including
+// their watermarks. Otherwise windows would fire twice. Any other stage starts at the committed
+// watermark of its inputs. Whether a row is late then does not depend on whether it arrives before
+// the first watermark does.
+func (d *decider) stages() {
+	low := map[uint32]base.Time{} // by stage of the new plan
+	for _, st := range d.now.Stages {
+		out := &pb.Stage{Id: st.ID}
+		from := d.oldStages(st.ID)
+		if len(from) == 0 {
+			out.Count, out.Partitions = d.emptyPartitions(d.inputWatermark(st, low))
+		} else {
+			out.Count, out.Partitions = from[0].Count, d.keptPartitions(st, from)
+		}
+		low[st.ID] = checkpoint.StageWatermark(out)
+		d.edit.Stages = append(d.edit.Stages, out)
+	}
+}
+
+// oldStages returns the stages that held the tables which a new stage keeps.
+func (d *decider) oldStages(stage uint32) (from []*pb.Stage) {
+	for _, t := range d.tables {
+		was := d.kept[t.Name]
+		if was == nil || t.Stage != stage || slices.ContainsFunc(from,
+			func(s *pb.Stage) bool { return s.Id == was.Stage }) {
+			continue
+		}
+		if s := checkpoint.StageOf(d.root, was.Stage); s != nil {
+			from = append(from, s)
+		}
+	}
+	return from
+}
+
+// inputWatermark returns the lowest committed watermark of a stage's inputs.
+func (d *decider) inputWatermark(st Stage, low map[uint32]base.Time) base.Time {
+	w := base.EndOfTime
+	for _, name := range st.Sources {
+		of, _ := checkpoint.SourceWatermark(sourceOf(d.edit.Sources, name))
+		w = min(w, of)
+	}
+	for _, id := range st.From {
+		w = min(w, low[id])
+	}
+	return w
+}
+
+// emptyPartitions returns the partitions of a stage without kept state, and their count as the
+// stage stores it. Ranges and owners are those of the job's other stages.
+func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partition) {
+	if len(d.root.Stages) > 0 {
+		count = d.root.Stages[0].Count
+		for _, p := range d.root.Stages[0].Partitions {
+			out = append(out, &pb.Partition{Lo: p.Lo, Hi: p.Hi, Group: p.Group})
+		}
+	} else {
+		st := checkpoint.NewStage(0, d.now.Partitions, checkpoint.Listed(1))
+		count, out = st.Count, st.Partitions
+		for _, p := range out {
+			p.Group = d.owner()
+		}
+	}
+	for _, p := range out {
+		p.WatermarkUs, p.HasWatermark = checkpoint.StoredWatermark(w)
+	}
+	return count, out
+}
+
+// keptPartitions returns the partitions of a stage that keeps tables, with the references to these
+// tables from all old stages.
+func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
+	mine := func(table string) bool {
+		t := tableOf(d.tables, table)
+		return d.kept[table] != nil && t.Stage == st.ID
+	}
+	var out []*pb.Partition
+	for _, p := range from[0].Partitions {
+		out = append(out, &pb.Partition{
+			Lo:           p.Lo,
+			Hi:           p.Hi,
+			Group:        p.Group,
+			WatermarkUs:  p.WatermarkUs,
+			HasWatermark: p.HasWatermark,
+		})
+	}
+	for _, s := range from {
+		if !sameProgress(s.Partitions, out) {
+			d.report("", "", Refused,
+				"stages %d and %d are now one stage, but their watermarks differ: rename the operators of one of "+
+					"them, which drops its state",
+				from[0].Id, s.Id)
+			return out
+		}
+		for i, p := range s.Partitions {
+			for _, r := range p.Refs {
+				if mine(r.Table) {
+					out[i].Refs = append(out[i].Refs, proto.Clone(r).(*pb.Reference))
+				}
+			}
+		}
+	}
+	for i, p := range out {
+		if operator := d.keepWatermarks(st, i, p); operator != "" {
+			d.report(operator, "", Refused, "its new inputs are ahead of its state in event time: rename the "+
+				"operator, which drops its state")
+			break
+		}
+	}
+	d.checkEnd(st, out)
+	return out
+}
+
+// keepWatermarks sets the input watermarks of p, the i-th partition of a stage, so that every kept
+// table continues at its old watermark, although inputs may have been added, removed or reordered.
+// If that is impossible for an operator, keepWatermarks returns its name.
+func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator string) {
+	inputs := checkpoint.InputWatermarks(p, max(1, st.Inputs))
+	old := map[*pb.Table]base.Time{}
+	for _, t := range d.tables {
+		was := d.kept[t.Name]
+		if was == nil || t.Kind == checkpoint.ResultKind || t.Stage != st.ID ||
+			checkpoint.StageOf(d.root, was.Stage) == nil {
+			continue
+		}
+		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.root, was.Stage).Partitions[i], was.Inputs...)
+		for k := range inputs {
+			if checkpoint.Reads(t, uint32(k)) {
+				inputs[k] = max(inputs[k], old[t])
+			}
+		}
+	}
+	checkpoint.SetInputWatermarks(p, inputs)
+	for _, t := range d.tables {
+		if w, kept := old[t]; kept && checkpoint.InputWatermark(p, t.Inputs...) != w {
+			return t.Operator
+		}
+	}
+	return ""
+}
+
+// sameProgress reports whether partitions have the same ranges and watermarks.
+func sameProgress(a, b []*pb.Partition) bool {
+	return slices.EqualFunc(a, b, func(x, y *pb.Partition) bool {
+		return x.Lo == y.Lo && x.Hi == y.Hi && x.HasWatermark == y.HasWatermark && x.WatermarkUs == y.WatermarkUs
+	})
+}
+
+// checkEnd refuses to send rows to a stage that has seen the end of its input: all of them would be
+// late.
+func (d *decider) checkEnd(st Stage, parts []*pb.Partition) {
+	if !slices.ContainsFunc(parts, func(p *pb.Partition) bool { return checkpoint.WatermarkOf(p) == base.EndOfTime }) {
+		return
+	}
+	for _, name := range st.Sources {
+		if src := sourceOf(d.edit.Sources, name); src != nil && slices.ContainsFunc(src.Splits,
+			func(s *pb.Split) bool { return !s.Ended }) {
+			d.report(name, "", Refused, "its rows go to stage %d, whose input has already ended", st.ID)
+		}
+	}
+}

@@ -1,0 +1,270 @@
+package upgrade
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// stateful decides on an operator of the new plan that keeps state, and on its tables.
+func (d *decider) stateful(was, n *plan.Node) {
+	if was == nil {
+		d.report(n.Name, "", New, "it starts empty and sees only rows from now on")
+	} else if more := moreLateness(was, n); more != "" {
+		d.report(n.Name, "", Changed, "%s", more)
+	} else {
+		d.stateless(was, n)
+	}
+	for _, t := range d.now.Tables {
+		if t.Operator == n.Name {
+			d.table(t)
+		}
+	}
+	for _, t := range d.root.Tables {
+		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil {
+			d.lost(t, "it was removed", false)
+		}
+	}
+	d.retractsUnseen(n)
+}
+
+// moreLateness describes the effect of an increased lateness, or returns "" if there is none.
+func moreLateness(was, n *plan.Node) string {
+	if was.Window == nil || n.Window == nil || was.Window.Lateness >= n.Window.Lateness {
+		return ""
+	}
+	return fmt.Sprintf("its lateness was %s and is %s: a late row starts its window again if the window's state has "+
+		"been removed already", was.Window.Lateness, n.Window.Lateness)
+}
+
+func (d *decider) tablesRemoved(n *plan.Node) {
+	for _, t := range d.root.Tables {
+		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil {
+			d.lost(t, "the operator was removed", false)
+		}
+	}
+}
+
+// table decides on a table of the new plan. It keeps the rows of the old table with the same name,
+// or starts empty.
+func (d *decider) table(t *pb.Table) {
+	t = proto.Clone(t).(*pb.Table)
+	d.tables = append(d.tables, t)
+	was := tableOf(d.root.Tables, t.Name)
+	if was == nil {
+		if d.was.Node(t.Operator) != nil && len(d.root.Tables) > 0 {
+			d.report(t.Operator, t.Label, New, "it starts empty")
+		}
+		return
+	}
+	why := ""
+	switch {
+	case was.Operator != t.Operator || was.Kind != t.Kind:
+		why = "it belonged to another kind of operator"
+	case t.Needs != "" && d.kept[t.Needs] == nil:
+		why = fmt.Sprintf("it belongs to the state %q, which is not kept", t.Needs)
+	case !sameColumns(was.Key, t.Key):
+		why = fmt.Sprintf("its key was %s and is %s", columnList(was.Key), columnList(t.Key))
+	default:
+		if why = termsDiffer(was.Terms, t.Terms); why == "" {
+			why = timersDiffer(was.Timers, t.Timers)
+		}
+		if why == "" {
+			why = d.cannotRetract(d.now.Plan.Node(t.Operator))
+		}
+		if why == "" {
+			why = d.columns(was, t)
+		}
+	}
+	if why == "" {
+		d.kept[t.Name] = was
+		return
+	}
+	d.lost(was, why, true)
+}
+
+// lost reports that a table's rows are not kept. If replaced is true, the new plan has a table with
+// the same name.
+func (d *decider) lost(t *pb.Table, why string, replaced bool) {
+	n := d.stored[t.Name]
+	if n == 0 {
+		d.report(t.Operator, t.Label, Removed, "%s; it holds nothing", why)
+		return
+	}
+	if replaced {
+		why += "; it starts empty"
+		d.emptied[t.Operator] = true
+	}
+	d.report(t.Operator, t.Label, Dropped, "%s (up to %d rows)", why, n)
+}
+
+// termsDiffer describes the terms of a table that have changed, or returns "" if none has.
+func termsDiffer(was, now []*pb.Term) string {
+	var all []string
+	for _, t := range now {
+		i := slices.IndexFunc(was, func(o *pb.Term) bool { return o.Name == t.Name })
+		switch {
+		case i < 0:
+			all = append(all, fmt.Sprintf("its %s is now %s", t.Name, t.Value))
+		case was[i].Value != t.Value:
+			all = append(all, fmt.Sprintf("its %s was %s and is %s", t.Name, was[i].Value, t.Value))
+		}
+	}
+	for _, o := range was {
+		if !slices.ContainsFunc(now, func(t *pb.Term) bool { return t.Name == o.Name }) {
+			all = append(all, fmt.Sprintf("its %s was %s", o.Name, o.Value))
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// timersDiffer describes why stored timers cannot be matched with the new plan's, or returns "" if
+// they can. Stored timers are identified by their numbers, so the new list must begin with the old
+// one.
+func timersDiffer(was, now []*pb.Timer) string {
+	if len(now) >= len(was) && slices.EqualFunc(was, now[:len(was)], func(a, b *pb.Timer) bool {
+		return a.Name == b.Name && a.ProcessingTime == b.ProcessingTime
+	}) {
+		return ""
+	}
+	return fmt.Sprintf("the timers were %s and are %s, and stored timers are identified by their order",
+		timerList(was), timerList(now))
+}
+
+func timerList(timers []*pb.Timer) string {
+	all := make([]string, len(timers))
+	for i, t := range timers {
+		clock := "event time"
+		if t.ProcessingTime {
+			clock = "processing time"
+		}
+		all[i] = fmt.Sprintf("%s (%s)", t.Name, clock)
+	}
+	return strings.Join(all, ", ")
+}
+
+// columns decides on the value columns of a table. It returns the reason if the rows cannot be kept.
+func (d *decider) columns(was, t *pb.Table) string {
+	switch t.Evolution {
+	case pb.Evolution_FREE:
+		if d.stored[t.Name] > 0 {
+			d.values(was, t)
+		}
+		return ""
+	case pb.Evolution_TRUNCATED:
+		return d.aggregates(was, t)
+	}
+	if sameColumns(was.Columns, t.Columns) {
+		return ""
+	}
+	return fmt.Sprintf("its values were %s and are %s", columnList(was.Columns), columnList(t.Columns))
+}
+
+// values compares columns that are independent of each other. The stored rows are kept in any case:
+// a dropped column is no longer read, and a new one is null. Segments may contain a dropped column
+// for a long time, so its name is never used again.
+func (d *decider) values(was, t *pb.Table) {
+	t.Gone = slices.Clone(was.Gone)
+	for _, c := range was.Columns {
+		is := columnOf(t.Columns, c.Name)
+		switch {
+		case is == nil && c.Role == pb.Role_LAST_USE: // the value has lost its TTL, or was dropped itself
+			t.Gone = append(t.Gone, c.Name)
+		case is == nil:
+			t.Gone = append(t.Gone, c.Name)
+			d.report(t.Operator, "value "+c.Name, Dropped, "it was removed")
+		case is.Type != c.Type || is.Shape != c.Shape:
+			d.report(t.Operator, "value "+c.Name, Refused,
+				"it was %s and is %s: give the new value another name, and drop the old one", cmp.Or(c.Shape, c.Type),
+				cmp.Or(is.Shape, is.Type))
+		}
+	}
+	for _, c := range t.Columns {
+		switch {
+		case columnOf(was.Columns, c.Name) != nil:
+		case c.Role == pb.Role_LAST_USE && columnOf(was.Columns, c.Of) != nil:
+			d.report(t.Operator, "value "+c.Of, Refused,
+				"it now has a TTL by a clock for which no last use is stored: give the new value another name, and "+
+					"drop the old one")
+		case c.Role == pb.Role_LAST_USE:
+		case slices.Contains(was.Gone, c.Name):
+			d.report(t.Operator, "value "+c.Name, Refused,
+				"a dropped value had this name, and stored rows may still contain it: give the new value another name")
+		default:
+			d.report(t.Operator, "value "+c.Name, New, "it is empty for every key")
+		}
+	}
+}
+
+// aggregates compares the accumulators of aggregates, whose columns are named by their order.
+// Aggregates at the end may be dropped. None can be added, because it would lack the rows that have
+// been aggregated already.
+func (d *decider) aggregates(was, t *pb.Table) string {
+	old, now := accumulators(was.Columns), accumulators(t.Columns)
+	n := len(now)
+	if n > len(old) || !sameColumns(old[:n], now) {
+		return fmt.Sprintf("its aggregates were %s and are %s, and the new ones would lack the rows that open %s "+
+			"have already seen", aggregateList(old), aggregateList(now), t.Label)
+	}
+	if n < len(old) && d.stored[t.Name] > 0 {
+		d.report(t.Operator, "aggregates", Dropped, "%s of open %s", aggregateList(old[n:]), t.Label)
+	}
+	return ""
+}
+
+// accumulators returns the columns of aggregates. The others belong to every table of their kind, or are
+// 0 where they are missing.
+func accumulators(columns []*pb.Column) []*pb.Column {
+	return slices.DeleteFunc(slices.Clone(columns), func(c *pb.Column) bool { return c.Aggregate == nil })
+}
+
+// aggregateList lists the aggregates of accumulators without duplicates.
+func aggregateList(columns []*pb.Column) string {
+	var all []string
+	for _, c := range columns {
+		text := c.Aggregate.GetFunction()
+		if a := c.Aggregate; a.GetColumn() != "" {
+			text += " of " + a.Column + " " + a.Type
+		}
+		if !slices.Contains(all, text) {
+			all = append(all, text)
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+func tableOf(tables []*pb.Table, name string) *pb.Table {
+	i := slices.IndexFunc(tables, func(t *pb.Table) bool { return t.Name == name })
+	if i < 0 {
+		return nil
+	}
+	return tables[i]
+}
+
+func columnOf(columns []*pb.Column, name string) *pb.Column {
+	i := slices.IndexFunc(columns, func(c *pb.Column) bool { return c.Name == name })
+	if i < 0 {
+		return nil
+	}
+	return columns[i]
+}
+
+func sameColumns(a, b []*pb.Column) bool {
+	return slices.EqualFunc(a, b, func(x, y *pb.Column) bool {
+		return x.Name == y.Name && x.Type == y.Type && x.Shape == y.Shape && proto.Equal(x.Aggregate, y.Aggregate)
+	})
+}
+
+func columnList(columns []*pb.Column) string {
+	all := make([]string, len(columns))
+	for i, c := range columns {
+		all[i] = c.Name + " " + c.Type
+	}
+	return strings.Join(all, ", ")
+}

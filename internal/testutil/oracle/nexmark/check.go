@@ -1,0 +1,64 @@
+package nexmark
+
+import (
+	"fmt"
+	"hash/maphash"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+)
+
+// Check compares the published result of a query with the expected one for the events in a folder.
+// It returns a description of the first differences, or "" if there are none.
+func Check(query, eventsDir, outputDir string) (string, error) {
+	e, err := Read(eventsDir)
+	if err != nil {
+		return "", err
+	}
+	return e.Check(query, outputDir)
+}
+
+// Check is like the function Check, for events that have been read already.
+func (e *Events) Check(query, outputDir string) (string, error) {
+	got, err := Published(query, outputDir)
+	if err != nil {
+		return "", fmt.Errorf("read the result of %s: %w", query, err)
+	}
+	q := Queries[query]
+	if q.Reduce != nil {
+		if got, err = q.Reduce(got); err != nil {
+			return err.Error(), nil
+		}
+	}
+	return Difference(query, q.Rows(e), got), nil
+}
+
+// Difference describes the first differences between two results of a query, whose rows may have any
+// order. It returns "" if there are none.
+func Difference(query string, want, got []Row) string {
+	q := Queries[query]
+	// Texts of millions of rows take gigabytes, so they are made only to show a difference.
+	if seed := maphash.MakeSeed(); len(want) == len(got) && q.sum(seed, want) == q.sum(seed, got) {
+		return ""
+	}
+	return oracle.Diff(q.texts(want), q.texts(got))
+}
+
+// sum adds up hashes of the rows, which gives the same for any order.
+func (q Query) sum(seed maphash.Seed, rows []Row) (sum uint64) {
+	columns := q.columns()
+	for _, r := range rows {
+		sum += maphash.String(seed, r.text(columns))
+	}
+	return sum
+}
+
+// texts returns sorted texts of the rows.
+func (q Query) texts(rows []Row) []string {
+	out, columns := make([]string, len(rows)), q.columns()
+	for i, r := range rows {
+		out[i] = r.text(columns)
+	}
+	slices.Sort(out)
+	return out
+}

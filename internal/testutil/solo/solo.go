@@ -1,0 +1,47 @@
+// Package solo takes a Go function out of a job, so that tests and benchmarks can run its operator
+// alone.
+package solo
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// Function builds a job whose source is connected to one operator, and returns the operator's
+// function.
+func Function(build func(rows *sabot.Stream) *sabot.Stream) (any, error) {
+	job := sabot.NewJob("solo")
+	out := build(job.Source("in", nowhere{}))
+	out.Sink("out", nowhere{})
+	p, err := job.Plan()
+	if err != nil {
+		return nil, err
+	}
+	return p.Node(out.Name()).Impl, nil
+}
+
+// nowhere is the source and sink of a job that never runs.
+type nowhere struct{}
+
+var errNotRun = errors.New("this job only holds a function")
+
+// Describe implements connectors.Source.
+func (nowhere) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+	return nil, nil, errNotRun
+}
+
+// Open implements connectors.Source.
+func (nowhere) Open(context.Context, connectors.Env, *arrow.Schema, connectors.Split,
+	connectors.Position) (connectors.Reader, error) {
+	return nil, errNotRun
+}
+
+// Publish implements connectors.Sink.
+func (nowhere) Publish(context.Context, connectors.OutputID, arrow.RecordBatch) error {
+	return errNotRun
+}

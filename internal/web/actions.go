@@ -1,0 +1,91 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
+)
+
+// Done is the reply to an action.
+type Done struct {
+	Text string `json:"text"` // describes the effect
+}
+
+// act decodes the body of an action and passes it on to the coordinator of the job.
+func act[In any](s *Server, r *http.Request, do func(context.Context, Control, In) (string, error)) (any, error) {
+	var in In
+	body := json.NewDecoder(http.MaxBytesReader(nil, r.Body, 64<<10))
+	body.DisallowUnknownFields()
+	if err := body.Decode(&in); err != nil && !errors.Is(err, io.EOF) {
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("the body of the request: %w", err))
+	}
+	c := s.control(r.PathValue("job"))
+	if c == nil {
+		return nil, &failure{http.StatusServiceUnavailable,
+			"this process cannot reach the coordinator of the job: is the job running?"}
+	}
+	text, err := do(r.Context(), c, in)
+	if err != nil {
+		return nil, err
+	}
+	return Done{text}, nil
+}
+
+func (s *Server) savepoint(r *http.Request) (any, error) {
+	type in struct{ Name string }
+	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
+		name := s.nameOf(in.Name)
+		_, err := c.Savepoint(ctx, &controlpb.SavepointRequest{Id: s.opt.Clock.Random(8), Name: name})
+		return fmt.Sprintf("The next checkpoint is kept as savepoint %s.", name), err
+	})
+}
+
+func (s *Server) rescale(r *http.Request) (any, error) {
+	type in struct{ Partitions uint32 }
+	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
+		_, err := c.Rescale(ctx, &controlpb.RescaleRequest{Partitions: in.Partitions})
+		return fmt.Sprintf("The job moves to %d partitions with the next checkpoint.", in.Partitions), err
+	})
+}
+
+func (s *Server) drain(r *http.Request) (any, error) {
+	type in struct{ Worker string }
+	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
+		_, err := c.Drain(ctx, &controlpb.DrainRequest{Worker: in.Worker})
+		return fmt.Sprintf("Worker %s takes a last checkpoint and leaves. The other workers take over its share.", in.Worker), err
+	})
+}
+
+func (s *Server) stop(r *http.Request) (any, error) {
+	type in struct {
+		Drain     bool
+		Savepoint bool
+		Name      string
+	}
+	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
+		req := &controlpb.StopRequest{Drain: in.Drain}
+		text := "The job takes a last checkpoint and stops. It resumes from there when it is started again."
+		if in.Savepoint {
+			req.SavepointId, req.SavepointName = s.opt.Clock.Random(8), s.nameOf(in.Name)
+			text = fmt.Sprintf("The job takes a last checkpoint, keeps it as savepoint %s, and stops. "+
+				"It resumes from there when it is started again.", req.SavepointName)
+		}
+		_, err := c.Stop(ctx, req)
+		return text, err
+	})
+}
+
+// nameOf returns the name of a new savepoint: the given one, or the current time.
+func (s *Server) nameOf(name string) string {
+	if name != "" {
+		return name
+	}
+	return s.opt.Clock.Now().UTC().Format(time.DateOnly + "T15-04-05")
+}

@@ -1,0 +1,123 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"runtime/debug"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/control/status"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// listEvery is how long a list of jobs is used. A new one lists every object of the bucket.
+const listEvery = 30 * time.Second
+
+// list returns the names of the jobs to show.
+func (s *Server) list(ctx context.Context) ([]string, error) {
+	if s.opt.Job != "" {
+		return []string{s.opt.Job}, nil
+	}
+	s.names.mu.Lock()
+	defer s.names.mu.Unlock()
+	now := s.opt.Clock.Now()
+	if len(s.names.names) > 0 && now.Sub(s.names.at) < listEvery {
+		return s.names.names, nil
+	}
+	names, err := checkpoint.ListJobs(ctx, s.opt.Bucket)
+	if err == nil {
+		s.names.names, s.names.at = names, now
+	}
+	return names, err
+}
+
+func (s *Server) jobs(r *http.Request) (any, error) {
+	names, err := s.list(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	out := Jobs{Bucket: s.opt.URL, Version: version(), Jobs: []JobRow{}}
+	for _, name := range names {
+		row := JobRow{Name: name, State: Unknown}
+		j, err := s.read(r.Context(), name, "")
+		if err != nil { // the others are still of interest
+			row.Error = err.Error()
+		} else {
+			row.State = s.stateOf(r.Context(), j)
+			row.Checkpoint, row.CommittedAt = j.root.Epoch, checkpoint.Instant(j.root.CommittedUs)
+			row.RowsRead, row.StateBytes = j.status.RowsRead, checkpoint.StateBytes(j.root)
+		}
+		out.Jobs = append(out.Jobs, row)
+	}
+	return out, nil
+}
+
+// version returns the version of the module that the program is built from.
+func version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	for _, m := range info.Deps {
+		if m.Path == "github.com/sabot-stream/sabot" {
+			return m.Version
+		}
+	}
+	return info.Main.Version
+}
+
+// reading is a job at one checkpoint.
+type reading struct {
+	name   string
+	root   *pb.Root
+	status *status.Job
+	live   bool // the coordinator has answered
+	past   bool // an earlier checkpoint than the newest
+}
+
+// read returns the present state of a job, from its coordinator if there is one, or that of an earlier
+// checkpoint.
+func (s *Server) read(ctx context.Context, job, at string) (*reading, error) {
+	if at == "" {
+		if c := s.control(job); c != nil {
+			ctx, cancel := context.WithTimeout(ctx, patience)
+			reply, err := c.Status(ctx, &controlpb.StatusRequest{})
+			cancel()
+			if err == nil {
+				return &reading{name: job, root: reply.Root, status: status.Of(reply), live: true}, nil
+			}
+		}
+	}
+	var root *pb.Root
+	var err error
+	if at == "" {
+		root, _, err = s.store(job).Read(ctx)
+	} else {
+		root, _, err = s.store(job).ReadKept(ctx, at)
+	}
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, notFound("there is no job %q in bucket %s", job, s.opt.URL)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &reading{name: job, root: root, status: status.Committed(root, s.opt.Clock.Now()), past: at != ""}, nil
+}
+
+// patience bounds how long a reply waits for the coordinator. After that, the bucket must do.
+const patience = 2 * time.Second
+
+func (s *Server) control(job string) Control {
+	if s.opt.Control == nil {
+		return nil
+	}
+	return s.opt.Control(job)
+}
+
+func (s *Server) store(job string) checkpoint.Store {
+	return checkpoint.Store{Bucket: s.opt.Bucket, Paths: checkpoint.NewPaths(job), Clock: s.opt.Clock}
+}

@@ -1,0 +1,218 @@
+package web
+
+import (
+	"encoding/json"
+
+	"github.com/sabot-stream/sabot/internal/control/status"
+)
+
+// Jobs is the reply of GET /v1/jobs.
+type Jobs struct {
+	Bucket  string   `json:"bucket"`
+	Version string   `json:"version"` // of the program that serves the page
+	Jobs    []JobRow `json:"jobs"`
+}
+
+// JobRow is a job in the list of a bucket.
+type JobRow struct {
+	Name        string `json:"name"`
+	State       State  `json:"state"`
+	Checkpoint  uint64 `json:"checkpoint"`
+	CommittedAt string `json:"committed_at"`
+	RowsRead    int64  `json:"rows_read"`
+	StateBytes  int64  `json:"state_bytes"`
+	Error       string `json:"error,omitempty"` // why the job could not be read
+}
+
+// State is the condition of a job.
+type State string
+
+// The states of a job.
+const (
+	Running  State = "running"  // it commits checkpoints, or waits for input
+	Slow     State = "slow"     // it makes progress, and something limits its speed
+	Stuck    State = "stuck"    // a part of it makes no progress
+	Stopped  State = "stopped"  // no process runs it; it resumes when it is started again
+	Finished State = "finished" // its input has ended, and all output is published
+	Past     State = "past"     // the reply describes an earlier checkpoint
+	// Unknown: the bucket shows that the job has not finished, but not whether a process runs it.
+	Unknown State = "unknown"
+)
+
+// Job is the reply of GET /v1/jobs/NAME. With ?at=CHECKPOINT it describes an earlier checkpoint.
+type Job struct {
+	State State `json:"state"`
+	// Live is set if the process can ask the coordinator. Otherwise everything comes from the last
+	// checkpoint, and status has no workers.
+	Live     bool         `json:"live"`
+	Controls bool         `json:"controls"` // actions are possible with the control token
+	Now      string       `json:"now"`
+	Status   *status.Job  `json:"status"`
+	Summary  Summary      `json:"summary"`
+	Graph    []Node       `json:"graph"`
+	History  []Sample     `json:"history"` // the last hour, oldest first
+	Pins     []Checkpoint `json:"checkpoints"`
+}
+
+// Summary has the totals of a checkpoint.
+type Summary struct {
+	StartedAt      string         `json:"started_at"`
+	CommittedAt    string         `json:"committed_at"`
+	FinishedAt     *string        `json:"finished_at"`
+	RowsPublished  int64          `json:"rows_published"` // rows that committed sinks have got
+	StateBytes     int64          `json:"state_bytes"`    // keyed state
+	StoredBytes    int64          `json:"stored_bytes"`   // also rows that are not published or read yet
+	Objects        int            `json:"objects"`
+	Partitions     int            `json:"partitions"`
+	Splits         int            `json:"splits"`
+	OutputsWaiting int            `json:"outputs_waiting"` // committed, not published yet
+	UnknownFields  []UnknownField `json:"unknown_fields"`
+}
+
+// UnknownField is a field of a source's records that is not one of its columns.
+type UnknownField struct {
+	Source  string `json:"source"`
+	Field   string `json:"field"`
+	Records int64  `json:"records"`
+}
+
+// Node is an operator of the job's graph. Shares of time are those of its stage, because the operators of
+// a stage run in the same lanes.
+type Node struct {
+	Name       string   `json:"name"`
+	Kind       string   `json:"kind"` // source, filter, window, sink ...
+	Inputs     []string `json:"inputs"`
+	Stage      int      `json:"stage"`
+	Key        []string `json:"key"`     // columns by which its stage is partitioned
+	Columns    string   `json:"columns"` // of its output
+	Keeps      []string `json:"keeps"`   // sentences about the state that it keeps
+	Place      string   `json:"place"`   // of a source or sink: where it reads or writes
+	RowsIn     int64    `json:"rows_in"`
+	RowsOut    int64    `json:"rows_out"`
+	RowsLate   int64    `json:"rows_late"`
+	RowsDead   int64    `json:"rows_dead"`
+	StateBytes int64    `json:"state_bytes"`
+	Tables     []string `json:"tables"`    // of its state, for /state/TABLE
+	Busy       *float64 `json:"busy"`      // of the stage's busiest lane, 0 to 1; null: unknown
+	Own        *float64 `json:"own"`       // the part of it that this operator takes; null: unknown
+	Blocked    *float64 `json:"blocked"`   // share of the time for which it waited for the stage after it
+	Queue      *float64 `json:"queue"`     // fill of the fullest queue in front of the stage, 0 to 1
+	Watermark  *string  `json:"watermark"` // RFC 3339; null: none yet
+	LagRows    *int64   `json:"lag_rows"`  // sources only
+	LagSeconds *float64 `json:"lag_seconds"`
+}
+
+// Sample sums up the checkpoints of some seconds. Rows are those since the previous sample.
+type Sample struct {
+	At          float64            `json:"at"`      // end of the interval, seconds since the Unix epoch
+	Seconds     float64            `json:"seconds"` // length of the interval
+	Checkpoint  uint64             `json:"checkpoint"`
+	Checkpoints int                `json:"checkpoints"` // in this interval
+	RowsIn      int64              `json:"rows_in"`
+	RowsOut     int64              `json:"rows_out"` // passed to sinks
+	RowsDead    int64              `json:"rows_dead"`
+	RowsLate    int64              `json:"rows_late"`
+	StateBytes  int64              `json:"state_bytes"`
+	LagRows     *int64             `json:"lag_rows"`
+	LagSeconds  *float64           `json:"lag_seconds"`
+	Delay       *float64           `json:"watermark_delay_seconds"`
+	Busy        *float64           `json:"busy"`
+	Workers     int                `json:"workers"`
+	Slowest     *Cut               `json:"slowest"`   // slowest checkpoint of the interval
+	Operators   map[string][]int64 `json:"operators"` // rows into and out of each operator
+}
+
+// Cut has the durations of a checkpoint's phases in seconds, for its slowest worker.
+type Cut struct {
+	Checkpoint uint64  `json:"checkpoint"`
+	Worker     string  `json:"worker"`
+	Align      float64 `json:"align"`  // until the barrier had reached every lane
+	Freeze     float64 `json:"freeze"` // longest pause of a lane, a part of align
+	Encode     float64 `json:"encode"`
+	Upload     float64 `json:"upload"`
+	Commit     float64 `json:"commit"`
+	Bytes      int64   `json:"bytes"` // written
+}
+
+// Checkpoint is one that the bucket keeps: a savepoint, or one of those retained every few minutes. Its id
+// is a value for ?at=.
+type Checkpoint struct {
+	ID         string `json:"id"`
+	Name       string `json:"name"` // of a savepoint
+	Kind       string `json:"kind"` // savepoint, retained or clone
+	Checkpoint uint64 `json:"checkpoint"`
+	CreatedAt  string `json:"created_at"`
+	Readable   bool   `json:"readable"` // its copy is written
+}
+
+// Shares is the reply of GET /v1/jobs/NAME/shares.
+type Shares struct {
+	Splits     []status.Split     `json:"splits"`
+	Partitions []status.Partition `json:"partitions"`
+}
+
+// DeadLetters is the reply of GET /v1/jobs/NAME/dead-letters.
+type DeadLetters struct {
+	Total  int64       `json:"total"` // committed since the run began
+	Read   int         `json:"read"`  // of these, how many this reply considers: the newest ones
+	Groups []DeadGroup `json:"groups"`
+	Note   string      `json:"note,omitempty"` // where they are, if not in the bucket
+}
+
+// DeadGroup has the dead letters of an operator with a common reason.
+type DeadGroup struct {
+	Operator string       `json:"operator"`
+	Reason   string       `json:"reason"`
+	Count    int          `json:"count"`
+	Newest   []DeadLetter `json:"newest"`
+}
+
+// DeadLetter is a row or record that could not be processed.
+type DeadLetter struct {
+	At     string `json:"at"` // when it was written, RFC 3339
+	Reason string `json:"reason"`
+	Split  string `json:"split,omitempty"`
+	Row    *int64 `json:"row,omitempty"`
+	Record string `json:"record"` // the raw record, or the row as JSON
+}
+
+// Tables is the reply of GET /v1/jobs/NAME/state.
+type Tables struct {
+	Checkpoint uint64  `json:"checkpoint"`
+	Tables     []Table `json:"tables"`
+}
+
+// Table is a table of keyed state.
+type Table struct {
+	Name     string   `json:"name"`
+	Operator string   `json:"operator"`
+	Kind     string   `json:"kind"`
+	Key      []Column `json:"key"`    // one ?key= for each
+	More     []Column `json:"more"`   // further ?key= that may follow: a map key, the end of a window
+	Values   []Column `json:"values"` // the remaining columns
+	Bytes    int64    `json:"bytes"`
+	Rows     int64    `json:"rows"` // puts and deletes of all segments, so at most that many
+}
+
+// Column is a column of a table.
+type Column struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+}
+
+// Rows is the reply of GET /v1/jobs/NAME/state/TABLE. With ?key= it has the rows of that key, and otherwise
+// ?limit= rows after the first ?skip=, in an order that stays the same for a checkpoint.
+type Rows struct {
+	Checkpoint uint64            `json:"checkpoint"`
+	Columns    []Column          `json:"columns"`
+	Rows       []json.RawMessage `json:"rows"` // an object for each row
+	// Texts replaces Rows if the request has ?format=text: a cell for each column, which ?key= accepts.
+	// Browsers round large integers in Rows.
+	Texts [][]string `json:"texts,omitempty"`
+	More  bool       `json:"more"` // the table has further rows
+}
+
+// Failure is the body of every reply with an error.
+type Failure struct {
+	Error string `json:"error"`
+}

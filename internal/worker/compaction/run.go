@@ -1,0 +1,263 @@
+package compaction
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+const (
+	// sharedBytes is the size from which an output gets an object of its own. The object can then
+	// be deleted as soon as the output is compacted again.
+	sharedBytes = 256 << 10
+	// outputBytes is the default of Runner.Output.
+	outputBytes = 64 << 20
+)
+
+// Runner runs compaction tasks. It is not safe for concurrent use.
+type Runner struct {
+	Paths  checkpoint.Paths
+	Random func() string                                            // returns the unique part of an object's name
+	Fetch  objstate.Fetch                                           // reads segments; their bytes are not worth caching
+	Put    func(ctx context.Context, key string, body []byte) error // writes an object, with retries
+	Delete func(ctx context.Context, key string)                    // deletes an object that no root names; it may fail
+	// Failed is called when a task has failed; its inputs stay in use
+	Failed func(t *pb.CompactionTask, err error)
+	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
+	Now    func() base.Time                  // the worker's clock
+	Output int64                             // size at which an output ends and the next one starts [64 MiB]
+	Limit  int64                             // size of an output at which its task fails; 0: none
+}
+
+// Done is the result of a task.
+type Done struct {
+	Task    *pb.Compaction // references to inputs index Inputs, references to outputs index Written
+	Inputs  []*pb.Object
+	Written []*pb.Object // may be shared with other tasks of the batch
+
+	asked    *pb.CompactionTask
+	small    int           // index of the output in the shared object
+	sharedIn *sharedObject // nil: no output is in a shared object
+}
+
+// Run runs tasks of the same term and cut. Tasks that are not current as of root are skipped.
+// Ranges that several tasks read near each other are fetched together, and small outputs share an
+// object.
+func (x *Runner) Run(ctx context.Context, root *pb.Root, tasks []*pb.CompactionTask) []*Done {
+	var done, sharing []*Done
+	var current []*pb.CompactionTask
+	var reads []span
+	for _, t := range tasks {
+		if !Current(root, t) {
+			done = append(done, Obsolete(t))
+			continue
+		}
+		current = append(current, t)
+		for _, r := range t.Compaction.Inputs {
+			if r.Length <= (objstate.Merging{Limit: x.Limit}).Whole() {
+				reads = append(reads, span{t.Objects[r.Object].Key, r.Offset, r.Offset + r.Length})
+			}
+		}
+	}
+	b := batch{
+		Runner: x,
+		ctx:    ctx,
+		root:   root,
+		fetch:  newSpanReader(reads, x.Fetch).fetchAll,
+		shared: map[lifetime]*sharedObject{},
+	}
+	for _, t := range current {
+		d, err := b.run(t)
+		if err != nil {
+			done = append(done, b.giveUp(d, err))
+			continue
+		}
+		sharing = append(sharing, d)
+	}
+	return append(done, b.finish(sharing)...)
+}
+
+// batch holds the tasks that run together.
+type batch struct {
+	*Runner
+	ctx    context.Context
+	root   *pb.Root
+	fetch  objstate.Fetch
+	shared map[lifetime]*sharedObject
+}
+
+// lifetime groups small outputs that may share an object. They expire or are compacted again at
+// about the same time, so the object does not outlive most of its bytes.
+type lifetime struct {
+	periodLo, periodHi int64
+	bottom             bool
+}
+
+// sharedObject is an object under construction that holds small outputs of several tasks.
+type sharedObject struct {
+	body    []byte
+	written *pb.Object
+	err     error
+}
+
+func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
+	d := &Done{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
+	m := objstate.Merging{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
+	if m.Target == 0 {
+		m.Target = outputBytes
+	}
+	wide := widest(d.Task.Inputs)
+	if b.TTLs != nil {
+		m.TTLs = b.TTLs(wide.Table)
+		m.Passed = objstate.Passed{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.root, d.Task.Stage)), Wall: b.Now() - slack}
+	}
+	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
+		ref := &pb.Reference{
+			Table:    wide.Table,
+			Object:   uint32(len(d.Written)),
+			Length:   o.Info.Length,
+			Crc:      o.Info.CRC,
+			Tail:     o.Info.Tail,
+			PeriodLo: wide.PeriodLo,
+			PeriodHi: wide.PeriodHi,
+			Lo:       o.Clip.Lo,
+			Hi:       o.Clip.Hi,
+			Rows:     int64(o.Info.Rows),
+			Cut:      d.Task.Cut,
+		}
+		d.Task.Outputs = append(d.Task.Outputs, ref)
+		if len(seg) < sharedBytes && d.sharedIn == nil {
+			d.small, d.sharedIn = len(d.Task.Outputs)-1, b.share(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
+			ref.Offset = int64(len(d.sharedIn.body))
+			d.sharedIn.body = append(d.sharedIn.body, seg...)
+			return nil
+		}
+		w, err := b.write(d.Task, seg)
+		if err == nil {
+			d.Written = append(d.Written, w)
+		}
+		return err
+	})
+	return d, err
+}
+
+// slack delays expiry by processing time. A lane reads the clock only once for each batch, and the
+// clocks of workers differ.
+const slack = base.Time(60e6)
+
+// widest returns the input whose period contains those of all others. The outputs belong to
+// that period.
+func widest(inputs []*pb.Reference) *pb.Reference {
+	return slices.MaxFunc(inputs,
+		func(a, b *pb.Reference) int { return cmp.Compare(a.PeriodHi-a.PeriodLo, b.PeriodHi-b.PeriodLo) })
+}
+
+func (b *batch) share(l lifetime) *sharedObject {
+	if b.shared[l] == nil {
+		b.shared[l] = &sharedObject{}
+	}
+	return b.shared[l]
+}
+
+// finish writes the shared objects, and returns the results of the tasks.
+func (b *batch) finish(tasks []*Done) (done []*Done) {
+	for _, d := range tasks {
+		if s := d.sharedIn; s != nil {
+			if s.written == nil && s.err == nil {
+				s.written, s.err = b.write(d.Task, s.body)
+			}
+			if s.err != nil {
+				done = append(done, b.giveUp(d, s.err))
+				continue
+			}
+			d.Task.Outputs[d.small].Object = uint32(len(d.Written))
+			d.Written = append(d.Written, s.written)
+		}
+		done = append(done, d)
+	}
+	return done
+}
+
+// write stores an object under a new name of the task's term and cut.
+func (b *batch) write(k *pb.Compaction, body []byte) (*pb.Object, error) {
+	o := &pb.Object{Key: b.Paths.Pack(k.Term, k.Cut, b.Random()), Size: int64(len(body))}
+	if err := b.Put(b.ctx, o.Key, body); err != nil {
+		return nil, fmt.Errorf("write %s: %w", o.Key, err)
+	}
+	return o, nil
+}
+
+// giveUp deletes the objects that only the failed task has written to. It returns the entry for the report.
+func (b *batch) giveUp(d *Done, err error) *Done {
+	for _, o := range d.Written {
+		b.Delete(b.ctx, o.Key)
+	}
+	b.Failed(d.asked, err)
+	return Failed(d.asked)
+}
+
+// AddTo adds the results of tasks to a report. Offset is the number of objects that will precede
+// those of the report.
+func AddTo(r *pb.Report, offset int, done []*Done) {
+	listed := map[*pb.Object]uint32{} // indexes of written objects, which tasks may share
+	for _, d := range done {
+		base := uint32(offset + len(r.Objects))
+		for _, ref := range d.Task.Inputs {
+			ref.Object += base
+		}
+		r.Objects = append(r.Objects, d.Inputs...)
+		for _, ref := range d.Task.Outputs {
+			w := d.Written[ref.Object]
+			at, ok := listed[w]
+			if !ok {
+				at = uint32(offset + len(r.Objects))
+				listed[w] = at
+				r.Objects = append(r.Objects, w)
+			}
+			ref.Object = at
+		}
+		r.Compactions = append(r.Compactions, d.Task)
+	}
+}
+
+// IsLong reports whether a task takes long enough that other tasks should not wait for it.
+func IsLong(t *pb.CompactionTask) bool {
+	n := int64(0)
+	for _, r := range t.Compaction.Inputs {
+		n += r.Length
+	}
+	return n >= checkpoint.LongMerge
+}
+
+// Inputs returns the segments that a task merges.
+func Inputs(t *pb.CompactionTask) []objstate.Ref {
+	in := make([]objstate.Ref, len(t.Compaction.Inputs))
+	for i, r := range t.Compaction.Inputs {
+		in[i] = Ref(r, t.Objects)
+	}
+	return in
+}
+
+// Ref converts a reference of the root for use in objstate.
+func Ref(r *pb.Reference, objects []*pb.Object) objstate.Ref {
+	return objstate.Ref{
+		Object: objects[r.Object].Key,
+		Size:   objects[r.Object].Size,
+		Offset: r.Offset,
+		Length: r.Length,
+		CRC:    r.Crc,
+		Period: objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)},
+		Clip:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
+		Rows:   r.Rows,
+		Tail:   r.Tail,
+	}
+}

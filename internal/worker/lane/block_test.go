@@ -1,0 +1,59 @@
+package lane
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+)
+
+var textSchema = arrow.NewSchema([]arrow.Field{
+	{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
+	{Name: "s", Type: arrow.BinaryTypes.String},
+}, nil)
+
+func textRow(text []byte) *batch.Batch {
+	b := batch.NewBuilder(textSchema)
+	b.AppendInt(0, 1)
+	b.AppendBytes(1, text)
+	return batch.New(textSchema, b.Build(), 1, nil)
+}
+
+// Rows between groups are refused if their columns are not those of the stage.
+func TestBlockOfOtherColumns(t *testing.T) {
+	plain, err := pack.Encode(nil, textSchema, []*batch.Batch{textRow([]byte("a"))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := decodeBlock(plain, textSchema, nil); base.KindOf(err) != base.Corrupt {
+		t.Errorf("rows without hashes: %v", err)
+	}
+	swapped := arrow.NewSchema([]arrow.Field{textSchema.Field(0)}, nil)
+	if _, err := decodeBlock(plain, swapped, nil); base.KindOf(err) != base.Corrupt {
+		t.Errorf("rows whose hashes are text: %v", err)
+	}
+}
+
+// Many output rows of one cut are divided among several sections.
+func TestLargeOutputHasSeveralSections(t *testing.T) {
+	var batches []*batch.Batch
+	for range 9 {
+		batches = append(batches, textRow(make([]byte, 5<<20)))
+	}
+	rows := &pendingRows{place: Place{"out", "all"}, schema: textSchema, batches: batches, n: 9, bytes: 45 << 20}
+	e, err := (&Cut{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var counts []int64
+	for _, o := range e.Outputs {
+		counts = append(counts, o.Rows)
+	}
+	if !slices.Equal(counts, []int64{4, 4, 1}) {
+		t.Errorf("sections of %v rows, want 4, 4 and 1 of 5 MiB each", counts)
+	}
+}

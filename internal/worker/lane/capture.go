@@ -1,0 +1,179 @@
+package lane
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/exchange"
+)
+
+// A barrier waits this long for the end of a source transaction, or less if the job is stopping. After
+// that, or under backpressure, the checkpoint is partial: it saves state and positions, but sinks that
+// apply checkpoints atomically publish nothing until a later one completes the transaction.
+const (
+	transactionTimeout = 10 * time.Second
+	stoppingTimeout    = time.Second
+)
+
+func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
+
+// openLogs opens a reader for each change log. It runs before the first barrier, because the committed
+// positions may be inside a transaction.
+func (l *sourceLane) openLogs() error {
+	var names []string
+	splits := map[string][]*splitRun{}
+	for _, s := range l.splits {
+		if source, ok := s.in.impl.(connectors.CaptureSource); ok {
+			name := source.Capture().Log
+			if splits[name] = append(splits[name], s); len(splits[name]) == 1 {
+				names = append(names, name)
+			}
+		}
+	}
+	for _, name := range names {
+		c := &changeLog{splits: splits[name]}
+		var tables []connectors.CapturedTable
+		for _, s := range c.splits {
+			tables = append(tables, s.capturedTable())
+		}
+		var err error
+		if c.reader, err = tables[0].Source.OpenLog(l.env, tables); err != nil {
+			return fmt.Errorf("open the change log of source %q: %w", tables[0].Name, err)
+		}
+		// Reading any of the splits reads all, so it suffices that the reader wakes the last one.
+		for _, s := range c.splits {
+			s.log = c
+			s.attach(c.reader, l.wake)
+		}
+		l.logs = append(l.logs, c)
+	}
+	return nil
+}
+
+func (s *splitRun) capturedTable() connectors.CapturedTable {
+	t := connectors.CapturedTable{
+		Name:     s.in.name,
+		Source:   s.in.impl.(connectors.CaptureSource),
+		Schema:   s.in.schema,
+		Position: s.position,
+		SkipLost: s.in.spec.SkipLost,
+	}
+	if s.in.spec.Capture != nil {
+		t.Key = s.in.spec.Capture.Key
+	}
+	eventTime, _ := s.in.spec.EventTime() // is computed before the stored values are filled in
+	for _, f := range t.Schema.Fields() {
+		if s.in.normalized() && arrow.IsBinaryLike(f.Type.ID()) && !slices.Contains(eventTime.Columns(), f.Name) {
+			t.Stored = append(t.Stored, f.Name)
+		}
+	}
+	return t
+}
+
+// normalized reports whether the source's only target is the shuffle to a normalize operator.
+func (in *sourceInput) normalized() bool { return in.spec.Capture != nil && in.spec.Capture.Normalized }
+
+// opOf returns the kind of change of a row of a captured table.
+func opOf(columns []arrow.Array, row int) string {
+	return columns[len(columns)-1].(*array.String).Value(row)
+}
+
+// readLog reads one chunk of each table and passes the rows to the operators.
+func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
+	if c.pending == nil {
+		if c.pending, err = c.reader.Read(ctx); err != nil {
+			return err
+		}
+	}
+	// A truncation may retract more rows than fit into memory. It proceeds in steps, between which the
+	// lane handles barriers and backpressure. No position moves before the last step.
+	for i, s := range c.splits {
+		rows := c.pending[i].Rows
+		if !s.in.normalized() || rows == nil || opOf(rows.Columns(), 0) != connectors.OpTruncate {
+			continue
+		}
+		l.touched.Store(true)
+		if more, err := s.in.to[0].(*localShuffle).truncateSome(); more || err != nil {
+			return err
+		}
+		rows.Release()
+		c.pending[i].Rows = nil
+	}
+	chunks := c.pending
+	c.pending = nil
+	for i, s := range c.splits {
+		if err := l.consume(s, chunks[i]); err != nil {
+			return err
+		}
+		s.publishStatus()
+	}
+	return nil
+}
+
+// truncateSome has each lane of the normalize operator retract some of its rows, and reports whether
+// any may be left.
+func (e *localShuffle) truncateSome() (more bool, err error) {
+	replies := make(chan bool, len(e.to))
+	for _, in := range e.to {
+		b := batch.New(nil, nil, 0, nil)
+		b.Truncate = replies
+		if err := e.put(in, exchange.Message{Batch: b, Watermark: e.low}); err != nil {
+			return false, err
+		}
+	}
+	for range e.to {
+		select {
+		case some := <-replies:
+			more = more || some
+		case <-e.done:
+			return false, exchange.ErrStopped
+		}
+	}
+	return more, nil
+}
+
+// openTransaction returns a change log that is inside a transaction, or nil.
+func (l *sourceLane) openTransaction() *changeLog {
+	if i := slices.IndexFunc(l.logs, (*changeLog).inTransaction); i >= 0 {
+		return l.logs[i]
+	}
+	return nil
+}
+
+// finishTransactions reads on before a barrier until no change log is inside a transaction. It gives up
+// after a timeout, and under backpressure, which only a checkpoint relieves.
+func (l *sourceLane) finishTransactions(ctx context.Context) error {
+	began, timeout := l.clock.Now(), transactionTimeout
+	if l.cuts.hold.Load() {
+		timeout = stoppingTimeout
+	}
+	for ctx.Err() == nil && !l.room.blocked() && l.clock.Now().Sub(began) < timeout {
+		c := l.openTransaction()
+		if c == nil {
+			break
+		}
+		if d := l.limit.left(); d > 0 {
+			l.pause(ctx, forTurn, d, nil)
+			continue
+		}
+		if err := l.readLog(ctx, c); err != nil {
+			return err
+		}
+		if c.pending == nil && !slices.ContainsFunc(c.splits, func(s *splitRun) bool { return s.retry.IsZero() }) {
+			l.pause(ctx, forInput, pollInterval, nil)
+		}
+	}
+	return nil
+}
+
+// Partial reports whether the cut falls inside a source transaction.
+func (e *Encoded) Partial() bool {
+	return slices.ContainsFunc(e.lanes, func(x *encoded) bool { return x.partial })
+}

@@ -1,0 +1,70 @@
+package lane
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// counts counts the rows of an operator since the last barrier.
+type counts struct {
+	in, out, late, dead int64
+	lost                int64 // sources only: rows that no longer existed
+	unknown             []*pb.UnknownField
+	latest              *base.Time // windows only: as of operators.Closer; nil: they have had no rows
+}
+
+// plus returns the sum of two counts.
+func (c counts) plus(d counts) counts {
+	sum := counts{in: c.in + d.in, out: c.out + d.out, late: c.late + d.late, dead: c.dead + d.dead, lost: c.lost + d.lost}
+	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
+		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
+	}
+	if sum.latest = c.latest; sum.latest == nil || d.latest != nil && *d.latest > *sum.latest {
+		sum.latest = d.latest
+	}
+	return sum
+}
+
+// take returns the counts of a node since the last barrier, and begins anew.
+func (n *node) take() counts {
+	c := n.counts
+	n.counts = counts{}
+	if w, ok := n.op.(operators.Closer); ok {
+		if latest := w.Latest(); latest != base.NoTime {
+			c.latest = &latest
+		}
+	}
+	return c
+}
+
+// reportCounts adds the counts of all operators to a report, with the most frequent cause of their
+// dead letters.
+func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
+	for name, n := range ops {
+		worst := why.worst(name)
+		o := &pb.OperatorCounts{
+			Name:    name,
+			RowsIn:  n.in,
+			RowsOut: n.out,
+			Late:    n.late,
+			Dead:    n.dead,
+			Unknown: n.unknown,
+			Cause:   worst.example,
+			Remedy:  worst.remedy,
+		}
+		if n.latest != nil {
+			us := int64(*n.latest)
+			o.LatestUs = &us
+		}
+		r.Operators = append(r.Operators, o)
+		r.Late += n.late
+		r.Dead += n.dead
+		r.Lost += n.lost
+	}
+	slices.SortFunc(r.Operators, func(a, b *pb.OperatorCounts) int { return cmp.Compare(a.Name, b.Name) })
+}

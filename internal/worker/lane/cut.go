@@ -1,0 +1,361 @@
+package lane
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// Cut holds the data of all lanes at one barrier.
+type Cut struct {
+	Number exchange.Cut
+	parts  []*part
+}
+
+// part is the contribution of one lane, or of an exchangeReader, to a cut.
+type part struct {
+	stage, index int
+	reader       bool           // the part has nothing but inputs
+	ranges       []rowkey.Range // of the lane's partitions
+	places       []Place
+	low          base.Time
+	watermarks   []base.Time        // by input of a keyed stage
+	frozen       []*objstate.Frozen // by operator
+	froze        time.Duration      // time that the lane took to freeze
+	rows         []*pendingRows
+	keep         int64 // output rows up to this size stay in memory until they are published
+	splits       []splitState
+	counts       map[string]counts
+	bytes        int64 // taken from the backlog
+	dead         []byte
+	deaths       int64
+	causes       causes
+	dropped      int64
+	ended        bool
+	partial      bool // the barrier fell inside a source transaction
+	remote       []*remoteRows
+	spilled      spilled
+	inputs       []position // read positions, for a reader
+}
+
+// copy copies up to about n changed rows of each operator, and reports whether all are copied.
+func (p *part) copy(n int) (done bool) {
+	return !slices.ContainsFunc(p.frozen, func(f *objstate.Frozen) bool { return !f.Copy(n) })
+}
+
+// Place identifies an output among the open ones: at most one is open in each place.
+type Place struct{ Sink, Range string }
+
+// splitState is the state of a split that a cut reports.
+type splitState struct {
+	source   string
+	id       connectors.SplitID
+	added    uint64 // as in pb.Split
+	position connectors.Position
+	rows     int64
+	dead     int64
+	low      base.Time
+	done     float64
+	ended    bool
+	idling   bool  // idle as of the last cut
+	readUs   int64 // as in pb.Split
+
+	problem     string // why it was set aside
+	interrupted bool   // as in pb.Split
+}
+
+// position lists the cuts of each group that a partition has read.
+type position struct {
+	stage  int
+	lo     uint64
+	inputs []*pb.Input
+}
+
+// Pause returns the longest time for which a lane stood still to freeze its data.
+func (c *Cut) Pause() (longest time.Duration) {
+	for _, p := range c.parts {
+		longest = max(longest, p.froze)
+	}
+	return longest
+}
+
+// held returns the size of the rows that the lanes held for the cut.
+func (c *Cut) held() (n int64) {
+	for _, p := range c.parts {
+		n += p.bytes
+	}
+	return n
+}
+
+// Encoded is the data of a cut in the form in which it is stored.
+type Encoded struct {
+	Places    []Place      // where the lanes write output
+	Outputs   []OutputRows // in the order of the lanes
+	lanes     []*encoded   // by stage and number
+	exchanges []encodedExchange
+	inputs    map[partitionAt][]*pb.Input
+}
+
+// encoded is the part of one lane.
+type encoded struct {
+	*part
+	segments []segmentBytes
+	outputs  []OutputRows
+}
+
+// segmentBytes is an encoded segment of state.
+type segmentBytes struct {
+	meta    objstate.Meta
+	data    []byte
+	spilled *pack.Extent // replaces data
+}
+
+// OutputRows is an encoded section of output rows. Records holds the same rows if they stay in
+// memory until they are published.
+type OutputRows struct {
+	Place   Place
+	Schema  *arrow.Schema
+	Data    objstore.Pieces
+	Records []arrow.RecordBatch
+	Rows    int64
+	Signs   bool // some rows are retractions
+
+	spilled *pack.Extent // replaces Data
+}
+
+// Section adds the rows to p, unless they are already in the bucket, and returns their section.
+func (o OutputRows) Section(p *pack.Writer) *pb.Section {
+	if o.spilled != nil {
+		return p.Uploaded(o.spilled, o.Rows)
+	}
+	return p.Section(o.Data, o.Rows)
+}
+
+// partitionAt identifies a partition by its stage and the start of its hash range.
+type partitionAt struct {
+	stage int
+	lo    uint64
+}
+
+// Encode sorts and encodes the data of the lanes, in parallel.
+func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
+	e := &Encoded{inputs: map[partitionAt][]*pb.Input{}}
+	eg, _ := errgroup.WithContext(ctx)
+	for _, p := range c.parts {
+		for _, x := range p.inputs {
+			e.inputs[partitionAt{x.stage, x.lo}] = x.inputs
+		}
+		if p.reader {
+			continue
+		}
+		x := &encoded{part: p, segments: p.spilled.segments, outputs: p.spilled.outputs}
+		e.lanes = append(e.lanes, x)
+		eg.Go(x.encode)
+	}
+	if err := eg.Wait(); err != nil {
+		return nil, err
+	}
+	// The order of the lanes makes reports reproducible.
+	slices.SortFunc(e.lanes, func(a, b *encoded) int {
+		return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(a.index, b.index))
+	})
+	var remote []*remoteRows
+	for _, x := range e.lanes {
+		e.Places = append(e.Places, x.places...)
+		e.Outputs = append(e.Outputs, x.outputs...)
+		remote = append(remote, x.remote...)
+		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
+	}
+	rest, err := encodeExchanges(remote)
+	e.exchanges = append(e.exchanges, rest...)
+	return e, err
+}
+
+// encode encodes the state and output rows of a lane.
+func (e *encoded) encode() error {
+	for _, f := range e.frozen {
+		err := f.Encode(func(seg []byte, m objstate.Meta) error {
+			e.segments = append(e.segments, segmentBytes{meta: m, data: seg})
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("encode state of stage %d lane %d: %w", e.stage, e.index, err)
+		}
+	}
+	for _, r := range e.rows {
+		keep := r.bytes <= e.keep // larger ones are read back to be published
+		for len(r.batches) > 0 {
+			n, rows := firstSection(r.batches)
+			if err := shareDictionaries(r.schema, r.batches[:n]); err != nil {
+				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
+			}
+			schema, signs := withRowColumns(r.schema, r.batches[:n])
+			data, recs, err := pack.EncodePieces(schema, r.batches[:n], keep)
+			if err != nil {
+				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
+			}
+			e.outputs = append(e.outputs, OutputRows{r.place, r.schema, data, recs, rows, signs, nil})
+			r.batches = r.batches[n:]
+		}
+	}
+	return nil
+}
+
+// maxSection is about the largest size of a section of output rows. A sink holds a whole section in
+// memory.
+const maxSection = 16 << 20
+
+// firstSection returns how many batches form the next section, and their rows. Their columns have the same types.
+func firstSection(batches []*batch.Batch) (n int, rows int64) {
+	for size := int64(0); n < len(batches) && size < maxSection && sameTypes(batches[0], batches[n]); n++ {
+		size += batches[n].Bytes()
+		rows += int64(batches[n].Len())
+	}
+	return n, rows
+}
+
+// Size returns the number of encoded bytes.
+func (e *Encoded) Size() (n int) {
+	for _, x := range e.lanes {
+		for _, s := range x.segments {
+			n += len(s.data)
+		}
+	}
+	for _, s := range e.Outputs {
+		n += s.Data.Len()
+	}
+	for _, x := range e.exchanges {
+		n += len(x.data)
+	}
+	return n
+}
+
+// AddTo adds everything but the output rows to a report and its packs.
+func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
+	// Each lane adds its positions, watermarks and state; counts are summed over the lanes.
+	r.Ended = len(e.lanes) > 0
+	ops, why := map[string]counts{}, causes{}
+	for _, x := range e.lanes {
+		x.addTo(r, p, e.inputs)
+		for name, n := range x.counts {
+			ops[name] = ops[name].plus(n)
+		}
+		why.merge(x.causes)
+		r.Ended = r.Ended && x.ended
+	}
+	reportCounts(r, ops, why)
+	for _, x := range e.exchanges {
+		x.Object, x.Offset = p.Locate(pack.Sections, x.spilled, x.data)
+		x.Group, x.Cut = r.Group, r.Cut
+		r.Exchanges = append(r.Exchanges, x.Exchange)
+	}
+}
+
+// addTo adds the splits, partitions, state and dead letters of a lane to a report.
+func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*pb.Input) {
+	for _, s := range e.splits {
+		r.Splits = append(r.Splits, &pb.ReportSplit{
+			Source:       s.source,
+			Id:           string(s.id),
+			Position:     string(s.position),
+			Rows:         s.rows,
+			WatermarkUs:  int64(s.low),
+			HasWatermark: s.low != base.NoTime,
+			Ended:        s.ended,
+			Done:         s.done,
+			Dead:         s.dead,
+			Idle:         s.idling,
+			Added:        s.added,
+			ReadUs:       s.readUs,
+			Problem:      s.problem,
+			Interrupted:  s.interrupted,
+		})
+	}
+	refs := map[rowkey.Range][]*pb.Reference{}
+	for _, s := range e.segments {
+		o, off := p.Locate(pack.State, s.spilled, s.data)
+		for _, rng := range s.meta.Ranges {
+			ref := s.reference(rng, o, off)
+			ref.Cut = r.Cut
+			refs[rng] = append(refs[rng], ref)
+		}
+	}
+	var expired []*pb.Expiry
+	for _, f := range e.frozen {
+		for _, x := range f.Expired() {
+			expired = append(expired, &pb.Expiry{Table: x.Table, BeforeUs: int64(x.Before)})
+		}
+	}
+	for _, rng := range e.ranges {
+		r.Partitions = append(r.Partitions, &pb.ReportPartition{
+			Stage:        uint32(e.stage),
+			Lo:           rng.Lo,
+			Hi:           rng.Hi,
+			WatermarkUs:  int64(e.low),
+			HasWatermark: e.low != base.NoTime,
+			Expired:      expired,
+			Refs:         refs[rng],
+			Inputs:       inputs[partitionAt{e.stage, rng.Lo}],
+
+			InputWatermarksUs: checkpoint.StoredInputWatermarks(e.watermarks),
+		})
+	}
+	r.TimersDropped += e.dropped
+	addDead := func(s *pb.Section) {
+		d := &pb.DeadSection{Section: s, Cut: r.Cut, Index: uint32(len(r.DeadSections))}
+		r.DeadSections = append(r.DeadSections, d)
+	}
+	for _, d := range e.spilled.dead {
+		addDead(p.Uploaded(d.at, d.rows))
+	}
+	if len(e.dead) > 0 {
+		addDead(p.Section(objstore.Pieces{e.dead}, e.deaths))
+	}
+}
+
+// reference returns the reference of one partition to the segment, given where it is stored.
+func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *pb.Reference {
+	return &pb.Reference{
+		Table:    s.meta.Table,
+		Object:   object,
+		Offset:   offset,
+		Length:   s.meta.Info.Length,
+		Crc:      s.meta.Info.CRC,
+		PeriodLo: int64(s.meta.Period.Lo),
+		PeriodHi: int64(s.meta.Period.Hi),
+		Rows:     int64(s.meta.Info.Rows),
+		Tail:     s.meta.Info.Tail,
+		Lo:       rng.Lo,
+		Hi:       rng.Hi,
+	}
+}
+
+// spilled lists the data that a lane has uploaded since its last barrier, oldest first.
+type spilled struct {
+	segments  []segmentBytes
+	outputs   []OutputRows
+	exchanges []encodedExchange
+	dead      []spilledLetters
+}
+
+// spilledLetters is a section of dead letters.
+type spilledLetters struct {
+	at   *pack.Extent
+	rows int64
+}

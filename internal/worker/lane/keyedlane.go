@@ -1,0 +1,233 @@
+package lane
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// keyedLane runs the operators of a keyed stage on the events of its inbox.
+type keyedLane struct {
+	lane
+	inbox    *exchange.Inbox
+	entry    [][]target // by input of the stage: the targets of its rows
+	clock    clock.Clock
+	progress *progress
+	cuts     *cutter
+	room     *room
+	poke     chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
+	ticked   atomic.Bool   // the processing-time timers that were due at the start have fired
+
+	copying  *part // the lane's part of the last cut, until all its state is copied
+	prepares int   // how often the lane has prepared for the next barrier
+}
+
+// run processes events until the context ends, which the failure of any lane causes.
+func (l *keyedLane) run(ctx context.Context) (err error) {
+	defer l.recovered(&err)
+	if err := l.announce(); err != nil {
+		return err
+	}
+	l.noteEnd() // the end of input may already be committed
+	for ctx.Err() == nil {
+		ev, ok := l.inbox.Take()
+		if ok {
+			if err := l.take(ev); err != nil {
+				return err
+			}
+		}
+		if len(l.tickers) > 0 {
+			if err := l.tick(); err != nil {
+				return err
+			}
+		}
+		// Evict between two batches, when no operator holds a slot. If that relieves the memory,
+		// the sources must be woken.
+		for _, s := range l.states {
+			if err := s.relieve(); err != nil {
+				return err
+			}
+		}
+		if l.room.update() {
+			l.cuts.wake()
+		}
+		holds, err := l.prepare()
+		if err != nil {
+			return err
+		}
+		if !l.copySome() && !holds && !ok {
+			l.wait(ctx)
+		}
+	}
+	return nil
+}
+
+// announce propagates the committed watermarks through the lane. Operators with several inputs and
+// downstream stages need them, and an input that has ended will not send its watermark again.
+func (l *keyedLane) announce() error {
+	for input := range l.watermarks {
+		if err := l.propagate(input); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// propagate passes the watermark of an input to the operators that read it.
+func (l *keyedLane) propagate(input int) error {
+	for _, t := range l.entry[input] {
+		if err := t.watermark(l.watermarks[input]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take processes one event.
+func (l *keyedLane) take(ev exchange.Event) error {
+	if ev.Barrier != 0 {
+		var err error
+		l.copying, err = l.freeze(ev.Barrier)
+		l.prepares = 0
+		return err
+	}
+	if ev.Batch != nil {
+		if err := send(l.entry[ev.Input], ev.Batch); err != nil {
+			return err
+		}
+	}
+	// After a restart the producers announce watermarks that this lane had passed before. They have
+	// no effect.
+	if !ev.Rose || ev.Watermark <= l.watermarks[ev.Input] {
+		return nil
+	}
+	l.watermarks[ev.Input] = ev.Watermark
+	l.low = slices.Min(l.watermarks)
+	l.touched.Store(true)
+	if err := l.propagate(ev.Input); err != nil {
+		return err
+	}
+	l.meter.low.Store(int64(l.low))
+	l.noteEnd()
+	return nil
+}
+
+// holdsBack reports whether some operators emit their changes only at a barrier.
+func (l *keyedLane) holdsBack() bool {
+	return slices.ContainsFunc(l.nodes, func(n *node) bool {
+		_, ok := n.op.(operators.Flusher)
+		return ok
+	})
+}
+
+// maxPrepares limits how long a barrier waits for operators whose keys change faster than they can emit the
+// changes.
+const maxPrepares = 64
+
+// prepare emits some of the changes that operators hold back, if a barrier is about to come. It returns true
+// if they hold many more.
+func (l *keyedLane) prepare() (more bool, err error) {
+	if exchange.Cut(l.cuts.coming.Load()) <= l.passed {
+		return false, nil
+	}
+	holds := false
+	for _, n := range l.nodes {
+		f, ok := n.op.(operators.Flusher)
+		if !ok {
+			continue
+		}
+		holds = true
+		some, err := n.flushSome(f)
+		if some && err == nil {
+			some, err = n.flushSome(f) // a batch may add a round, so one at a time might not suffice
+		}
+		if err != nil {
+			return false, err
+		}
+		more = more || some
+	}
+	if !holds || l.prepares >= maxPrepares {
+		return false, nil
+	}
+	if l.prepares++; !more {
+		l.prepares = maxPrepares
+	}
+	if l.prepares == maxPrepares {
+		l.cuts.prepared()
+	}
+	return more, nil
+}
+
+// copyRows is the number of rows of state that the lane copies between two events, in about a millisecond.
+const copyRows = 1 << 13
+
+// copySome copies some of the state that had changed at the last barrier, and returns false if there is
+// nothing left to copy. The cut is then complete.
+func (l *keyedLane) copySome() bool {
+	if l.copying == nil {
+		return false
+	}
+	began := l.meter.clock.Now()
+	done := l.copying.copy(copyRows)
+	l.copying.froze = max(l.copying.froze, l.meter.clock.Now().Sub(began))
+	if done {
+		l.cuts.add(l.passed, l.copying)
+		l.copying = nil
+	}
+	return true
+}
+
+// noteEnd records, once, that all rows have been processed and all windows have fired.
+func (l *keyedLane) noteEnd() {
+	if l.low == base.EndOfTime && !l.ended {
+		l.ended = true
+		l.progress.laneEnded()
+	}
+}
+
+// tick runs the operators whose processing-time timers are due.
+func (l *keyedLane) tick() error {
+	now := base.TimeOf(l.clock.Now())
+	for _, n := range l.tickers {
+		if at, ok := n.op.(operators.Ticker).NextTick(); ok && at <= now {
+			if err := n.tick(now); err != nil {
+				return err
+			}
+			l.touched.Store(true)
+		}
+	}
+	if !l.ticked.Swap(true) {
+		l.progress.nudge()
+	}
+	return nil
+}
+
+// wait waits for input, a commit, the next processing-time timer, or the end of the context.
+func (l *keyedLane) wait(ctx context.Context) {
+	next, some := base.EndOfTime, false
+	for _, n := range l.tickers {
+		if at, ok := n.op.(operators.Ticker).NextTick(); ok {
+			next, some = min(next, at), true
+		}
+	}
+	var due <-chan time.Time
+	if some {
+		t := l.clock.NewTimer(max(0, next.UTC().Sub(l.clock.Now())))
+		defer t.Stop()
+		due = t.C()
+	}
+	l.meter.begin(forInput)
+	defer l.meter.end()
+	select {
+	case <-l.inbox.Ready():
+	case <-l.poke:
+	case <-due:
+	case <-ctx.Done():
+	}
+}

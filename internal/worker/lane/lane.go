@@ -1,0 +1,107 @@
+package lane
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// lane is the common part of source lanes and keyed lanes: the operators of one stage, and the data
+// that they hold for the next cut. Only the lane's goroutine uses it.
+type lane struct {
+	scope
+	index    int
+	nodes    []*node
+	times    []operatorTime
+	tickers  []*node
+	sinks    []*sinkNode
+	shuffles []*localShuffle
+	remotes  []*remoteShuffle
+	states   []*operatorState // keyed stages only
+	ranges   []rowkey.Range   // of the lane's partitions
+	held     *backlog         // shared by the lanes of the group
+	low      base.Time        // watermark up to which the lane has processed its input
+	ended    bool             // whether all input has been processed
+	touched  *atomic.Bool     // whether a cut would commit more than rows: time has passed, a split has ended
+
+	watermarks []base.Time // keyed stages only: by input of the stage; low is their minimum
+
+	passed    exchange.Cut // the last barrier
+	spiller   spiller
+	spilled   spilled
+	copyState func() bool // copies some state for the last cut, and returns false if none is left
+}
+
+// operatorTime is the time that an operator has taken.
+type operatorTime struct {
+	name  string
+	nanos *atomic.Int64
+}
+
+// freeze removes the data for cut n from the lane and passes the barrier on. The lane processes
+// nothing meanwhile, so sorting, encoding and uploading are left to other goroutines.
+func (l *lane) freeze(n exchange.Cut) (*part, error) {
+	began := l.meter.clock.Now()
+	for _, n := range l.nodes { // in the order of the plan, so each sees the changes of those before it
+		if f, ok := n.op.(operators.Flusher); ok {
+			if err := n.flush(f); err != nil {
+				return nil, err
+			}
+		}
+	}
+	p := &part{
+		stage:   l.stage,
+		index:   l.index,
+		ranges:  l.ranges,
+		low:     l.low,
+		keep:    l.held.limit,
+		counts:  map[string]counts{},
+		dropped: l.dropped,
+		ended:   l.ended,
+	}
+	p.watermarks = slices.Clone(l.watermarks)
+	l.dropped = 0
+	l.touched.Store(false)
+	for _, s := range l.states {
+		p.frozen = append(p.frozen, s.Freeze(s.node.low, uint64(n)))
+	}
+	for _, s := range l.sinks {
+		p.places = append(p.places, s.place)
+		p.counts[s.place.Sink] = s.counts
+		s.counts = counts{}
+	}
+	for _, n := range l.nodes {
+		p.counts[n.name] = n.take()
+	}
+	l.takeRows(p)
+	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
+	p.froze = l.meter.clock.Now().Sub(began)
+	for _, e := range l.shuffles {
+		if err := e.barrier(n); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// takeRows moves the lane's output rows, rows for other groups and dead letters to p.
+func (l *lane) takeRows(p *part) {
+	for _, s := range l.sinks {
+		if r := s.take(); r != nil {
+			p.rows = append(p.rows, r)
+			p.bytes += r.bytes
+		}
+	}
+	p.dead, p.deaths, p.causes = l.dead.take()
+	p.bytes += int64(len(p.dead))
+	for _, e := range l.remotes {
+		r := e.take()
+		p.remote = append(p.remote, r)
+		p.bytes += r.bytes
+	}
+	l.held.cut(p.bytes)
+}

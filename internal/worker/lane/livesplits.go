@@ -1,0 +1,172 @@
+package lane
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// dealer passes the splits that come and go in committed roots to the source lanes. Only the
+// worker's goroutine uses it.
+type dealer struct {
+	group  uint32
+	lanes  []*sourceLane
+	lane   map[splitKey]int // by split: index of its lane
+	varies map[string]bool  // sources whose splits may be added, or wait for others
+}
+
+// splitNews describes the sources as of a committed root.
+type splitNews struct {
+	splits map[splitKey]*pb.Split // the lane's, of the sources that vary
+	place  map[splitKey]int       // in the root, where new splits are in the order in which they are to be read
+	high   map[string]base.Time   // by source: its recorded watermark
+	found  uint64                 // the discoveries of the root
+}
+
+func newDealer(root *pb.Root, group uint32, lanes []*sourceLane) *dealer {
+	d := &dealer{group: group, lanes: lanes, lane: map[splitKey]int{}, varies: map[string]bool{}}
+	for _, src := range root.Sources {
+		d.varies[src.Name] = src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return len(s.After) > 0 })
+	}
+	for i, l := range lanes {
+		for _, s := range l.splits {
+			d.lane[s.key()] = i
+		}
+	}
+	return d
+}
+
+// committed gives each lane its splits of a new root. A new split goes to the lane that reads the
+// fewest.
+func (d *dealer) committed(root *pb.Root) {
+	if len(d.lanes) == 0 {
+		return
+	}
+	news, reading := make([]*splitNews, len(d.lanes)), make([]int, len(d.lanes))
+	place := map[splitKey]int{}
+	var added []splitKey
+	for i := range news {
+		news[i] = &splitNews{
+			splits: map[splitKey]*pb.Split{},
+			place:  place,
+			high:   map[string]base.Time{},
+			found:  checkpoint.Discoveries(root),
+		}
+	}
+	old := d.lane
+	d.lane = make(map[splitKey]int, len(old))
+	listed := map[splitKey]*pb.Split{}
+	for _, src := range root.Sources {
+		for _, n := range news {
+			if src.HasWatermark {
+				n.high[src.Name] = base.Time(src.WatermarkUs)
+			}
+		}
+		if !d.varies[src.Name] {
+			continue
+		}
+		for _, s := range src.Splits {
+			if s.Group != d.group {
+				continue
+			}
+			k := splitKey{src.Name, s.Id, s.Added}
+			listed[k], place[k] = s, len(place)
+			if i, ok := old[k]; !ok {
+				added = append(added, k)
+			} else if d.lane[k], news[i].splits[k] = i, s; !s.Ended {
+				reading[i]++
+			}
+		}
+	}
+	for _, k := range added {
+		i := slices.Index(reading, slices.Min(reading))
+		if checkpoint.SourceOf(root, k.source).Sequential {
+			i = sequentialLane
+		}
+		d.lane[k], news[i].splits[k] = i, listed[k]
+		reading[i]++
+	}
+	for i, l := range d.lanes {
+		l.news.Store(news[i])
+	}
+}
+
+// adopt brings the lane's splits up to date with the latest committed root. It reports whether
+// there was one.
+func (l *sourceLane) adopt() bool {
+	news := l.news.Swap(nil)
+	if news == nil {
+		return false
+	}
+	l.found = news.found
+	known := map[splitKey]bool{}
+	l.splits = slices.DeleteFunc(slices.Clone(l.splits), func(s *splitRun) bool { // other goroutines read the old list
+		k := s.key()
+		known[k] = true
+		n := news.splits[k]
+		if n == nil {
+			return s.in.live && s.ended // has left the root
+		}
+		s.waits, s.settled = len(n.After) > 0, n.Settled
+		if n.HasWatermark && s.rows == 0 {
+			s.low = max(s.low, base.Time(n.WatermarkUs))
+		}
+		return false
+	})
+	for _, in := range l.inputs {
+		if high, ok := news.high[in.name]; ok {
+			in.high = max(in.high, high)
+		}
+		var joined []*splitRun
+		for k, s := range news.splits {
+			if k.source == in.name && !known[k] {
+				joined = append(joined, resumed(in, s))
+			}
+		}
+		slices.SortFunc(joined, func(a, b *splitRun) int { return cmp.Compare(news.place[a.key()], news.place[b.key()]) })
+		l.splits = append(l.splits, joined...)
+	}
+	l.showSplits()
+	return true
+}
+
+// sequentialLane is the lane that reads all splits of sequential sources.
+const sequentialLane = 0
+
+// queueSplits makes all splits of a sequential source wait, except for the first unfinished one.
+func (l *sourceLane) queueSplits() {
+	for _, in := range l.inputs {
+		if !in.sequential {
+			continue
+		}
+		busy := false
+		for _, s := range l.splits {
+			if s.in == in && !s.ended {
+				s.waits, busy = busy, true
+			}
+		}
+	}
+}
+
+// showSplits makes the list of splits visible to other goroutines.
+func (l *sourceLane) showSplits() {
+	all := slices.Clone(l.splits)
+	l.shown.Store(&all)
+}
+
+// shownSplits returns the splits of the lane. Any goroutine may call it.
+func (l *sourceLane) shownSplits() []*splitRun {
+	if all := l.shown.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// over reports whether the lane has read its input, and none can follow.
+func (l *sourceLane) over() bool {
+	return !slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.live }) &&
+		!slices.ContainsFunc(l.splits, func(s *splitRun) bool { return !s.ended })
+}

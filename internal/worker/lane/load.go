@@ -1,0 +1,140 @@
+package lane
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// Loads measures the load of a Set. Only one goroutine uses it.
+type Loads struct {
+	set    *Set
+	at     time.Time // of the last measurement
+	meters map[*meter]meterReading
+	times  map[*atomic.Int64]int64 // of operators, in nanoseconds
+	lags   map[*splitRun]*splitLag // of unbounded splits
+}
+
+// NewLoads returns a measurement that begins now.
+func NewLoads(s *Set, now time.Time) *Loads {
+	l := &Loads{
+		set:    s,
+		meters: map[*meter]meterReading{},
+		times:  map[*atomic.Int64]int64{},
+		lags:   map[*splitRun]*splitLag{},
+	}
+	begin := func(m *meter) { _, l.meters[m] = m.shares(meterReading{}, now) }
+	for _, x := range s.sources {
+		begin(x.meter)
+	}
+	for _, x := range s.keyed {
+		begin(x.meter)
+	}
+	return l
+}
+
+// Since returns the time of the last measurement. It is zero before the first one.
+func (l *Loads) Since() time.Time { return l.at }
+
+// Measure returns the load of the splits and lanes since the previous call.
+func (l *Loads) Measure(now time.Time) *pb.Load {
+	load := &pb.Load{}
+	troubles := map[string]*pb.Trouble{} // by source: the longest one
+	maps.DeleteFunc(l.lags, func(s *splitRun, _ *splitLag) bool { return s.status.Load().ended })
+	for _, src := range l.set.sources {
+		for _, s := range src.shownSplits() {
+			if x := l.split(s, now); x != nil {
+				load.Splits = append(load.Splits, x)
+			}
+			noteTrouble(troubles, s, now)
+		}
+		load.Lanes = append(load.Lanes, l.lane(&src.lane, now))
+	}
+	for _, k := range l.set.keyed {
+		x := l.lane(&k.lane, now)
+		x.Full = k.inbox.Full()
+		x.Lo, x.Hi = k.ranges[0].Lo, k.ranges[len(k.ranges)-1].Hi
+		load.Lanes = append(load.Lanes, x)
+	}
+	for _, source := range slices.Sorted(maps.Keys(troubles)) {
+		load.Troubles = append(load.Troubles, troubles[source])
+	}
+	l.at = now
+	return load
+}
+
+// noteTrouble records that the reader of a split cannot reach its source, if that has lasted longer
+// than for the other splits of the source.
+func noteTrouble(longest map[string]*pb.Trouble, s *splitRun, now time.Time) {
+	lagger := s.lagger.Load()
+	if lagger == nil {
+		return
+	}
+	reader, ok := (*lagger).(connectors.Troubled)
+	if !ok {
+		return
+	}
+	since, err := reader.Trouble()
+	if err == nil {
+		return
+	}
+	if us := now.Sub(since).Microseconds(); longest[s.source] == nil || us > longest[s.source].Us {
+		longest[s.source] = &pb.Trouble{Name: s.source, Error: err.Error(), Us: us}
+	}
+}
+
+// lane returns the load of a lane since the previous call.
+func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
+	x := &pb.LaneLoad{Stage: uint32(of.stage), Lane: uint32(of.index)}
+	if d := now.Sub(l.meters[of.meter].at).Nanoseconds(); d > 0 {
+		for _, o := range of.times {
+			spent := o.nanos.Load()
+			x.Operators = append(x.Operators, &pb.OperatorLoad{Name: o.name,
+				Busy: min(1, float64(spent-l.times[o.nanos])/float64(d))})
+			l.times[o.nanos] = spent
+		}
+	}
+	var s laneShares
+	s, l.meters[of.meter] = of.meter.shares(l.meters[of.meter], now)
+	x.Busy, x.Blocked, x.Throttled = s.busy, s.blocked, s.throttled
+	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(base.Time(of.meter.low.Load()))
+	return x
+}
+
+// split returns the progress and lag of a split, or nil if no lane is reading it. The root is then
+// up to date.
+func (l *Loads) split(s *splitRun, now time.Time) *pb.SplitLoad {
+	status := s.status.Load()
+	if status == nil || status.ended {
+		return nil
+	}
+	x := &pb.SplitLoad{Source: s.source, Id: string(s.id), Rows: status.rows, Idle: status.idle}
+	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(status.low)
+	lag := connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
+	if lagger := s.lagger.Load(); lagger != nil {
+		lag = (*lagger).Lag()
+	} else if status.quiet {
+		lag.Rows = 0
+	}
+	if s.split.Bounded { // files do not grow, so their rows do not wait
+		if s.split.Bytes > 0 && lag.Bytes < 0 {
+			lag.Bytes = int64(float64(s.split.Bytes) * max(0, 1-status.done))
+		}
+	} else {
+		if l.lags[s] == nil {
+			l.lags[s] = &splitLag{}
+		}
+		lag = l.lags[s].complete(now, x.Rows, lag)
+	}
+	x.LagRows, x.LagBytes, x.LagUs = lag.Rows, lag.Bytes, -1
+	if lag.Behind >= 0 {
+		x.LagUs = lag.Behind.Microseconds()
+	}
+	return x
+}

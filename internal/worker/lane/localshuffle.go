@@ -1,0 +1,71 @@
+package lane
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
+)
+
+// localShuffle sends a lane's rows, by key, to the lanes of the next stage in the same process. Only the
+// lane's goroutine uses it.
+type localShuffle struct {
+	keys      *keyer
+	scatter   *batch.Scatter
+	to        []*exchange.Inbox
+	producer  int // the lane's number in each inbox
+	done      <-chan struct{}
+	low       base.Time // watermark sent last
+	meter     *meter
+	copyState func() bool     // see lane
+	readers   func() []target // where the rows enter a lane of the next stage
+}
+
+func (e *localShuffle) batch(b *batch.Batch) error {
+	for i, part := range e.scatter.Share(e.keys.keyed(batch.Compact(b))) {
+		if part == nil {
+			continue
+		}
+		if err := e.put(e.to[i], exchange.Message{Batch: part, Watermark: e.low}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *localShuffle) takesDictionaries(made bool) bool {
+	return !made && e.keys.takesDictionaries() && takeDictionaries(e.readers(), made)
+}
+
+func (e *localShuffle) watermark(w base.Time) error {
+	e.low = w
+	return e.send(exchange.Message{Watermark: w})
+}
+
+func (e *localShuffle) barrier(n exchange.Cut) error {
+	return e.send(exchange.Message{Watermark: e.low, Barrier: n})
+}
+
+func (e *localShuffle) send(m exchange.Message) error {
+	for _, in := range e.to {
+		if err := e.put(in, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// put sends m to an inbox. Time spent waiting for room there counts as backpressure.
+func (e *localShuffle) put(in *exchange.Inbox, m exchange.Message) error {
+	if in.Offer(e.producer, m) {
+		return nil
+	}
+	// The consumer may be waiting for the last cut to commit, which needs this lane's part.
+	for e.copyState() {
+		if in.Offer(e.producer, m) {
+			return nil
+		}
+	}
+	e.meter.begin(forRoom)
+	defer e.meter.end()
+	return in.Put(e.done, e.producer, m)
+}

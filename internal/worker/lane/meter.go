@@ -1,0 +1,143 @@
+package lane
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+)
+
+// waiting is the reason for which a lane waits.
+type waiting int32
+
+const (
+	forInput waiting = iota + 1
+	forRoom          // backpressure
+	forTurn          // the limit of rows per second
+)
+
+// meter measures how a lane spends its time. The lane calls begin and end around each wait, so rows
+// cost nothing. Any goroutine may read the meter. All other time counts as work, including calls of
+// connectors. So does the wait for a turn under a rate limit, because another worker could not read
+// those rows sooner either.
+type meter struct {
+	clock clock.Clock
+	low   atomic.Int64    // the lane's watermark
+	spent [4]atomic.Int64 // nanoseconds of finished waits, by reason
+	kind  atomic.Int32    // reason of the current wait; 0: none
+	since atomic.Int64    // start of the current wait
+
+	// The operator that is running, and since when. Only the lane uses them.
+	operator *atomic.Int64 // nil: none
+	from     int64
+}
+
+func newMeter(c clock.Clock, low base.Time) *meter {
+	m := &meter{clock: c}
+	m.low.Store(int64(low))
+	return m
+}
+
+func (m *meter) begin(k waiting) {
+	now := m.clock.Now().UnixNano()
+	m.book(now)
+	m.since.Store(now)
+	m.kind.Store(int32(k))
+}
+
+func (m *meter) end() {
+	now := m.clock.Now().UnixNano()
+	k := m.kind.Swap(0)
+	m.spent[k].Add(now - m.since.Load())
+	m.from = now
+}
+
+// work says which operator runs from now on, by the counter for its time; nil: none.
+func (m *meter) work(operator *atomic.Int64) {
+	now := m.clock.Now().UnixNano()
+	m.book(now)
+	m.operator, m.from = operator, now
+}
+
+// book adds the time until now to that of the running operator.
+func (m *meter) book(now int64) {
+	if m.operator != nil {
+		m.operator.Store(m.operator.Load() + now - m.from)
+	}
+}
+
+// waited returns the total time of all waits until now.
+func (m *meter) waited(now time.Time) (r meterReading) {
+	r.at = now
+	for k := range m.spent {
+		r.waited[k] = time.Duration(m.spent[k].Load())
+	}
+	if k := m.kind.Load(); k != 0 {
+		r.waited[k] += max(0, time.Duration(now.UnixNano()-m.since.Load()))
+	}
+	return r
+}
+
+// meterReading is the state of a meter at one time.
+type meterReading struct {
+	at     time.Time
+	waited [4]time.Duration // by reason
+}
+
+// laneShares are fractions of a lane's time.
+type laneShares struct {
+	busy, blocked float64
+	throttled     float64 // included in busy
+}
+
+// shares returns how the lane has spent its time since an earlier reading, and the new reading.
+func (m *meter) shares(before meterReading, now time.Time) (s laneShares, r meterReading) {
+	r = m.waited(now)
+	d := now.Sub(before.at)
+	if d <= 0 {
+		return s, before
+	}
+	share := func(x time.Duration) float64 { return min(1, max(0, float64(x)/float64(d))) }
+	spent := func(k waiting) time.Duration { return r.waited[k] - before.waited[k] }
+	s.busy = share(d - spent(forInput) - spent(forRoom))
+	s.blocked, s.throttled = share(spent(forRoom)), share(spent(forTurn))
+	return s, r
+}
+
+// arrivals records when the rows of an unbounded split arrived, to measure how long the next row
+// has waited.
+type arrivals struct {
+	seen []arrival // ascending; starts with the latest one whose rows have all been read, if there is one
+}
+
+// arrival says how many rows the split had at a time.
+type arrival struct {
+	at     time.Time
+	newest int64
+}
+
+// maxArrivals bounds the arrivals kept for a split. With one each second they cover a quarter of an
+// hour; beyond that, every other one is dropped.
+const maxArrivals = 1024
+
+// note records how many rows have been read, and how many more the split has. It returns how long
+// the first unread row has waited, or false if that row arrived before the earliest record.
+func (a *arrivals) note(now time.Time, read, lag int64) (time.Duration, bool) {
+	a.seen = append(a.seen, arrival{now, read + lag})
+	for len(a.seen) > 1 && a.seen[1].newest <= read {
+		a.seen = a.seen[1:]
+	}
+	if len(a.seen) > maxArrivals {
+		kept := a.seen[:1]
+		for i := 2; i < len(a.seen); i += 2 {
+			kept = append(kept, a.seen[i])
+		}
+		a.seen = kept
+	}
+	if lag <= 0 {
+		return 0, true
+	}
+	first := a.seen[0]
+	return now.Sub(first.at), first.newest <= read
+}

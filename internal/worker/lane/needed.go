@@ -1,0 +1,98 @@
+package lane
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// earliest is the lowest event time that a row may have. It leaves room to subtract the sizes and
+// delays of windows without overflow.
+const earliest = -1 << 61
+
+// needed describes the rows that have an effect, or returns nil if a reader cannot save work by it. Rows that may
+// become dead letters have one: their event time is unusable, or the condition fails for them.
+func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
+	if in.where == nil {
+		return nil, nil
+	}
+	var at plan.Expr
+	limit, where := now.Add(in.spec.MaxFuture), *in.where
+	t, timed := in.spec.EventTime()
+	if timed {
+		at = plan.Cast(t, &arrow.TimestampType{Unit: arrow.Microsecond})
+		where = at.IsNull().Or(at.Gt(limit)).Or(at.Lt(base.Time(earliest).UTC())).Or(where)
+	}
+	var fields []arrow.Field
+	var names []string
+	for _, f := range in.schema.Fields() {
+		if slices.Contains(where.Columns(), f.Name) {
+			fields, names = append(fields, f), append(names, f.Name)
+		}
+	}
+	if len(fields) == in.schema.NumFields() {
+		return nil, nil
+	}
+	var err error
+	compile := func(x plan.Expr) *kernel.Program {
+		p, e := kernel.Compile(x, arrow.NewSchema(fields, nil))
+		err = errors.Join(err, e)
+		return p
+	}
+	var times *kernel.Program
+	if timed {
+		times = compile(at)
+	}
+	filter, all := compile(*in.where), compile(where)
+	if err != nil {
+		return nil, fmt.Errorf("compile the condition for its rows: %w", err)
+	}
+	var rows []int32
+	return &connectors.Needed{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {
+		p := filter
+		if timed && !usable(times, columns, n, base.TimeOf(limit)) {
+			p = all
+		}
+		var err error
+		rows, err = p.Select(columns, n, nil, rows[:0])
+		var failed *kernel.RowErrors
+		if errors.As(err, &failed) {
+			rows = append(rows, failed.Rows...)
+			slices.Sort(rows)
+			rows = slices.Compact(rows)
+		}
+		return rows
+	}}, nil
+}
+
+// usable reports whether all rows have a usable event time. They nearly always do.
+func usable(times *kernel.Program, columns []arrow.Array, n int, limit base.Time) bool {
+	col, err := times.Eval(columns, n)
+	if err != nil {
+		return false
+	}
+	defer col.Release()
+	top, bottom := int64(base.NoTime), int64(base.EndOfTime)
+	for _, t := range batch.Int64s(col) {
+		top, bottom = max(top, t), min(bottom, t)
+	}
+	return col.NullN() == 0 && top <= int64(limit) && bottom >= earliest
+}
+
+// dropped counts rows for the filters that would have dropped them.
+func (in *sourceInput) dropped(rows int) {
+	for _, t := range in.to {
+		if filter, ok := t.(*node); ok {
+			filter.counts.in += int64(rows)
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package lane
+
+import (
+	"sync/atomic"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// target receives the rows and watermarks that a node sends downstream. All targets of a lane run
+// on its goroutine.
+type target interface {
+	batch(b *batch.Batch) error // takes over one reference
+	watermark(w base.Time) error
+}
+
+// nodeState is the keyed state of a node, which decides how many rows the operator gets at a time.
+type nodeState interface {
+	feed(in int, b *batch.Batch) error
+	Bytes() int64
+}
+
+// node is an operator in a lane, with its targets. It is the operator's Collector.
+type node struct {
+	scope  *scope
+	name   string
+	op     operators.Operator
+	key    []arrow.Field // see bind.Node
+	to     []target
+	late   []target // for late rows; empty: they are counted and dropped
+	counts counts
+	low    base.Time    // the operator's watermark
+	time   atomic.Int64 // see call
+
+	state    nodeState    // nil: the operator has none
+	throttle func() error // see lane.throttle; may be nil
+}
+
+func (n *node) call(b *batch.Batch) call { return call{n.name, n.op, n.key, b, &n.time} }
+
+func (n *node) batch(b *batch.Batch) error { return n.from(0, b) }
+
+// from processes b, which came from input in. It takes over one reference.
+func (n *node) from(in int, b *batch.Batch) error {
+	if n.state != nil {
+		return n.state.feed(in, b)
+	}
+	return n.process(in, b)
+}
+
+// process passes b to the operator. It takes ownership of one reference.
+func (n *node) process(in int, b *batch.Batch) error {
+	n.counts.in += int64(b.Len())
+	leave := n.scope.enter(n.call(b))
+	b.Retain() // a panic's message shows a row of it
+	err := n.op.Batch(in, b, n)
+	b.Release()
+	leave()
+	return err
+}
+
+func (n *node) watermark(w base.Time) error {
+	if w > n.low { // the operator was opened with its committed watermark
+		n.low = w
+		leave := n.scope.enter(n.call(nil))
+		err := n.op.Watermark(w, n)
+		leave()
+		if err != nil {
+			return err
+		}
+	}
+	for _, t := range n.to {
+		if err := t.watermark(w); err != nil {
+			return err
+		}
+	}
+	for _, t := range n.late {
+		if err := t.watermark(w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (n *node) tick(now base.Time) error {
+	leave := n.scope.enter(n.call(nil))
+	err := n.op.(operators.Ticker).Tick(now, n)
+	leave()
+	return err
+}
+
+func (n *node) flush(f operators.Flusher) error {
+	leave := n.scope.enter(n.call(nil))
+	err := f.Flush(n)
+	leave()
+	return err
+}
+
+func (n *node) flushSome(f operators.Flusher) (more bool, err error) {
+	leave := n.scope.enter(n.call(nil))
+	more, err = f.FlushSome(n)
+	leave()
+	return more, err
+}
+
+// Emit implements operators.Collector.
+func (n *node) Emit(b *batch.Batch) error {
+	n.counts.out += int64(b.Len())
+	return n.emitted(send(n.to, b))
+}
+
+// emitted applies backpressure after the operator has produced output, unless that has failed.
+func (n *node) emitted(err error) error {
+	if err != nil || n.throttle == nil {
+		return err
+	}
+	return n.throttle()
+}
+
+// Late implements operators.Collector.
+func (n *node) Late(b *batch.Batch) error {
+	if len(n.late) == 0 {
+		n.counts.late += int64(b.Len())
+		b.Release()
+		return nil
+	}
+	return n.emitted(send(n.late, b))
+}
+
+// CountLate implements operators.Collector.
+func (n *node) CountLate(rows int64) { n.counts.late += rows }
+
+// Dead implements operators.Collector.
+func (n *node) Dead(b *batch.Batch, i int, reason string) error {
+	n.counts.dead++
+	return n.emitted(n.scope.dead.row(n.name, b, i, reason))
+}
+
+// DeadKey implements operators.Collector.
+func (n *node) DeadKey(key []byte, at base.Time, reason string) error {
+	n.counts.dead++
+	return n.emitted(n.scope.dead.key(n.name, n.scope.keyValues(key), at, reason))
+}
+
+// Dropped implements operators.Collector.
+func (n *node) Dropped(timers int) { n.scope.dropped += int64(timers) }
+
+// send passes b to all targets and takes over one reference. If a target fails, the rest receive
+// nothing, because the group restarts.
+func send(to []target, b *batch.Batch) error {
+	if len(to) == 0 {
+		b.Release()
+		return nil
+	}
+	for range len(to) - 1 {
+		b.Retain()
+	}
+	for i, t := range to {
+		if err := t.batch(b); err != nil {
+			for range to[i+1:] {
+				b.Release()
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// merge is a node with several inputs. Batches pass as they come, and the watermark is the lowest
+// one of the inputs.
+type merge struct {
+	node    *node
+	tracker *timers.Tracker
+}
+
+// mergeInput is the target of one of the inputs.
+type mergeInput struct {
+	merge *merge
+	i     int
+}
+
+func (t mergeInput) batch(b *batch.Batch) error { return t.merge.node.from(t.i, b) }
+
+func (t mergeInput) watermark(w base.Time) error {
+	if w, rose := t.merge.tracker.Set(t.i, w); rose {
+		return t.merge.node.watermark(w)
+	}
+	return nil
+}

@@ -1,0 +1,306 @@
+package lane
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// Options holds the dependencies and settings of a Set. Fields are required unless their comment
+// allows a zero value.
+type Options struct {
+	Graph *planner.Graph
+
+	Storage   Storage
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Lanes     int                 // goroutines per stage
+	Rate      int                 // rows per second, for all sources together; 0: unlimited
+	FailOnBad bool                // stop at the first bad record
+	Hold      bool                // the sources wait until a cut releases them
+	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
+	Unread    int64               // bytes of exchanges that other groups may leave unread before the sources wait
+	Flows     map[string]*Counter // by source
+	Nudge     func()              // called when there is something new to cut
+	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
+	// Upload stores a pack of an open cut, and returns its key. Any lane may call it.
+	Upload func(context.Context, exchange.Cut, objstore.Pieces) (key string, err error)
+}
+
+// Storage reads the objects that a committed root names. Any goroutine may call it.
+type Storage interface {
+	// State returns a reader of keyed state.
+	State(ctx context.Context) objstate.Fetch
+	// Opener returns a function that opens objects for small reads, or nil if those of State cost
+	// the same.
+	Opener(ctx context.Context) func(object string) (objstore.ObjectReader, error)
+	// GetRange reads n bytes of an object.
+	GetRange(ctx context.Context, key string, off, n int64) ([]byte, error)
+}
+
+// Set is all lanes of a group, with the readers of its exchanges. They start from one root, and
+// fail together. Any goroutine may call its methods.
+type Set struct {
+	group    uint32
+	stages   int
+	root     atomic.Pointer[pb.Root] // the latest committed root
+	sources  []*sourceLane
+	shared   connectors.SharedClients // clients and the like, by source
+	dealer   *dealer                  // nil if the job has read all input
+	keyed    []*keyedLane
+	inboxes  []*exchange.Inbox
+	readers  []*exchangeReader
+	unsent   atomic.Int64 // bytes for other groups that wait for a cut
+	cuts     *cutter
+	room     room
+	progress *progress
+
+	fail       func(error)
+	goroutines sync.WaitGroup
+}
+
+// Start starts all lanes. They run until ctx ends, and call fail if they fail before.
+//
+// The last stage comes first. If the job has a single group, each stage reads the rows that are left
+// for it in the bucket before the previous stage starts to send rows in memory. Otherwise newer rows
+// of a key would overtake older ones.
+func (s *Set) Start(ctx context.Context, fail func(error)) {
+	s.fail = fail
+	for _, l := range s.sources {
+		s.cuts.wakes = append(s.cuts.wakes, l.wake)
+	}
+	for _, l := range s.keyed {
+		if l.holdsBack() {
+			s.cuts.holding = append(s.cuts.holding, l.poke)
+		}
+	}
+	s.cuts.lanes = len(s.sources) + len(s.keyed)
+	s.progress.lanes = int64(s.cuts.lanes)
+	var left []*exchangeReader
+	for _, r := range s.readers {
+		if r.drain {
+			left = append(left, r)
+			continue
+		}
+		s.cuts.lanes++
+		s.cuts.wakes = append(s.cuts.wakes, r.wake)
+		s.run(ctx, r.run)
+	}
+	s.goroutines.Go(func() {
+		for stage := s.stages - 1; stage > 0; stage-- {
+			for _, l := range s.keyed {
+				if l.stage == stage {
+					s.run(ctx, l.run)
+				}
+			}
+			for _, r := range left {
+				if r.stage != stage {
+					continue
+				}
+				if err := r.run(ctx); err != nil || ctx.Err() != nil {
+					s.failed(err)
+					return
+				}
+				s.cuts.addToAll(&part{reader: true, inputs: r.positions()})
+			}
+		}
+		for _, l := range s.sources {
+			s.run(ctx, l.run)
+		}
+	})
+}
+
+func (s *Set) run(ctx context.Context, f func(context.Context) error) {
+	s.goroutines.Go(func() { s.failed(f(ctx)) })
+}
+
+// failed passes on an error, but not that of a lane which was stopped.
+func (s *Set) failed(err error) {
+	if err != nil && !errors.Is(err, exchange.ErrStopped) {
+		s.fail(err)
+	}
+}
+
+// Close waits for the lanes, whose context must have ended, and releases their memory. It returns
+// the statistics of each store, and an error if a source could not close its clients. Nothing
+// reads any more, so nothing is lost by that.
+func (s *Set) Close() (stats []objstate.Stats, err error) {
+	s.goroutines.Wait()
+	err = s.shared.Close()
+	for _, in := range s.inboxes {
+		in.Drain()
+	}
+	for _, l := range s.keyed {
+		for _, state := range l.states {
+			stats = append(stats, state.Stats())
+			state.Close()
+		}
+	}
+	return stats, err
+}
+
+// Ask requests a cut from all lanes. With hold, the sources read nothing behind it until the next
+// request. At most one cut may be open.
+func (s *Set) Ask(cut exchange.Cut, hold bool) {
+	s.progress.fresh.Store(false)
+	s.cuts.ask(cut, hold)
+}
+
+// Cuts returns the channel of complete cuts.
+func (s *Set) Cuts() <-chan *Cut { return s.cuts.complete }
+
+// CaughtUp returns how far the group has caught up with its input, as in pb.Progress. A short run may end then,
+// so processing-time timers that came due before it must have fired.
+func (s *Set) CaughtUp() uint64 {
+	for _, l := range s.keyed {
+		if len(l.tickers) > 0 && !l.ticked.Load() {
+			return 0
+		}
+	}
+	low := uint64(math.MaxUint64)
+	for _, l := range s.sources {
+		low = min(low, l.caughtUp.Load())
+	}
+	return low
+}
+
+// Written records that a cut is in the bucket, which makes room for new rows.
+func (s *Set) Written(c *Cut) {
+	if spilled := s.room.spilled.Swap(false); s.room.held.written(c.held()) || spilled {
+		s.cuts.wake()
+	}
+}
+
+// Detach makes the sources wait while there is no coordinator.
+func (s *Set) Detach() { s.cuts.setDetached(true) }
+
+// Attach lets the sources continue under a new coordinator. It ends a hold that the previous one has
+// ordered.
+func (s *Set) Attach() { s.cuts.setDetached(false) }
+
+// Adopt adopts a newly committed root. It does not wait.
+func (s *Set) Adopt(root *pb.Root) {
+	s.root.Store(root)
+	if s.dealer != nil {
+		s.dealer.committed(root)
+	}
+	for _, r := range s.readers {
+		if !r.drain {
+			r.update(root)
+		}
+	}
+	if s.room.updateUnread(root, s.group) {
+		s.cuts.wake()
+	}
+	// Changed state may be evicted once it is committed, which idle lanes must do too.
+	if s.room.memory != nil {
+		for _, l := range s.keyed {
+			select {
+			case l.poke <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// NotifyReaders passes the committed positions to the sources' readers that listen for them. These
+// are user code, and may take their time.
+func (s *Set) NotifyReaders(root *pb.Root) {
+	for _, l := range s.sources {
+		for _, x := range l.shownSplits() {
+			c := x.listener.Load()
+			if c == nil {
+				continue
+			}
+			for _, p := range checkpoint.SourceOf(root, x.in.name).GetSplits() {
+				if p.Id == string(x.split.ID) {
+					(*c).Committed(connectors.Position(p.Position))
+				}
+			}
+		}
+	}
+}
+
+// Touched reports whether a cut would commit anything besides rows.
+func (s *Set) Touched() bool {
+	for _, l := range s.keyed {
+		if l.touched.Load() {
+			return true
+		}
+	}
+	for _, l := range s.sources {
+		if l.touched.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// WantsCut reports whether the lanes hold so much that a cut should be taken before the interval
+// ends.
+func (s *Set) WantsCut() bool { return s.room.wantsCut() }
+
+// Rows returns the number of rows that the lanes have read, from sources and from other groups.
+func (s *Set) Rows() int64 { return s.progress.rows.Load() }
+
+// Spills returns the number of packs that the lanes have uploaded ahead of their cuts.
+func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
+
+// Unsent returns the bytes of rows for other groups that wait for a cut.
+func (s *Set) Unsent() int64 { return s.unsent.Load() }
+
+// Ended reports whether every lane has reached the end of input.
+func (s *Set) Ended() bool { return s.progress.ended() }
+
+// TTLs returns the TTLs of a table, as the operators declare them.
+func (s *Set) TTLs(table string) []objstate.TTL {
+	for _, l := range s.keyed {
+		for _, state := range l.states {
+			for _, spec := range state.Specs() {
+				if spec.Name == table {
+					return spec.TTLs
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// Largest returns the operator that holds the most memory in all lanes together, and an estimate of
+// its bytes. The lanes must have stopped.
+func (s *Set) Largest() (operator string, bytes int64) {
+	var nodes []*node
+	for _, l := range s.sources {
+		nodes = append(nodes, l.nodes...)
+	}
+	for _, l := range s.keyed {
+		nodes = append(nodes, l.nodes...)
+	}
+	sums := map[string]int64{}
+	for _, n := range nodes {
+		if n.state != nil {
+			sums[n.name] += n.state.Bytes()
+		}
+		if b, ok := n.op.(operators.Buffering); ok {
+			sums[n.name] += b.Buffered()
+		}
+		if sums[n.name] > bytes {
+			operator, bytes = n.name, sums[n.name]
+		}
+	}
+	return operator, bytes
+}

@@ -1,0 +1,132 @@
+package lane
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// sinkNode keeps the rows of a committed sink until the next cut.
+type sinkNode struct {
+	place  Place
+	schema *arrow.Schema
+	rows   []*batch.Batch
+	n      int64
+	bytes  int64
+	held   *backlog
+	counts counts
+	codes  bool // the sink takes dictionaries
+}
+
+// pendingRows holds the rows that a lane has for one sink in one cut. The owner releases the
+// batches.
+type pendingRows struct {
+	place   Place
+	schema  *arrow.Schema
+	batches []*batch.Batch
+	n       int64
+	bytes   int64
+}
+
+func (s *sinkNode) batch(b *batch.Batch) error {
+	s.counts.in += int64(b.Len())
+	s.n += int64(b.Len())
+	if 2*b.Len() < b.N { // few rows are selected, and the others would stay in memory with them
+		b = batch.Compact(b)
+	}
+	s.rows = append(s.rows, b)
+	n := b.Bytes() + int64(len(b.Keys.Bytes)+12*len(b.Hashes))
+	s.bytes += n
+	s.held.add(n)
+	return nil
+}
+
+// useDictionaries lets the operator emit dictionaries of text if they can only reach sinks that take them.
+func (n *node) useDictionaries() {
+	if op, ok := n.op.(operators.RepeatsText); ok && takeDictionaries(n.to, true) {
+		op.UseDictionaries()
+	}
+}
+
+func (s *sinkNode) takesDictionaries(bool) bool { return s.codes }
+
+// dropRowData lets the operator emit bare columns if they can only reach committed sinks, which publish nothing else.
+func (n *node) dropRowData() {
+	op, ok := n.op.(operators.EmitsBareRows)
+	if ok && !slices.ContainsFunc(n.to, func(t target) bool {
+		_, sink := t.(*sinkNode)
+		return !sink
+	}) {
+		op.EmitBareRows()
+	}
+}
+
+func (s *sinkNode) watermark(base.Time) error { return nil }
+
+// take removes and returns the rows since the last cut, or nil if there are none.
+func (s *sinkNode) take() *pendingRows {
+	if s.n == 0 {
+		return nil
+	}
+	p := &pendingRows{place: s.place, schema: s.schema, batches: s.rows, n: s.n, bytes: s.bytes}
+	s.rows, s.n, s.bytes = nil, 0, 0
+	return p
+}
+
+// immediateNode writes rows to an immediate sink as they arrive.
+type immediateNode struct {
+	scope *scope
+	name  string
+	write func(arrow.RecordBatch) error
+	time  atomic.Int64 // see call
+}
+
+// newImmediate binds the sink to the context of the group, because targets receive none.
+func newImmediate(ctx context.Context, s *scope, name string, sink connectors.ImmediateSink) *immediateNode {
+	write := func(r arrow.RecordBatch) error { return sink.Write(ctx, r) }
+	if refuser, ok := sink.(connectors.Refuser); ok {
+		write = func(rows arrow.RecordBatch) error {
+			refused, err := refuser.Refused(ctx, rows)
+			for _, r := range refused {
+				err = cmp.Or(err, s.dead.add(RefusedRow(name, rows, r.Row, r.Reason, "a row of its input"), r.Column, r.Remedy))
+			}
+			for _, part := range connectors.Accepted(rows, refused) {
+				if err == nil {
+					err = sink.Write(ctx, part)
+				}
+				part.Release()
+			}
+			return err
+		}
+	}
+	return &immediateNode{scope: s, name: name, write: write}
+}
+
+func (s *immediateNode) batch(b *batch.Batch) error {
+	c := batch.Compact(b)
+	defer c.Release()
+	if c.Retracts() {
+		return base.WithKind(base.Invalid, fmt.Errorf("write to sink %q: some rows retract earlier ones, but the sink can only append",
+			s.name))
+	}
+	rec := batch.ToRecord(c)
+	defer rec.Release()
+	leave := s.scope.enter(call{name: s.name, rows: c, time: &s.time})
+	err := s.write(rec)
+	leave()
+	if err != nil {
+		return fmt.Errorf("write %d rows to sink %q: %w", c.N, s.name, err)
+	}
+	return nil
+}
+
+func (s *immediateNode) watermark(base.Time) error { return nil }

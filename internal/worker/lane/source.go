@@ -1,0 +1,295 @@
+package lane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// read reads one chunk of a split and passes its rows to the operators.
+func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
+	if s.log != nil {
+		return l.readLog(ctx, s.log)
+	}
+	if err := l.turns.admit(s, l.splits); err != nil {
+		return err
+	}
+	if s.reader == nil {
+		began := l.clock.Now()
+		if err := s.open(ctx, l.env, l.wake); err != nil {
+			return l.lost(s, err)
+		}
+		l.turns.opened(began, l.clock.Now())
+	}
+	chunk, err := s.reader.Read(ctx)
+	if errors.Is(err, io.EOF) {
+		s.ended, s.done = true, 1
+		l.caught(s)
+		l.touched.Store(true) // other groups learn it from the root
+		return s.close()
+	}
+	if err != nil {
+		return l.lost(s, fmt.Errorf("read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
+	}
+	return l.consume(s, chunk)
+}
+
+// consume passes the rows of a chunk to the operators and moves the split's position. It releases the chunk.
+func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
+	for _, bad := range chunk.Bad {
+		if err := l.dead.record(s.in.name, string(s.id), bad); err != nil {
+			return err
+		}
+	}
+	s.in.counts.dead += int64(len(chunk.Bad))
+	l.unknown(s.in, chunk.Unknown)
+	n := int64(len(chunk.Bad))
+	if chunk.Rows != nil {
+		n += chunk.Rows.NumRows()
+	}
+	// A chunk without rows that does not move the position either means that there is nothing to
+	// read at the moment.
+	now := l.clock.Now()
+	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
+		if s.noteEmpty(now) {
+			l.caught(s)
+		}
+		if chunk.Rows != nil {
+			chunk.Rows.Release()
+		}
+		return nil
+	}
+	if n > 0 {
+		s.silence = timers.Silence{}
+		if s.in.spec.Idle > 0 {
+			s.readUs = now.UnixMicro()
+		}
+	} else {
+		// The reader has passed records without rows, such as those of an aborted transaction. The
+		// next cut commits the position, so that the source can let go of them.
+		s.noteEmpty(now)
+		l.touched.Store(true)
+	}
+	s.retry = time.Time{}
+	before := s.low
+	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
+		if err := l.take(s, chunk, now); err != nil {
+			return err
+		}
+	} else if chunk.Rows != nil {
+		chunk.Rows.Release()
+	}
+	if s.low = max(s.low, s.deferred); chunk.Unordered {
+		s.low, s.deferred = before, s.low
+	}
+	// The position moves after the rows have passed the operators. After a failure in between, the
+	// group restarts and reads them again.
+	s.position, s.done = chunk.After, chunk.Done
+	s.rows += n
+	s.dead += int64(len(chunk.Bad))
+	l.progress.read(n)
+	l.limit.spent(n)
+	return nil
+}
+
+// lost handles an error of a split's reader. If rows no longer exist, and the job may go on without
+// them, the split continues behind the gap. If the reader asks for it, the split is set aside.
+// Otherwise lost returns an error.
+func (l *sourceLane) lost(s *splitRun, err error) error {
+	if aside := (*connectors.SetAside)(nil); errors.As(err, &aside) && s.in.live {
+		return l.setAside(s, aside)
+	}
+	var gap *connectors.Lost
+	if !errors.As(err, &gap) {
+		return err
+	}
+	if !s.in.spec.SkipLost {
+		return base.WithKind(base.Invalid, fmt.Errorf("%w; to continue without them, allow the source to lose rows "+
+			"(on_loss: skip in a job file, sabot.SkipLost in Go)", err))
+	}
+	if gap.Next == s.position {
+		return base.WithKind(base.Internal, fmt.Errorf("%w, but the reader names no later position to continue from", err))
+	}
+	l.env.Log.Warn("rows are lost", "source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
+	s.in.counts.lost += max(0, gap.Rows)
+	s.position = gap.Next
+	l.touched.Store(true)
+	return s.close()
+}
+
+// setAside ends a split at its current position, so that the other splits and the watermark continue.
+func (l *sourceLane) setAside(s *splitRun, why *connectors.SetAside) error {
+	s.ended, s.interrupted = true, why.Interrupted
+	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
+	// After an interruption, the lane is behind until a discovery has found the successor.
+	if !s.interrupted {
+		l.env.Log.Warn("a split is set aside until it can be read", "source", s.in.name, "split", s.id, "reason", s.problem)
+		l.caught(s)
+	}
+	l.touched.Store(true)
+	return s.close()
+}
+
+// unknown counts fields that are not columns of the source, and logs each of them once.
+func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		before := len(in.unknown)
+		if in.unknown = checkpoint.CountUnknown(in.unknown, name, fields[name]); len(in.unknown) > before {
+			l.env.Log.Warn("ignoring a field that is not a column of the source", "source", in.name, "field", name)
+		}
+		in.counts.unknown = checkpoint.CountUnknown(in.counts.unknown, name, fields[name])
+	}
+}
+
+// take passes the rows of a chunk to the operators, in batches of about batch.MaxBytes, and
+// releases the chunk. Most sources return chunks of that size already.
+func (l *sourceLane) take(s *splitRun, chunk connectors.Chunk, now time.Time) error {
+	rec, needed := chunk.Rows, chunk.Needed
+	defer rec.Release()
+	for from := int64(0); from < rec.NumRows(); {
+		rest := rec.NewSlice(from, rec.NumRows())
+		n := int64(batch.Fit(rest.Columns(), int(rest.NumRows()), 2*batch.MaxBytes))
+		part := rest.NewSlice(0, n)
+		rest.Release()
+		var here []int32
+		here, needed = batch.CutRows(needed, int(n))
+		if err := l.process(s, part, here, s.rows+from, now); err != nil {
+			return err
+		}
+		from += n
+	}
+	return nil
+}
+
+// process passes rows to the operators and raises the split's watermark. needed has the rows that
+// they do not drop, or is nil. The first row has the number first in its split. process releases rec.
+func (l *sourceLane) process(s *splitRun, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
+	normalize := batch.Normalize
+	if s.dictionaries {
+		normalize = batch.NormalizeRepeats
+	}
+	norm, err := normalize(rec)
+	rec.Release()
+	if err != nil {
+		return fmt.Errorf("rows of source %q: %w", s.in.name, err)
+	}
+	if !norm.Schema().Equal(s.in.schema) && !sameColumns(batch.NormalizeSchema(norm.Schema()), s.in.schema) {
+		norm.Release()
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"source %q returned columns %v, want %v", s.in.name, norm.Schema(), s.in.schema))
+	}
+	b := batch.FromRecord(norm)
+	norm.Release()
+	b.Source, b.Split, b.FirstRow = s.in.name, string(s.id), first
+	s.in.counts.in += int64(b.N)
+	s.in.flow.Add(int64(b.N), b.Bytes())
+	low := s.low
+	if s.in.time != nil {
+		top, sel, err := l.times(s, b, now)
+		if err != nil {
+			b.Release()
+			return err
+		}
+		b.Sel = sel
+		if top != base.NoTime {
+			low = max(low, top-base.Time(s.in.spec.MaxDelay.Microseconds()))
+		}
+	}
+	s.in.counts.out += int64(b.Len())
+	if b.Sel == nil && needed != nil {
+		s.in.dropped(b.N - len(needed))
+		b.Sel = needed
+	}
+	if b.Len() == 0 {
+		b.Release()
+	} else if err := send(s.in.to, b); err != nil {
+		return err
+	}
+	s.low = low
+	return nil
+}
+
+// times sets the event times of b. It returns the greatest one and a selection of the rows to pass
+// on, or nil for all of them. Rows without a usable time become dead letters. Those that another split
+// is to provide are left out.
+func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (base.Time, []int32, error) {
+	col, err := s.in.time.Eval(b.Cols, b.N)
+	var failed *kernel.RowErrors
+	if err != nil && !errors.As(err, &failed) {
+		return 0, nil, fmt.Errorf("event time of source %q: %w", s.in.name, err)
+	}
+	defer col.Release()
+	b.Times = batch.Int64s(col)
+	limit := int64(base.TimeOf(now.Add(s.in.spec.MaxFuture)))
+	top, bottom := int64(base.NoTime), int64(base.EndOfTime)
+	if col.NullN() == 0 {
+		for _, t := range b.Times {
+			top, bottom = max(top, t), min(bottom, t)
+		}
+	}
+	// The usual case: all rows are usable, and no selection is needed.
+	if col.NullN() == 0 && top <= limit && bottom >= max(earliest, s.from) && top < s.until {
+		return base.Time(top), nil, nil
+	}
+	// Otherwise judge the rows one by one. A dead letter shows the event time of its row, so
+	// b.Times is unset while there is none to show.
+	top = int64(base.NoTime)
+	sel := make([]int32, 0, b.N)
+	times := slices.Clone(b.Times)
+	for i, t := range times {
+		reason, remedy := "", ""
+		b.Times = times
+		switch {
+		case failed != nil && len(failed.Rows) > 0 && failed.Rows[0] == int32(i):
+			reason = fmt.Sprintf("event time %s: %s", operators.TimeName(s.in.spec), failed.Reasons[0])
+			remedy = "correct the unit, format or expression of the event time (event_time in a job file)"
+			failed.Rows, failed.Reasons = failed.Rows[1:], failed.Reasons[1:]
+			b.Times = nil // the dead letter has no event time
+		case col.IsNull(i):
+			reason = fmt.Sprintf("event time %s is null", operators.TimeName(s.in.spec))
+			b.Times = nil
+		case t > limit:
+			reason = fmt.Sprintf("event time %s is more than %s ahead of the clock",
+				base.Time(t).UTC().Format(time.RFC3339), s.in.spec.MaxFuture)
+			remedy = "allow event times further ahead (max_future in a job file, MaxFuture in Go)"
+		case t < earliest:
+			reason = fmt.Sprintf("event time %d us is earlier than the engine supports", t)
+		case t < s.from || t >= s.until:
+			continue
+		default:
+			top = max(top, t)
+			sel = append(sel, int32(i))
+			continue
+		}
+		// The change of a captured row must retract its previous version even without a usable time. A delete
+		// needs none, because the retraction has the stored time.
+		if s.in.normalized() {
+			sel, times[i], b.Times = append(sel, int32(i)), int64(base.NoTime), nil
+			if opOf(b.Cols, i) == connectors.OpDelete {
+				continue
+			}
+		}
+		s.in.counts.dead++
+		s.dead++
+		if err := l.dead.value(s.in.name, b, i, reason, operators.TimeName(s.in.spec), remedy); err != nil {
+			return 0, nil, err
+		}
+	}
+	b.Times = times
+	return base.Time(top), sel, nil
+}

@@ -1,0 +1,279 @@
+package lane
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/exchange"
+)
+
+// sourceLane reads splits and runs the operators of stage 0.
+type sourceLane struct {
+	lane
+	inputs   []*sourceInput
+	splits   []*splitRun
+	logs     []*changeLog
+	shown    atomic.Pointer[[]*splitRun] // splits, for other goroutines
+	news     atomic.Pointer[splitNews]   // from the latest committed root; nil: adopted
+	env      connectors.Env
+	clock    clock.Clock
+	limit    *limiter
+	align    *aligner
+	progress *progress
+	cuts     *cutter
+	room     *room
+	turns    turns
+	front    base.Time     // lowest watermark of the splits that may have rows
+	wake     chan struct{} // signalled for a cut, for new rows, and when sources may resume
+	reads    uint64        // number of reads, which orders the splits by their last one
+	found    uint64        // the discoveries as of which splits is up to date
+	behind   int           // splits that have not caught up with their input since the lane started
+	caughtUp atomic.Uint64 // as in pb.Progress
+}
+
+// run reads until the context ends, which the failure of any lane causes.
+func (l *sourceLane) run(ctx context.Context) (err error) {
+	defer func() {
+		for _, s := range l.splits {
+			if e := s.close(); e != nil && err == nil {
+				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.name, e)
+			}
+		}
+		for _, c := range l.logs {
+			err = cmp.Or(err, c.reader.Close())
+		}
+	}()
+	defer l.recovered(&err)
+	if err := l.openLogs(); err != nil {
+		return err
+	}
+	var last exchange.Cut
+	l.queueSplits()
+	if err := l.advance(); err != nil { // announce the committed watermarks
+		return err
+	}
+	l.countBehind()
+	for ctx.Err() == nil {
+		if l.adopt() {
+			l.queueSplits()
+			l.countBehind()
+			if err := l.advance(); err != nil {
+				return err
+			}
+		}
+		// A barrier comes before anything else, because all other lanes wait for it.
+		if c := l.cuts.asked(); c > last {
+			last = c
+			if err := l.finishTransactions(ctx); err != nil && ctx.Err() == nil {
+				return err
+			} else if ctx.Err() != nil {
+				return nil
+			}
+			if err := l.cut(c); err != nil {
+				return err
+			}
+			continue
+		}
+		// Stand still if the input has ended, if the group has no room for more rows, if a cut
+		// holds the sources for a rescale, or if there is no coordinator to commit anything.
+		now := l.clock.Now()
+		s, low := l.next(now)
+		full, over := l.room.blocked(), s == nil && l.over()
+		if over || full || l.cuts.hold.Load() || l.cuts.detached.Load() {
+			if over {
+				if err := l.finish(); err != nil {
+					return err
+				}
+			}
+			waits := forInput
+			if full {
+				waits = forRoom
+			}
+			l.meter.begin(waits)
+			select {
+			case <-l.wake:
+			case <-ctx.Done():
+			}
+			l.meter.end()
+			continue
+		}
+		// Without an open split, more may come. A split without rows is chosen only if no other split
+		// has any either.
+		d := pollInterval
+		if s != nil {
+			d = s.retry.Sub(now)
+		}
+		if d > 0 {
+			l.pause(ctx, forInput, d, nil)
+			// A lane of idle splits follows the watermarks of other lanes, which may have risen.
+			if err := l.advance(); err != nil {
+				return err
+			}
+			continue
+		}
+		// Wait if the lane is far ahead of others in event time, or has used up its rate. After
+		// each wait it chooses anew: a silent split may have received rows, and no split must
+		// become idle only because its lane did not ask.
+		if changed := l.align.ahead(l.index, low); changed != nil {
+			l.pause(ctx, forInput, l.nextRetry(now), changed)
+			continue
+		}
+		if d := l.limit.left(); d > 0 {
+			l.pause(ctx, forTurn, d, nil)
+			continue
+		}
+		l.reads++
+		s.lastRead = l.reads
+		before := s.low
+		if err := l.read(ctx, s); err != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			return err
+		}
+		if s.ended && s.in.sequential {
+			l.queueSplits()
+		}
+		l.turns.extend(l.clock.Now())
+		l.turns.done(s)
+		s.publishStatus()
+		if before != base.NoTime {
+			l.align.advanced(l.index, s.low-before)
+		}
+		if err := l.advance(); err != nil {
+			return err
+		}
+		l.noteCaughtUp()
+	}
+	return nil
+}
+
+// countBehind counts the splits that have not caught up with their input.
+func (l *sourceLane) countBehind() {
+	l.behind = 0
+	for _, s := range l.splits {
+		if !s.ended && !s.caught || s.interrupted && !s.settled {
+			l.behind++
+		}
+	}
+	l.noteCaughtUp()
+}
+
+// caught records that a split has no rows left at present.
+func (l *sourceLane) caught(s *splitRun) {
+	if s.caught {
+		return
+	}
+	s.caught = true
+	l.behind--
+}
+
+// noteCaughtUp tells the worker if all splits have caught up, once their watermark has been passed on.
+func (l *sourceLane) noteCaughtUp() {
+	if l.behind == 0 && l.caughtUp.Swap(l.found+1) != l.found+1 {
+		l.progress.nudge()
+	}
+}
+
+// pause waits for d, or without limit if d is 0. It returns early if changed closes, a split may
+// have rows, a cut is requested, or the context ends.
+func (l *sourceLane) pause(ctx context.Context, why waiting, d time.Duration, changed <-chan struct{}) {
+	var due <-chan time.Time
+	if d > 0 {
+		t := l.clock.NewTimer(d)
+		defer t.Stop()
+		due = t.C()
+	}
+	l.meter.begin(why)
+	defer l.meter.end()
+	select {
+	case <-due:
+	case <-changed:
+	case <-l.wake:
+	case <-ctx.Done():
+	}
+}
+
+// nextRetry returns the time until the next silent split is due to be asked, or 0 if there is none.
+func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
+	for _, s := range l.splits {
+		if left := s.retry.Sub(now); !s.ended && left > 0 && (d == 0 || left < d) {
+			d = left
+		}
+	}
+	return d
+}
+
+// advance passes on the watermarks that have risen, and updates the lane's position for event-time
+// alignment.
+func (l *sourceLane) advance() error {
+	l.low = base.EndOfTime
+	for _, in := range l.inputs {
+		w := l.watermarkOf(in)
+		if w > in.sent {
+			in.sent = w
+			for _, t := range in.to {
+				if err := t.watermark(w); err != nil {
+					return err
+				}
+			}
+		}
+		l.low = min(l.low, in.sent)
+	}
+	l.meter.low.Store(int64(l.low))
+	next := base.EndOfTime // where the lane will read next; splits without rows hold no other lane back
+	for _, s := range l.splits {
+		if !s.ended && !s.waits && s.in.time != nil && !s.silence.Quiet() {
+			next = min(next, s.low)
+		}
+		if s.idle() != s.idling {
+			l.touched.Store(true) // other groups learn it from the root
+		}
+	}
+	l.front = next
+	l.align.set(l.index, next)
+	return nil
+}
+
+// finish records, once, that all splits have been read and all watermarks sent.
+func (l *sourceLane) finish() error {
+	if l.ended {
+		return nil
+	}
+	if err := l.advance(); err != nil {
+		return err
+	}
+	l.ended = true
+	l.progress.laneEnded()
+	return nil
+}
+
+// cut freezes the lane at barrier n and adds the positions of its splits.
+func (l *sourceLane) cut(n exchange.Cut) error {
+	if err := l.advance(); err != nil { // other lanes may have raised the watermark
+		return err
+	}
+	p, err := l.freeze(n)
+	if err != nil {
+		return err
+	}
+	for _, in := range l.inputs {
+		c := p.counts[in.name]
+		p.counts[in.name] = c.plus(in.counts)
+		in.counts = counts{}
+	}
+	for _, s := range l.splits {
+		s.idling = s.idle()
+		st := s.splitState
+		p.splits = append(p.splits, st)
+	}
+	p.partial = l.openTransaction() != nil
+	l.cuts.add(n, p)
+	return nil
+}

@@ -1,0 +1,110 @@
+package lane
+
+import (
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+)
+
+// One batch or watermark can produce any amount of output, and no barrier can pass meanwhile. A
+// lane that holds too much therefore spills: it uploads data of its next cut ahead of the barrier.
+// The upload blocks the lane, which is the backpressure on the operators upstream.
+//
+// A spilled pack carries the number of an open cut, like any other pack. The floor thus protects it
+// from garbage collection, and it takes effect only if the report of that cut is committed.
+
+// spiller uploads the packs of one lane.
+type spiller struct {
+	group    uint32
+	root     *atomic.Pointer[pb.Root] // the latest committed manifest
+	cuts     *cutter
+	room     *room
+	progress *progress
+	done     <-chan struct{}
+	upload   func(exchange.Cut, *pack.Spill) error
+	guard    *memlimit.Guard
+}
+
+// openCut returns the number of the lane's next cut. If the coordinator has not requested that cut
+// yet, openCut asks for it and waits. All earlier cuts are committed when it returns.
+func (l *lane) openCut() (exchange.Cut, error) {
+	for l.copyState() { // the previous cut cannot complete without this lane's part
+	}
+	for {
+		n, changed := l.spiller.cuts.latest()
+		if n > l.passed {
+			return n, nil
+		}
+		l.spiller.room.stalled.Add(1)
+		l.spiller.progress.nudge()
+		l.meter.begin(forRoom)
+		select {
+		case <-changed:
+		case <-l.spiller.done:
+			return 0, exchange.ErrStopped
+		}
+		l.meter.end()
+		l.spiller.room.stalled.Add(-1)
+	}
+}
+
+// minSpill is the size below which rows are not worth a request of their own.
+const minSpill = 256 << 10
+
+// throttle is called whenever an operator has emitted rows. It spills the lane's rows if the group
+// holds too many, and this lane holds a fair fraction of them.
+func (l *lane) throttle() error {
+	if err := l.spiller.guard.Check(); err != nil || !l.held.overflows() {
+		return err
+	}
+	bytes := int64(len(l.dead.lines))
+	for _, s := range l.sinks {
+		bytes += s.bytes
+	}
+	for _, e := range l.remotes {
+		bytes += e.bytes
+	}
+	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.cuts.lanes)) {
+		return nil
+	}
+	n, err := l.openCut()
+	if err != nil {
+		return err
+	}
+	return l.spillRows(n)
+}
+
+// spillRows uploads the lane's output rows, rows for other groups and dead letters for cut n.
+func (l *lane) spillRows(n exchange.Cut) error {
+	e, p := &encoded{part: &part{keep: -1}}, pack.NewSpill()
+	l.takeRows(e.part)
+	if err := e.encode(); err != nil {
+		return err
+	}
+	exchanges, err := encodeExchanges(e.remote)
+	if err != nil {
+		return err
+	}
+	for _, o := range e.outputs {
+		o.spilled, o.Data = p.Add(o.Data...), nil
+		l.spilled.outputs = append(l.spilled.outputs, o)
+	}
+	for _, x := range exchanges {
+		x.spilled, x.data = p.Add(x.data), nil
+		l.spilled.exchanges = append(l.spilled.exchanges, x)
+	}
+	if len(e.dead) > 0 {
+		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deaths})
+	}
+	l.dead.why = e.causes // the barrier reports them
+	if err := l.spiller.upload(n, p); err != nil {
+		return err
+	}
+	if l.held.written(e.bytes) {
+		l.spiller.cuts.wake()
+	}
+	return nil
+}

@@ -1,0 +1,268 @@
+package lane
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// sourceInput is one source as read by one lane.
+type sourceInput struct {
+	name    string
+	spec    *plan.SourceSpec
+	impl    connectors.Source
+	schema  *arrow.Schema // of the columns that are read
+	columns []string      // all columns of the source
+	share   shareFunc
+	live    bool            // splits may be added, so the source does not end
+	high    base.Time       // the watermark that the root records
+	time    *kernel.Program // computes the event time; nil: the rows have none
+	where   *plan.Expr      // a condition for rows to have an effect; nil: all have one
+	flow    *Counter
+	to      []target
+	sent    base.Time // watermark sent last
+	peers   *sourcePeers
+	counts  counts
+	unknown []*pb.UnknownField // since the lane started
+
+	sequential bool // as in pb.Source
+}
+
+// shareFunc is the type of connectors.Env.Share.
+type shareFunc = func(key string, open func() (io.Closer, error)) (io.Closer, error)
+
+// setColumns adopts the source's columns from the schema in the root.
+func (in *sourceInput) setColumns(schema []byte) error {
+	if len(schema) == 0 {
+		return nil
+	}
+	all, err := pack.DecodeSchema(schema)
+	if err != nil {
+		return fmt.Errorf("source %q: %w", in.name, err)
+	}
+	in.columns = make([]string, all.NumFields())
+	for i, f := range all.Fields() {
+		in.columns[i] = f.Name
+	}
+	return nil
+}
+
+// takesDictionaries reports whether columns of text may be dictionaries. The event time is computed from plain columns.
+func (in *sourceInput) takesDictionaries() bool {
+	t, _ := in.spec.EventTime()
+	return takeDictionaries(in.to, false) && !slices.ContainsFunc(in.schema.Fields(), func(f arrow.Field) bool {
+		return isText(f) && slices.Contains(t.Columns(), f.Name)
+	})
+}
+
+// splitRun is a split that a lane is reading.
+type splitRun struct {
+	in       *sourceInput
+	split    connectors.Split
+	reader   connectors.Reader
+	log      *changeLog // reads a captured table in place of reader
+	deferred base.Time  // watermark of unordered rows, which applies once they end
+	splitState
+	dictionaries bool           // its chunks may have dictionaries of text
+	waits        bool           // for the end of other splits
+	settled      bool           // it has ended, and its successors are known
+	caught       bool           // it has had no rows left to read, at least once
+	from         int64          // rows before this event time are ignored
+	until        int64          // and so are rows from this one on
+	lastRead     uint64         // number of the lane's read that was the last one of this split
+	silence      timers.Silence // how long the reader has had no rows
+	retry        time.Time      // the reader is not asked earlier than this
+	parked       bool           // closed to free its place; will be reopened at its position
+	notifies     bool           // the reader announces new rows by setting poked
+	poked        atomic.Bool
+	listener     atomic.Pointer[connectors.CommitListener]
+	lagger       atomic.Pointer[connectors.Lagger]
+	status       atomic.Pointer[splitStatus] // nil: not read since the group started
+}
+
+// idle reports whether the split has answered "nothing" for its source's idle timeout.
+func (s *splitRun) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
+
+func (s *splitRun) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
+
+// noteEmpty records that the split had no rows at now, and decides when to ask it again. It reports
+// whether the reader knows that nothing is left.
+func (s *splitRun) noteEmpty(now time.Time) (nothing bool) {
+	idle := s.in.spec.Idle
+	var lag connectors.Lag
+	if l := s.lagger.Load(); l != nil {
+		lag = (*l).Lag()
+	}
+	if nothing = lag.Empty(); nothing && !lag.Uncommitted {
+		s.silence.Nothing(now, idle)
+	} else {
+		s.silence.Unsure(now)
+	}
+	wait := pollInterval
+	if s.notifies {
+		wait = notifyInterval
+	}
+	if idle > 0 { // often enough to become idle in time
+		wait = min(wait, max(time.Millisecond, idle/timers.IdleAnswers))
+	}
+	s.retry = now.Add(wait)
+	return nothing
+}
+
+// open opens the split at its position unless it is open.
+func (s *splitRun) open(ctx context.Context, env connectors.Env, wake chan<- struct{}) error {
+	if s.reader != nil {
+		return nil
+	}
+	env.Columns, env.Share = s.in.columns, s.in.share
+	needed, err := s.in.needed(env.Now())
+	if err != nil {
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
+	}
+	s.dictionaries = s.in.takesDictionaries()
+	env.Needed, env.Dictionaries = needed, s.dictionaries
+	r, err := s.in.impl.Open(ctx, env, s.in.schema, s.split, s.position)
+	if err != nil {
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
+	}
+	s.reader = r
+	s.attach(r, wake)
+	return nil
+}
+
+// attach connects the split to the optional interfaces of its reader.
+func (s *splitRun) attach(r any, wake chan<- struct{}) {
+	if c, ok := r.(connectors.CommitListener); ok {
+		s.listener.Store(&c)
+		c.Committed(s.position)
+	}
+	if l, ok := r.(connectors.Lagger); ok {
+		s.lagger.Store(&l)
+	}
+	if n, ok := r.(connectors.Notifier); ok {
+		s.notifies = true
+		n.Notify(func() {
+			s.poked.Store(true)
+			select {
+			case wake <- struct{}{}:
+			default:
+			}
+		})
+	}
+}
+
+// close closes the split's reader, if any.
+func (s *splitRun) close() error {
+	if s.reader == nil {
+		return nil
+	}
+	err := s.reader.Close()
+	s.reader = nil
+	return err
+}
+
+// splitStatus is the progress of a split as seen by other goroutines. The lane publishes a new one
+// after each chunk.
+type splitStatus struct {
+	rows  int64
+	low   base.Time
+	done  float64
+	ended bool
+	quiet bool // the last read returned no rows
+	idle  bool
+}
+
+// publishStatus makes the progress of the split visible to other goroutines.
+func (s *splitRun) publishStatus() {
+	s.status.Store(&splitStatus{s.rows, s.low, s.done, s.ended, s.silence.Quiet(), s.idle()})
+}
+
+// parkable reports whether a split can be closed and reopened. Readers of live data learn of
+// commits and announce new rows, so they stay open.
+func (s *splitRun) parkable() bool {
+	return s.reader != nil && s.split.Bounded && !s.notifies && s.listener.Load() == nil
+}
+
+// resumed returns a split with its committed position and watermark.
+func resumed(in *sourceInput, s *pb.Split) *splitRun {
+	r := &splitRun{
+		in:       in,
+		deferred: base.NoTime,
+		waits:    len(s.After) > 0,
+		settled:  s.Settled,
+		split:    connectors.Split{ID: connectors.SplitID(s.Id), Version: s.Version, Bytes: s.Bytes, Bounded: s.Bounded},
+	}
+	r.from, r.until = clip(in.impl, r.split.ID)
+	r.splitState = splitState{
+		source:   in.name,
+		id:       r.split.ID,
+		added:    s.Added,
+		position: connectors.Position(s.Position),
+		rows:     s.Rows,
+		dead:     s.Dead,
+		low:      checkpoint.WatermarkOf(s),
+		done:     s.Done,
+		ended:    s.Ended,
+		readUs:   s.ReadUs,
+	}
+	r.problem, r.interrupted = s.Problem, s.Interrupted
+	r.silence = timers.SilentFor(time.Duration(s.SilentUs) * time.Microsecond)
+	return r
+}
+
+// clip returns the event times that a split provides, see connectors.Clipper.
+func clip(impl connectors.Source, id connectors.SplitID) (from, until int64) {
+	from, until = earliest, math.MaxInt64
+	if c, ok := impl.(connectors.Clipper); ok {
+		a, b := c.Clip(id)
+		if !a.IsZero() {
+			from = int64(base.TimeOf(a))
+		}
+		if !b.IsZero() {
+			until = int64(base.TimeOf(b))
+		}
+	}
+	return from, until
+}
+
+// changeLog is the captured tables of a lane that share a change log, and therefore a reader.
+type changeLog struct {
+	splits  []*splitRun // one for each table
+	reader  connectors.LogReader
+	pending []connectors.Chunk // read, but waiting for the end of their truncation
+}
+
+// splitKey identifies a split. A later split with the same id differs in added.
+type splitKey struct {
+	source, id string
+	added      uint64
+}
+
+// A split that answered "nothing" is asked again after pollInterval. If its reader announces new
+// rows, notifyInterval suffices, in case an announcement was lost.
+const (
+	pollInterval   = 20 * time.Millisecond
+	notifyInterval = time.Second
+)
+
+// sourcePeers holds each lane's summary of its splits of one source. The source lanes share it.
+type sourcePeers struct {
+	mu    sync.Mutex
+	lanes []timers.Source // Version is 0 until the lane has started
+}

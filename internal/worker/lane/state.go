@@ -1,0 +1,146 @@
+package lane
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/worker/compaction"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/operators"
+)
+
+// operatorState is the keyed state of one operator in one lane. Each operator has its own store, so
+// that its state can be evicted while an operator upstream is in the middle of a batch.
+type operatorState struct {
+	*objstate.Store
+	lane *lane
+	node *node
+	fed  bool // the operator has had rows since the last call of relieve
+
+	// The store reads spilled segments on top of the committed state, until their cut is committed.
+	spilled    []segmentBytes
+	spilledFor exchange.Cut
+}
+
+// attach connects the state to its operator. An operator that holds changes back refers to their
+// slots, so its state can spill only if it can emit the changes early.
+func (s *operatorState) attach(n *node) {
+	s.node, n.state = n, s
+	s.lane.states = append(s.lane.states, s)
+	_, holds := n.op.(operators.Flusher)
+	if _, early := n.op.(operators.EarlyFlusher); early || !holds {
+		s.SpillWith(s.spill)
+	}
+}
+
+// relieve evicts or spills state if memory is short. The operator must not be running.
+func (s *operatorState) relieve() error {
+	s.fed = false
+	return s.Relieve()
+}
+
+// feed passes b to the operator, and takes ownership of one reference. If the state for all its rows
+// may not fit into memory, the operator gets them in several steps.
+func (s *operatorState) feed(in int, b *batch.Batch) error {
+	if s.fed { // an operator upstream is emitting many batches for one event
+		if err := s.relieve(); err != nil {
+			b.Release()
+			return err
+		}
+	}
+	s.fed = true
+	n := s.Admit(b.Len())
+	if n == b.Len() {
+		return s.node.process(in, b)
+	}
+	defer b.Release()
+	rows := slices.Clone(b.Sel)
+	for i := len(rows); i < b.Len(); i++ {
+		rows = append(rows, int32(i))
+	}
+	// If a key may be expensive to load, all its rows go into the same step.
+	byKey := s.LoadsEntries()
+	if byKey {
+		slices.SortStableFunc(rows, func(i, j int32) int { return cmp.Compare(b.Hashes[i], b.Hashes[j]) })
+	}
+	for ; len(rows) > 0; n = s.Admit(len(rows)) {
+		for byKey && n < len(rows) && b.Hashes[rows[n]] == b.Hashes[rows[n-1]] {
+			n++
+		}
+		slices.Sort(rows[:n])
+		b.Retain()
+		if err := s.node.process(in, batch.Select(b, rows[:n:n])); err != nil {
+			return err
+		}
+		if err := s.relieve(); err != nil {
+			return err
+		}
+		rows = rows[n:]
+	}
+	return nil
+}
+
+// spill uploads the operator's changed state as part of the lane's next cut.
+func (s *operatorState) spill() error {
+	l := s.lane
+	n, err := l.openCut()
+	if err != nil {
+		return err
+	}
+	l.spiller.room.spilled.Store(true)
+	if f, ok := s.node.op.(operators.EarlyFlusher); ok {
+		leave := l.enter(s.node.call(nil))
+		err := f.FlushEarly(s.node)
+		if leave(); err != nil {
+			return err
+		}
+	}
+	p := pack.NewSpill()
+	var segments []segmentBytes
+	err = s.FreezeEarly(s.node.low, uint64(n)).Encode(func(seg []byte, m objstate.Meta) error {
+		segments = append(segments, segmentBytes{meta: m, spilled: p.Add(seg)})
+		return nil
+	})
+	if err == nil {
+		err = l.spiller.upload(n, p)
+	}
+	if err != nil {
+		return err
+	}
+	if s.spilledFor != n {
+		s.spilled, s.spilledFor = nil, n
+	}
+	s.spilled, l.spilled.segments = append(s.spilled, segments...), append(l.spilled.segments, segments...)
+	return nil
+}
+
+// refs returns the committed references of the lane, followed by its spilled segments.
+func (s *operatorState) refs() objstate.Snapshot {
+	root, spilled := s.lane.spiller.root.Load(), s.spilled
+	committed := snapshot(root, s.lane.stage, s.lane.ranges)
+	if len(spilled) == 0 || checkpoint.GroupOf(root, s.lane.spiller.group).Cut >= uint64(s.spilledFor) {
+		return committed
+	}
+	type version struct {
+		root    *pb.Root
+		spilled int
+	}
+	return objstate.Snapshot{Version: version{root, len(spilled)}, Of: func(table string) []objstate.Ref {
+		refs := committed.Of(table)
+		for _, seg := range spilled {
+			if seg.meta.Table != table {
+				continue
+			}
+			objects := []*pb.Object{seg.spilled.Object}
+			for _, rng := range seg.meta.Ranges {
+				refs = append(refs, compaction.Ref(seg.reference(rng, 0, seg.spilled.Offset), objects))
+			}
+		}
+		return refs
+	}}
+}

@@ -1,0 +1,154 @@
+package lane
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+type idleReader struct{ closed *int }
+
+func (idleReader) Read(context.Context) (connectors.Chunk, error) { return connectors.Chunk{}, nil }
+
+func (r idleReader) Close() error {
+	*r.closed++
+	return nil
+}
+
+// A lane closes the split that it read least recently when it needs a place, and never a live one.
+func TestPlacesOfOpenSplits(t *testing.T) {
+	closed := 0
+	in := &sourceInput{name: "in"}
+	var all []*splitRun
+	for i := range 5 {
+		id := splitState{id: connectors.SplitID("abcde"[i : i+1])}
+		all = append(all, &splitRun{in: in, split: connectors.Split{Bounded: i > 0}, splitState: id})
+	}
+	turns := turns{places: 2}
+	open := func() (ids string) {
+		for _, s := range all {
+			if s.reader != nil {
+				ids += string(s.id)
+			}
+		}
+		return ids
+	}
+	reads := uint64(0)
+	for _, step := range []struct {
+		read int
+		open string
+	}{{0, "a"}, {1, "ab"}, {2, "abc"}, {3, "acd"}, {2, "acd"}, {4, "ace"}, {1, "abe"}, {0, "abe"}} {
+		s := all[step.read]
+		if err := turns.admit(s, all); err != nil {
+			t.Fatal(err)
+		}
+		if s.reader == nil {
+			s.reader = idleReader{&closed}
+		}
+		reads++
+		s.lastRead = reads
+		if got := open(); got != step.open {
+			t.Errorf("with split %s read, %q are open, want %q", s.id, got, step.open)
+		}
+	}
+	if closed != 3 {
+		t.Errorf("%d splits were closed, want 3", closed)
+	}
+}
+
+// A reopened split is read for a whole turn. Any other one is read again only to see its end.
+func TestTurns(t *testing.T) {
+	s := &splitRun{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
+	turns := turns{places: 1}
+	if err := turns.admit(s, []*splitRun{s}); err != nil {
+		t.Fatal(err)
+	}
+	n := 0
+	other := &splitRun{in: s.in}
+	for turns.done(s); turns.same == s; turns.done(s) {
+		turns.done(other) // a silent split that is asked in between
+		n++
+	}
+	if n != turnReads-1 {
+		t.Errorf("a reopened split is read %d times more, want %d", n, turnReads-1)
+	}
+	s.done = 1
+	if turns.done(s); turns.same != s {
+		t.Error("a split that has given its last row is not read to its end")
+	}
+	s.silence.Nothing(time.Now(), 0)
+	if turns.done(s); turns.same != nil {
+		t.Error("the lane stays with a split that has nothing to give")
+	}
+	s.silence, s.ended = timers.Silence{}, true
+	if turns.done(s); turns.same != nil {
+		t.Error("the lane stays with a split that has ended")
+	}
+}
+
+// A split that took long to reopen is read for as long.
+func TestTurnsPay(t *testing.T) {
+	s := &splitRun{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
+	turns := turns{places: 1}
+	if err := turns.admit(s, []*splitRun{s}); err != nil {
+		t.Fatal(err)
+	}
+	now := time.Unix(0, 0)
+	turns.opened(now, now.Add(time.Second))
+	now = now.Add(time.Second)
+	n := 0
+	for turns.same = s; turns.same == s; n++ {
+		now = now.Add(10 * time.Millisecond)
+		turns.extend(now)
+		turns.done(s)
+	}
+	if n != 100 && n != 101 {
+		t.Errorf("a split that took 1 s to open has %d reads of 10 ms, want about 100", n)
+	}
+}
+
+func TestPlacesByMemory(t *testing.T) {
+	var got []int
+	for _, c := range []struct {
+		lanes int
+		state int64
+	}{{1, 0}, {2, 0}, {64, 0}, {2, 60 << 20}, {2, 1 << 20}, {2, 10 << 30}} {
+		var m *objstate.Memory
+		if c.state > 0 {
+			m = objstate.NewMemory(c.state)
+		}
+		got = append(got, newTurns(c.lanes, m).places)
+	}
+	if want := []int{32, 16, 1, 3, 1, 16}; !slices.Equal(got, want) {
+		t.Errorf("places %v, want %v", got, want)
+	}
+}
+
+// A backlog asks for a cut at half of its bound, and is full until a cut has been written.
+func TestBacklog(t *testing.T) {
+	b := backlog{limit: 100}
+	b.add(50)
+	if b.wantsCut() || b.full() {
+		t.Error("a backlog at half of its bound asks for a cut or is full")
+	}
+	b.add(60)
+	if !b.wantsCut() || !b.full() {
+		t.Error("a backlog beyond its bound does not ask for a cut or is not full")
+	}
+	b.cut(110)
+	if b.wantsCut() || !b.full() {
+		t.Error("while a cut is being written, the backlog is not full or asks for another cut")
+	}
+	b.add(5)
+	if !b.written(110) || b.full() {
+		t.Error("the backlog is still full after the cut was written")
+	}
+	if b.add(1 << 40); (&backlog{}).full() || (&backlog{}).wantsCut() {
+		t.Error("a backlog without a bound is full")
+	}
+}

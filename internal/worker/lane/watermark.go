@@ -1,0 +1,58 @@
+package lane
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+func newSourcePeers(lanes int) *sourcePeers {
+	return &sourcePeers{lanes: slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes)}
+}
+
+// highest returns the highest watermark that any lane has reached.
+func (p *sourcePeers) highest() base.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	high := base.NoTime
+	for _, lane := range p.lanes {
+		high = max(high, lane.Highest())
+	}
+	return high
+}
+
+// watermarkOf shows the lane's splits of a source to its peers, and returns the watermark of the
+// source in this lane.
+func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
+	own := timers.NewSource(in.live, in.high)
+	own.Version = l.found + 1
+	for _, s := range l.splits {
+		if s.in == in {
+			own.Add(timers.Split{
+				Watermark: s.low,
+				Idle:      s.idle(),
+				Ended:     s.ended,
+				Bounded:   s.split.Bounded && !s.interrupted,
+				Settled:   s.settled,
+			})
+		}
+	}
+	in.peers.mu.Lock()
+	defer in.peers.mu.Unlock()
+	in.peers.lanes[l.index] = own
+	return own.Watermark(in.peers.lanes...)
+}
+
+// committedWatermark returns the watermark at which an operator that reads the given inputs of the
+// lane's stage resumes. Operators of stage 0 have none.
+func (l *lane) committedWatermark(inputs []uint32) base.Time {
+	if len(inputs) == 0 {
+		return base.NoTime
+	}
+	low := base.EndOfTime
+	for _, i := range inputs {
+		low = min(low, l.watermarks[i])
+	}
+	return low
+}

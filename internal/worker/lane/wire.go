@@ -1,0 +1,261 @@
+package lane
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// newKeyer returns the keyer for a KeyBy.
+func newKeyer(n *planner.Node) (*keyer, error) {
+	k := &keyer{fields: n.Out.KeyFields()}
+	for _, name := range n.Out.Key {
+		k.columns = append(k.columns, n.Out.Columns.FieldIndices(name)[0])
+	}
+	var err error
+	k.encoder, err = rowkey.NewEncoder(k.fields)
+	return k, err
+}
+
+// wire creates the operators of a lane and connects them. It returns the targets of each node by
+// its id. The caller needs those of sources and of nodes in other stages.
+func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int][]target, error) {
+	to := map[int][]target{} // by node id: the targets of its rows
+	// A node needs its targets, so those behind it are created first.
+	for _, n := range slices.Backward(st.Nodes) {
+		t, err := b.target(ctx, n, l, to)
+		if err != nil {
+			return nil, err
+		}
+		if t == nil {
+			continue
+		}
+		ins := []target{t}
+		if k := len(n.Spec.Inputs); k > 1 {
+			m := &merge{node: t.(*node), tracker: timers.NewTracker(k)} // boundaries of a lane have one input
+			ins = ins[:0]
+			for i := range k {
+				ins = append(ins, mergeInput{m, i})
+			}
+		}
+		for i, from := range n.Spec.Inputs {
+			to[from] = append(to[from], ins[i])
+		}
+	}
+	slices.Reverse(l.nodes) // into the order of the plan
+	return to, nil
+}
+
+// target creates the target that receives the input of node n in this lane, or nil for a source.
+func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[int][]target) (target, error) {
+	spec := n.Spec
+	fail := func(err error) (target, error) {
+		return nil, fmt.Errorf("operator %q (%s): %w", spec.Name, spec.At, err)
+	}
+	// Rows enter a lane at its sources, and leave it at sinks and shuffles.
+	if spec.Source != nil {
+		return nil, nil
+	}
+	switch {
+	case spec.Publishes():
+		s := &sinkNode{
+			place:  Place{spec.Name, l.rangeName(b.set.group)},
+			schema: n.In[0].Columns,
+			held:   l.held,
+			codes:  connectors.TakesDictionaries(spec.Impl),
+		}
+		if connectors.IsTransactional(spec.Impl) {
+			s.place.Range = checkpoint.GroupRange(b.set.group)
+		}
+		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
+			return s, nil
+		}
+		to[spec.ID] = []target{s} // the rows first pass the operator that maintains the result table
+	case spec.Sink != nil:
+		s := newImmediate(ctx, &l.scope, spec.Name, spec.Impl.(connectors.ImmediateSink))
+		l.times = append(l.times, operatorTime{s.name, &s.time})
+		return s, nil
+	case n.Shuffles():
+		t, err := b.shuffle(ctx, n, l)
+		if err != nil {
+			return fail(err)
+		}
+		return t, nil
+	}
+	kind, err := operators.KindOf(spec)
+	if err != nil {
+		return fail(err)
+	}
+	state, low := &operatorState{}, l.committedWatermark(n.Inputs)
+	if l.stage > 0 {
+		if state, err = b.state(ctx, l, low); err != nil {
+			return fail(err)
+		}
+	}
+	op, err := kind.Open(&n.Node, operators.Lane{
+		Store:  state.Store,
+		Now:    b.opt.Clock.Now,
+		Closed: checkpoint.ClosedOf(b.root, spec.Name),
+		Latest: b.latest,
+		Outside: func(f func(context.Context, connectors.Env) error) error {
+			env := b.env()
+			env.Share = b.set.shared.Of(spec.Name)
+			return f(ctx, env)
+		},
+	})
+	if err != nil {
+		return fail(err)
+	}
+	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, low: low, throttle: l.throttle}
+	node.to, node.late = b.splitLate(to[spec.ID])
+	if state.Store != nil && state.InUse() {
+		state.attach(node)
+	}
+	node.ask()
+	node.useDictionaries()
+	node.dropRowData()
+	l.nodes, l.times = append(l.nodes, node), append(l.times, operatorTime{node.name, &node.time})
+	if _, ok := op.(operators.Ticker); ok {
+		l.tickers = append(l.tickers, node)
+	}
+	if n.Out.Late {
+		return lateTarget{node}, nil
+	}
+	return node, nil
+}
+
+// lateTarget marks a target that takes a window's late rows instead of its results.
+type lateTarget struct{ *node }
+
+// splitLate separates the targets of a window's results from those of its late rows.
+func (b *builder) splitLate(all []target) (to, late []target) {
+	for _, t := range all {
+		if l, ok := t.(lateTarget); ok {
+			late = append(late, l.node)
+		} else {
+			to = append(to, t)
+		}
+	}
+	return to, late
+}
+
+// shuffle creates the target behind a KeyBy, which sends the lane's rows to the next stage.
+func (b *builder) shuffle(ctx context.Context, n *planner.Node, l *lane) (target, error) {
+	k, err := newKeyer(n)
+	if err != nil {
+		return nil, err
+	}
+	for _, st := range b.opt.Graph.Stages {
+		for i, in := range st.Inputs {
+			if in.From != n {
+				continue
+			}
+			to := b.stages[st.ID]
+			if b.shared {
+				return b.remote(l, st.ID, i, n, k, to), nil
+			}
+			e := &localShuffle{
+				done:      ctx.Done(),
+				low:       base.NoTime,
+				producer:  to.first[i] + l.index,
+				to:        to.inboxes,
+				keys:      k,
+				meter:     l.meter,
+				copyState: l.copyState,
+				readers:   func() []target { return to.entry[i] },
+			}
+			var bounds []uint32
+			for _, r := range to.ranges[1:] {
+				bounds = append(bounds, uint32(r[0].Lo))
+			}
+			e.scatter = batch.NewScatter(bounds)
+			l.shuffles = append(l.shuffles, e)
+			return e, nil
+		}
+	}
+	return nil, nil // no stage reads this stream
+}
+
+// maxBlocks bounds the number of blocks in an exchange.
+const maxBlocks = 256
+
+// remote creates the lane's end of an exchange through the bucket. Its blocks are the partitions of
+// the reading stage, or several neighbours each if there are more than maxBlocks.
+func (b *builder) remote(l *lane, stage, input int, n *planner.Node, k *keyer, to *stageLanes) *remoteShuffle {
+	e := &remoteShuffle{
+		stage:   stage,
+		input:   input,
+		keys:    k,
+		schema:  remoteSchema(n.Out.Columns, n.Out.Timed),
+		sums:    preAggregator(n),
+		pending: &b.set.unsent,
+		held:    l.held,
+	}
+	step := (len(to.all) + maxBlocks - 1) / maxBlocks
+	var bounds []uint32
+	for i := 0; i < len(to.all); i += step {
+		e.bounds = append(e.bounds, to.all[i].Lo)
+		if i > 0 {
+			bounds = append(bounds, uint32(to.all[i].Lo))
+		}
+	}
+	e.blocks = make([][]*batch.Batch, len(e.bounds))
+	e.bounds = append(e.bounds, checkpoint.HashSpace)
+	e.scatter = batch.NewScatter(bounds)
+	l.remotes = append(l.remotes, e)
+	return e
+}
+
+func (b *builder) spiller(ctx context.Context) spiller {
+	opt, set := b.opt, b.set
+	upload := func(n exchange.Cut, p *pack.Spill) (err error) {
+		if p.Object.Size == 0 {
+			return nil
+		}
+		if p.Object.Key, err = opt.Upload(ctx, n, p.Body); err != nil {
+			return fmt.Errorf("upload part of cut %d: %w", n, err)
+		}
+		set.progress.spills.Add(1)
+		return nil
+	}
+	return spiller{
+		group:    set.group,
+		root:     &set.root,
+		cuts:     set.cuts,
+		room:     &set.room,
+		progress: set.progress,
+		done:     ctx.Done(),
+		upload:   upload,
+		guard:    opt.Guard,
+	}
+}
+
+// state returns empty state for an operator of a keyed lane.
+func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*operatorState, error) {
+	s := &operatorState{lane: l}
+	var err error
+	s.Store, err = objstate.NewStore(objstate.Options{
+		Ranges:    l.ranges,
+		Watermark: watermark,
+		Fetch:     b.opt.Storage.State(ctx),
+		Open:      b.opt.Storage.Opener(ctx),
+		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,
+		Memory:    b.opt.Memory,
+		Refs:      s.refs,
+		Reserve:   l.spiller.guard.Reserve,
+		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
+	})
+	return s, err
+}

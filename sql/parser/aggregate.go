@@ -1,0 +1,115 @@
+package parser
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Aggregate is a call of an aggregate function.
+type Aggregate struct {
+	Name     string // in lower case
+	Distinct bool
+	Args     []string    // columns
+	Computed []plan.Expr // those of Args that are expressions: the rows need them as columns, which have their text as names
+	Numbers  []float64   // arguments behind the columns
+	Where    *plan.Expr  // nil: all rows
+}
+
+// ParseAggregate parses an aggregate, such as
+//
+//	count(distinct shop) where cents > 100
+//	quantile(ms, 0.99) filter (where status = 200)
+func ParseAggregate(text string) (a Aggregate, err error) {
+	p := parser{}
+	if p.tokens, err = scan(text); err != nil {
+		return a, err
+	}
+	name := p.next()
+	if name.kind != word {
+		return a, name.errorf("expected a function, not %s", name)
+	}
+	a.Name = strings.ToLower(name.text)
+	if err := p.expect("("); err != nil {
+		return a, err
+	}
+	if err := p.arguments(&a, text); err != nil {
+		return a, err
+	}
+	if p.take("filter") {
+		if err := p.expect("("); err != nil {
+			return a, err
+		}
+		if err := p.condition(&a); err != nil {
+			return a, err
+		}
+		if err := p.expect(")"); err != nil {
+			return a, err
+		}
+	} else if t := p.peek(); t.kind == word && strings.EqualFold(t.text, "where") {
+		if err := p.condition(&a); err != nil {
+			return a, err
+		}
+	}
+	if t := p.peek(); t.kind != end {
+		return a, t.errorf(`expected "where" or the end, not %s; the select of a further operator can compute with results`, t)
+	}
+	return a, nil
+}
+
+// arguments parses what follows the opening parenthesis of an aggregate, up to the closing one.
+// arguments parses the arguments of an aggregate, which has the given text.
+func (p *parser) arguments(a *Aggregate, text string) error {
+	if p.take("*") {
+		return p.expect(")")
+	}
+	// A column may be called distinct. The keyword is followed by a column.
+	if t := p.tokens[min(p.at+1, len(p.tokens)-1)]; t.kind != symbol && t.kind != end || t.text == "(" {
+		a.Distinct = p.take("distinct")
+	}
+	for more := false; !p.take(")"); more = true {
+		if more {
+			if err := p.expect(","); err != nil {
+				return err
+			}
+		}
+		t := p.peek()
+		if len(a.Args) > 0 && t.kind == number {
+			v, err := strconv.ParseFloat(p.next().text, 64)
+			if err != nil {
+				return t.errorf("%s is not a valid number", t.text)
+			}
+			a.Numbers = append(a.Numbers, v)
+			continue
+		}
+		if len(a.Numbers) > 0 {
+			return t.errorf("expected a number, not %s", t)
+		}
+		if after := p.tokens[min(p.at+1, len(p.tokens)-1)]; t.kind == word && (after.text == "," || after.text == ")") {
+			a.Args = append(a.Args, p.next().text) // a column, also one that is called true or null
+			continue
+		}
+		e, err := p.expr(0)
+		if err != nil {
+			return err
+		}
+		if e.Op == plan.OpCol {
+			a.Args = append(a.Args, e.Column)
+			continue
+		}
+		e = e.As(strings.TrimSpace(text[t.at:p.peek().at]))
+		a.Args, a.Computed = append(a.Args, e.Name), append(a.Computed, e)
+	}
+	return nil
+}
+
+// condition parses the condition of an aggregate, which begins with "where".
+func (p *parser) condition(a *Aggregate) error {
+	if err := p.expect("where"); err != nil {
+		return err
+	}
+	e, err := p.expr(0)
+	a.Where = &e
+	return err
+}

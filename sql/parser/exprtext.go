@@ -1,0 +1,403 @@
+// Package parser parses expressions over columns, as they are written in job files:
+//
+//	delay > 15 and origin != 'ATL'
+//	coalesce(delay, 0) * 60.0
+//	case when delay > 60 then 'late' when delay > 0 then 'behind' else 'on time' end
+//	truncate(date, '1h'), extract('hour', date), cast(code, 'int64'), time('2024-01-01T00:00:00Z')
+//	reason is not null and lower(city) like 'new %' and state not in ('NY', 'NJ')
+//
+// Operators, from the lowest precedence to the highest:
+//
+//	or
+//	and
+//	not
+//	= != < <= > >=, is [not] null, [not] like, ilike, in, between
+//	+ - ||
+//	* / %
+//	unary -
+//	->>
+//
+// Text is enclosed in single or double quotes, and a quote within it is doubled. Any name that is
+// not a keyword is a column. A column with another name is enclosed in backquotes: `any name`.
+//
+// The package checks only the syntax. Whether columns and functions exist, and their types fit, is
+// checked when the expression is compiled; see package kernel.
+package parser
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Parse parses an expression. An error contains the position in the text, counted from 1.
+func Parse(text string) (plan.Expr, error) {
+	p := parser{}
+	var err error
+	if p.tokens, err = scan(text); err != nil {
+		return plan.Expr{}, err
+	}
+	e, err := p.expr(0)
+	if err != nil {
+		return plan.Expr{}, err
+	}
+	if t := p.peek(); t.kind != end {
+		return plan.Expr{}, t.errorf("expected an operator or the end, not %s", t)
+	}
+	return e, nil
+}
+
+// maxDepth limits the nesting of expressions, so that no input overflows the stack.
+const maxDepth = 200
+
+type parser struct {
+	tokens []token
+	at     int
+	depth  int
+}
+
+func (p *parser) peek() token { return p.tokens[p.at] }
+
+func (p *parser) next() token {
+	t := p.tokens[p.at]
+	if t.kind != end {
+		p.at++
+	}
+	return t
+}
+
+// take skips the given symbol or keyword if it is next, and reports whether it was.
+func (p *parser) take(text string) bool {
+	if t := p.peek(); (t.kind == symbol || t.kind == word) && strings.EqualFold(t.text, text) {
+		p.at++
+		return true
+	}
+	return false
+}
+
+func (p *parser) expect(text string) error {
+	if t := p.peek(); !p.take(text) {
+		return t.errorf("expected %q, not %s", text, t)
+	}
+	return nil
+}
+
+// Precedence of operators, from low to high.
+const (
+	bindOr = iota + 1
+	bindAnd
+	bindNot
+	bindCompare
+	bindSum
+	bindProduct
+	bindMember
+)
+
+// binary is an operator with two operands.
+type binary struct {
+	binds int
+	make  func(a, b plan.Expr) plan.Expr
+}
+
+var binaries = map[string]binary{
+	"or":  {bindOr, func(a, b plan.Expr) plan.Expr { return a.Or(b) }},
+	"and": {bindAnd, func(a, b plan.Expr) plan.Expr { return a.And(b) }},
+	"=":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
+	"==":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
+	"!=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
+	"<>":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
+	"<":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Lt(b) }},
+	"<=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Le(b) }},
+	">":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Gt(b) }},
+	">=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ge(b) }},
+	"+":   {bindSum, func(a, b plan.Expr) plan.Expr { return a.Add(b) }},
+	"-":   {bindSum, func(a, b plan.Expr) plan.Expr { return a.Sub(b) }},
+	"*":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Mul(b) }},
+	"/":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Div(b) }},
+	"%":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Mod(b) }},
+	"||":  {bindSum, calling("||")},
+	"->>": {bindMember, calling("json_text")},
+
+	"like":  {bindCompare, calling("like")},
+	"ilike": {bindCompare, calling("ilike")},
+}
+
+// calling returns an operator that calls a function.
+func calling(name string) func(a, b plan.Expr) plan.Expr {
+	return func(a, b plan.Expr) plan.Expr { return plan.Call(name, a, b) }
+}
+
+// expr parses an expression whose operators have a higher precedence than least.
+func (p *parser) expr(least int) (plan.Expr, error) {
+	if p.depth++; p.depth > maxDepth {
+		return plan.Expr{}, p.peek().errorf("the expression nests deeper than %d", maxDepth)
+	}
+	defer func() { p.depth-- }()
+	left, err := p.prefix()
+	if err != nil {
+		return left, err
+	}
+	for {
+		t := p.peek()
+		if t.kind != symbol && t.kind != word {
+			return left, nil
+		}
+		if strings.EqualFold(t.text, "is") && t.kind == word && bindCompare > least {
+			p.next()
+			not := p.take("not")
+			if err := p.expect("null"); err != nil {
+				return left, err
+			}
+			if left = left.IsNull(); not {
+				left = left.Not()
+			}
+			continue
+		}
+		if bindCompare > least {
+			more, err := p.membership(&left)
+			if err != nil {
+				return left, err
+			}
+			if more {
+				continue
+			}
+		}
+		op, ok := binaries[strings.ToLower(t.text)]
+		if !ok || op.binds <= least {
+			return left, nil
+		}
+		p.next()
+		right, err := p.expr(op.binds)
+		if err != nil {
+			return left, err
+		}
+		// a < b < c would compare a bool with c, which is never intended.
+		if op.binds == bindCompare {
+			if more := binaries[strings.ToLower(p.peek().text)]; p.peek().kind == symbol && more.binds == bindCompare {
+				return left, p.peek().errorf("comparisons do not chain: write a < b and b < c")
+			}
+		}
+		left = op.make(left, right)
+	}
+}
+
+// membership parses "in", "between", or "not" with one of these or "like", if it follows a value.
+func (p *parser) membership(value *plan.Expr) (found bool, err error) {
+	not := p.take("not")
+	args := []any{*value}
+	var e plan.Expr
+	switch t := p.peek(); {
+	case p.take("in"):
+		if err := p.expect("("); err != nil {
+			return false, err
+		}
+		for more := true; more; more = p.take(",") {
+			if e, err = p.expr(0); err != nil {
+				return false, err
+			}
+			args = append(args, e)
+		}
+		*value, err = plan.Call("in", args...), p.expect(")")
+	case p.take("between"):
+		if e, err = p.expr(bindCompare); err != nil {
+			return false, err
+		}
+		if err = p.expect("and"); err != nil {
+			return false, err
+		}
+		args = append(args, e)
+		if e, err = p.expr(bindCompare); err != nil {
+			return false, err
+		}
+		*value = plan.Call("between", append(args, e)...)
+	case not && (p.take("like") || p.take("ilike")):
+		e, err = p.expr(bindCompare)
+		*value = plan.Call(strings.ToLower(t.text), *value, e)
+	case not:
+		return false, t.errorf(`expected "like", "in" or "between" after "not", not %s`, t)
+	default:
+		return false, nil
+	}
+	if not {
+		*value = value.Not()
+	}
+	return true, err
+}
+
+// prefix parses the start of an expression: a value, a unary operator, or a call.
+func (p *parser) prefix() (plan.Expr, error) {
+	t := p.next()
+	switch t.kind {
+	case number:
+		return t.number()
+	case text:
+		return plan.Lit(t.text), nil
+	case quoted:
+		return plan.Col(t.text), nil
+	case symbol:
+		switch t.text {
+		case "-":
+			e, err := p.expr(bindProduct)
+			return e.Neg(), err
+		case "(":
+			e, err := p.expr(0)
+			if err != nil {
+				return e, err
+			}
+			return e, p.expect(")")
+		}
+	case word:
+		switch strings.ToLower(t.text) {
+		case "true":
+			return plan.Lit(true), nil
+		case "false":
+			return plan.Lit(false), nil
+		case "null":
+			return plan.Lit(nil), nil
+		case "not":
+			e, err := p.expr(bindNot)
+			return e.Not(), err
+		case "and", "or", "is":
+			return plan.Expr{}, t.errorf("expected a value, not %s", t)
+		}
+		switch s := p.peek(); {
+		case s.kind == symbol && s.text == "(":
+			return p.call(t)
+		case strings.EqualFold(t.text, "case") && s.startsOperand():
+			return p.choice()
+		case strings.EqualFold(t.text, "interval") && (s.kind == text || s.kind == number):
+			return p.interval()
+		}
+		return plan.Col(t.text), nil
+	}
+	return plan.Expr{}, t.errorf("expected a value, not %s", t)
+}
+
+// startsOperand reports whether an expression can begin with the token. It distinguishes the
+// keyword case from a column with this name, which is followed by an operator.
+func (t token) startsOperand() bool {
+	switch t.kind {
+	case end, symbol:
+		return false
+	case word:
+		_, operator := binaries[strings.ToLower(t.text)]
+		return !operator && !slices.Contains([]string{"is", "in", "not", "between"}, strings.ToLower(t.text))
+	}
+	return true
+}
+
+// choice parses the rest of a "case": optionally a value to compare with, and the branches.
+func (p *parser) choice() (plan.Expr, error) {
+	if p.depth++; p.depth > maxDepth {
+		return plan.Expr{}, p.peek().errorf("the expression nests deeper than %d", maxDepth)
+	}
+	defer func() { p.depth-- }()
+	var of *plan.Expr
+	if !p.take("when") {
+		e, err := p.expr(0)
+		if err != nil {
+			return e, err
+		}
+		if err := p.expect("when"); err != nil {
+			return e, err
+		}
+		of = &e
+	}
+	return p.branch(of)
+}
+
+// branch parses from after "when" to the "end" of the case. Further branches are nested in the else
+// part.
+func (p *parser) branch(of *plan.Expr) (plan.Expr, error) {
+	cond, err := p.expr(0)
+	if err != nil {
+		return cond, err
+	}
+	if of != nil {
+		cond = of.Eq(cond)
+	}
+	if err := p.expect("then"); err != nil {
+		return cond, err
+	}
+	then, err := p.expr(0)
+	if err != nil {
+		return then, err
+	}
+	otherwise := plan.Lit(nil)
+	switch {
+	case p.take("when"):
+		if p.depth++; p.depth > maxDepth {
+			return then, p.peek().errorf("a case has more than %d branches", maxDepth)
+		}
+		defer func() { p.depth-- }()
+		otherwise, err = p.branch(of)
+		return plan.If(cond, then, otherwise), err
+	case p.take("else"):
+		if otherwise, err = p.expr(0); err != nil {
+			return otherwise, err
+		}
+	}
+	return plan.If(cond, then, otherwise), p.expect("end")
+}
+
+// number returns a literal of type int64, or float64 if it has a decimal point or an exponent.
+func (t token) number() (plan.Expr, error) {
+	if !strings.ContainsAny(t.text, ".eE") {
+		n, err := strconv.ParseInt(t.text, 10, 64)
+		if err != nil {
+			return plan.Expr{}, t.errorf("%s does not fit into int64", t.text)
+		}
+		return plan.Lit(n), nil
+	}
+	f, err := strconv.ParseFloat(t.text, 64)
+	if err != nil {
+		return plan.Expr{}, t.errorf("%s is not a valid float64", t.text)
+	}
+	return plan.Lit(f), nil
+}
+
+// call parses the arguments of a function.
+func (p *parser) call(name token) (plan.Expr, error) {
+	p.next() // the opening parenthesis
+	var args []plan.Expr
+	for !p.take(")") {
+		if len(args) > 0 {
+			if strings.EqualFold(name.text, "extract") && p.take("from") {
+				return plan.Expr{}, name.errorf("write the part in quotes, as in extract('hour', t)")
+			}
+			if err := p.expect(","); err != nil {
+				return plan.Expr{}, err
+			}
+		}
+		a, err := p.expr(0)
+		if err != nil {
+			return a, err
+		}
+		args = append(args, a)
+		if len(args) == 1 && strings.EqualFold(name.text, "cast") && p.take("as") {
+			args = append(args, plan.Lit(p.typeName()))
+		}
+	}
+	e, err := function(strings.ToLower(name.text), args)
+	if err != nil {
+		return e, name.errorf("%v", err)
+	}
+	return e, nil
+}
+
+// typeName reads the type of cast(a as type): a word, and for decimals their digits in parentheses.
+func (p *parser) typeName() string {
+	name := p.next().text
+	if !p.take("(") {
+		return name
+	}
+	var digits []string
+	for p.peek().kind == number {
+		digits = append(digits, p.next().text)
+		p.take(",")
+	}
+	p.take(")") // if it is missing, so is the one of the cast
+	return name + "(" + strings.Join(digits, ", ") + ")"
+}

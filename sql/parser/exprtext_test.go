@@ -1,0 +1,113 @@
+package parser
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot"
+)
+
+func TestParse(t *testing.T) {
+	col, lit, call := sabot.Col, sabot.Lit, sabot.Call
+	concat := func(a, b sabot.Expr) sabot.Expr { return sabot.Call("||", a, b) }
+	for text, want := range map[string]sabot.Expr{
+		"delay":                       col("delay"),
+		"a.b_1":                       col("a.b_1"),
+		"`a b``c`":                    col("a b`c"),
+		"'it''s'":                     lit("it's"),
+		`"x"`:                         lit("x"),
+		"12":                          lit(int64(12)),
+		"1.5e-3":                      lit(1.5e-3),
+		"true":                        lit(true),
+		"NULL":                        lit(nil),
+		"a + b * c":                   col("a").Add(col("b").Mul(col("c"))),
+		"(a + b) * c":                 col("a").Add(col("b")).Mul(col("c")),
+		"a - b - c":                   col("a").Sub(col("b")).Sub(col("c")),
+		"a % 2 = 0":                   col("a").Mod(lit(int64(2))).Eq(lit(int64(0))),
+		"-a * b":                      col("a").Neg().Mul(col("b")),
+		"a or b and not c":            col("a").Or(col("b").And(col("c").Not())),
+		"not a = b":                   col("a").Eq(col("b")).Not(),
+		"delay>15 AND origin<>'ATL'":  col("delay").Gt(lit(int64(15))).And(col("origin").Ne(lit("ATL"))),
+		"a is null or b is not null":  col("a").IsNull().Or(col("b").IsNotNull()),
+		"coalesce(a, 0) >= b / 2":     sabot.Coalesce(col("a"), lit(int64(0))).Ge(col("b").Div(lit(int64(2)))),
+		"cast(a, 'float64')":          sabot.Cast(col("a"), TypeNamed("float64")),
+		"truncate(date, '1h')":        sabot.TruncateTime(col("date"), time.Hour),
+		"extract('hour', date) < 6":   sabot.Extract("hour", col("date")).Lt(lit(int64(6))),
+		"Lower(s) like 'a%'":          call("like", call("lower", col("s")), "a%"),
+		"a not like b and c":          call("like", col("a"), col("b")).Not().And(col("c")),
+		"a in (1, b) or not c":        call("in", col("a"), lit(int64(1)), col("b")).Or(col("c").Not()),
+		"a not in ('x')":              call("in", col("a"), "x").Not(),
+		"a between b + 1 and c and d": call("between", col("a"), col("b").Add(lit(int64(1))), col("c")).And(col("d")),
+		"a || '-' || b = c":           concat(concat(col("a"), lit("-")), col("b")).Eq(col("c")),
+		"body ->> '$.user' = 'x'":     call("json_text", col("body"), "$.user").Eq(lit("x")),
+		"case when a > 0 then b when c then 2 else d end + 1": sabot.If(col("a").Gt(lit(int64(0))), col("b"),
+			sabot.If(col("c"), lit(int64(2)), col("d"))).Add(lit(int64(1))),
+		"CASE a WHEN 1 THEN 'x' END":          sabot.If(col("a").Eq(lit(int64(1))), "x", nil),
+		"case is null and end > 1":            col("case").IsNull().And(col("end").Gt(lit(int64(1)))),
+		"date + interval '1 day 2 hours'":     col("date").Add(lit(26 * time.Hour)),
+		"date - interval 3 Weeks":             col("date").Sub(lit(21 * 24 * time.Hour)),
+		"a > interval '1h30m' and interval":   col("a").Gt(lit(90 * time.Minute)).And(col("interval")),
+		"date > time('2024-01-02T03:04:05Z')": col("date").Gt(lit(time.Date(2024, 1, 2, 3, 4, 5, 0, time.UTC))),
+	} {
+		got, err := Parse(text)
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+		} else if d := cmp.Diff(want, got); d != "" {
+			t.Errorf("%s (-want +got):\n%s", text, d)
+		}
+	}
+}
+
+func TestParseErrors(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                        "at 1: expected a value, not the end",
+		"a +":                     "at 4: expected a value",
+		"a b":                     `at 3: expected an operator or the end, not "b"`,
+		"(a":                      `at 3: expected ")"`,
+		"'abc":                    "at 1: the quote is not closed",
+		"a ! b":                   `at 3: unexpected character "!"`,
+		"a < b < c":               "comparisons do not chain",
+		"99999999999999999999":    "does not fit into int64",
+		"1.2.3":                   "is not a valid float64",
+		"a in ()":                 "expected a value",
+		"a between 1":             `expected "and"`,
+		"a not b":                 `expected "like", "in" or "between" after "not"`,
+		"cast(a)":                 "cast takes 2 arguments, not 1",
+		"cast(a, 'decimal')":      `unknown type "decimal"`,
+		"cast(a, b)":              "text in quotes",
+		"truncate(a, 'an hour')":  "is not a valid duration",
+		"interval '2 months'":     `"months" is not a unit of an interval: use days`,
+		"interval 'an hour'":      "is not a valid interval, such as '7 days'",
+		"interval '999999 weeks'": "is too long",
+		"time('yesterday')":       "cannot parse",
+		"extract(hour from t)":    "write the part in quotes, as in extract('hour', t)",
+		"a::int64":                "at 2: write cast(a as TYPE)",
+		"coalesce()":              "one argument or more",
+		"a is 5":                  `expected "null"`,
+		"and":                     `expected a value, not "and"`,
+		"case when a then 1":      `expected "end", not the end`,
+		"case when a else 1 end":  `expected "then"`,
+		"case a then 1 end":       `expected "when"`,
+		"f(a":                     `expected ","`,
+		strings.Repeat("(", 1000): "nests deeper",
+	} {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: error %v, want one with %q", text, err, want)
+		}
+	}
+}
+
+// FuzzParse checks that Parse returns an expression or an error for any text, and never panics.
+func FuzzParse(f *testing.F) {
+	for _, s := range []string{"a + b * -c", "not a is null", "cast(a, 'int64') <> 'x''y'", "`x` >= 1e9", "((", "é = 'ü'"} {
+		f.Add(s)
+	}
+	f.Fuzz(func(t *testing.T, s string) {
+		if e, err := Parse(s); err == nil && e.Op == "" {
+			t.Errorf("%q gives no expression", s)
+		}
+	})
+}

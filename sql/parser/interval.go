@@ -1,0 +1,73 @@
+package parser
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// interval parses the rest of an interval of SQL: '1 day', '1 day 12 hours' or 3 hours. It may also be a duration
+// as elsewhere in job files, such as '1h30m'.
+func (p *parser) interval() (plan.Expr, error) {
+	t := p.next()
+	length := t.text
+	if u := p.peek(); u.kind == word && unitOf(u.text) > 0 {
+		length += " " + p.next().text
+	}
+	d, err := intervalOf(length)
+	if err != nil {
+		return plan.Expr{}, t.errorf("%v", err)
+	}
+	return plan.Lit(d), nil
+}
+
+var intervalPart = regexp.MustCompile(`^\s*(-?\d{1,9})\s*([A-Za-z]+)\s*`)
+
+func intervalOf(length string) (sum time.Duration, err error) {
+	if d, err := Duration(length); err == nil {
+		return d, nil
+	}
+	for rest := length; rest != ""; {
+		m := intervalPart.FindStringSubmatch(rest)
+		if m == nil {
+			return 0, fmt.Errorf("%q is not a valid interval, such as '7 days', '1 hour 30 minutes' or '90s'", length)
+		}
+		unit := unitOf(m[2])
+		if unit == 0 {
+			return 0, fmt.Errorf("%q is not a unit of an interval: use days, hours, minutes, seconds, milliseconds or microseconds",
+				m[2])
+		}
+		n, _ := strconv.ParseInt(m[1], 10, 64) // has up to nine digits
+		d := time.Duration(n) * unit
+		if d/unit != time.Duration(n) || (sum+d > sum) != (d > 0) {
+			return 0, fmt.Errorf("the interval %q is too long", length)
+		}
+		sum, rest = sum+d, rest[len(m[0]):]
+	}
+	return sum, nil
+}
+
+// unitOf returns a unit by its name in SQL, or 0. Months and years have no fixed length.
+func unitOf(name string) time.Duration {
+	switch strings.TrimSuffix(strings.ToLower(name), "s") {
+	case "week":
+		return 7 * 24 * time.Hour
+	case "day":
+		return 24 * time.Hour
+	case "hour":
+		return time.Hour
+	case "minute":
+		return time.Minute
+	case "second":
+		return time.Second
+	case "millisecond":
+		return time.Millisecond
+	case "microsecond":
+		return time.Microsecond
+	}
+	return 0
+}
