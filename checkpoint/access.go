@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Splits iterates over the splits of a root, each with its source.
-func Splits(root *pb.Root) iter.Seq2[*pb.Source, *pb.Split] {
+// Splits iterates over the splits of a manifest, each with its source.
+func Splits(manifest *pb.Manifest) iter.Seq2[*pb.Source, *pb.Split] {
 	return func(yield func(*pb.Source, *pb.Split) bool) {
-		for _, src := range root.GetSources() {
+		for _, src := range manifest.GetSources() {
 			for _, s := range src.Splits {
 				if !yield(src, s) {
 					return
@@ -22,9 +22,9 @@ func Splits(root *pb.Root) iter.Seq2[*pb.Source, *pb.Split] {
 }
 
 // SplitsOf iterates over the splits that a group owns, each with its source.
-func SplitsOf(root *pb.Root, group uint32) iter.Seq2[*pb.Source, *pb.Split] {
+func SplitsOf(manifest *pb.Manifest, group uint32) iter.Seq2[*pb.Source, *pb.Split] {
 	return func(yield func(*pb.Source, *pb.Split) bool) {
-		for src, s := range Splits(root) {
+		for src, s := range Splits(manifest) {
 			if s.Group == group && !yield(src, s) {
 				return
 			}
@@ -32,10 +32,10 @@ func SplitsOf(root *pb.Root, group uint32) iter.Seq2[*pb.Source, *pb.Split] {
 	}
 }
 
-// Partitions iterates over the partitions of all keyed stages of a root, each with its stage.
-func Partitions(root *pb.Root) iter.Seq2[*pb.Stage, *pb.Partition] {
+// Partitions iterates over the partitions of all keyed stages of a manifest, each with its stage.
+func Partitions(manifest *pb.Manifest) iter.Seq2[*pb.Stage, *pb.Partition] {
 	return func(yield func(*pb.Stage, *pb.Partition) bool) {
-		for _, st := range root.GetStages() {
+		for _, st := range manifest.GetStages() {
 			for _, p := range st.Partitions {
 				if !yield(st, p) {
 					return
@@ -46,9 +46,9 @@ func Partitions(root *pb.Root) iter.Seq2[*pb.Stage, *pb.Partition] {
 }
 
 // PartitionsOf iterates over the partitions that a group owns, each with its stage.
-func PartitionsOf(root *pb.Root, group uint32) iter.Seq2[*pb.Stage, *pb.Partition] {
+func PartitionsOf(manifest *pb.Manifest, group uint32) iter.Seq2[*pb.Stage, *pb.Partition] {
 	return func(yield func(*pb.Stage, *pb.Partition) bool) {
-		for st, p := range Partitions(root) {
+		for st, p := range Partitions(manifest) {
 			if p.Group == group && !yield(st, p) {
 				return
 			}
@@ -57,9 +57,9 @@ func PartitionsOf(root *pb.Root, group uint32) iter.Seq2[*pb.Stage, *pb.Partitio
 }
 
 // References iterates over all references to segments of state, each with its partition.
-func References(root *pb.Root) iter.Seq2[*pb.Partition, *pb.Reference] {
+func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	return func(yield func(*pb.Partition, *pb.Reference) bool) {
-		for _, p := range Partitions(root) {
+		for _, p := range Partitions(manifest) {
 			for _, r := range p.Refs {
 				if !yield(p, r) {
 					return
@@ -70,14 +70,14 @@ func References(root *pb.Root) iter.Seq2[*pb.Partition, *pb.Reference] {
 }
 
 // segments iterates over the references of all partitions and outputs.
-func segments(root *pb.Root) iter.Seq[*pb.Reference] {
+func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
-		for _, r := range References(root) {
+		for _, r := range References(manifest) {
 			if !yield(r) {
 				return
 			}
 		}
-		for _, o := range root.Outputs {
+		for _, o := range manifest.Outputs {
 			for _, r := range o.Result {
 				if !yield(r) {
 					return
@@ -88,21 +88,21 @@ func segments(root *pb.Root) iter.Seq[*pb.Reference] {
 }
 
 // Sections iterates over the sections of all outputs, dead letters and archives.
-func Sections(root *pb.Root) iter.Seq[*pb.Section] {
+func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 	return func(yield func(*pb.Section) bool) {
-		for _, o := range root.Outputs {
+		for _, o := range manifest.Outputs {
 			for _, s := range o.Sections {
 				if !yield(s) {
 					return
 				}
 			}
 		}
-		for _, d := range root.DeadSections {
+		for _, d := range manifest.DeadSections {
 			if !yield(d.Section) {
 				return
 			}
 		}
-		for _, src := range root.Sources {
+		for _, src := range manifest.Sources {
 			if src.Archive != nil && !yield(src.Archive.Ids) {
 				return
 			}
@@ -113,19 +113,19 @@ func Sections(root *pb.Root) iter.Seq[*pb.Section] {
 // CopySplits returns copies of a source's splits.
 func CopySplits(src *pb.Source) []*pb.Split { return proto.Clone(src).(*pb.Source).Splits }
 
-// GroupOf returns the group of root with an id, or nil if there is none.
-func GroupOf(root *pb.Root, id uint32) *pb.Group {
-	return find(root.GetGroups(), func(g *pb.Group) bool { return g.Id == id })
+// GroupOf returns the group of manifest with an id, or nil if there is none.
+func GroupOf(manifest *pb.Manifest, id uint32) *pb.Group {
+	return find(manifest.GetGroups(), func(g *pb.Group) bool { return g.Id == id })
 }
 
-// SourceOf returns the source of root with a name, or nil if there is none.
-func SourceOf(root *pb.Root, name string) *pb.Source {
-	return find(root.GetSources(), func(s *pb.Source) bool { return s.Name == name })
+// SourceOf returns the source of manifest with a name, or nil if there is none.
+func SourceOf(manifest *pb.Manifest, name string) *pb.Source {
+	return find(manifest.GetSources(), func(s *pb.Source) bool { return s.Name == name })
 }
 
-// StageOf returns the keyed stage of root with an id, or nil if there is none.
-func StageOf(root *pb.Root, id uint32) *pb.Stage {
-	return find(root.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
+// StageOf returns the keyed stage of manifest with an id, or nil if there is none.
+func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
+	return find(manifest.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
 }
 
 // find returns the first element for which match returns true, or nil if there is none.
@@ -137,20 +137,20 @@ func find[T any](all []*T, match func(*T) bool) *T {
 }
 
 // RowsRead returns the number of rows that the run has read.
-func RowsRead(root *pb.Root) (n int64) {
-	for _, src := range root.GetSources() {
+func RowsRead(manifest *pb.Manifest) (n int64) {
+	for _, src := range manifest.GetSources() {
 		n += src.PastRows
 	}
-	for _, s := range Splits(root) {
+	for _, s := range Splits(manifest) {
 		n += s.Rows
 	}
 	return n
 }
 
 // InputRead returns the fraction of the input that has been read.
-func InputRead(root *pb.Root) float64 {
+func InputRead(manifest *pb.Manifest) float64 {
 	var total, read float64
-	for _, s := range Splits(root) {
+	for _, s := range Splits(manifest) {
 		size := float64(max(1, s.Bytes))
 		total += size
 		read += size * s.Done
@@ -159,12 +159,12 @@ func InputRead(root *pb.Root) float64 {
 }
 
 // RowsOf returns the number of rows that the run has read from the splits of each group.
-func RowsOf(root *pb.Root) map[uint32]int64 {
+func RowsOf(manifest *pb.Manifest) map[uint32]int64 {
 	m := map[uint32]int64{}
-	for _, g := range root.Groups {
+	for _, g := range manifest.Groups {
 		m[g.Id] = g.PastRows
 	}
-	for _, s := range Splits(root) {
+	for _, s := range Splits(manifest) {
 		m[s.Group] += s.Rows
 	}
 	return m

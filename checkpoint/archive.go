@@ -11,19 +11,19 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A root lists every split that a source still has, or the source would take it for a new one. A
+// A manifest lists every split that a source still has, or the source would take it for a new one. A
 // folder may hold a hundred thousand files that have been read. They therefore move from the
-// root to an archive: an object with a sorted list, which a discovery merges with the sorted list of
+// manifest to an archive: an object with a sorted list, which a discovery merges with the sorted list of
 // the files that exist.
 
-// archiveAfter is the number of changes that gather in the root before a new archive is written.
+// archiveAfter is the number of changes that gather in the manifest before a new archive is written.
 const archiveAfter = 500
 
-// NewArchive is an archive that no root names yet.
+// NewArchive is an archive that no manifest names yet.
 type NewArchive struct {
 	object *pb.Object
 	ids    *pb.Section            // its object is not set
-	splits map[archivedSplit]bool // those that move from the root to the archive
+	splits map[archivedSplit]bool // those that move from the manifest to the archive
 }
 
 // Key returns the key of the archive in the bucket.
@@ -35,23 +35,23 @@ type archivedSplit struct {
 }
 
 // archiveKey returns the key of a source's archive, or "" if it has none.
-func archiveKey(root *pb.Root, src *pb.Source) string {
+func archiveKey(manifest *pb.Manifest, src *pb.Source) string {
 	if src.GetArchive() == nil {
 		return ""
 	}
-	return root.Objects[src.Archive.Ids.Object].Key
+	return manifest.Objects[src.Archive.Ids.Object].Key
 }
 
 // Archived iterates over the archive of a source in ascending order of the ids, without the splits
 // that have been forgotten. Only Id, Version, Position, Bounded and Ended are set.
 // An error ends the iteration.
-func (s Store) Archived(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[*pb.Split, error] {
+func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[*pb.Split, error] {
 	return func(yield func(*pb.Split, error) bool) {
 		if src.GetArchive() == nil {
 			return
 		}
 		gone := src.Archive.Gone
-		key := archiveKey(root, src)
+		key := archiveKey(manifest, src)
 		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}
 		for split, err := range readArchive(in, src.Archive.Versions) {
 			if err != nil {
@@ -72,19 +72,19 @@ func (s Store) Archived(ctx context.Context, root *pb.Root, src *pb.Source) iter
 }
 
 // ArchiveDue reports whether a new archive should be written for the source of a listing, which was
-// made from root.
-func ArchiveDue(root *pb.Root, l Listing) bool {
+// made from manifest.
+func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	if !l.Archives {
 		return false
 	}
-	src := SourceOf(root, l.Source)
+	src := SourceOf(manifest, l.Source)
 	changes := len(archivable(src, l)) + len(l.forgotten()) + len(src.GetArchive().GetGone())
 	if changes >= archiveAfter {
 		return true
 	}
 	// A clone has the archive of another job until it writes its own.
-	key := archiveKey(root, src)
-	_, _, own := NewPaths(root.Job).ParsePack(key)
+	key := archiveKey(manifest, src)
+	_, _, own := NewPaths(manifest.Job).ParsePack(key)
 	return key != "" && !own
 }
 
@@ -119,10 +119,10 @@ func archivable(src *pb.Source, l Listing) (splits []*pb.Split) {
 	return splits
 }
 
-// WriteArchive writes the next archive of the source of a listing, which was made from root. n is the
-// number of the pack; it must hold back the floor until a root names the archive.
-func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uint64) (*NewArchive, error) {
-	src := SourceOf(root, l.Source)
+// WriteArchive writes the next archive of the source of a listing, which was made from manifest. n is the
+// number of the pack; it must hold back the floor until a manifest names the archive.
+func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listing, n uint64) (*NewArchive, error) {
+	src := SourceOf(manifest, l.Source)
 	add := archivable(src, l)
 	a := &NewArchive{splits: map[archivedSplit]bool{}}
 	for _, x := range add {
@@ -133,7 +133,7 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 		return nil, err
 	}
 	gone := l.forgotten()
-	for split, err := range s.Archived(ctx, root, src) {
+	for split, err := range s.Archived(ctx, manifest, src) {
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +159,7 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 	if err != nil {
 		return nil, err
 	}
-	a.object = &pb.Object{Key: s.Paths.Pack(root.Term, n, s.Clock.Random(8)), Size: int64(len(body))}
+	a.object = &pb.Object{Key: s.Paths.Pack(manifest.Term, n, s.Clock.Random(8)), Size: int64(len(body))}
 	a.ids = &pb.Section{Length: int64(len(body)), Crc: crc32.Checksum(body, castagnoli), Rows: w.n}
 	if err := s.Bucket.Put(ctx, a.object.Key, body); err != nil {
 		return nil, fmt.Errorf("write %s: %w", a.object.Key, err)
@@ -167,9 +167,9 @@ func (s Store) WriteArchive(ctx context.Context, root *pb.Root, l Listing, n uin
 	return a, nil
 }
 
-// applyArchive applies the part of a listing that concerns the archive of its source to root, which is
-// being prepared. It reports whether that changes root.
-func (l Listing) applyArchive(root *pb.Root, src *pb.Source) bool {
+// applyArchive applies the part of a listing that concerns the archive of its source to manifest, which is
+// being prepared. It reports whether that changes manifest.
+func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	if l.Archive == nil {
 		if src.Archive == nil {
 			return false
@@ -183,14 +183,14 @@ func (l Listing) applyArchive(root *pb.Root, src *pb.Source) bool {
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		moves := s.Ended && l.Archive.splits[archivedSplit{s.Id, s.Added}]
 		if moves {
-			leave(root, src, s)
+			leave(manifest, src, s)
 		}
 		return moves
 	})
 	ids := shallow(l.Archive.ids)
-	ids.Object = uint32(len(root.Objects))
-	root.Objects = append(root.Objects, l.Archive.object)
+	ids.Object = uint32(len(manifest.Objects))
+	manifest.Objects = append(manifest.Objects, l.Archive.object)
 	src.Archive = &pb.Archive{Ids: ids, Versions: true}
-	dropUnnamed(root)
+	dropUnnamed(manifest)
 	return true
 }

@@ -15,21 +15,21 @@ import (
 
 // inbox is a model of a source whose files stay when they have been read.
 type inbox struct {
-	t     *testing.T
-	store Store
-	root  *pb.Root
-	files map[string]int // by name: how often the file has been created
-	reads map[string]int // by name and creation: how often it has been read
-	packs uint64
+	t        *testing.T
+	store    Store
+	manifest *pb.Manifest
+	files    map[string]int // by name: how often the file has been created
+	reads    map[string]int // by name and creation: how often it has been read
+	packs    uint64
 }
 
 // list makes a listing as connectors.Accumulating describes it.
-func (f *inbox) list(root *pb.Root) Listing {
-	src := root.Sources[0]
-	l := ListingOf(root, src)
+func (f *inbox) list(manifest *pb.Manifest) Listing {
+	src := manifest.Sources[0]
+	l := ListingOf(manifest, src)
 	l.Archives = true
 	known, old := byID(src.Splits), map[string]bool{}
-	for split, err := range f.store.Archived(f.t.Context(), root, src) {
+	for split, err := range f.store.Archived(f.t.Context(), manifest, src) {
 		id := split.GetId()
 		if err != nil {
 			f.t.Fatal(err)
@@ -48,20 +48,20 @@ func (f *inbox) list(root *pb.Root) Listing {
 	return l
 }
 
-// commit applies a listing to a copy of the root, as a coordinator does.
+// commit applies a listing to a copy of the manifest, as a coordinator does.
 func (f *inbox) commit(l Listing) {
 	f.t.Helper()
-	old := f.root
-	f.root = proto.Clone(old).(*pb.Root)
-	Discovered(f.root, l, func() uint32 { return 0 })
-	b, err := EncodeRoot(f.root)
+	old := f.manifest
+	f.manifest = proto.Clone(old).(*pb.Manifest)
+	Discovered(f.manifest, l, func() uint32 { return 0 })
+	b, err := EncodeManifest(f.manifest)
 	if err == nil {
-		_, err = DecodeRoot(b)
+		_, err = DecodeManifest(b)
 	}
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	for _, k := range Garbage(old, f.root) {
+	for _, k := range Garbage(old, f.manifest) {
 		if err := f.store.Bucket.Delete(f.t.Context(), k); err != nil {
 			f.t.Fatal(err)
 		}
@@ -71,20 +71,20 @@ func (f *inbox) commit(l Listing) {
 // look discovers new files, and writes an archive if that is due.
 func (f *inbox) look() Listing {
 	f.t.Helper()
-	l := f.list(f.root)
-	if ArchiveDue(f.root, l) {
+	l := f.list(f.manifest)
+	if ArchiveDue(f.manifest, l) {
 		f.packs++
 		var err error
-		if l.Archive, err = f.store.WriteArchive(f.t.Context(), f.root, l, f.packs); err != nil {
+		if l.Archive, err = f.store.WriteArchive(f.t.Context(), f.manifest, l, f.packs); err != nil {
 			f.t.Fatal(err)
 		}
 	}
 	return l
 }
 
-// read reads all splits of the root to their end.
+// read reads all splits of the manifest to their end.
 func (f *inbox) read() {
-	for _, s := range f.root.Sources[0].Splits {
+	for _, s := range f.manifest.Sources[0].Splits {
 		if !s.Ended {
 			f.reads[s.Id+" "+s.Version]++
 			s.Ended, s.Rows = true, 1
@@ -92,14 +92,14 @@ func (f *inbox) read() {
 	}
 }
 
-// Files come, are deleted, and return under their old names. Each of them is read once, and the root
+// Files come, are deleted, and return under their old names. Each of them is read once, and the manifest
 // stays small.
 func TestArchive(t *testing.T) {
 	bucket := mem.New()
 	f := &inbox{
 		t:     t,
 		store: Store{Bucket: bucket, Paths: NewPaths("job"), Clock: clock.Real()},
-		root: &pb.Root{
+		manifest: &pb.Manifest{
 			Job:     "job",
 			Run:     "r",
 			Term:    1,
@@ -129,7 +129,7 @@ func TestArchive(t *testing.T) {
 		l, stale := f.look(), f.look() // the second one arrives when the first is committed
 		f.commit(l)                    // a file that returns before this look would count as the same
 		f.commit(stale)
-		if n := len(f.root.Sources[0].Splits) + len(f.root.Sources[0].Archive.GetGone()); n > archiveAfter+100 {
+		if n := len(f.manifest.Sources[0].Splits) + len(f.manifest.Sources[0].Archive.GetGone()); n > archiveAfter+100 {
 			t.Fatalf("the root lists %d files", n)
 		}
 	}
@@ -138,13 +138,13 @@ func TestArchive(t *testing.T) {
 			t.Errorf("file %s was read %d times", of, n)
 		}
 	}
-	if len(f.reads) != created || RowsRead(f.root) != int64(created) {
-		t.Errorf("%d files were read, and the root counts %d rows, want %d", len(f.reads), RowsRead(f.root), created)
+	if len(f.reads) != created || RowsRead(f.manifest) != int64(created) {
+		t.Errorf("%d files were read, and the root counts %d rows, want %d", len(f.reads), RowsRead(f.manifest), created)
 	}
-	if f.root.Format != 5 || len(f.root.Objects) != 1 {
-		t.Errorf("the root has format %d and %d objects, want 5 and 1", f.root.Format, len(f.root.Objects))
+	if f.manifest.Format != 5 || len(f.manifest.Objects) != 1 {
+		t.Errorf("the root has format %d and %d objects, want 5 and 1", f.manifest.Format, len(f.manifest.Objects))
 	}
-	if _, err := f.store.Commit(t.Context(), f.root, ""); err != nil {
+	if _, err := f.store.Commit(t.Context(), f.manifest, ""); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := Fsck(t.Context(), bucket, "job"); err != nil || !r.OK() || r.LiveBytes == 0 {
@@ -152,22 +152,22 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// A savepoint keeps the archive that its root names, and a clone replaces that of the other job.
+// A savepoint keeps the archive that its manifest names, and a clone replaces that of the other job.
 func TestArchiveIsPinned(t *testing.T) {
-	root := liveRoot()
+	manifest := liveManifest()
 	key := NewPaths("job").Pack(2, 4, "e")
-	root.Objects = append(root.Objects, &pb.Object{Key: key, Size: 9})
-	root.Sources[0].Archive = &pb.Archive{Ids: &pb.Section{Object: 4, Length: 9, Rows: 1}}
-	pin, err := AddPin(root, pb.PinKind_SAVEPOINT, "p", "s", clock.Real().Now())
+	manifest.Objects = append(manifest.Objects, &pb.Object{Key: key, Size: 9})
+	manifest.Sources[0].Archive = &pb.Archive{Ids: &pb.Section{Object: 4, Length: 9, Rows: 1}}
+	pin, err := AddPin(manifest, pb.PinKind_SAVEPOINT, "p", "s", clock.Real().Now())
 	if err != nil || !slices.Contains(pin.Objects, 4) {
 		t.Errorf("the savepoint keeps objects %v, %v; want 4 among them", pin.GetObjects(), err)
 	}
-	own := ListingOf(root, root.Sources[0])
+	own := ListingOf(manifest, manifest.Sources[0])
 	own.Archives = true
-	if ArchiveDue(root, own) {
+	if ArchiveDue(manifest, own) {
 		t.Error("an archive without changes is due")
 	}
-	clone, err := Cloned(withPlan(root), "other", "r2", clock.Real().Now())
+	clone, err := Cloned(withPlan(manifest), "other", "r2", clock.Real().Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestArchiveIsPinned(t *testing.T) {
 	}
 }
 
-func withPlan(root *pb.Root) *pb.Root {
-	root.Plan = []byte("{}")
-	return root
+func withPlan(manifest *pb.Manifest) *pb.Manifest {
+	manifest.Plan = []byte("{}")
+	return manifest
 }

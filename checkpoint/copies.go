@@ -10,15 +10,15 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// WriteCopy writes the copy of a committed root for a pin that this root introduced. It retries
+// WriteCopy writes the copy of a committed manifest for a pin that this manifest introduced. It retries
 // failed requests for as long as Commit does.
-func (s Store) WriteCopy(ctx context.Context, root *pb.Root, pin *pb.Pin) error {
+func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin) error {
 	key := s.Paths.Copy(pin)
-	b, err := EncodeRoot(root)
+	b, err := EncodeManifest(manifest)
 	if err != nil {
 		return base.WithKind(base.Internal, err)
 	}
-	c := commit{Store: s, body: root, began: s.Clock.Now()}
+	c := commit{Store: s, body: manifest, began: s.Clock.Now()}
 	for {
 		err := s.Bucket.Put(ctx, key, b)
 		if err == nil {
@@ -30,9 +30,9 @@ func (s Store) WriteCopy(ctx context.Context, root *pb.Root, pin *pb.Pin) error 
 	}
 }
 
-// ReadCopy returns the earlier root that a pin of the committed root keeps. If the copy is missing
-// or holds another root, the error is Corrupt.
-func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Root, error) {
+// ReadCopy returns the earlier manifest that a pin of the committed manifest keeps. If the copy is missing
+// or holds another manifest, the error is Corrupt.
+func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) {
 	key := s.Paths.Copy(pin)
 	b, _, err := s.Bucket.Get(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -42,23 +42,23 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Root, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
-	root, err := DecodeRoot(b)
+	manifest, err := DecodeManifest(b)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
-	if p := PinOf(root, pin.Id); root.Job != s.Paths.Job() || p == nil || p.Term != pin.Term || p.Epoch != pin.Epoch {
+	if p := PinOf(manifest, pin.Id); manifest.Job != s.Paths.Job() || p == nil || p.Term != pin.Term || p.Epoch != pin.Epoch {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("%s holds the copy of another root", key))
 	}
-	return root, nil
+	return manifest, nil
 }
 
 // SweepCopies deletes the copies that crashed processes left behind: those without a pin, of terms
 // up to the committed one. It returns how many it deleted.
 //
-// committed returns the newest root. It is called after the listing: a copy is written only after
-// its pin is committed, so the pin of every listed copy is either in that root or has been removed
+// committed returns the newest manifest. It is called after the listing: a copy is written only after
+// its pin is committed, so the pin of every listed copy is either in that manifest or has been removed
 // for good.
-func (s Store) SweepCopies(ctx context.Context, committed func() *pb.Root) (int, error) {
+func (s Store) SweepCopies(ctx context.Context, committed func() *pb.Manifest) (int, error) {
 	var keys []string
 	for o, err := range s.Bucket.List(ctx, s.Paths.Copies()) {
 		if err != nil {

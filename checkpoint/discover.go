@@ -14,7 +14,7 @@ type Listing struct {
 	Source string
 	// Now has id, version, size, After and, as Position, where reading begins.
 	Now []*pb.Split
-	// Known are the splits of the root that the source was shown.
+	// Known are the splits of the manifest that the source was shown.
 	Known []*pb.Split
 	// Archives means that the source leaves out the splits in its archive, so that it may have one.
 	Archives bool
@@ -35,43 +35,43 @@ type Listing struct {
 	shown   *splitCounts // of the source as it was shown; nil: unknown
 }
 
-// ListingOf returns the part of a listing that root determines: the splits and the archive that the
+// ListingOf returns the part of a listing that manifest determines: the splits and the archive that the
 // source is shown.
-func ListingOf(root *pb.Root, src *pb.Source) Listing {
-	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(root, src), shown: countsOf(src)}
+func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
+	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(manifest, src), shown: countsOf(src)}
 }
 
 // Found is the result of a discovery.
 type Found struct {
-	Changed bool        // the root differs from before
-	Added   []*pb.Split // new splits, as they are in the root
+	Changed bool        // the manifest differs from before
+	Added   []*pb.Split // new splits, as they are in the manifest
 	// Missing are splits that no longer exist although they have not been read to their end. They
-	// stay in the root until the caller abandons them: their reader may have reached the end in a
-	// cut that is not committed yet.
+	// stay in the manifest until the caller abandons them: their reader may have reached the end in a
+	// snapshot that is not committed yet.
 	Missing  []*pb.Split
 	Warnings []string // of the new splits
 }
 
-// Discovered brings the splits of a source up to date in root, which is being prepared. It calls
+// Discovered brings the splits of a source up to date in manifest, which is being prepared. It calls
 // owner for the group of each new split.
 //
-// No group has to restart. The worker of a group finds a new split in the committed root; until
+// No group has to restart. The worker of a group finds a new split in the committed manifest; until
 // then its reports may leave the split out. Its reports may also still contain a split that has
-// left the root, because an ended split does not change any more.
-func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
-	i := slices.IndexFunc(root.Sources, func(s *pb.Source) bool { return s.Name == l.Source })
+// left the manifest, because an ended split does not change any more.
+func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found) {
+	i := slices.IndexFunc(manifest.Sources, func(s *pb.Source) bool { return s.Name == l.Source })
 	if i < 0 {
 		return f
 	}
-	src := root.Sources[i]
-	if l.stale(root, src) {
+	src := manifest.Sources[i]
+	if l.stale(manifest, src) {
 		return f
 	}
 	was, now, ended := byID(src.Splits), byID(l.Now), byID(l.Known)
 	maps.DeleteFunc(ended, func(_ string, s *pb.Split) bool { return !s.Ended })
 	// An ended split that could still have successors is dropped only if they are listed by now.
 	past := func(s *pb.Split) bool { return s.Ended && (!hasSuccessors(s) || ended[s.Id] != nil) }
-	gone := l.retire(root, src)
+	gone := l.retire(manifest, src)
 	for _, s := range src.Splits {
 		n := now[s.Id]
 		switch {
@@ -108,21 +108,21 @@ func Discovered(root *pb.Root, l Listing, owner func() uint32) (f Found) {
 		was[s.Id] = s
 	}
 	for _, s := range f.Added {
-		follow(s, was) // before its predecessors leave the root
+		follow(s, was) // before its predecessors leave the manifest
 	}
-	// The splits that held event time back may have been settled just now, with no cut to follow.
+	// The splits that held event time back may have been settled just now, with no snapshot to follow.
 	keepHighest(src, f.Added...)
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		if gone[s.Id] {
-			leave(root, src, s)
+			leave(manifest, src, s)
 		}
 		return gone[s.Id]
 	})
 	src.Splits = append(src.Splits, f.Added...)
 	l.relink(src)
-	f.Changed = l.applyArchive(root, src) || f.Changed
+	f.Changed = l.applyArchive(manifest, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed
-	raiseIdle(root)
+	raiseIdle(manifest)
 	return f
 }
 
@@ -168,9 +168,9 @@ func (l Listing) noteFinished(src *pb.Source) bool {
 	return changed
 }
 
-// Discoveries returns how often splits have been added to the sources of a root.
-func Discoveries(root *pb.Root) (n uint64) {
-	for _, src := range root.GetSources() {
+// Discoveries returns how often splits have been added to the sources of a manifest.
+func Discoveries(manifest *pb.Manifest) (n uint64) {
+	for _, src := range manifest.GetSources() {
 		n += src.Discoveries
 	}
 	return n
@@ -184,20 +184,20 @@ func byID(splits []*pb.Split) map[string]*pb.Split {
 	return m
 }
 
-// leave adds the counts of a split that leaves root to those of its source and group.
-func leave(root *pb.Root, src *pb.Source, s *pb.Split) {
+// leave adds the counts of a split that leaves manifest to those of its source and group.
+func leave(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
 	src.PastSplits++
 	src.PastRows += s.Rows
 	src.PastDead += s.Dead
-	if g := GroupOf(root, s.Group); g != nil {
+	if g := GroupOf(manifest, s.Group); g != nil {
 		g.PastRows += s.Rows
 	}
 }
 
-// Abandon removes a split whose remaining rows no longer exist from root, which is being prepared.
+// Abandon removes a split whose remaining rows no longer exist from manifest, which is being prepared.
 // It returns the group of the split, which must restart. ok is false if there is no such split.
-func Abandon(root *pb.Root, source, id string) (group uint32, ok bool) {
-	for _, src := range root.Sources {
+func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
+	for _, src := range manifest.Sources {
 		if src.Name != source {
 			continue
 		}
@@ -206,8 +206,8 @@ func Abandon(root *pb.Root, source, id string) (group uint32, ok bool) {
 				return false
 			}
 			group, ok = s.Group, true
-			leave(root, src, s)
-			Raise(root, s.Group)
+			leave(manifest, src, s)
+			Raise(manifest, s.Group)
 			return true
 		})
 		followAll(src)

@@ -12,17 +12,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// liveRoot returns sampleRoot with a live source of the given splits, owned by group 0.
-func liveRoot(splits ...*pb.Split) *pb.Root {
-	root := sampleRoot()
-	root.Sources = []*pb.Source{{Name: "src", Live: true, Splits: splits}}
-	return root
+// liveManifest returns sampleManifest with a live source of the given splits, owned by group 0.
+func liveManifest(splits ...*pb.Split) *pb.Manifest {
+	manifest := sampleManifest()
+	manifest.Sources = []*pb.Source{{Name: "src", Live: true, Splits: splits}}
+	return manifest
 }
 
-// discover applies a discovery that was shown the splits of root.
-func discover(root *pb.Root, now ...*pb.Split) Found {
-	known := proto.Clone(root.Sources[0]).(*pb.Source).Splits
-	return Discovered(root, Listing{Source: "src", Known: known, Now: now}, func() uint32 { return 0 })
+// discover applies a discovery that was shown the splits of manifest.
+func discover(manifest *pb.Manifest, now ...*pb.Split) Found {
+	known := proto.Clone(manifest.Sources[0]).(*pb.Source).Splits
+	return Discovered(manifest, Listing{Source: "src", Known: known, Now: now}, func() uint32 { return 0 })
 }
 
 func ids(splits []*pb.Split) (ids []string) {
@@ -34,51 +34,51 @@ func ids(splits []*pb.Split) (ids []string) {
 
 func split(id string) *pb.Split { return &pb.Split{Id: id} }
 
-func wantSplits(t *testing.T, root *pb.Root, want ...string) {
+func wantSplits(t *testing.T, manifest *pb.Manifest, want ...string) {
 	t.Helper()
-	if got := ids(root.Sources[0].Splits); !slices.Equal(got, want) {
+	if got := ids(manifest.Sources[0].Splits); !slices.Equal(got, want) {
 		t.Errorf("the root lists splits %q, want %q", got, want)
 	}
 }
 
 func TestDiscovered(t *testing.T) {
-	root := liveRoot(
+	manifest := liveManifest(
 		&pb.Split{Id: "read", Bounded: true, Ended: true, Rows: 7, Dead: 1, WatermarkUs: 50, HasWatermark: true},
 		&pb.Split{Id: "kept", Bounded: true, Ended: true, Rows: 5},
 		&pb.Split{Id: "open", Rows: 3, WatermarkUs: 40, HasWatermark: true},
 	)
-	rows, ofGroup := RowsRead(root), RowsOf(root)[0]
-	keepHighest(root.Sources[0])
-	f := discover(root, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v", Position: "9", Bytes: 4})
-	wantSplits(t, root, "kept", "open", "new")
+	rows, ofGroup := RowsRead(manifest), RowsOf(manifest)[0]
+	keepHighest(manifest.Sources[0])
+	f := discover(manifest, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v", Position: "9", Bytes: 4})
+	wantSplits(t, manifest, "kept", "open", "new")
 	if !f.Changed || len(f.Added) != 1 || len(f.Missing) != 0 {
 		t.Errorf("Discovered returned %+v", f)
 	}
 	if n := f.Added[0]; n.WatermarkUs != 40 || !n.HasWatermark || n.Position != "9" || n.Version != "v" {
 		t.Errorf("the new split is %v; want it to begin at its start, with the watermark of the source", n)
 	}
-	if RowsRead(root) != rows || RowsOf(root)[0] != ofGroup || root.Sources[0].PastDead != 1 {
-		t.Errorf("rows are %d and %d of the group, want %d and %d as before", RowsRead(root), RowsOf(root)[0], rows, ofGroup)
+	if RowsRead(manifest) != rows || RowsOf(manifest)[0] != ofGroup || manifest.Sources[0].PastDead != 1 {
+		t.Errorf("rows are %d and %d of the group, want %d and %d as before", RowsRead(manifest), RowsOf(manifest)[0], rows, ofGroup)
 	}
-	if f := discover(root, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v"}); f.Changed {
+	if f := discover(manifest, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v"}); f.Changed {
 		t.Errorf("the same splits changed the root: %+v", f)
 	}
 }
 
 func TestDiscoveredMissing(t *testing.T) {
-	root := liveRoot(&pb.Split{Id: "a", Rows: 3}, &pb.Split{Id: "b", Version: "1"})
-	f := discover(root, &pb.Split{Id: "b", Version: "2"})
+	manifest := liveManifest(&pb.Split{Id: "a", Rows: 3}, &pb.Split{Id: "b", Version: "1"})
+	f := discover(manifest, &pb.Split{Id: "b", Version: "2"})
 	if f.Changed || !slices.Equal(ids(f.Missing), []string{"a", "b"}) {
 		t.Errorf("Discovered returned %+v, want a and the old version of b missing", f)
 	}
-	generation := root.Groups[0].Generation
-	Abandon(root, "src", "b")
-	if root.Groups[0].Generation != generation+1 {
+	generation := manifest.Groups[0].Generation
+	Abandon(manifest, "src", "b")
+	if manifest.Groups[0].Generation != generation+1 {
 		t.Error("the group that reads an abandoned split was not restarted")
 	}
-	discover(root, &pb.Split{Id: "b", Version: "2"})
-	wantSplits(t, root, "a", "b")
-	if b := root.Sources[0].Splits[1]; b.Version != "2" || b.Added == 0 {
+	discover(manifest, &pb.Split{Id: "b", Version: "2"})
+	wantSplits(t, manifest, "a", "b")
+	if b := manifest.Sources[0].Splits[1]; b.Version != "2" || b.Added == 0 {
 		t.Errorf("the new version is %v, want an unread split", b)
 	}
 }
@@ -87,20 +87,20 @@ func TestDiscoveredMissing(t *testing.T) {
 func TestDiscoveredSuccessors(t *testing.T) {
 	parent := &pb.Split{Id: "p", Rows: 3, WatermarkUs: 60, HasWatermark: true}
 	other := &pb.Split{Id: "o", Rows: 9, WatermarkUs: 90, HasWatermark: true}
-	root := liveRoot(parent, other)
-	src := root.Sources[0]
+	manifest := liveManifest(parent, other)
+	src := manifest.Sources[0]
 	known := proto.Clone(src).(*pb.Source).Splits
 	parent.Ended = true
 	if low, idle := SourceWatermark(src); low != 60 || idle {
 		t.Errorf("the watermark is %d, want 60 until the successors of the ended shard are known", low)
 	}
 	// A discovery that began before the shard ended does not settle it.
-	Discovered(root, Listing{Source: "src", Known: known, Now: []*pb.Split{split("o")}}, func() uint32 { return 0 })
-	wantSplits(t, root, "p", "o")
+	Discovered(manifest, Listing{Source: "src", Known: known, Now: []*pb.Split{split("o")}}, func() uint32 { return 0 })
+	wantSplits(t, manifest, "p", "o")
 
-	discover(root, split("o"), &pb.Split{Id: "child", After: []string{"p", "long gone"}},
+	discover(manifest, split("o"), &pb.Split{Id: "child", After: []string{"p", "long gone"}},
 		&pb.Split{Id: "grandchild", After: []string{"child"}})
-	wantSplits(t, root, "o", "child", "grandchild")
+	wantSplits(t, manifest, "o", "child", "grandchild")
 	child, grandchild := src.Splits[1], src.Splits[2]
 	if len(child.After) != 0 || child.WatermarkUs != 60 || len(grandchild.After) != 1 {
 		t.Errorf("child %v and grandchild %v; want the child open at 60, and the grandchild waiting", child, grandchild)
@@ -112,7 +112,7 @@ func TestDiscoveredSuccessors(t *testing.T) {
 	}
 }
 
-// A discovery may settle the last split that holds event time back. No cut follows it, so it has to let
+// A discovery may settle the last split that holds event time back. No snapshot follows it, so it has to let
 // the windows fire itself.
 func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 	for name, now := range map[string][]*pb.Split{
@@ -120,20 +120,20 @@ func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 		"gone":   {split("idle")},
 		"next":   {split("idle"), split("last"), {Id: "next", After: []string{"last"}}},
 	} {
-		root := liveRoot(&pb.Split{Id: "idle", Idle: true, WatermarkUs: 10, HasWatermark: true},
+		manifest := liveManifest(&pb.Split{Id: "idle", Idle: true, WatermarkUs: 10, HasWatermark: true},
 			&pb.Split{Id: "last", Ended: true, WatermarkUs: 90, HasWatermark: true})
-		src := root.Sources[0]
+		src := manifest.Sources[0]
 		src.WatermarkUs, src.HasWatermark = 40, true
-		discover(root, now...)
+		discover(manifest, now...)
 		if low, idle := SourceWatermark(src); low != 90 || idle {
 			t.Errorf("%s: the watermark is %d, want 90", name, low)
 		}
 	}
-	root := liveRoot(&pb.Split{Id: "ended", Bounded: true, Ended: true, WatermarkUs: 90, HasWatermark: true},
+	manifest := liveManifest(&pb.Split{Id: "ended", Bounded: true, Ended: true, WatermarkUs: 90, HasWatermark: true},
 		&pb.Split{Id: "lost", WatermarkUs: 50, HasWatermark: true})
-	keepHighest(root.Sources[0])
-	Abandon(root, "src", "lost")
-	if low, _ := SourceWatermark(root.Sources[0]); low != 90 {
+	keepHighest(manifest.Sources[0])
+	Abandon(manifest, "src", "lost")
+	if low, _ := SourceWatermark(manifest.Sources[0]); low != 90 {
 		t.Errorf("the watermark is %d after the loss of a split, want 90", low)
 	}
 }
@@ -143,8 +143,8 @@ func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 func TestManyPredecessors(t *testing.T) {
 	const n = 100
 	seam := &pb.Split{Id: "seam", Bounded: true}
-	root := liveRoot(seam)
-	src := root.Sources[0]
+	manifest := liveManifest(seam)
+	src := manifest.Sources[0]
 	for i := range n {
 		seam.After = append(seam.After, fmt.Sprint("file", i))
 		src.Splits = append(src.Splits, &pb.Split{Id: fmt.Sprint("file", i), Bounded: true},
@@ -199,29 +199,29 @@ func TestWatermarkOfLiveSource(t *testing.T) {
 	want("nothing was ever read", 0, false)
 }
 
-// A worker learns of new and of removed splits after it has been asked for a cut.
-func TestFoldAcrossDiscovery(t *testing.T) {
-	root, r := sampleRoot(), sampleReport()
-	src := root.Sources[0]
+// A worker learns of new and of removed splits after it has been asked for a snapshot.
+func TestApplyAcrossDiscovery(t *testing.T) {
+	manifest, r := sampleManifest(), sampleReport()
+	src := manifest.Sources[0]
 	src.Live = true
 	src.Splits[1].Ended = true // b
-	discover(root, split(src.Splits[0].Id), split("c"))
-	wantSplits(t, root, "a", "c")
-	if out := Fold(root, r); out.Reason != Folded {
+	discover(manifest, split(src.Splits[0].Id), split("c"))
+	wantSplits(t, manifest, "a", "c")
+	if out := Apply(manifest, r); out.Reason != Applied {
 		t.Fatalf("a report from before the discovery: %v", out)
 	}
-	wantSplits(t, root, "a", "c")
+	wantSplits(t, manifest, "a", "c")
 	if c := src.Splits[1]; c.Joined || c.Rows != 0 {
 		t.Errorf("split c was changed by a report that does not contain it: %v", c)
 	}
-	next := func(splits ...*pb.ReportSplit) FoldOutcome {
+	next := func(splits ...*pb.ReportSplit) ApplyOutcome {
 		r := proto.Clone(sampleReport()).(*pb.Report)
-		r.Base, r.BaseId, r.Cut, r.CutId = root.Groups[0].Cut, root.Groups[0].CutId, root.Groups[0].Cut+1, "next"
+		r.Base, r.BaseId, r.Snapshot, r.SnapshotId = manifest.Groups[0].Snapshot, manifest.Groups[0].SnapshotId, manifest.Groups[0].Snapshot+1, "next"
 		r.Splits = append(r.Splits[:1], splits...)
 		r.Outputs, r.DeadSections, r.Objects, r.Partitions[0].Refs = nil, nil, nil, nil
-		return Fold(root, r)
+		return Apply(manifest, r)
 	}
-	if out := next(&pb.ReportSplit{Source: "src", Id: "c", Rows: 2, Added: 1}); out.Reason != Folded {
+	if out := next(&pb.ReportSplit{Source: "src", Id: "c", Rows: 2, Added: 1}); out.Reason != Applied {
 		t.Fatalf("the first report with the new split: %v", out)
 	}
 	if out := next(); out.Reason != BadLayout {
@@ -229,9 +229,9 @@ func TestFoldAcrossDiscovery(t *testing.T) {
 	}
 	// A file of the same name as an earlier one that has ended is a new split.
 	src.Splits[1].Ended = true
-	discover(root, split("a"))
-	discover(root, split("a"), split("c"))
-	if out := next(&pb.ReportSplit{Source: "src", Id: "c", Rows: 2, Ended: true, Added: 1}); out.Reason != Folded {
+	discover(manifest, split("a"))
+	discover(manifest, split("a"), split("c"))
+	if out := next(&pb.ReportSplit{Source: "src", Id: "c", Rows: 2, Ended: true, Added: 1}); out.Reason != Applied {
 		t.Errorf("a report of the earlier split: %v", out)
 	}
 	if c := src.Splits[1]; c.Ended || c.Rows != 0 {

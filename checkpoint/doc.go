@@ -1,6 +1,6 @@
 // Package checkpoint defines the committed state of a job and the rules by which it changes.
 //
-// A job has a single commit point, the object CURRENT. Its body, the root, names the input
+// A job has a single commit point, the object CURRENT. Its body, the manifest, names the input
 // positions, keyed state, watermarks and outputs of the job as of one epoch. A commit replaces it by
 // compare-and-swap, so all of them advance together or not at all. Every other object is immutable,
 // and no key is ever used twice:
@@ -15,7 +15,7 @@
 // # Layout of CURRENT
 //
 // Integers are little-endian. The header is the same in every format, so that an old reader can
-// tell a root of a newer format from a damaged one.
+// tell a manifest of a newer format from a damaged one.
 //
 //	offset  size
 //	0       8     magic "SabotRt\n"
@@ -26,21 +26,21 @@
 //
 // # Invariants
 //
-// Fold and the functions that prepare a root (FreshRoot, TakeOver, Changed, Restored) preserve these
+// Apply and the functions that prepare a manifest (FreshManifest, TakeOver, Changed, Restored) preserve these
 // invariants:
 //
 //   - The term, the epoch, the floor and the generation of each group never decrease, not even when
 //     a job is started afresh.
-//   - A report is folded as a whole or not at all, and only onto the cut that it was built on.
-//   - When an object first enters a root, the cut in its name is not below the floor. An object that
-//     no root names can therefore be deleted once its term is over or its cut is below the floor:
-//     no later root can name it.
+//   - A report is folded as a whole or not at all, and only onto the snapshot that it was built on.
+//   - When an object first enters a manifest, the snapshot in its name is not below the floor. An object that
+//     no manifest names can therefore be deleted once its term is over or its snapshot is below the floor:
+//     no later manifest can name it.
 //   - The partitions of a keyed stage cover the hash space without gaps. An entry stands for one
-//     partition, or for several neighbours with common state and positions, so the size of a root
+//     partition, or for several neighbours with common state and positions, so the size of a manifest
 //     depends on the number of lanes and not on the number of partitions (see Listed).
 //   - The clip of a reference lies within its partition. Only a compaction may widen a clip: its
 //     outputs together cover the range of its inputs.
-//   - A pin lists the objects of the root that it keeps. It is committed before the copy of that root
+//   - A pin lists the objects of the manifest that it keeps. It is committed before the copy of that manifest
 //     is written, and removed before the copy is deleted.
 //
 // # Example
@@ -50,7 +50,7 @@
 //	root, version, err := store.Read(ctx)
 //	...
 //	next := proto.Clone(root).(*pb.Root)
-//	if outcome := checkpoint.Fold(next, report); outcome.Reason != checkpoint.Folded {
+//	if outcome := checkpoint.Apply(next, report); outcome.Reason != checkpoint.Folded {
 //		return refuse(outcome)
 //	}
 //	next.Nonce = "" // Commit draws a new one
@@ -58,9 +58,9 @@
 //	...
 //	unused := checkpoint.Garbage(root, next)
 //
-// # Reading a root
+// # Reading a manifest
 //
-// Splits, Partitions and References iterate over a root; SplitsOf and PartitionsOf are limited to
+// Splits, Partitions and References iterate over a manifest; SplitsOf and PartitionsOf are limited to
 // one group. Watermark, SourceWatermark, StageWatermark and InputWatermark are the only places that
 // combine watermarks.
 //
@@ -68,5 +68,5 @@
 //
 // The rules are pure functions, which the simulation in internal/sim runs as they are. Store, Sweep,
 // Fsck, Inspect and ListJobs do the I/O. The package does not know the format of segments and does
-// not talk to workers. When to cut, compact or retain a root is decided in internal/coord.
+// not talk to workers. When to cut, compact or retain a manifest is decided in internal/coord.
 package checkpoint

@@ -10,16 +10,16 @@ import (
 
 // Owners returns the ids of the groups that own at least one split or partition, in ascending
 // order.
-func Owners(root *pb.Root) []uint32 {
+func Owners(manifest *pb.Manifest) []uint32 {
 	owns := map[uint32]bool{}
-	for _, s := range Splits(root) {
+	for _, s := range Splits(manifest) {
 		owns[s.Group] = true
 	}
-	for _, p := range Partitions(root) {
+	for _, p := range Partitions(manifest) {
 		owns[p.Group] = true
 	}
 	var ids []uint32
-	for _, g := range root.Groups {
+	for _, g := range manifest.Groups {
 		if owns[g.Id] {
 			ids = append(ids, g.Id)
 		}
@@ -30,13 +30,13 @@ func Owners(root *pb.Root) []uint32 {
 
 // Shared reports whether several groups share the job. If so, rows pass between stages through the
 // bucket, otherwise in memory.
-func Shared(root *pb.Root) bool { return len(Owners(root)) > 1 }
+func Shared(manifest *pb.Manifest) bool { return len(Owners(manifest)) > 1 }
 
-// HasRead reports whether a partition has read an exchange of the root.
+// HasRead reports whether a partition has read an exchange of the manifest.
 func HasRead(p *pb.Partition, e *pb.Exchange) bool {
 	for _, in := range p.Inputs {
 		if in.Group == e.Group {
-			return in.Cut >= e.Cut
+			return in.Snapshot >= e.Snapshot
 		}
 	}
 	return false
@@ -44,44 +44,44 @@ func HasRead(p *pb.Partition, e *pb.Exchange) bool {
 
 // dropRead removes the exchanges that every partition of their stage has read, and the read
 // positions that no remaining exchange needs.
-func dropRead(root *pb.Root) {
-	root.Exchanges = slices.DeleteFunc(root.Exchanges, func(e *pb.Exchange) bool {
-		parts := StageOf(root, e.Stage).GetPartitions()
+func dropRead(manifest *pb.Manifest) {
+	manifest.Exchanges = slices.DeleteFunc(manifest.Exchanges, func(e *pb.Exchange) bool {
+		parts := StageOf(manifest, e.Stage).GetPartitions()
 		return !slices.ContainsFunc(parts, func(p *pb.Partition) bool { return !HasRead(p, e) })
 	})
-	for st, p := range Partitions(root) {
+	for st, p := range Partitions(manifest) {
 		p.Inputs = slices.DeleteFunc(p.Inputs, func(in *pb.Input) bool {
-			return !slices.ContainsFunc(root.Exchanges, func(e *pb.Exchange) bool {
-				return e.Stage == st.Id && e.Group == in.Group && e.Cut <= in.Cut
+			return !slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool {
+				return e.Stage == st.Id && e.Group == in.Group && e.Snapshot <= in.Snapshot
 			})
 		})
 	}
 }
 
-// applyExchanges adds the report's exchanges to the root, and then drops every exchange that has
+// applyExchanges adds the report's exchanges to the manifest, and then drops every exchange that has
 // been read.
 func (f *folder) applyExchanges() {
 	for _, e := range f.r.Exchanges {
 		c := shallow(e)
-		c.Group, c.Cut, c.Object = f.group.Id, f.r.Cut, f.intern(e.Object)
-		f.root.Exchanges = append(f.root.Exchanges, c)
+		c.Group, c.Snapshot, c.Object = f.group.Id, f.r.Snapshot, f.intern(e.Object)
+		f.manifest.Exchanges = append(f.manifest.Exchanges, c)
 	}
-	dropRead(f.root)
+	dropRead(f.manifest)
 }
 
 // allEnded reports whether the input of the whole job has ended: every group that owns anything has
-// reported so, and every exchange is read. That of a live source never ends, even if the root lists
+// reported so, and every exchange is read. That of a live source never ends, even if the manifest lists
 // none of its splits at the moment.
-func allEnded(root *pb.Root) bool {
-	if slices.ContainsFunc(root.Sources, func(s *pb.Source) bool { return s.Live }) {
+func allEnded(manifest *pb.Manifest) bool {
+	if slices.ContainsFunc(manifest.Sources, func(s *pb.Source) bool { return s.Live }) {
 		return false
 	}
-	for _, id := range Owners(root) {
-		if !GroupOf(root, id).Ended {
+	for _, id := range Owners(manifest) {
+		if !GroupOf(manifest, id).Ended {
 			return false
 		}
 	}
-	return len(root.Exchanges) == 0
+	return len(manifest.Exchanges) == 0
 }
 
 // checkExchanges checks that the report sends at most one exchange of rows, and one of sums, to each
@@ -94,11 +94,11 @@ func (f *folder) checkExchanges() error {
 	seen := map[place]bool{}
 	for _, e := range f.r.Exchanges {
 		at := place{e.Stage, e.Input, e.Object, e.Sums}
-		if e.Group != f.group.Id || e.Cut != f.r.Cut || StageOf(f.root, e.Stage) == nil || seen[at] {
+		if e.Group != f.group.Id || e.Snapshot != f.r.Snapshot || StageOf(f.manifest, e.Stage) == nil || seen[at] {
 			return fmt.Errorf(
 				"exchange for input %d of stage %d, from group %d at cut %d, does not belong to this report or "+
 					"is listed twice",
-				e.Input, e.Stage, e.Group, e.Cut)
+				e.Input, e.Stage, e.Group, e.Snapshot)
 		}
 		seen[at] = true
 		if err := checkExchange(f.r.Objects, e); err != nil {
@@ -109,21 +109,21 @@ func (f *folder) checkExchanges() error {
 }
 
 // checkInputs checks that the read positions of a partition do not decrease and are not ahead of
-// any committed cut. Otherwise rows that are never committed would count as read.
+// any committed snapshot. Otherwise rows that are never committed would count as read.
 func (f *folder) checkInputs(old *pb.Partition, now []*pb.Input) error {
 	at := map[uint32]uint64{}
 	for _, in := range now {
-		g := GroupOf(f.root, in.Group)
-		if _, twice := at[in.Group]; twice || g == nil || in.Cut > g.Cut {
+		g := GroupOf(f.manifest, in.Group)
+		if _, twice := at[in.Group]; twice || g == nil || in.Snapshot > g.Snapshot {
 			return fmt.Errorf(
-				"it has read the exchanges of group %d up to cut %d, which is not committed", in.Group, in.Cut)
+				"it has read the exchanges of group %d up to cut %d, which is not committed", in.Group, in.Snapshot)
 		}
-		at[in.Group] = in.Cut
+		at[in.Group] = in.Snapshot
 	}
 	for _, in := range old.Inputs {
-		if at[in.Group] < in.Cut {
+		if at[in.Group] < in.Snapshot {
 			return fmt.Errorf(
-				"its read position for group %d falls from cut %d to cut %d", in.Group, in.Cut, at[in.Group])
+				"its read position for group %d falls from cut %d to cut %d", in.Group, in.Snapshot, at[in.Group])
 		}
 	}
 	return nil
@@ -146,11 +146,11 @@ func checkExchange(objects []*pb.Object, e *pb.Exchange) error {
 }
 
 func (v *validator) exchanges() error {
-	for i, e := range v.root.Exchanges {
-		if !v.groups[e.Group] || e.Cut > v.root.Epoch {
-			return fmt.Errorf("exchange %d is from group %d at cut %d, which the root does not have", i, e.Group, e.Cut)
+	for i, e := range v.manifest.Exchanges {
+		if !v.groups[e.Group] || e.Snapshot > v.manifest.Epoch {
+			return fmt.Errorf("exchange %d is from group %d at cut %d, which the root does not have", i, e.Group, e.Snapshot)
 		}
-		if err := checkExchange(v.root.Objects, e); err != nil {
+		if err := checkExchange(v.manifest.Objects, e); err != nil {
 			return fmt.Errorf("exchange %d: %w", i, err)
 		}
 	}

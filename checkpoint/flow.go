@@ -12,15 +12,15 @@ type Feed struct {
 	Sources []string
 }
 
-// Watermark returns the watermark that the input has as of a root, and false if the root does not raise it, because all
+// Watermark returns the watermark that the input has as of a manifest, and false if the manifest does not raise it, because all
 // splits are idle.
-func (f Feed) Watermark(root *pb.Root) (low base.Time, ok bool) {
+func (f Feed) Watermark(manifest *pb.Manifest) (low base.Time, ok bool) {
 	if f.Stage != 0 {
-		return StageWatermark(StageOf(root, f.Stage), f.Inputs...), true
+		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...), true
 	}
 	sources := make([]*pb.Source, len(f.Sources))
 	for i, name := range f.Sources {
-		sources[i] = SourceOf(root, name)
+		sources[i] = SourceOf(manifest, name)
 	}
 	low, idle := SourceWatermark(sources...)
 	return low, !idle
@@ -30,10 +30,10 @@ func (f Feed) Watermark(root *pb.Root) (low base.Time, ok bool) {
 type Flow map[uint32][]Feed
 
 // Settled reports whether every input of every stage has reached the watermark of its feed.
-func (f Flow) Settled(root *pb.Root) bool {
-	for _, st := range root.Stages {
+func (f Flow) Settled(manifest *pb.Manifest) bool {
+	for _, st := range manifest.Stages {
 		for i, in := range f[st.Id] {
-			if w, ok := in.Watermark(root); ok && StageWatermark(st, uint32(i)) < w {
+			if w, ok := in.Watermark(manifest); ok && StageWatermark(st, uint32(i)) < w {
 				return false
 			}
 		}

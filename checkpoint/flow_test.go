@@ -24,15 +24,15 @@ func TestFlowSettled(t *testing.T) {
 		stage := func(id uint32, us int64) *pb.Stage {
 			return &pb.Stage{Id: id, Partitions: []*pb.Partition{{HasWatermark: us > 0, WatermarkUs: us}}}
 		}
-		root := &pb.Root{
+		manifest := &pb.Manifest{
 			Sources: []*pb.Source{source("ahead", 50), source("behind", 20), source("new", 0)},
 			Stages:  []*pb.Stage{stage(1, c.first), stage(2, c.second), stage(3, 0)},
 		}
-		if flow.Settled(root) {
+		if flow.Settled(manifest) {
 			t.Error("settled, although the first input of stage 2 is behind stage 1")
 		}
-		root.Stages[1].Partitions[0].InputWatermarksUs = []int64{c.first, c.second}
-		if got := flow.Settled(root); got != c.want {
+		manifest.Stages[1].Partitions[0].InputWatermarksUs = []int64{c.first, c.second}
+		if got := flow.Settled(manifest); got != c.want {
 			t.Errorf("with watermarks %d and %d, settled is %v", c.first, c.second, got)
 		}
 	}
@@ -43,7 +43,7 @@ func TestFlowReopen(t *testing.T) {
 	for resumesAt, want := range map[int64]base.Time{10: 20, 30: 30} {
 		p := &pb.Partition{}
 		SetInputWatermarks(p, []base.Time{base.EndOfTime, 20})
-		root := &pb.Root{
+		manifest := &pb.Manifest{
 			Sources: []*pb.Source{
 				{Name: "files", Splits: []*pb.Split{{HasWatermark: true, WatermarkUs: resumesAt}}},
 				{Name: "topic", Live: true},
@@ -52,12 +52,12 @@ func TestFlowReopen(t *testing.T) {
 			Tables:    []*pb.Table{{Operator: "window", Stage: 1, Inputs: []uint32{0}}, {Operator: "join", Stage: 1}},
 			Operators: []*pb.OperatorCounts{{Name: "window", LatestUs: new(int64(9))}, {Name: "join", LatestUs: new(int64(9))}},
 		}
-		Flow{1: {{Sources: []string{"files"}}, {Sources: []string{"topic"}}}}.Reopen(root)
+		Flow{1: {{Sources: []string{"files"}}, {Sources: []string{"topic"}}}}.Reopen(manifest)
 		if window, join := InputWatermark(p, 0), InputWatermark(p); window != want || join != 20 {
 			t.Errorf("the window resumes at %d and the join at %d, want %d and 20", window, join, want)
 		}
-		if ClosedOf(root, "window") == nil || ClosedOf(root, "join") != nil {
-			t.Errorf("only the window should be closed: %v", root.Operators)
+		if ClosedOf(manifest, "window") == nil || ClosedOf(manifest, "join") != nil {
+			t.Errorf("only the window should be closed: %v", manifest.Operators)
 		}
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// apply changes the root. It cannot fail, because everything has been checked before.
+// apply changes the manifest. It cannot fail, because everything has been checked before.
 func (f *folder) apply() {
-	f.index = make(map[string]uint32, len(f.root.Objects))
-	for i, o := range f.root.Objects {
+	f.index = make(map[string]uint32, len(f.manifest.Objects))
+	for i, o := range f.manifest.Objects {
 		f.index[o.Key] = uint32(i)
 	}
 	// Partitions come first: a compaction whose inputs have just expired is rejected, and the new
@@ -28,35 +28,35 @@ func (f *folder) apply() {
 	f.applyCounts()
 	// The input of the job has ended only if no exchange is left, so this follows applyExchanges.
 	f.group.Ended = f.r.Ended
-	f.root.Ended = f.root.Ended || allEnded(f.root)
+	f.manifest.Ended = f.manifest.Ended || allEnded(f.manifest)
 	f.applySweep()
-	f.group.Cut, f.group.CutId = f.r.Cut, f.r.CutId
-	f.root.Epoch = max(f.root.Epoch, f.r.Cut)
+	f.group.Snapshot, f.group.SnapshotId = f.r.Snapshot, f.r.SnapshotId
+	f.manifest.Epoch = max(f.manifest.Epoch, f.r.Snapshot)
 	// Objects are renumbered last, when every reference is in place.
-	dropUnnamed(f.root)
+	dropUnnamed(f.manifest)
 }
 
-// intern returns the index in the root of an object of the report, and adds the object if
+// intern returns the index in the manifest of an object of the report, and adds the object if
 // necessary.
 func (f *folder) intern(object uint32) uint32 {
 	o := f.r.Objects[object]
 	i, ok := f.index[o.Key]
 	if !ok {
-		i = uint32(len(f.root.Objects))
-		f.root.Objects = append(f.root.Objects, &pb.Object{Key: o.Key, Size: o.Size})
+		i = uint32(len(f.manifest.Objects))
+		f.manifest.Objects = append(f.manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
 		f.index[o.Key] = i
 	}
 	return i
 }
 
-// section returns a copy of a section of the report with the root's object index.
+// section returns a copy of a section of the report with the manifest's object index.
 func (f *folder) section(s *pb.Section) *pb.Section {
 	c := shallow(s)
 	c.Object = f.intern(s.Object)
 	return c
 }
 
-// reference returns a copy of a reference of the report with the root's object index.
+// reference returns a copy of a reference of the report with the manifest's object index.
 func (f *folder) reference(r *pb.Reference) *pb.Reference {
 	c := CopyReference(r)
 	c.Object = f.intern(r.Object)
@@ -77,7 +77,7 @@ func CopyReference(r *pb.Reference) *pb.Reference {
 		Lo:       r.Lo,
 		Hi:       r.Hi,
 		Rows:     r.Rows,
-		Cut:      r.Cut,
+		Snapshot: r.Snapshot,
 	}
 }
 
@@ -95,11 +95,11 @@ func (f *folder) applySplits() {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true
 		}
 	}
-	for _, src := range f.root.Sources {
+	for _, src := range f.manifest.Sources {
 		followAll(src)
 		keepHighest(src)
 	}
-	raiseIdle(f.root)
+	raiseIdle(f.manifest)
 }
 
 func (f *folder) applyPartitions() {
@@ -109,7 +109,7 @@ func (f *folder) applyPartitions() {
 		p.InputWatermarksUs = slices.Clone(rp.InputWatermarksUs)
 		p.Inputs = nil
 		for _, in := range rp.Inputs {
-			p.Inputs = append(p.Inputs, &pb.Input{Group: in.Group, Cut: in.Cut})
+			p.Inputs = append(p.Inputs, &pb.Input{Group: in.Group, Snapshot: in.Snapshot})
 		}
 		for _, ref := range rp.Refs {
 			p.Refs = append(p.Refs, f.reference(ref))
@@ -128,7 +128,7 @@ func (f *folder) applyOutputs() {
 		published[outputID{k.Sink, k.Range, k.Number}] = true
 	}
 	open := map[outputID]*pb.Output{}
-	f.root.Outputs = slices.DeleteFunc(f.root.Outputs, func(o *pb.Output) bool {
+	f.manifest.Outputs = slices.DeleteFunc(f.manifest.Outputs, func(o *pb.Output) bool {
 		id := outputID{o.Sink, o.Range, o.Number}
 		open[id] = o
 		return published[id]
@@ -142,9 +142,9 @@ func (f *folder) applyOutputs() {
 				Number:   ro.Key.Number,
 				Schema:   slices.Clone(ro.Schema),
 				OpenedUs: ro.OpenedUs,
-				Layout:   f.root.Layout,
+				Layout:   f.manifest.Layout,
 			}
-			f.root.Outputs = append(f.root.Outputs, o)
+			f.manifest.Outputs = append(f.manifest.Outputs, o)
 		}
 		for _, s := range ro.Sections {
 			o.Sections = append(o.Sections, f.section(s))
@@ -156,17 +156,17 @@ func (f *folder) applyOutputs() {
 func (f *folder) applyDead() {
 	written := map[deadID]bool{}
 	for _, k := range f.r.DeadWritten {
-		written[deadID{k.Cut, k.Index}] = true
+		written[deadID{k.Snapshot, k.Index}] = true
 	}
-	f.root.DeadSections = slices.DeleteFunc(f.root.DeadSections, func(d *pb.DeadSection) bool {
-		return written[deadID{d.Cut, d.Index}]
+	f.manifest.DeadSections = slices.DeleteFunc(f.manifest.DeadSections, func(d *pb.DeadSection) bool {
+		return written[deadID{d.Snapshot, d.Index}]
 	})
 	for _, d := range f.r.DeadSections {
-		f.root.DeadSections = append(f.root.DeadSections, &pb.DeadSection{
-			Section: f.section(d.Section),
-			Cut:     d.Cut,
-			Index:   d.Index,
-			Group:   f.group.Id,
+		f.manifest.DeadSections = append(f.manifest.DeadSections, &pb.DeadSection{
+			Section:  f.section(d.Section),
+			Snapshot: d.Snapshot,
+			Index:    d.Index,
+			Group:    f.group.Id,
 			// A group whose id was given up and used again has another epoch here.
 			Range: fmt.Sprintf("%d.%d.%d", f.group.Id, f.group.Since, d.Index),
 		})
@@ -174,17 +174,17 @@ func (f *folder) applyDead() {
 }
 
 func (f *folder) applyCounts() {
-	f.root.Late += f.r.Late
-	f.root.Dead += f.r.Dead
-	f.root.Lost += f.r.Lost
-	f.root.TimersDropped += f.r.TimersDropped
+	f.manifest.Late += f.r.Late
+	f.manifest.Dead += f.r.Dead
+	f.manifest.Lost += f.r.Lost
+	f.manifest.TimersDropped += f.r.TimersDropped
 	for _, o := range f.r.Operators {
-		i := slices.IndexFunc(f.root.Operators, func(c *pb.OperatorCounts) bool { return c.Name == o.Name })
+		i := slices.IndexFunc(f.manifest.Operators, func(c *pb.OperatorCounts) bool { return c.Name == o.Name })
 		if i < 0 {
-			i = len(f.root.Operators)
-			f.root.Operators = append(f.root.Operators, &pb.OperatorCounts{Name: o.Name})
+			i = len(f.manifest.Operators)
+			f.manifest.Operators = append(f.manifest.Operators, &pb.OperatorCounts{Name: o.Name})
 		}
-		c := f.root.Operators[i]
+		c := f.manifest.Operators[i]
 		c.RowsIn += o.RowsIn
 		c.RowsOut += o.RowsOut
 		c.Late += o.Late
@@ -220,7 +220,7 @@ func CountUnknown(fields []*pb.UnknownField, name string, records int64) []*pb.U
 	return fields
 }
 
-// dropped returns the keys of the objects that the report wrote and the root does not name. The
+// dropped returns the keys of the objects that the report wrote and the manifest does not name. The
 // inputs of compactions are listed in the report as well, but were written earlier.
 func (f *folder) dropped() []string {
 	read := map[uint32]bool{}
@@ -229,7 +229,7 @@ func (f *folder) dropped() []string {
 			read[in.Object] = true
 		}
 	}
-	named := objectSet(f.root)
+	named := objectSet(f.manifest)
 	var keys []string
 	for i, o := range f.r.Objects {
 		if !read[uint32(i)] && !named[o.Key] {
@@ -239,40 +239,40 @@ func (f *folder) dropped() []string {
 	return keys
 }
 
-// dropUnnamed removes the objects that nothing in the root refers to, and renumbers the rest.
-func dropUnnamed(root *pb.Root) {
-	to := make([]uint32, len(root.Objects)) // old index to new index + 1; 0: unused
-	eachObject(root, func(i *uint32) { to[*i] = 1 })
-	kept := make([]*pb.Object, 0, len(root.Objects))
-	for i, o := range root.Objects {
+// dropUnnamed removes the objects that nothing in the manifest refers to, and renumbers the rest.
+func dropUnnamed(manifest *pb.Manifest) {
+	to := make([]uint32, len(manifest.Objects)) // old index to new index + 1; 0: unused
+	eachObject(manifest, func(i *uint32) { to[*i] = 1 })
+	kept := make([]*pb.Object, 0, len(manifest.Objects))
+	for i, o := range manifest.Objects {
 		if to[i] != 0 {
 			kept = append(kept, o)
 			to[i] = uint32(len(kept))
 		}
 	}
-	root.Objects = kept
-	eachObject(root, func(i *uint32) { *i = to[*i] - 1 })
+	manifest.Objects = kept
+	eachObject(manifest, func(i *uint32) { *i = to[*i] - 1 })
 }
 
-// eachObject calls f with a pointer to every index into root.Objects.
-func eachObject(root *pb.Root, f func(*uint32)) {
-	eachLive(root, f)
-	for _, p := range root.Pins {
+// eachObject calls f with a pointer to every index into manifest.Objects.
+func eachObject(manifest *pb.Manifest, f func(*uint32)) {
+	eachLive(manifest, f)
+	for _, p := range manifest.Pins {
 		for i := range p.Objects {
 			f(&p.Objects[i])
 		}
 	}
 }
 
-// eachLive calls f with a pointer to every index into root.Objects, except for those in pins.
-func eachLive(root *pb.Root, f func(*uint32)) {
-	for r := range segments(root) {
+// eachLive calls f with a pointer to every index into manifest.Objects, except for those in pins.
+func eachLive(manifest *pb.Manifest, f func(*uint32)) {
+	for r := range segments(manifest) {
 		f(&r.Object)
 	}
-	for s := range Sections(root) {
+	for s := range Sections(manifest) {
 		f(&s.Object)
 	}
-	for _, e := range root.Exchanges {
+	for _, e := range manifest.Exchanges {
 		f(&e.Object)
 	}
 }

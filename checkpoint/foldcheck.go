@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// checkContent checks that the report can be applied: the root stays valid, and no read position,
+// checkContent checks that the report can be applied: the manifest stays valid, and no read position,
 // count or watermark decreases.
 func (f *folder) checkContent() error {
 	for _, check := range []func() error{
@@ -24,7 +24,7 @@ func (f *folder) checkContent() error {
 
 func (f *folder) checkNewObjects() error {
 	sizes := map[string]int64{}
-	for _, o := range f.root.Objects {
+	for _, o := range f.manifest.Objects {
 		sizes[o.Key] = o.Size
 	}
 	for _, o := range f.r.Objects {
@@ -79,11 +79,11 @@ func (f *folder) checkPartitions() error {
 }
 
 // checkOutputs checks that only closed outputs are published, that closed ones are not extended,
-// and that a new output has the number of this cut. No two committed cuts share a number, so the
+// and that a new output has the number of this snapshot. No two committed snapshots share a number, so the
 // outputs of a run have unique names.
 func (f *folder) checkOutputs() error {
-	closed := map[outputID]bool{} // for each output of the root, whether it is closed
-	for _, o := range f.root.Outputs {
+	closed := map[outputID]bool{} // for each output of the manifest, whether it is closed
+	for _, o := range f.manifest.Outputs {
 		closed[outputID{o.Sink, o.Range, o.Number}] = o.Closed
 	}
 	for _, k := range f.r.Published {
@@ -104,8 +104,8 @@ func (f *folder) checkOutputs() error {
 			return fmt.Errorf("output %v is already closed", id)
 		case !ok && len(o.Schema) == 0:
 			return fmt.Errorf("output %v is new but has no schema", id)
-		case !ok && o.Key.Number != f.r.Cut:
-			return fmt.Errorf("output %v is new but does not have the number of its cut, %d", id, f.r.Cut)
+		case !ok && o.Key.Number != f.r.Snapshot:
+			return fmt.Errorf("output %v is new but does not have the number of its cut, %d", id, f.r.Snapshot)
 		}
 		seen[id] = true
 		for i, s := range o.Sections {
@@ -119,12 +119,12 @@ func (f *folder) checkOutputs() error {
 
 func (f *folder) checkDead() error {
 	seen := map[deadID]bool{}
-	for _, d := range f.root.DeadSections {
-		seen[deadID{d.Cut, d.Index}] = true
+	for _, d := range f.manifest.DeadSections {
+		seen[deadID{d.Snapshot, d.Index}] = true
 	}
 	for _, d := range f.r.DeadSections {
-		id := deadID{d.Cut, d.Index}
-		if d.Cut != f.r.Cut || seen[id] {
+		id := deadID{d.Snapshot, d.Index}
+		if d.Snapshot != f.r.Snapshot || seen[id] {
 			return fmt.Errorf("dead letters %v do not belong to this cut or are listed twice", id)
 		}
 		seen[id] = true

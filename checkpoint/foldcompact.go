@@ -12,12 +12,12 @@ import (
 const LongMerge = 4 << 20
 
 // applyCompaction replaces the inputs of a compaction by its outputs. It does nothing if the
-// compaction is late (another term, a cut below the floor, inputs that the root no longer has) or
+// compaction is late (another term, a snapshot below the floor, inputs that the manifest no longer has) or
 // if its outputs are not equivalent to its inputs. The rest of the report is folded in any case: a
 // rejected compaction costs work, but never data.
 func (f *folder) applyCompaction(k *pb.Compaction) {
 	p := f.parts[partitionID{k.Stage, k.Lo, k.Hi}]
-	if p == nil || k.Term != f.root.Term || k.Cut < f.root.Floor || len(k.Inputs) == 0 {
+	if p == nil || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
 		return
 	}
 	at := f.locate(p, k.Inputs)
@@ -46,7 +46,7 @@ func (f *folder) applyCompaction(k *pb.Compaction) {
 	p.Refs = refs
 }
 
-// compacted returns the outputs of a compaction as references of the root, or nil if they are
+// compacted returns the outputs of a compaction as references of the manifest, or nil if they are
 // invalid. Together they must cover the hash range of like, in order and without gaps, and they
 // take its table and period.
 func (f *folder) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference) []*pb.Reference {
@@ -60,7 +60,7 @@ func (f *folder) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference
 		}
 		at = out.Hi
 		term, n, ok := f.paths.ParsePack(f.r.Objects[out.Object].Key)
-		if !ok || term != f.root.Term || n < f.root.Floor {
+		if !ok || term != f.manifest.Term || n < f.manifest.Floor {
 			return nil
 		}
 		outs = append(outs, out)
@@ -74,7 +74,7 @@ func (f *folder) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference
 	return outs
 }
 
-// locate returns the positions of the inputs in p.Refs, in order. It returns nil unless the root
+// locate returns the positions of the inputs in p.Refs, in order. It returns nil unless the manifest
 // still has every input with the same bytes and the same clip: a compaction that ran while
 // partitions were split, or beside another compaction, would otherwise bring rows back.
 func (f *folder) locate(p *pb.Partition, inputs []*pb.Reference) []int {
@@ -90,10 +90,10 @@ func (f *folder) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 	return at
 }
 
-// sameReference reports whether r, a reference of the root, and in, one of the report, show the
+// sameReference reports whether r, a reference of the manifest, and in, one of the report, show the
 // same bytes with the same clip.
 func (f *folder) sameReference(r, in *pb.Reference) bool {
-	return uint64(in.Object) < uint64(len(f.r.Objects)) && f.root.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
+	return uint64(in.Object) < uint64(len(f.r.Objects)) && f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
 		samePeriod(r, in) && r.Offset == in.Offset && r.Length == in.Length && r.Lo == in.Lo && r.Hi == in.Hi
 }
 

@@ -9,25 +9,25 @@ import (
 )
 
 // compaction returns sampleReport with a compaction of the references at the given positions of the
-// first partition of sampleRoot.
-func compaction(root *pb.Root, at ...int) (*pb.Report, *pb.Compaction) {
+// first partition of sampleManifest.
+func compaction(manifest *pb.Manifest, at ...int) (*pb.Report, *pb.Compaction) {
 	r := sampleReport()
-	k := &pb.Compaction{Term: 2, Cut: 4, Stage: 1, Lo: 0, Hi: mid}
+	k := &pb.Compaction{Term: 2, Snapshot: 4, Stage: 1, Lo: 0, Hi: mid}
 	for _, i := range at {
-		in := proto.Clone(root.Stages[0].Partitions[0].Refs[i]).(*pb.Reference)
+		in := proto.Clone(manifest.Stages[0].Partitions[0].Refs[i]).(*pb.Reference)
 		in.Object += uint32(len(r.Objects))
 		k.Inputs = append(k.Inputs, in)
 	}
-	r.Objects = append(r.Objects, root.Objects...)
+	r.Objects = append(r.Objects, manifest.Objects...)
 	k.Outputs = []*pb.Reference{{
-		Table:  "ignored",
-		Object: uint32(len(r.Objects)),
-		Length: 9,
-		Crc:    3,
-		Rows:   1,
-		Lo:     0,
-		Hi:     1,
-		Cut:    4,
+		Table:    "ignored",
+		Object:   uint32(len(r.Objects)),
+		Length:   9,
+		Crc:      3,
+		Rows:     1,
+		Lo:       0,
+		Hi:       1,
+		Snapshot: 4,
 	}}
 	r.Objects = append(r.Objects, &pb.Object{Key: NewPaths("job").Pack(2, 4, "k"), Size: 9})
 	r.Compactions = []*pb.Compaction{k}
@@ -55,28 +55,28 @@ func another(k *pb.Compaction) {
 }
 
 // inPeriod moves the references at the given positions, which k compacts, into a period that
-// begins at lo. In sampleRoot, the first reference of table w has the period [0,100).
-func inPeriod(root *pb.Root, k *pb.Compaction, lo int64, at ...int) {
+// begins at lo. In sampleManifest, the first reference of table w has the period [0,100).
+func inPeriod(manifest *pb.Manifest, k *pb.Compaction, lo int64, at ...int) {
 	for i, n := range at {
-		r := root.Stages[0].Partitions[0].Refs[n]
+		r := manifest.Stages[0].Partitions[0].Refs[n]
 		r.PeriodLo, r.PeriodHi = lo, lo+20
 		k.Inputs[i].PeriodLo, k.Inputs[i].PeriodHi = lo, lo+20
 	}
 }
 
-func TestFoldCompaction(t *testing.T) {
+func TestApplyCompaction(t *testing.T) {
 	all := []string{"t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0", "t@e+0"}
 	for _, c := range []struct {
 		name string
 		at   []int
-		with func(*pb.Root, *pb.Report, *pb.Compaction)
+		with func(*pb.Manifest, *pb.Report, *pb.Compaction)
 		want []string
 	}{
 		{"the newest references", []int{2, 4}, nil, []string{"t@a+0", "w@a+10", "t@k+0", "w@b+10", "t@e+0"}},
-		{"all references, bottom", []int{0, 2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) { k.Bottom = true },
+		{"all references, bottom", []int{0, 2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { k.Bottom = true },
 			[]string{"t@k+0", "w@a+10", "w@b+10", "t@e+0"}},
 		{"a single reference", []int{3}, nil, []string{"t@a+0", "w@a+10", "t@b+0", "w@k+0", "t@c+0", "t@e+0"}},
-		{"no outputs", []int{0, 2}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"no outputs", []int{0, 2}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Outputs = nil
 		}, []string{"w@a+10", "w@b+10", "t@c+0", "t@e+0"}},
 		{"not contiguous", []int{0, 4}, nil, all},
@@ -84,82 +84,82 @@ func TestFoldCompaction(t *testing.T) {
 		{"two periods", []int{1, 3}, nil, all},
 		{"two tables", []int{0, 1}, nil, all},
 		{"without inputs", nil, nil, all},
-		{"another term", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) { k.Term = 1 }, all},
-		{"below the floor", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) { k.Cut = 2 }, all},
-		{"output of another term", []int{2, 4}, func(_ *pb.Root, r *pb.Report, k *pb.Compaction) {
+		{"another term", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { k.Term = 1 }, all},
+		{"below the floor", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { k.Snapshot = 2 }, all},
+		{"output of another term", []int{2, 4}, func(_ *pb.Manifest, r *pb.Report, k *pb.Compaction) {
 			r.Objects[k.Outputs[0].Object].Key = NewPaths("job").Pack(1, 4, "k")
 		}, all},
-		{"output below the floor", []int{2, 4}, func(_ *pb.Root, r *pb.Report, k *pb.Compaction) {
+		{"output below the floor", []int{2, 4}, func(_ *pb.Manifest, r *pb.Report, k *pb.Compaction) {
 			r.Objects[k.Outputs[0].Object].Key = NewPaths("job").Pack(2, 2, "k")
 		}, all},
-		{"output out of range", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"output out of range", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Outputs[0].Object = 99
 		}, all},
-		{"input out of range", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"input out of range", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Inputs[0].Object = 99
 		}, all},
-		{"two outputs", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) { another(k) },
+		{"two outputs", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { another(k) },
 			[]string{"t@a+0", "w@a+10", "t@k+0", "t@k+0", "w@b+10", "t@e+0"}},
-		{"clip has changed", []int{2, 4}, func(o *pb.Root, _ *pb.Report, _ *pb.Compaction) {
+		{"clip has changed", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, _ *pb.Compaction) {
 			o.Stages[0].Partitions[0].Refs[2].Lo = 7
 		}, all},
-		{"input's offset differs", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"input's offset differs", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Inputs[0].Offset = 1
 		}, all},
-		{"another partition", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) { k.Hi-- }, all},
-		{"bottom, but an older reference overlaps", []int{2, 4}, func(_ *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"another partition", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { k.Hi-- }, all},
+		{"bottom, but an older reference overlaps", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Bottom = true
 		}, all},
-		{"bottom, older clip differs", []int{2, 4}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"bottom, older clip differs", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Bottom = true
 			refs := o.Stages[0].Partitions[0].Refs
 			refs[0].Hi, refs[2].Lo, refs[4].Lo = 50, 50, 60
 			k.Inputs[0].Lo, k.Inputs[1].Lo = 50, 60
 		}, []string{"t@a+0", "w@a+10", "t@k+0", "w@b+10", "t@e+0"}},
-		{"past an overlapping period", []int{0, 2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"past an overlapping period", []int{0, 2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			inPeriod(o, k, 5, 0, 2)
 			o.Stages[0].Partitions[0].Refs[1].Table = "t"
 		}, []string{"t@a+0", "t@a+10", "t@b+0", "w@b+10", "t@c+0", "t@e+0"}},
-		{"a period contains the other", []int{0, 2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"a period contains the other", []int{0, 2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			inPeriod(o, k, 5, 0, 2)
 			r := o.Stages[0].Partitions[0].Refs[2]
 			r.PeriodHi, k.Inputs[1].PeriodHi = 15, 15
 		}, []string{"t@k+0", "w@a+10", "w@b+10", "t@c+0", "t@e+0"}},
-		{"periods overlap partly", []int{0, 2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"periods overlap partly", []int{0, 2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			inPeriod(o, k, 5, 0, 2)
 			r := o.Stages[0].Partitions[0].Refs[2]
 			r.PeriodHi, k.Inputs[1].PeriodHi = 30, 30
 			r.PeriodLo, k.Inputs[1].PeriodLo = 10, 10
 		}, all},
-		{"past another period", []int{0, 2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"past another period", []int{0, 2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			inPeriod(o, k, 110, 0, 2)
 			o.Stages[0].Partitions[0].Refs[1].Table = "t"
 		}, []string{"t@k+0", "t@a+10", "w@b+10", "t@c+0", "t@e+0"}},
-		{"past other keys", []int{0, 2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"past other keys", []int{0, 2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			inPeriod(o, k, 5, 0, 2)
 			refs := o.Stages[0].Partitions[0].Refs
 			refs[1].Table, refs[1].Hi, refs[2].Lo, k.Inputs[1].Lo = "t", 50, 50, 50
 		}, []string{"t@k+0", "t@a+10", "w@b+10", "t@c+0", "t@e+0"}},
-		{"bottom, but an older period overlaps", []int{2}, func(o *pb.Root, _ *pb.Report, k *pb.Compaction) {
+		{"bottom, but an older period overlaps", []int{2}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Bottom = true
 			inPeriod(o, k, 5, 2)
 			o.Stages[0].Partitions[0].Refs[1].Table = "t"
 		}, []string{"t@a+0", "t@a+10", "t@b+0", "w@b+10", "t@c+0", "t@e+0"}},
-		{"period expires in the same report", []int{1}, func(_ *pb.Root, r *pb.Report, _ *pb.Compaction) {
+		{"period expires in the same report", []int{1}, func(_ *pb.Manifest, r *pb.Report, _ *pb.Compaction) {
 			r.Partitions[0].Expired = []*pb.Expiry{{Table: "w", BeforeUs: 100}}
 		}, []string{"t@a+0", "t@b+0", "w@b+10", "t@c+0", "t@e+0"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			root := sampleRoot()
-			r, k := compaction(root, c.at...)
+			manifest := sampleManifest()
+			r, k := compaction(manifest, c.at...)
 			if c.with != nil {
-				c.with(root, r, k)
+				c.with(manifest, r, k)
 			}
 			tile(k)
-			out := mustFold(t, root, r)
-			wantRefs(t, root, 0, c.want...)
-			wantRefs(t, root, 1, "t@a+0")
-			lost := !objectSet(root)[r.Objects[len(r.Objects)-1].Key]
+			out := mustApply(t, manifest, r)
+			wantRefs(t, manifest, 0, c.want...)
+			wantRefs(t, manifest, 1, "t@a+0")
+			lost := !objectSet(manifest)[r.Objects[len(r.Objects)-1].Key]
 			if lost != (len(out.Dropped) > 0) {
 				t.Errorf("dropped %q, lost %v", out.Dropped, lost)
 			}
@@ -168,40 +168,40 @@ func TestFoldCompaction(t *testing.T) {
 }
 
 func TestCompactionOutputTakesPlaceAndClip(t *testing.T) {
-	root := sampleRoot()
-	refs := root.Stages[0].Partitions[0].Refs
+	manifest := sampleManifest()
+	refs := manifest.Stages[0].Partitions[0].Refs
 	refs[2].Lo, refs[2].Hi = 10, 50
 	refs[4].Lo, refs[4].Hi = 40, 90
-	r, k := compaction(root, 2, 4)
+	r, k := compaction(manifest, 2, 4)
 	tile(k)
-	mustFold(t, root, r)
-	got := root.Stages[0].Partitions[0].Refs[2]
+	mustApply(t, manifest, r)
+	got := manifest.Stages[0].Partitions[0].Refs[2]
 	if got.Table != "t" || got.Lo != 10 || got.Hi != 90 || got.PeriodHi != 0 || got.Crc != 3 {
 		t.Errorf("output %v, want table t and the union [10,90) of the inputs' clips", got)
 	}
 }
 
-func TestFoldTwoCompactions(t *testing.T) {
-	root := sampleRoot()
-	r, k := compaction(root, 2, 4)
+func TestApplyTwoCompactions(t *testing.T) {
+	manifest := sampleManifest()
+	r, k := compaction(manifest, 2, 4)
 	tile(k)
 	twice := proto.Clone(k).(*pb.Compaction)
 	w := proto.Clone(k).(*pb.Compaction)
-	w.Inputs = []*pb.Reference{proto.Clone(root.Stages[0].Partitions[0].Refs[1]).(*pb.Reference)}
+	w.Inputs = []*pb.Reference{proto.Clone(manifest.Stages[0].Partitions[0].Refs[1]).(*pb.Reference)}
 	w.Inputs[0].Object++
 	w.Outputs = nil
 	r.Compactions = append(r.Compactions, twice, w)
-	mustFold(t, root, r)
-	wantRefs(t, root, 0, "t@a+0", "t@k+0", "w@b+10", "t@e+0")
+	mustApply(t, manifest, r)
+	wantRefs(t, manifest, 0, "t@a+0", "t@k+0", "w@b+10", "t@e+0")
 }
 
 // The outputs of a compaction are accepted only if they cover exactly the hash range of its inputs,
 // in order and without gaps.
 func TestCompactionOutputsCoverTheInputs(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		with func(outs []*pb.Reference)
-		fold bool
+		name  string
+		with  func(outs []*pb.Reference)
+		apply bool
 	}{
 		{"unchanged", func([]*pb.Reference) {}, true},
 		{"a gap", func(o []*pb.Reference) { o[1].Lo++ }, false},
@@ -217,21 +217,21 @@ func TestCompactionOutputsCoverTheInputs(t *testing.T) {
 		{"an output beyond its object", func(o []*pb.Reference) { o[1].Length = 10 }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			root := sampleRoot()
-			refs := root.Stages[0].Partitions[0].Refs
+			manifest := sampleManifest()
+			refs := manifest.Stages[0].Partitions[0].Refs
 			refs[2].Lo, refs[2].Hi, refs[4].Lo, refs[4].Hi = 10, 50, 40, 90
-			r, k := compaction(root, 2, 4)
+			r, k := compaction(manifest, 2, 4)
 			another(k)
 			another(k)
 			tile(k)
 			c.with(k.Outputs)
-			out := mustFold(t, root, r)
+			out := mustApply(t, manifest, r)
 			want := []string{"t@a+0", "w@a+10", "t@k+0", "t@k+0", "t@k+0", "w@b+10", "t@e+0"}
-			if !c.fold {
+			if !c.apply {
 				want = []string{"t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0", "t@e+0"}
 			}
-			wantRefs(t, root, 0, want...)
-			if dropped := len(out.Dropped) == 1; dropped == c.fold {
+			wantRefs(t, manifest, 0, want...)
+			if dropped := len(out.Dropped) == 1; dropped == c.apply {
 				t.Errorf("dropped %q", out.Dropped)
 			}
 		})
@@ -240,14 +240,14 @@ func TestCompactionOutputsCoverTheInputs(t *testing.T) {
 
 // Where a compaction has inputs of several periods, its output takes the widest one.
 func TestCompactionOutputTakesTheWidestPeriod(t *testing.T) {
-	root := sampleRoot()
-	r, k := compaction(root, 0, 2)
-	inPeriod(root, k, 40, 0, 2)
-	wide := root.Stages[0].Partitions[0].Refs[2]
+	manifest := sampleManifest()
+	r, k := compaction(manifest, 0, 2)
+	inPeriod(manifest, k, 40, 0, 2)
+	wide := manifest.Stages[0].Partitions[0].Refs[2]
 	wide.PeriodLo, wide.PeriodHi, k.Inputs[1].PeriodLo, k.Inputs[1].PeriodHi = 0, 80, 0, 80
 	tile(k)
-	mustFold(t, root, r)
-	if got := root.Stages[0].Partitions[0].Refs[0]; got.PeriodLo != 0 || got.PeriodHi != 80 || got.Crc != 3 {
+	mustApply(t, manifest, r)
+	if got := manifest.Stages[0].Partitions[0].Refs[0]; got.PeriodLo != 0 || got.PeriodHi != 80 || got.Crc != 3 {
 		t.Errorf("output %v, want period [0,80)", got)
 	}
 }

@@ -20,10 +20,10 @@ const fsckChunk = 4 << 20
 type FsckReport struct {
 	Job     string `json:"job"`
 	Epoch   uint64 `json:"epoch"`
-	Objects int    `json:"objects"` // named by the root
-	Ranges  int    `json:"ranges"`  // byte ranges that the root names in them
+	Objects int    `json:"objects"` // named by the manifest
+	Ranges  int    `json:"ranges"`  // byte ranges that the manifest names in them
 	Pins    int    `json:"pins"`    // savepoints and retained checkpoints whose copies were checked as well
-	// LiveBytes are named by the root, RetainedBytes only by savepoints, clones and retained
+	// LiveBytes are named by the manifest, RetainedBytes only by savepoints, clones and retained
 	// checkpoints. GarbageBytes are the remaining bytes of the packs. They are freed when their
 	// object is deleted, or when the rest of it has been compacted.
 	LiveBytes     int64       `json:"live_bytes"`
@@ -38,32 +38,32 @@ type BadObject struct {
 	Reason string `json:"reason"`
 }
 
-// OK reports whether everything that the root names exists and is intact.
+// OK reports whether everything that the manifest names exists and is intact.
 func (r *FsckReport) OK() bool { return len(r.Bad) == 0 }
 
-// Fsck reads every byte range that the job's root names and verifies its checksum. It changes
+// Fsck reads every byte range that the job's manifest names and verifies its checksum. It changes
 // nothing and may run beside the job: objects that the job drops meanwhile are not reported. It
-// returns an error only if the check itself fails, because the root cannot be read or the bucket
+// returns an error only if the check itself fails, because the manifest cannot be read or the bucket
 // fails.
 func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport, error) {
 	store := Store{Bucket: bucket, Paths: NewPaths(job), Clock: clock.Real()}
-	root, _, err := store.Read(ctx)
+	manifest, _, err := store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f := fsck{
-		store: store,
-		root:  root,
-		rep:   &FsckReport{Job: job, Epoch: root.Epoch, Objects: len(root.Objects), Bad: []BadObject{}},
-		sizes: map[string]int64{},
-		bad:   map[string]bool{},
-		named: map[string]int64{},
-		seen:  map[span]bool{},
+		store:    store,
+		manifest: manifest,
+		rep:      &FsckReport{Job: job, Epoch: manifest.Epoch, Objects: len(manifest.Objects), Bad: []BadObject{}},
+		sizes:    map[string]int64{},
+		bad:      map[string]bool{},
+		named:    map[string]int64{},
+		seen:     map[span]bool{},
 	}
 	if err := f.list(ctx, store.Paths.Packs()); err != nil {
 		return nil, err
 	}
-	if f.rep.LiveBytes, err = f.check(ctx, root); err != nil {
+	if f.rep.LiveBytes, err = f.check(ctx, manifest); err != nil {
 		return nil, err
 	}
 	f.rep.Ranges = len(f.seen)
@@ -73,8 +73,8 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 	for key, size := range f.sizes {
 		f.rep.GarbageBytes += max(0, size-f.named[key])
 	}
-	// The job may have committed meanwhile, and deleted objects of the root that was read first. An
-	// object counts as damaged only if the newest root still names it.
+	// The job may have committed meanwhile, and deleted objects of the manifest that was read first. An
+	// object counts as damaged only if the newest manifest still names it.
 	if len(f.rep.Bad) > 0 {
 		now, _, err := store.Read(ctx)
 		if err != nil {
@@ -88,13 +88,13 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 
 // fsck holds the state of one call of Fsck.
 type fsck struct {
-	store Store
-	root  *pb.Root
-	rep   *FsckReport
-	sizes map[string]int64 // all packs of the job
-	bad   map[string]bool  // keys of damaged objects
-	named map[string]int64 // by key: how many bytes of the object are named
-	seen  map[span]bool    // byte ranges checked so far
+	store    Store
+	manifest *pb.Manifest
+	rep      *FsckReport
+	sizes    map[string]int64 // all packs of the job
+	bad      map[string]bool  // keys of damaged objects
+	named    map[string]int64 // by key: how many bytes of the object are named
+	seen     map[span]bool    // byte ranges checked so far
 }
 
 // span is a byte range of an object, and its checksum.
@@ -115,14 +115,14 @@ func (f *fsck) list(ctx context.Context, prefix string) error {
 	return nil
 }
 
-// check verifies the byte ranges of a root that have not been checked before, and returns their
+// check verifies the byte ranges of a manifest that have not been checked before, and returns their
 // total size. After the first damaged range, the rest of an object is not read.
-func (f *fsck) check(ctx context.Context, root *pb.Root) (bytes int64, err error) {
-	want := make(map[string]int64, len(root.Objects))
-	for _, o := range root.Objects {
+func (f *fsck) check(ctx context.Context, manifest *pb.Manifest) (bytes int64, err error) {
+	want := make(map[string]int64, len(manifest.Objects))
+	for _, o := range manifest.Objects {
 		want[o.Key] = o.Size
 	}
-	for _, s := range spansOf(root) {
+	for _, s := range spansOf(manifest) {
 		if f.seen[s] {
 			continue
 		}
@@ -157,10 +157,10 @@ func (f *fsck) markBad(key, format string, args ...any) {
 	f.rep.Bad = append(f.rep.Bad, BadObject{key, fmt.Sprintf(format, args...)})
 }
 
-// pins checks the byte ranges that only the copies of earlier roots name. For a clone there is no
+// pins checks the byte ranges that only the copies of earlier manifests name. For a clone there is no
 // copy in this job, so all of its objects count as retained.
 func (f *fsck) pins(ctx context.Context) error {
-	for _, p := range f.root.Pins {
+	for _, p := range f.manifest.Pins {
 		if p.Kind == pb.PinKind_CLONE {
 			f.keep(p)
 			continue
@@ -189,7 +189,7 @@ func (f *fsck) pins(ctx context.Context) error {
 // keep counts the objects of a clone's pin as retained.
 func (f *fsck) keep(p *pb.Pin) {
 	for _, i := range p.Objects {
-		o := f.root.Objects[i]
+		o := f.manifest.Objects[i]
 		if _, ok := f.sizes[o.Key]; !ok {
 			f.markBad(o.Key, "is missing")
 			continue
@@ -200,11 +200,11 @@ func (f *fsck) keep(p *pb.Pin) {
 }
 
 // namedBy returns the keys of all objects that must exist as long as root is the committed one.
-func namedBy(root *pb.Root) map[string]bool {
-	named := objectSet(root)
-	for _, p := range root.Pins {
+func namedBy(manifest *pb.Manifest) map[string]bool {
+	named := objectSet(manifest)
+	for _, p := range manifest.Pins {
 		if p.Written && p.Kind != pb.PinKind_CLONE {
-			named[NewPaths(root.Job).Copy(p)] = true
+			named[NewPaths(manifest.Job).Copy(p)] = true
 		}
 	}
 	return named
@@ -225,20 +225,20 @@ func (f *fsck) checksum(ctx context.Context, s span) (uint32, error) {
 	return crc, nil
 }
 
-// spansOf returns the byte ranges that root names, each once, ordered by object and offset. Byte
+// spansOf returns the byte ranges that manifest names, each once, ordered by object and offset. Byte
 // ranges that only pins keep are left out.
-func spansOf(root *pb.Root) []span {
+func spansOf(manifest *pb.Manifest) []span {
 	var all []span
 	add := func(object uint32, off, length int64, crc uint32) {
-		all = append(all, span{root.Objects[object].Key, off, length, crc})
+		all = append(all, span{manifest.Objects[object].Key, off, length, crc})
 	}
-	for r := range segments(root) {
+	for r := range segments(manifest) {
 		add(r.Object, r.Offset, r.Length, r.Crc)
 	}
-	for s := range Sections(root) {
+	for s := range Sections(manifest) {
 		add(s.Object, s.Offset, s.Length, s.Crc)
 	}
-	for _, e := range root.Exchanges {
+	for _, e := range manifest.Exchanges {
 		off := e.Offset
 		for _, b := range e.Blocks {
 			add(e.Object, off, b.Length, b.Crc)

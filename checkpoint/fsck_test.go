@@ -15,40 +15,40 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// stored returns a bucket that holds sampleRoot and its objects, with matching checksums.
-func stored(t *testing.T) (objstore.Bucket, *pb.Root) {
+// stored returns a bucket that holds sampleManifest and its objects, with matching checksums.
+func stored(t *testing.T) (objstore.Bucket, *pb.Manifest) {
 	t.Helper()
-	ctx, b, root := context.Background(), mem.New(), sampleRoot()
-	bodies := make([][]byte, len(root.Objects))
-	for i, o := range root.Objects {
+	ctx, b, manifest := context.Background(), mem.New(), sampleManifest()
+	bodies := make([][]byte, len(manifest.Objects))
+	for i, o := range manifest.Objects {
 		bodies[i] = bytes.Repeat([]byte{byte('a' + i)}, int(o.Size))
 		if err := b.Put(ctx, o.Key, bodies[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
 	sum := func(object uint32, off, n int64) uint32 { return crc32.Checksum(bodies[object][off:off+n], castagnoli) }
-	for _, p := range root.Stages[0].Partitions {
+	for _, p := range manifest.Stages[0].Partitions {
 		for _, r := range p.Refs {
 			r.Crc = sum(r.Object, r.Offset, r.Length)
 		}
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		for _, s := range o.Sections {
 			s.Crc = sum(s.Object, s.Offset, s.Length)
 		}
 	}
-	for _, d := range root.DeadSections {
+	for _, d := range manifest.DeadSections {
 		d.Section.Crc = sum(d.Section.Object, d.Section.Offset, d.Section.Length)
 	}
-	if err := b.Put(ctx, "job/CURRENT", encoded(t, root)); err != nil {
+	if err := b.Put(ctx, "job/CURRENT", encoded(t, manifest)); err != nil {
 		t.Fatal(err)
 	}
-	return b, root
+	return b, manifest
 }
 
 func TestFsck(t *testing.T) {
 	ctx := context.Background()
-	b, root := stored(t)
+	b, manifest := stored(t)
 	if err := b.Put(ctx, NewPaths("job").Pack(1, 1, "orphan"), make([]byte, 7)); err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestFsck(t *testing.T) {
 		r.Epoch != 4 {
 		t.Errorf("%+v", r)
 	}
-	key := root.Objects[1].Key
+	key := manifest.Objects[1].Key
 	body, _, _ := b.Get(ctx, key)
 	for what, c := range map[string]struct {
 		want  string
@@ -82,11 +82,11 @@ func TestFsck(t *testing.T) {
 
 func TestFsckIgnoresObjectsDroppedMeanwhile(t *testing.T) {
 	ctx := context.Background()
-	inner, root := stored(t)
-	if err := inner.Delete(ctx, root.Objects[3].Key); err != nil {
+	inner, manifest := stored(t)
+	if err := inner.Delete(ctx, manifest.Objects[3].Key); err != nil {
 		t.Fatal(err)
 	}
-	later := sampleRoot()
+	later := sampleManifest()
 	later.Outputs, later.Objects = later.Outputs[:1], later.Objects[:3]
 	b := &afterRead{Bucket: inner, f: func() { _ = inner.Put(ctx, "job/CURRENT", encoded(t, later)) }}
 	if r, err := Fsck(ctx, b, "job"); err != nil || !r.OK() {
@@ -106,7 +106,7 @@ func (b *afterRead) Get(ctx context.Context, key string) ([]byte, objstore.Versi
 }
 
 func TestGarbage(t *testing.T) {
-	old, now := sampleRoot(), sampleRoot()
+	old, now := sampleManifest(), sampleManifest()
 	now.Outputs = now.Outputs[:1]
 	dropUnnamed(now)
 	if got := Garbage(old, now); !slices.Equal(got, []string{old.Objects[3].Key}) {
@@ -118,26 +118,26 @@ func TestGarbage(t *testing.T) {
 }
 
 func TestCollectable(t *testing.T) {
-	root, p := sampleRoot(), NewPaths("job") // term 2, floor 3
+	manifest, p := sampleManifest(), NewPaths("job") // term 2, floor 3
 	for key, want := range map[string]bool{
 		p.Pack(1, 99, "x"):                true,
 		p.Pack(2, 2, "x"):                 true,
 		p.Pack(2, 3, "x"):                 false, // may still be folded
 		p.Pack(3, 1, "x"):                 false, // of a newer term
-		root.Objects[0].Key:               false, // named
+		manifest.Objects[0].Key:           false, // named
 		p.Current():                       false,
 		p.Dead("run1", 1, 0):              false,
 		NewPaths("other").Pack(1, 1, "x"): false,
 	} {
-		if got := len(Collectable(root, []string{key})) == 1; got != want {
+		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("%s: %v, want %v", key, got, want)
 		}
 	}
-	root.FinishedUs = 1
+	manifest.FinishedUs = 1
 	for key, want := range map[string]bool{
-		p.Pack(2, 99, "x"): true, p.Pack(3, 1, "x"): false, root.Objects[0].Key: false,
+		p.Pack(2, 99, "x"): true, p.Pack(3, 1, "x"): false, manifest.Objects[0].Key: false,
 	} {
-		if got := len(Collectable(root, []string{key})) == 1; got != want {
+		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("of a finished run, %s: %v, want %v", key, got, want)
 		}
 	}
@@ -145,7 +145,7 @@ func TestCollectable(t *testing.T) {
 
 func TestSweep(t *testing.T) {
 	ctx := context.Background()
-	b, root := stored(t)
+	b, manifest := stored(t)
 	p := NewPaths("job")
 	gone, kept := []string{p.Pack(1, 9, "x"), p.Pack(2, 1, "y")}, p.Pack(2, 5, "z")
 	for _, k := range append(slices.Clone(gone), kept) {
@@ -153,7 +153,7 @@ func TestSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := Sweep(ctx, b, root)
+	got, err := Sweep(ctx, b, manifest)
 	if err != nil || !slices.Equal(got, gone) {
 		t.Errorf("deleted %q, %v; want %q", got, err, gone)
 	}
@@ -190,20 +190,20 @@ func TestInspect(t *testing.T) {
 }
 
 func TestSummarizeWatermark(t *testing.T) {
-	root := sampleRoot()
-	for _, p := range root.Stages[0].Partitions {
+	manifest := sampleManifest()
+	for _, p := range manifest.Stages[0].Partitions {
 		p.HasWatermark, p.WatermarkUs = true, 1<<63-1
 	}
-	if w := Summarize(root).Watermark; w == nil || *w != EndOfInput {
+	if w := Summarize(manifest).Watermark; w == nil || *w != EndOfInput {
 		t.Errorf("at the end of input: %v", w)
 	}
-	root.Stages[0].Partitions[0].WatermarkUs = -1
-	if w := Summarize(root).Watermark; w == nil || *w != "1969-12-31T23:59:59.999999Z" {
+	manifest.Stages[0].Partitions[0].WatermarkUs = -1
+	if w := Summarize(manifest).Watermark; w == nil || *w != "1969-12-31T23:59:59.999999Z" {
 		t.Errorf("least of the partitions: %v", *w)
 	}
-	root.Stages = nil
-	root.Sources[0].Splits[1].HasWatermark = true
-	if w := Summarize(root).Watermark; w == nil || *w != "1970-01-01T00:00:00Z" {
+	manifest.Stages = nil
+	manifest.Sources[0].Splits[1].HasWatermark = true
+	if w := Summarize(manifest).Watermark; w == nil || *w != "1970-01-01T00:00:00Z" {
 		t.Errorf("least of the splits: %v", w)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// FuzzFold checks that any report is either refused, which leaves the root unchanged, or folded
-// into a valid root.
-func FuzzFold(f *testing.F) {
+// FuzzApply checks that any report is either refused, which leaves the manifest unchanged, or folded
+// into a valid manifest.
+func FuzzApply(f *testing.F) {
 	add := func(r *pb.Report) {
 		b, err := proto.Marshal(r)
 		if err != nil {
@@ -19,7 +19,7 @@ func FuzzFold(f *testing.F) {
 		f.Add(b)
 	}
 	add(sampleReport())
-	r, k := compaction(sampleRoot(), 2, 4)
+	r, k := compaction(sampleManifest(), 2, 4)
 	add(r)
 	k.Bottom = true
 	add(r)
@@ -29,24 +29,24 @@ func FuzzFold(f *testing.F) {
 			return
 		}
 		fences := sampleReport() // without these values, every report would fail checkFence
-		r.Term, r.Generation, r.Run, r.Cut, r.CutId, r.Base, r.BaseId =
-			fences.Term, fences.Generation, fences.Run, fences.Cut, fences.CutId, fences.Base, fences.BaseId
-		root := sampleRoot()
-		out := Fold(root, r)
-		if out.Reason != Folded {
-			if !proto.Equal(root, sampleRoot()) {
+		r.Term, r.Generation, r.Run, r.Snapshot, r.SnapshotId, r.Base, r.BaseId =
+			fences.Term, fences.Generation, fences.Run, fences.Snapshot, fences.SnapshotId, fences.Base, fences.BaseId
+		manifest := sampleManifest()
+		out := Apply(manifest, r)
+		if out.Reason != Applied {
+			if !proto.Equal(manifest, sampleManifest()) {
 				t.Fatalf("a refused report (%v) changed the root", out)
 			}
 			return
 		}
-		if err := Validate(root); err != nil {
+		if err := Validate(manifest); err != nil {
 			t.Fatalf("a folded report made the root invalid: %v", err)
 		}
-		enc, err := EncodeRoot(root)
+		enc, err := EncodeManifest(manifest)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := DecodeRoot(enc); err != nil {
+		if _, err := DecodeManifest(enc); err != nil {
 			t.Fatalf("the root cannot be read: %v", err)
 		}
 	})

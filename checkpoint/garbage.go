@@ -11,7 +11,7 @@ import (
 
 // Garbage returns the keys of the objects that old names and next does not, in the order of old,
 // and of the copies whose pins next has dropped.
-func Garbage(old, next *pb.Root) []string {
+func Garbage(old, next *pb.Manifest) []string {
 	named := objectSet(next)
 	var keys []string
 	for _, o := range old.Objects {
@@ -28,59 +28,59 @@ func Garbage(old, next *pb.Root) []string {
 	return keys
 }
 
-// Collectable returns the keys that may be deleted, given the committed root or an earlier one.
+// Collectable returns the keys that may be deleted, given the committed manifest or an earlier one.
 //
-// A pack may be deleted if root does not name it and no later root can. That is so if its term is
-// older than the root's, if its cut is below the floor, or if the run is finished, because only a
+// A pack may be deleted if manifest does not name it and no later manifest can. That is so if its term is
+// older than the manifest's, if its snapshot is below the floor, or if the run is finished, because only a
 // new term can follow a finished run.
 //
-// A copy may be deleted if its term is not above the root's and root does not have its pin. The pin
+// A copy may be deleted if its term is not above the manifest's and manifest does not have its pin. The pin
 // of such a copy was removed, or dropped before the copy was noted as written. The caller must make
-// sure that no pin has been added since root was committed.
-func Collectable(root *pb.Root, keys []string) []string {
-	named := objectSet(root)
-	paths := NewPaths(root.Job)
-	for _, p := range root.Pins {
+// sure that no pin has been added since manifest was committed.
+func Collectable(manifest *pb.Manifest, keys []string) []string {
+	named := objectSet(manifest)
+	paths := NewPaths(manifest.Job)
+	for _, p := range manifest.Pins {
 		if p.Kind != pb.PinKind_CLONE {
 			named[paths.Copy(p)] = true
 		}
 	}
 	var out []string
 	for _, k := range keys {
-		if term, ok := paths.ParseCopy(k); ok && !named[k] && term <= root.Term {
+		if term, ok := paths.ParseCopy(k); ok && !named[k] && term <= manifest.Term {
 			out = append(out, k)
 			continue
 		}
 		term, n, ok := paths.ParsePack(k)
-		if ok && !named[k] && (term < root.Term || term == root.Term && (n < root.Floor || root.FinishedUs != 0)) {
+		if ok && !named[k] && (term < manifest.Term || term == manifest.Term && (n < manifest.Floor || manifest.FinishedUs != 0)) {
 			out = append(out, k)
 		}
 	}
 	return out
 }
 
-func objectSet(root *pb.Root) map[string]bool {
-	set := make(map[string]bool, len(root.Objects))
-	for _, o := range root.Objects {
+func objectSet(manifest *pb.Manifest) map[string]bool {
+	set := make(map[string]bool, len(manifest.Objects))
+	for _, o := range manifest.Objects {
 		set[o.Key] = true
 	}
 	return set
 }
 
 // Sweep lists the packs of a job and deletes the ones that Collectable allows, given a committed
-// root: they were left behind by crashed processes. It continues after failures, and returns the
+// manifest: they were left behind by crashed processes. It continues after failures, and returns the
 // deleted keys along with the errors.
-func Sweep(ctx context.Context, bucket objstore.Bucket, root *pb.Root) ([]string, error) {
+func Sweep(ctx context.Context, bucket objstore.Bucket, manifest *pb.Manifest) ([]string, error) {
 	var keys []string
-	for o, err := range bucket.List(ctx, NewPaths(root.Job).Packs()) {
+	for o, err := range bucket.List(ctx, NewPaths(manifest.Job).Packs()) {
 		if err != nil {
-			return nil, fmt.Errorf("list packs of %s: %w", root.Job, err)
+			return nil, fmt.Errorf("list packs of %s: %w", manifest.Job, err)
 		}
 		keys = append(keys, o.Key)
 	}
 	var deleted []string
 	var errs []error
-	for _, k := range Collectable(root, keys) {
+	for _, k := range Collectable(manifest, keys) {
 		if err := bucket.Delete(ctx, k); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", k, err))
 			if ctx.Err() != nil {

@@ -20,19 +20,19 @@ const (
 	lastStep   = 32 * time.Second
 )
 
-// Observed holds a coordinator's measurements of a job, which roots do not contain. -1 stands for unknown.
+// Observed holds a coordinator's measurements of a job, which manifests do not contain. -1 stands for unknown.
 type Observed struct {
 	LagRows int64         // rows that are available and have not been read
 	Lag     time.Duration // how long the oldest of them has waited
 	Busy    float64       // share of its time for which the busiest lane worked
 	Workers int
-	Slowest *pb.CutTimes  // of the cuts in the new root; nil: unknown
-	Commit  time.Duration // duration of the commit before
+	Slowest *pb.SnapshotTimes // of the snapshots in the new manifest; nil: unknown
+	Commit  time.Duration     // duration of the commit before
 }
 
-// Record adds the changes from the root before to its successor next, which is being prepared, to the
+// Record adds the changes from the manifest before to its successor next, which is being prepared, to the
 // history of next. since is the time of the commit before, or of the start of the coordinator.
-func Record(next, before *pb.Root, o Observed, since, now time.Time) {
+func Record(next, before *pb.Manifest, o Observed, since, now time.Time) {
 	h := next.History
 	if h == nil {
 		h = &pb.History{StepUs: firstStep.Microseconds()}
@@ -49,8 +49,8 @@ func Record(next, before *pb.Root, o Observed, since, now time.Time) {
 	thin(h)
 }
 
-// sampleOf returns the difference between two roots, without the size of the state.
-func sampleOf(next, before *pb.Root, o Observed, since, now time.Time) *pb.Sample {
+// sampleOf returns the difference between two manifests, without the size of the state.
+func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.Sample {
 	s := &pb.Sample{
 		FromUs:   since.UnixMicro(),
 		ToUs:     max(since.UnixMicro(), now.UnixMicro()),
@@ -131,7 +131,7 @@ func merged(a, b *pb.Sample) *pb.Sample {
 	s.Late += a.Late
 	s.LagRows, s.LagUs, s.DelayUs = max(a.LagRows, b.LagRows), max(a.LagUs, b.LagUs), max(a.DelayUs, b.DelayUs)
 	s.Busy, s.CommitUs = max(a.Busy, b.Busy), max(a.CommitUs, b.CommitUs)
-	s.Slowest = SlowerCut(a.Slowest, b.Slowest)
+	s.Slowest = SlowerSnapshot(a.Slowest, b.Slowest)
 	addTo(s.OperatorsIn, a.OperatorsIn)
 	addTo(s.OperatorsOut, a.OperatorsOut)
 	return s
@@ -144,17 +144,17 @@ func addTo(sum, earlier []int64) {
 	}
 }
 
-func duration(c *pb.CutTimes) int64 { return c.GetAlignUs() + c.GetEncodeUs() + c.GetUploadUs() }
+func duration(c *pb.SnapshotTimes) int64 { return c.GetAlignUs() + c.GetEncodeUs() + c.GetUploadUs() }
 
-// forgetOperators removes the rows of each operator, because the next roots list others.
+// forgetOperators removes the rows of each operator, because the next manifests list others.
 func forgetOperators(h *pb.History) {
 	for _, s := range h.GetSamples() {
 		s.OperatorsIn, s.OperatorsOut = nil, nil
 	}
 }
 
-// SlowerCut returns the cut that took longer. Either may be nil.
-func SlowerCut(a, b *pb.CutTimes) *pb.CutTimes {
+// SlowerSnapshot returns the snapshot that took longer. Either may be nil.
+func SlowerSnapshot(a, b *pb.SnapshotTimes) *pb.SnapshotTimes {
 	if a == nil || b != nil && duration(b) > duration(a) {
 		return b
 	}

@@ -10,17 +10,17 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// commits makes commits of random size at random distances, and returns the last root with the total rows of
+// commits makes commits of random size at random distances, and returns the last manifest with the total rows of
 // the source and of operator b, which gets its first rows later than a.
-func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (root *pb.Root, in, b int64) {
-	root = &pb.Root{
+func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (manifest *pb.Manifest, in, b int64) {
+	manifest = &pb.Manifest{
 		Sources:   []*pb.Source{{Name: "s", Splits: []*pb.Split{{Id: "0"}}}},
 		Described: []*pb.Described{{Name: "b", Publishes: true}},
 	}
 	last := from
 	for now := from; now.Before(from.Add(lasting)); {
 		now = now.Add(time.Duration(1+rng.IntN(1500)) * time.Millisecond)
-		next := proto.Clone(root).(*pb.Root)
+		next := proto.Clone(manifest).(*pb.Manifest)
 		next.Epoch++
 		n := rng.Int64N(1000)
 		in += n
@@ -36,11 +36,11 @@ func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (root *pb.Ro
 			next.Operators[1].RowsIn += n / 2
 			b += n / 2
 		}
-		took := &pb.CutTimes{Cut: next.Epoch, AlignUs: rng.Int64N(1e6)}
-		Record(next, root, Observed{LagRows: -1, Lag: -1, Busy: -1, Slowest: took}, last, now)
-		root, last = next, now
+		took := &pb.SnapshotTimes{Snapshot: next.Epoch, AlignUs: rng.Int64N(1e6)}
+		Record(next, manifest, Observed{LagRows: -1, Lag: -1, Busy: -1, Slowest: took}, last, now)
+		manifest, last = next, now
 	}
-	return root, in, b
+	return manifest, in, b
 }
 
 // However samples are merged, they add up to what has been committed, and they are few.
@@ -49,10 +49,10 @@ func TestHistoryAddsUp(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		lasting := time.Duration(1+rng.IntN(58)) * time.Minute
-		root, in, b := commits(rng, from, lasting)
+		manifest, in, b := commits(rng, from, lasting)
 		var gotIn, gotOut, gotB int64
 		at := from.UnixMicro()
-		for _, s := range root.History.Samples {
+		for _, s := range manifest.History.Samples {
 			if s.FromUs != at {
 				t.Fatalf("seed %d: a sample begins at %d, the one before it ends at %d", seed, s.FromUs, at)
 			}
@@ -66,7 +66,7 @@ func TestHistoryAddsUp(t *testing.T) {
 			t.Errorf("seed %d: the samples have %d rows in, %d out and %d of b; committed were %d, %d and %d",
 				seed, gotIn, gotOut, gotB, in, b, b)
 		}
-		if n := len(root.History.Samples); n > maxSamples || lasting > 5*time.Minute && n < maxSamples/3 {
+		if n := len(manifest.History.Samples); n > maxSamples || lasting > 5*time.Minute && n < maxSamples/3 {
 			t.Errorf("seed %d: %d samples for %s", seed, n, lasting)
 		}
 	}
@@ -75,28 +75,28 @@ func TestHistoryAddsUp(t *testing.T) {
 // A history ends an hour before its last commit, and a pause of the job stays a gap.
 func TestHistoryForgets(t *testing.T) {
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	root, _, _ := commits(rand.New(rand.NewPCG(1, 1)), from, 90*time.Minute)
-	samples := root.History.Samples
+	manifest, _, _ := commits(rand.New(rand.NewPCG(1, 1)), from, 90*time.Minute)
+	samples := manifest.History.Samples
 	first, last := samples[0], samples[len(samples)-1]
 	if d := time.Duration(last.ToUs-first.FromUs) * time.Microsecond; d < historySpan || d > historySpan+2*lastStep {
 		t.Errorf("the history of a job that ran for 90 minutes spans %s", d)
 	}
-	resumed := proto.Clone(root).(*pb.Root)
+	resumed := proto.Clone(manifest).(*pb.Manifest)
 	at := time.UnixMicro(last.ToUs).Add(10 * time.Minute)
-	Record(resumed, root, Observed{}, at, at.Add(time.Millisecond))
+	Record(resumed, manifest, Observed{}, at, at.Add(time.Millisecond))
 	samples = resumed.History.Samples
 	if s := samples[len(samples)-1]; s.FromUs != at.UnixMicro() {
 		t.Errorf("a resumed job adds to a sample that begins at %d, before it was started at %d", s.FromUs, at.UnixMicro())
 	}
 }
 
-func TestHistoryKeepsTheSlowestCut(t *testing.T) {
-	a := &pb.Sample{Slowest: &pb.CutTimes{Cut: 1, UploadUs: 5, EncodeUs: 2}}
-	b := &pb.Sample{Slowest: &pb.CutTimes{Cut: 2, AlignUs: 6}}
-	if got := merged(a, b).Slowest.Cut; got != 1 {
+func TestHistoryKeepsTheSlowestSnapshot(t *testing.T) {
+	a := &pb.Sample{Slowest: &pb.SnapshotTimes{Snapshot: 1, UploadUs: 5, EncodeUs: 2}}
+	b := &pb.Sample{Slowest: &pb.SnapshotTimes{Snapshot: 2, AlignUs: 6}}
+	if got := merged(a, b).Slowest.Snapshot; got != 1 {
 		t.Errorf("the slowest cut is %d, want 1", got)
 	}
-	if got := merged(b, &pb.Sample{}).Slowest.GetCut(); got != 2 {
+	if got := merged(b, &pb.Sample{}).Slowest.GetSnapshot(); got != 2 {
 		t.Errorf("the slowest cut is %d, want 2", got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// partitionMarks is a partition of a root or of a report.
+// partitionMarks is a partition of a manifest or of a report.
 type partitionMarks interface {
 	marked
 	GetInputWatermarksUs() []int64

@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Snapshot summarizes a root for people and scripts. Times are RFC 3339 in UTC.
-type Snapshot struct {
+// Summary summarizes a manifest for people and scripts. Times are RFC 3339 in UTC.
+type Summary struct {
 	Job      string `json:"job"`
 	Run      string `json:"run"`
 	Term     uint64 `json:"term"`
@@ -36,10 +36,10 @@ type Snapshot struct {
 	OutputsOpen    int     `json:"outputs_open"`
 	OutputsWaiting int     `json:"outputs_waiting"` // closed, but not published yet
 	// Sections of dead letters that have not been written out yet.
-	DeadWaiting   int             `json:"dead_waiting"`
-	Splits        []SplitSnapshot `json:"splits"`
-	UnknownFields []UnknownField  `json:"unknown_fields,omitempty"`
-	Warnings      []string        `json:"warnings,omitempty"` // see InputWarnings
+	DeadWaiting   int            `json:"dead_waiting"`
+	Splits        []SplitSummary `json:"splits"`
+	UnknownFields []UnknownField `json:"unknown_fields,omitempty"`
+	Warnings      []string       `json:"warnings,omitempty"` // see InputWarnings
 }
 
 // UnknownField is a field that appears in the records of a source but is not one of its columns, so
@@ -50,8 +50,8 @@ type UnknownField struct {
 	Records int64  `json:"records"`
 }
 
-// SplitSnapshot describes how far a split has been read.
-type SplitSnapshot struct {
+// SplitSummary describes how far a split has been read.
+type SplitSummary struct {
 	Source    string  `json:"source"`
 	ID        string  `json:"id"`
 	Rows      int64   `json:"rows"`
@@ -67,66 +67,66 @@ type SplitSnapshot struct {
 // that RFC 3339 can express.
 const EndOfInput = "9999-12-31T23:59:59.999999Z"
 
-// Inspect summarizes the committed root of a job.
-func Inspect(ctx context.Context, bucket objstore.Bucket, job string) (*Snapshot, error) {
-	root, _, err := Store{Bucket: bucket, Paths: NewPaths(job), Clock: clock.Real()}.Read(ctx)
+// Inspect summarizes the committed manifest of a job.
+func Inspect(ctx context.Context, bucket objstore.Bucket, job string) (*Summary, error) {
+	manifest, _, err := Store{Bucket: bucket, Paths: NewPaths(job), Clock: clock.Real()}.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return Summarize(root), nil
+	return Summarize(manifest), nil
 }
 
-// Summarize summarizes a root.
-func Summarize(root *pb.Root) *Snapshot {
-	s := &Snapshot{
-		Job:         root.Job,
-		Run:         root.Run,
-		Term:        root.Term,
-		Epoch:       root.Epoch,
-		Floor:       root.Floor,
-		RowsRead:    RowsRead(root),
-		RowsLate:    root.Late,
-		RowsDead:    root.Dead,
-		RowsLost:    root.Lost,
-		Ended:       root.Ended,
-		Finished:    root.FinishedUs != 0,
-		StartedAt:   Instant(root.StartedUs),
-		CommittedAt: Instant(root.CommittedUs),
-		Objects:     len(root.Objects),
-		DeadWaiting: len(root.DeadSections),
-		Watermark:   WatermarkText(Watermark(root)),
-		Splits:      []SplitSnapshot{},
-		Warnings:    InputWarnings(root),
+// Summarize summarizes a manifest.
+func Summarize(manifest *pb.Manifest) *Summary {
+	s := &Summary{
+		Job:         manifest.Job,
+		Run:         manifest.Run,
+		Term:        manifest.Term,
+		Epoch:       manifest.Epoch,
+		Floor:       manifest.Floor,
+		RowsRead:    RowsRead(manifest),
+		RowsLate:    manifest.Late,
+		RowsDead:    manifest.Dead,
+		RowsLost:    manifest.Lost,
+		Ended:       manifest.Ended,
+		Finished:    manifest.FinishedUs != 0,
+		StartedAt:   Instant(manifest.StartedUs),
+		CommittedAt: Instant(manifest.CommittedUs),
+		Objects:     len(manifest.Objects),
+		DeadWaiting: len(manifest.DeadSections),
+		Watermark:   WatermarkText(Watermark(manifest)),
+		Splits:      []SplitSummary{},
+		Warnings:    InputWarnings(manifest),
 	}
 	if s.Finished {
-		at := Instant(root.FinishedUs)
+		at := Instant(manifest.FinishedUs)
 		s.FinishedAt = &at
 	}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		for _, u := range o.Unknown {
 			s.UnknownFields = append(s.UnknownFields, UnknownField{o.Name, u.Name, u.Records})
 		}
 	}
-	for src, sp := range Splits(root) {
-		s.Splits = append(s.Splits, SplitSnapshot{
+	for src, sp := range Splits(manifest) {
+		s.Splits = append(s.Splits, SplitSummary{
 			src.Name, sp.Id, sp.Rows, sp.Dead, sp.Position, WatermarkText(WatermarkOf(sp)), sp.Done, sp.Ended,
 			sp.Problem,
 		})
 	}
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		s.Partitions += CountOf(st)
 	}
-	for range References(root) {
+	for range References(manifest) {
 		s.References++
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if o.Closed {
 			s.OutputsWaiting++
 		} else {
 			s.OutputsOpen++
 		}
 	}
-	for _, x := range spansOf(root) {
+	for _, x := range spansOf(manifest) {
 		s.Bytes += x.length
 	}
 	return s
@@ -136,13 +136,13 @@ func Summarize(root *pb.Root) *Snapshot {
 type TableSize struct{ Bytes, Rows int64 }
 
 // TableSizes returns the size of each table of keyed state. Partitions may share a segment, which counts once.
-func TableSizes(root *pb.Root) map[string]TableSize {
+func TableSizes(manifest *pb.Manifest) map[string]TableSize {
 	type segment struct {
 		object uint32
 		offset int64
 	}
 	seen, out := map[segment]bool{}, map[string]TableSize{}
-	for _, r := range References(root) {
+	for _, r := range References(manifest) {
 		if at := (segment{r.Object, r.Offset}); !seen[at] {
 			seen[at] = true
 			out[r.Table] = TableSize{out[r.Table].Bytes + r.Length, out[r.Table].Rows + r.Rows}
@@ -152,8 +152,8 @@ func TableSizes(root *pb.Root) map[string]TableSize {
 }
 
 // StateBytes returns the size of the keyed state.
-func StateBytes(root *pb.Root) (n int64) {
-	for _, t := range TableSizes(root) {
+func StateBytes(manifest *pb.Manifest) (n int64) {
+	for _, t := range TableSizes(manifest) {
 		n += t.Bytes
 	}
 	return n

@@ -13,9 +13,9 @@ import (
 
 // NewestKept returns the newest pin with a readable copy for which match returns true, or nil if
 // there is none.
-func NewestKept(root *pb.Root, match func(*pb.Pin) bool) *pb.Pin {
-	for i := len(root.Pins) - 1; i >= 0; i-- {
-		if p := root.Pins[i]; p.Written && p.Kind != pb.PinKind_CLONE && match(p) {
+func NewestKept(manifest *pb.Manifest, match func(*pb.Pin) bool) *pb.Pin {
+	for i := len(manifest.Pins) - 1; i >= 0; i-- {
+		if p := manifest.Pins[i]; p.Written && p.Kind != pb.PinKind_CLONE && match(p) {
 			return p
 		}
 	}
@@ -25,8 +25,8 @@ func NewestKept(root *pb.Root, match func(*pb.Pin) bool) *pb.Pin {
 // ReadKept returns a kept checkpoint by its name, id or number, as people write it, with its pin. The newest
 // checkpoint has a number, but no pin. Without a match, the error is of kind Invalid and lists the checkpoints that
 // the job keeps.
-func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Root, *pb.Pin, error) {
-	root, _, err := s.Read(ctx)
+func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Manifest, *pb.Pin, error) {
+	manifest, _, err := s.Read(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -34,22 +34,22 @@ func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Root, *pb.P
 		return p.Kind == pb.PinKind_SAVEPOINT && p.Name == checkpoint || p.Id == checkpoint
 	}
 	numbered := func(p *pb.Pin) bool { return strconv.FormatUint(p.Epoch, 10) == checkpoint }
-	pin := cmp.Or(NewestKept(root, named), NewestKept(root, numbered))
+	pin := cmp.Or(NewestKept(manifest, named), NewestKept(manifest, numbered))
 	if pin != nil {
-		root, err = s.ReadCopy(ctx, pin)
-		return root, pin, err
+		manifest, err = s.ReadCopy(ctx, pin)
+		return manifest, pin, err
 	}
-	if strconv.FormatUint(root.Epoch, 10) == checkpoint {
-		return root, nil, nil
+	if strconv.FormatUint(manifest.Epoch, 10) == checkpoint {
+		return manifest, nil, nil
 	}
-	return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep checkpoint %q; %s", root.Job, checkpoint,
-		DescribeKept(root)))
+	return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep checkpoint %q; %s", manifest.Job, checkpoint,
+		DescribeKept(manifest)))
 }
 
 // DescribeKept lists the checkpoints that a job keeps besides the newest one, for error messages.
-func DescribeKept(root *pb.Root) string {
+func DescribeKept(manifest *pb.Manifest) string {
 	var all []string
-	NewestKept(root, func(p *pb.Pin) bool {
+	NewestKept(manifest, func(p *pb.Pin) bool {
 		label := p.Id
 		if p.Kind == pb.PinKind_SAVEPOINT {
 			label = "savepoint " + p.Name
@@ -58,7 +58,7 @@ func DescribeKept(root *pb.Root) string {
 		return false
 	})
 	if len(all) == 0 {
-		return fmt.Sprintf("it keeps only its newest checkpoint, %d", root.Epoch)
+		return fmt.Sprintf("it keeps only its newest checkpoint, %d", manifest.Epoch)
 	}
-	return fmt.Sprintf("it keeps checkpoints %s and its newest, %d", strings.Join(all, ", "), root.Epoch)
+	return fmt.Sprintf("it keeps checkpoints %s and its newest, %d", strings.Join(all, ", "), manifest.Epoch)
 }

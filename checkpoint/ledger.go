@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Ledger is a worker's record of the cuts of its group. It knows which cut the next one builds on.
-// It also keeps the last cut until it is committed. If the coordinator changes before that, the cut
+// Ledger is a worker's record of the snapshots of its group. It knows which cut the next one builds on.
+// It also keeps the last snapshot until it is committed. If the coordinator changes before that, the snapshot
 // is filed again, under a new number and new object names, and the group does not have to restart.
 // A Ledger is safe for concurrent use.
 type Ledger struct {
@@ -21,14 +21,14 @@ type Ledger struct {
 
 	mu               sync.Mutex
 	term, generation uint64
-	asked            uint64  // the highest cut number that was asked for
-	base             cutName // the last cut known to be committed
-	last             cutName // the last cut filed; equal to base once it is committed
-	open             *Filed  // the report of last; nil if it is committed or too large to keep
+	asked            uint64       // the highest snapshot number that was asked for
+	base             snapshotName // the last snapshot known to be committed
+	last             snapshotName // the last snapshot filed; equal to base once it is committed
+	open             *Filed       // the report of last; nil if it is committed or too large to keep
 }
 
-// cutName identifies a cut of a group.
-type cutName struct {
+// snapshotName identifies a snapshot of a group.
+type snapshotName struct {
 	n  uint64
 	id string
 }
@@ -39,22 +39,22 @@ type Filed struct {
 	Bodies map[string]objstore.Pieces // by key
 }
 
-// maxKept is the size up to which a ledger keeps the objects of an uncommitted cut. If they are
-// larger and the coordinator changes, the group restarts from the root and reads its input again.
+// maxKept is the size up to which a ledger keeps the objects of an uncommitted snapshot. If they are
+// larger and the coordinator changes, the group restarts from the manifest and reads its input again.
 const maxKept = 256 << 20
 
-// NewLedger returns the ledger of a group that starts from root.
-func NewLedger(root *pb.Root, group uint32) *Ledger {
-	g := GroupOf(root, group)
+// NewLedger returns the ledger of a group that starts from manifest.
+func NewLedger(manifest *pb.Manifest, group uint32) *Ledger {
+	g := GroupOf(manifest, group)
 	return &Ledger{
-		paths:      NewPaths(root.Job),
-		run:        root.Run,
+		paths:      NewPaths(manifest.Job),
+		run:        manifest.Run,
 		group:      group,
-		term:       root.Term,
+		term:       manifest.Term,
 		generation: g.Generation,
-		asked:      g.Cut,
-		base:       cutName{g.Cut, g.CutId},
-		last:       cutName{g.Cut, g.CutId},
+		asked:      g.Snapshot,
+		base:       snapshotName{g.Snapshot, g.SnapshotId},
+		last:       snapshotName{g.Snapshot, g.SnapshotId},
 	}
 }
 
@@ -65,20 +65,20 @@ func (l *Ledger) Fence() (term, generation uint64) {
 	return l.term, l.generation
 }
 
-// Asked records a request for a cut. take reports whether the group must take it: the request is
+// Asked records a request for a snapshot. take reports whether the group must take it: the request is
 // for its current term and generation, and has a new number. again reports whether the previous,
-// uncommitted cut must be filed under this number instead, see Again.
-func (l *Ledger) Asked(c *pb.Cut) (take, again bool) {
+// uncommitted snapshot must be filed under this number instead, see Again.
+func (l *Ledger) Asked(c *pb.Snapshot) (take, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.Term != l.term || c.Generation != l.generation || c.Cut <= l.asked {
+	if c.Term != l.term || c.Generation != l.generation || c.Snapshot <= l.asked {
 		return false, false
 	}
-	l.asked = c.Cut
+	l.asked = c.Snapshot
 	return true, l.waits()
 }
 
-// Waits reports whether a cut from an earlier term must be filed again.
+// Waits reports whether a snapshot from an earlier term must be filed again.
 func (l *Ledger) Waits() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,13 +87,13 @@ func (l *Ledger) Waits() bool {
 
 func (l *Ledger) waits() bool { return l.open != nil && l.open.Report.Term != l.term }
 
-// Pack returns the key of a new pack for cut n.
+// Pack returns the key of a new pack for snapshot n.
 func (l *Ledger) Pack(n uint64, random string) string {
 	term, _ := l.Fence()
 	return l.paths.Pack(term, n, random)
 }
 
-// Begin returns a report of cut n that has its identity and its base, but no content.
+// Begin returns a report of snapshot n that has its identity and its base, but no content.
 func (l *Ledger) Begin(n uint64, id string) *pb.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,8 +102,8 @@ func (l *Ledger) Begin(n uint64, id string) *pb.Report {
 		Term:       l.term,
 		Generation: l.generation,
 		Run:        l.run,
-		Cut:        n,
-		CutId:      id,
+		Snapshot:   n,
+		SnapshotId: id,
 		Base:       l.last.n,
 		BaseId:     l.last.id,
 	}
@@ -117,7 +117,7 @@ func (l *Ledger) Filed(r *pb.Report, bodies map[string]objstore.Pieces) {
 	for _, b := range bodies {
 		size += b.Len()
 	}
-	l.last = cutName{r.Cut, r.CutId}
+	l.last = snapshotName{r.Snapshot, r.SnapshotId}
 	if l.open = nil; size <= maxKept && !spilled(r, bodies) {
 		l.open = &Filed{r, bodies}
 	}
@@ -135,28 +135,28 @@ func spilled(r *pb.Report, bodies map[string]objstore.Pieces) bool {
 	return false
 }
 
-// Last reports whether the cut with the given id is the last one filed.
+// Last reports whether the snapshot with the given id is the last one filed.
 func (l *Ledger) Last(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.last.id == id
 }
 
-// Committed records that root has been committed.
-func (l *Ledger) Committed(root *pb.Root) {
+// Committed records that manifest has been committed.
+func (l *Ledger) Committed(manifest *pb.Manifest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.committed(root)
+	l.committed(manifest)
 }
 
-func (l *Ledger) committed(root *pb.Root) {
-	if g := GroupOf(root, l.group); g != nil && g.Cut == l.last.n && g.CutId == l.last.id {
+func (l *Ledger) committed(manifest *pb.Manifest) {
+	if g := GroupOf(manifest, l.group); g != nil && g.Snapshot == l.last.n && g.SnapshotId == l.last.id {
 		l.base, l.open = l.last, nil
 	}
 }
 
 // Claim returns the claim with which the group registers with the next coordinator. rows is the
-// number of rows that its splits had in the root from which the group started.
+// number of rows that its splits had in the manifest from which the group started.
 func (l *Ledger) Claim(rows int64) *pb.Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,8 +164,8 @@ func (l *Ledger) Claim(rows int64) *pb.Claim {
 		Run:        l.run,
 		Group:      l.group,
 		Generation: l.generation,
-		Cut:        l.last.n,
-		CutId:      l.last.id,
+		Snapshot:   l.last.n,
+		SnapshotId: l.last.id,
 		Base:       l.base.n,
 		BaseId:     l.base.id,
 		Again:      l.open != nil,
@@ -174,32 +174,32 @@ func (l *Ledger) Claim(rows int64) *pb.Claim {
 	}
 }
 
-// MayGoOn reports whether the worker with this claim may continue its group from root without a
-// restart. That requires that no other worker has run the group since, and that the committed cut
+// MayGoOn reports whether the worker with this claim may continue its group from manifest without a
+// restart. That requires that no other worker has run the group since, and that the committed snapshot
 // is the worker's last one, or the one before it if the worker can file the last one again.
-func MayGoOn(root *pb.Root, c *pb.Claim) bool {
-	g := GroupOf(root, c.Group)
-	if g == nil || c.Run != root.Run || g.Previous < 0 || uint64(g.Previous) != c.Generation {
+func MayGoOn(manifest *pb.Manifest, c *pb.Claim) bool {
+	g := GroupOf(manifest, c.Group)
+	if g == nil || c.Run != manifest.Run || g.Previous < 0 || uint64(g.Previous) != c.Generation {
 		return false
 	}
-	return g.Cut == c.Cut && g.CutId == c.CutId || c.Again && g.Cut == c.Base && g.CutId == c.BaseId
+	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId || c.Again && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
 }
 
-// GoOn adopts the term and generation of a root that lets the group continue. It returns false if
+// GoOn adopts the term and generation of a manifest that lets the group continue. It returns false if
 // MayGoOn does not allow that; the group must then restart.
-func (l *Ledger) GoOn(root *pb.Root, rows int64) bool {
-	if !MayGoOn(root, l.Claim(rows)) {
+func (l *Ledger) GoOn(manifest *pb.Manifest, rows int64) bool {
+	if !MayGoOn(manifest, l.Claim(rows)) {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.term, l.generation = root.Term, GroupOf(root, l.group).Generation
-	l.committed(root)
+	l.term, l.generation = manifest.Term, GroupOf(manifest, l.group).Generation
+	l.committed(manifest)
 	return true
 }
 
-// Again returns the uncommitted cut as cut n of the current term and generation, under new object
-// names. The caller must upload the objects again. The outputs that the cut opens take the number n
+// Again returns the uncommitted snapshot as snapshot n of the current term and generation, under new object
+// names. The caller must upload the objects again. The outputs that the snapshot opens take the number n
 // too: the new coordinator may have given the old number to another group, which then opened an
 // output of the same name. Compactions are left out, because they belong to an earlier term.
 func (l *Ledger) Again(n uint64, id string, random func() string) *Filed {
@@ -207,7 +207,7 @@ func (l *Ledger) Again(n uint64, id string, random func() string) *Filed {
 	defer l.mu.Unlock()
 	was := l.open
 	c := proto.Clone(was.Report).(*pb.Report)
-	c.Term, c.Generation, c.Cut, c.CutId = l.term, l.generation, n, id
+	c.Term, c.Generation, c.Snapshot, c.SnapshotId = l.term, l.generation, n, id
 	c.Compactions = nil
 	f := &Filed{c, map[string]objstore.Pieces{}}
 	for _, o := range c.Objects {
@@ -218,14 +218,14 @@ func (l *Ledger) Again(n uint64, id string, random func() string) *Filed {
 	}
 	for _, p := range c.Partitions {
 		for _, ref := range p.Refs {
-			ref.Cut = n
+			ref.Snapshot = n
 		}
 	}
 	for _, e := range c.Exchanges {
-		e.Cut = n
+		e.Snapshot = n
 	}
 	for _, d := range c.DeadSections {
-		d.Cut = n
+		d.Snapshot = n
 	}
 	for _, o := range c.Outputs {
 		if len(o.Schema) > 0 {

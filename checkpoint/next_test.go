@@ -8,11 +8,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-func TestFreshRoot(t *testing.T) {
+func TestFreshManifest(t *testing.T) {
 	start := Start{Job: "job", Run: "run2", Plan: []byte("{}"), Fingerprint: "fp2", Now: time.UnixMicro(77),
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a"}}}},
 		Stages:  []*pb.Stage{{Id: 1, Partitions: EvenPartitions(3)}}}
-	first := FreshRoot(nil, start)
+	first := FreshManifest(nil, start)
 	if err := Validate(first); err != nil {
 		t.Fatal(err)
 	}
@@ -20,10 +20,10 @@ func TestFreshRoot(t *testing.T) {
 		first.StartedUs != 77 || len(first.OldRuns) != 0 {
 		t.Errorf("first root %v", first)
 	}
-	old := sampleRoot()
+	old := sampleManifest()
 	old.OldRuns = []string{"run0"}
 	start.Sources = []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a"}}}}
-	again := FreshRoot(old, start)
+	again := FreshManifest(old, start)
 	if err := Validate(again); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestFreshRoot(t *testing.T) {
 	switch {
 	case again.Term != old.Term+1:
 		t.Errorf("term %d", again.Term)
-	case again.Epoch != old.Epoch || again.Floor != old.Floor || g.Cut != old.Epoch || g.CutId != "" ||
+	case again.Epoch != old.Epoch || again.Floor != old.Floor || g.Snapshot != old.Epoch || g.SnapshotId != "" ||
 		g.Since != old.Epoch:
 		t.Errorf("cut numbers restart: epoch %d, floor %d, group %v", again.Epoch, again.Floor, g)
 	case g.Generation <= old.Groups[0].Generation:
@@ -44,23 +44,23 @@ func TestFreshRoot(t *testing.T) {
 }
 
 func TestTakeOverVoidsEarlierReports(t *testing.T) {
-	old := sampleRoot()
-	root := TakeOver(old)
-	if root.Term != old.Term+1 || root.Epoch != old.Epoch || root.Nonce != "" || old.Nonce == "" {
-		t.Errorf("term %d, epoch %d, nonce %q", root.Term, root.Epoch, root.Nonce)
+	old := sampleManifest()
+	manifest := TakeOver(old)
+	if manifest.Term != old.Term+1 || manifest.Epoch != old.Epoch || manifest.Nonce != "" || old.Nonce == "" {
+		t.Errorf("term %d, epoch %d, nonce %q", manifest.Term, manifest.Epoch, manifest.Nonce)
 	}
-	if g := root.Groups[0]; g.Generation != 6 || g.Previous != 5 || g.Since != 4 || g.Cut != 4 || g.CutId != "c4" {
+	if g := manifest.Groups[0]; g.Generation != 6 || g.Previous != 5 || g.Since != 4 || g.Snapshot != 4 || g.SnapshotId != "c4" {
 		t.Errorf("group %v", g)
 	}
-	if out := Fold(root, sampleReport()); out.Reason != WrongTerm {
+	if out := Apply(manifest, sampleReport()); out.Reason != WrongTerm {
 		t.Errorf("a report of the term before: %v", out)
 	}
 }
 
 func TestFloor(t *testing.T) {
-	root := sampleRoot() // epoch 4, floor 3, the group's cut 4
-	root.Groups = append(root.Groups, &pb.Group{Id: 1, Cut: 1})
-	root.Sources[0].Splits[1].Group = 1 // this group owns a split, but has taken no cut for long
+	manifest := sampleManifest() // epoch 4, floor 3, the group's snapshot 4
+	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1, Snapshot: 1})
+	manifest.Sources[0].Splits[1].Group = 1 // this group owns a split, but has taken no snapshot for long
 	for _, c := range []struct {
 		next uint64
 		open []uint64
@@ -72,7 +72,7 @@ func TestFloor(t *testing.T) {
 		{9, []uint64{1}, 3},    // never decreases
 		{2, nil, 3},
 	} {
-		if got := Floor(root, c.next, c.open...); got != c.want {
+		if got := Floor(manifest, c.next, c.open...); got != c.want {
 			t.Errorf("next %d, open %d: floor %d, want %d", c.next, c.open, got, c.want)
 		}
 	}
@@ -80,15 +80,15 @@ func TestFloor(t *testing.T) {
 
 func TestFinish(t *testing.T) {
 	now := time.UnixMicro(99)
-	done := func() *pb.Root { return &pb.Root{Ended: true} }
+	done := func() *pb.Manifest { return &pb.Manifest{Ended: true} }
 	if r := done(); !Finish(r, now) || r.FinishedUs != 99 || !Finish(r, time.UnixMicro(100)) || r.FinishedUs != 99 {
 		t.Errorf("finished at %d", r.FinishedUs)
 	}
-	for name, spoil := range map[string]func(*pb.Root){
-		"input":        func(r *pb.Root) { r.Ended = false },
-		"output":       func(r *pb.Root) { r.Outputs = []*pb.Output{{}} },
-		"dead letters": func(r *pb.Root) { r.DeadSections = []*pb.DeadSection{{}} },
-		"old run":      func(r *pb.Root) { r.OldRuns = []string{"x"} },
+	for name, spoil := range map[string]func(*pb.Manifest){
+		"input":        func(r *pb.Manifest) { r.Ended = false },
+		"output":       func(r *pb.Manifest) { r.Outputs = []*pb.Output{{}} },
+		"dead letters": func(r *pb.Manifest) { r.DeadSections = []*pb.DeadSection{{}} },
+		"old run":      func(r *pb.Manifest) { r.OldRuns = []string{"x"} },
 	} {
 		r := done()
 		if spoil(r); Finish(r, now) || r.FinishedUs != 0 {
@@ -99,7 +99,7 @@ func TestFinish(t *testing.T) {
 
 func TestPartitionsCoverTheSpace(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 7, 1000} {
-		r := sampleRoot()
+		r := sampleManifest()
 		r.Stages = []*pb.Stage{{Partitions: EvenPartitions(n)}}
 		if err := Validate(r); err != nil || len(r.Stages[0].Partitions) != n {
 			t.Errorf("%d: %v", n, err)

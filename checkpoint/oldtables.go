@@ -7,10 +7,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// describeOld gives the tables of a root that an earlier version wrote the description that this
+// describeOld gives the tables of a manifest that an earlier version wrote the description that this
 // version writes. Earlier versions described them in sentences.
-func describeOld(root *pb.Root) {
-	for _, t := range root.Tables {
+func describeOld(manifest *pb.Manifest) {
+	for _, t := range manifest.Tables {
 		if t.Label != "" {
 			continue
 		}

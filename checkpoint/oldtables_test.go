@@ -11,7 +11,7 @@ import (
 
 // Tables that earlier versions described in sentences get the description of this version.
 func TestDescribeOldTables(t *testing.T) {
-	root := &pb.Root{Tables: []*pb.Table{
+	manifest := &pb.Manifest{Tables: []*pb.Table{
 		{Name: "w", Operator: "w", Kind: "window", Meaning: "windows of 1h0m0s each 10m0s", Columns: []*pb.Column{
 			{Name: "0.n", Meaning: "count"},
 			{Name: "1.sum", Meaning: "sum of list price int64"},
@@ -27,7 +27,7 @@ func TestDescribeOldTables(t *testing.T) {
 			Columns: []*pb.Column{{Name: "value", Type: "double"}}},
 		{Name: "p.ticks", Operator: "p", Kind: "timers", Meaning: "close (event time), tick (processing time)"},
 	}}
-	describeOld(root)
+	describeOld(manifest)
 	content, used := pb.Role_CONTENT, pb.Role_LAST_USE
 	timers := []*pb.Timer{{Name: "close"}, {Name: "tick", ProcessingTime: true}}
 	terms := func(kind, key, value string) []*pb.Term {
@@ -53,7 +53,7 @@ func TestDescribeOldTables(t *testing.T) {
 			Columns: []*pb.Column{{Name: "value", Type: "double", Role: content}}},
 		{Name: "p.ticks", Operator: "p", Kind: "timers", Label: "timers of processing time", Timers: timers},
 	}
-	if d := cmp.Diff(want, root.Tables, protocmp.Transform()); d != "" {
+	if d := cmp.Diff(want, manifest.Tables, protocmp.Transform()); d != "" {
 		t.Errorf("tables (-want +got):\n%s", d)
 	}
 }

@@ -6,13 +6,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Publishable returns the outputs of root that a group may publish now. done reports whether it has
-// published one already, which the root lists until the next cut.
+// Publishable returns the outputs of manifest that a group may publish now. done reports whether it has
+// published one already, which the manifest lists until the next snapshot.
 //
 // If a sink is ordered, the next one of a range has to wait until the one before is
 // published, and also for all outputs of earlier layouts: before the keys were divided anew, the
 // rows of a key may have been in another range.
-func Publishable(root *pb.Root, group uint32, ordered map[string]bool, done func(*pb.Output) bool) []*pb.Output {
+func Publishable(manifest *pb.Manifest, group uint32, ordered map[string]bool, done func(*pb.Output) bool) []*pb.Output {
 	type rangeOf struct {
 		sink, rng string
 		layout    uint64
@@ -20,7 +20,7 @@ func Publishable(root *pb.Root, group uint32, ordered map[string]bool, done func
 	layout := map[string]uint64{} // by ordered sink: the earliest one with an unpublished output
 	first := map[rangeOf]uint64{} // number of the first unpublished output
 	left := map[*pb.Output]bool{} // unpublished
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if done(o) {
 			continue
 		}
@@ -37,7 +37,7 @@ func Publishable(root *pb.Root, group uint32, ordered map[string]bool, done func
 		}
 	}
 	var now []*pb.Output
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		next := !ordered[o.Sink] || o.Layout == layout[o.Sink] && o.Number == first[rangeOf{o.Sink, o.Range, o.Layout}]
 		if left[o] && o.Closed && o.Group == group && next {
 			now = append(now, o)

@@ -15,7 +15,7 @@ func output(sink, rng string, layout, number uint64, group uint32) *pb.Output {
 }
 
 func TestPublishable(t *testing.T) {
-	root := &pb.Root{Layout: 5, Outputs: []*pb.Output{
+	manifest := &pb.Manifest{Layout: 5, Outputs: []*pb.Output{
 		output("kafka", "a", 5, 9, 0),
 		output("kafka", "b", 5, 8, 0),
 		output("kafka", "a", 5, 8, 0),
@@ -27,7 +27,7 @@ func TestPublishable(t *testing.T) {
 	name := func(o *pb.Output) string { return fmt.Sprint(o.Sink, "/", o.Range, "/", o.Number) }
 	want := func(why string, group uint32, want ...string) {
 		t.Helper()
-		for _, r := range []*pb.Root{root, ShareOf(root, group)} { // a worker has only its share of the root
+		for _, r := range []*pb.Manifest{manifest, ShareOf(manifest, group)} { // a worker has only its share of the manifest
 			var got []string
 			for _, o := range Publishable(r, group, map[string]bool{"kafka": true},
 				func(o *pb.Output) bool { return published[name(o)] }) {
@@ -43,9 +43,9 @@ func TestPublishable(t *testing.T) {
 	published["kafka/c/7"] = true
 	want("it has published that", 1)
 	published["kafka/c/7"] = false
-	root.Outputs[3].Closed = false
+	manifest.Outputs[3].Closed = false
 	want("the earlier output is still open", 0, "files/a/9", "files/a/8")
-	root.Outputs = slices.Delete(root.Outputs, 3, 4)
+	manifest.Outputs = slices.Delete(manifest.Outputs, 3, 4)
 	want("the earlier layout is published", 0, "kafka/b/8", "kafka/a/8", "files/a/9", "files/a/8")
 	published["kafka/a/8"] = true
 	want("the output before is published", 0, "kafka/a/9", "kafka/b/8", "files/a/9", "files/a/8")
@@ -53,14 +53,14 @@ func TestPublishable(t *testing.T) {
 
 // Whatever may change the lanes of a group begins a new layout.
 func TestLayoutRises(t *testing.T) {
-	root := sampleRoot()
-	for name, next := range map[string]func(r *pb.Root) *pb.Root{
-		"restart":     func(r *pb.Root) *pb.Root { Raise(r, 0); return r },
+	manifest := sampleManifest()
+	for name, next := range map[string]func(r *pb.Manifest) *pb.Manifest{
+		"restart":     func(r *pb.Manifest) *pb.Manifest { Raise(r, 0); return r },
 		"takeover":    TakeOver,
-		"changed job": func(r *pb.Root) *pb.Root { return Changed(r, Change{Sources: r.Sources, Stages: r.Stages}) },
+		"changed job": func(r *pb.Manifest) *pb.Manifest { return Changed(r, Change{Sources: r.Sources, Stages: r.Stages}) },
 	} {
-		if now := next(proto.Clone(root).(*pb.Root)); now.Layout <= root.Layout {
-			t.Errorf("%s: the layout is %d after %d", name, now.Layout, root.Layout)
+		if now := next(proto.Clone(manifest).(*pb.Manifest)); now.Layout <= manifest.Layout {
+			t.Errorf("%s: the layout is %d after %d", name, now.Layout, manifest.Layout)
 		}
 	}
 }

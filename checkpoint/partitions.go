@@ -17,7 +17,7 @@ const (
 )
 
 // Listed returns how many entries a stage should have if its workers have the given number of lanes
-// in total. A stage with more partitions stores neighbours as one entry, so the size of a root and
+// in total. A stage with more partitions stores neighbours as one entry, so the size of a manifest and
 // the cost of a commit depend on the workers and not on the number of partitions.
 func Listed(lanes int) int { return max(minListed, listedPerLane*lanes) }
 

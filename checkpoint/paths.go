@@ -51,7 +51,7 @@ func (p Paths) Job() string { return p.job }
 // Prefix returns the common prefix of the keys of all objects of the job. It ends with a slash.
 func (p Paths) Prefix() string { return p.job + "/" }
 
-// Current returns the key of the committed root.
+// Current returns the key of the committed manifest.
 func (p Paths) Current() string { return p.job + "/CURRENT" }
 
 // Lease returns the key of the lease object.
@@ -60,13 +60,13 @@ func (p Paths) Lease() string { return p.job + "/LEASE" }
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 
-// Pack returns the key of a pack of cut n under a term. random makes the key unique: it must be new
+// Pack returns the key of a pack of snapshot n under a term. random makes the key unique: it must be new
 // for each pack, and consist of lower-case letters and digits.
 func (p Paths) Pack(term, n uint64, random string) string {
 	return fmt.Sprintf("%s/packs/%016x-%016x-%s", p.job, term, n, random)
 }
 
-// ParsePack returns the term and the cut in the key of a pack of this job. ok is false for any
+// ParsePack returns the term and the snapshot in the key of a pack of this job. ok is false for any
 // other key.
 func (p Paths) ParsePack(key string) (term, n uint64, ok bool) {
 	rest, ok := strings.CutPrefix(key, p.Packs())
@@ -106,10 +106,10 @@ func parseHex(s string) (uint64, bool) {
 	return v, err == nil
 }
 
-// Copies returns the common prefix of the keys of all copies of roots.
+// Copies returns the common prefix of the keys of all copies of manifests.
 func (p Paths) Copies() string { return p.job + "/copies/" }
 
-// Copy returns the key of the copy of a root that belongs to a pin.
+// Copy returns the key of the copy of a manifest that belongs to a pin.
 func (p Paths) Copy(pin *pb.Pin) string {
 	return fmt.Sprintf("%s%016x-%016x-%s", p.Copies(), pin.Term, pin.Epoch, pin.Id)
 }
@@ -127,12 +127,12 @@ func (p Paths) ParseCopy(key string) (term uint64, ok bool) {
 // DeadOf returns the common prefix of the keys of a run's dead letters.
 func (p Paths) DeadOf(run string) string { return p.job + "/dead/" + run + "/" }
 
-// Dead returns the key of the dead letters in section index of a cut.
-func (p Paths) Dead(run string, cut uint64, index uint32) string {
-	return fmt.Sprintf("%s%010d-%04d.jsonl", p.DeadOf(run), cut, index)
+// Dead returns the key of the dead letters in section index of a snapshot.
+func (p Paths) Dead(run string, snapshot uint64, index uint32) string {
+	return fmt.Sprintf("%s%010d-%04d.jsonl", p.DeadOf(run), snapshot, index)
 }
 
-// ListJobs returns the sorted names of the jobs that have a root in the bucket. It lists every
+// ListJobs returns the sorted names of the jobs that have a manifest in the bucket. It lists every
 // object of the bucket.
 func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 	var jobs []string

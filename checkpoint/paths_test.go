@@ -46,7 +46,7 @@ func TestParsePack(t *testing.T) {
 	}
 }
 
-func TestPacksSortByTermAndCut(t *testing.T) {
+func TestPacksSortByTermAndSnapshot(t *testing.T) {
 	p := NewPaths("job")
 	keys := []string{p.Pack(1, 9, "z"), p.Pack(1, 10, "a"), p.Pack(2, 1, "a"), p.Pack(16, 1, "a")}
 	if !slices.IsSorted(keys) {

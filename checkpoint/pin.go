@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// maxPins is the maximum number of pins of a root. Each one lists its objects, so they make every
+// maxPins is the maximum number of pins of a manifest. Each one lists its objects, so they make every
 // commit larger.
 const maxPins = 200
 
@@ -39,9 +39,9 @@ func CheckPinID(id string) error {
 	return nil
 }
 
-// PinOf returns the pin of root with an id, or nil if there is none.
-func PinOf(root *pb.Root, id string) *pb.Pin {
-	for _, p := range root.Pins {
+// PinOf returns the pin of manifest with an id, or nil if there is none.
+func PinOf(manifest *pb.Manifest, id string) *pb.Pin {
+	for _, p := range manifest.Pins {
 		if p.Id == id {
 			return p
 		}
@@ -51,53 +51,53 @@ func PinOf(root *pb.Root, id string) *pb.Pin {
 
 // FindPin returns the savepoint with a name, or the pin of any kind with an id. If there is none,
 // the error is Invalid.
-func FindPin(root *pb.Root, nameOrID string) (*pb.Pin, error) {
-	for _, p := range root.Pins {
+func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
+	for _, p := range manifest.Pins {
 		if p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID || p.Id == nameOrID {
 			return p, nil
 		}
 	}
 	return nil, base.WithKind(base.Invalid, fmt.Errorf(
-		"job %s has no savepoint %q; sabot savepoint ls lists what there is", root.Job, nameOrID))
+		"job %s has no savepoint %q; sabot savepoint ls lists what there is", manifest.Job, nameOrID))
 }
 
-// AddPin adds a pin to root, which is being prepared, that keeps every object that root names. id
-// must be new. Savepoints must have distinct names, and so must clones. Once root is committed, the
-// caller writes its copy, and then commits a root with MarkWritten.
-func AddPin(root *pb.Root, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
-	if len(root.Pins) >= maxPins {
+// AddPin adds a pin to manifest, which is being prepared, that keeps every object that manifest names. id
+// must be new. Savepoints must have distinct names, and so must clones. Once manifest is committed, the
+// caller writes its copy, and then commits a manifest with MarkWritten.
+func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
+	if len(manifest.Pins) >= maxPins {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
-			"job %s has %d savepoints, clones and retained checkpoints: remove some", root.Job, len(root.Pins)))
+			"job %s has %d savepoints, clones and retained checkpoints: remove some", manifest.Job, len(manifest.Pins)))
 	}
 	if kind != pb.PinKind_RETAINED {
-		for _, p := range root.Pins {
+		for _, p := range manifest.Pins {
 			if p.Kind == kind && p.Name == name {
 				return nil, base.WithKind(base.Invalid, fmt.Errorf(
-					"job %s already has a %s %q; choose another name or remove it", root.Job, KindName(kind), name))
+					"job %s already has a %s %q; choose another name or remove it", manifest.Job, KindName(kind), name))
 			}
 		}
 	}
 	named := map[uint32]bool{}
-	eachLive(root, func(i *uint32) { named[*i] = true })
-	p := &pb.Pin{Id: id, Term: root.Term, Epoch: root.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}
-	for i := range root.Objects {
+	eachLive(manifest, func(i *uint32) { named[*i] = true })
+	p := &pb.Pin{Id: id, Term: manifest.Term, Epoch: manifest.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}
+	for i := range manifest.Objects {
 		if named[uint32(i)] {
 			p.Objects = append(p.Objects, uint32(i))
 		}
 	}
-	root.Pins = append(root.Pins, p)
+	manifest.Pins = append(manifest.Pins, p)
 	return p, nil
 }
 
 // AddClone adds a pin that keeps for another job, a clone, the objects that the pin of keeps. The
-// clone's first root may be written only after this one is committed: otherwise this job could
+// clone's first manifest may be written only after this one is committed: otherwise this job could
 // delete the clone's state.
-func AddClone(root *pb.Root, of, id, job string, now time.Time) (*pb.Pin, error) {
-	from := PinOf(root, of)
+func AddClone(manifest *pb.Manifest, of, id, job string, now time.Time) (*pb.Pin, error) {
+	from := PinOf(manifest, of)
 	if from == nil {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %s no longer has savepoint %s", root.Job, of))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %s no longer has savepoint %s", manifest.Job, of))
 	}
-	p, err := AddPin(root, pb.PinKind_CLONE, id, job, now)
+	p, err := AddPin(manifest, pb.PinKind_CLONE, id, job, now)
 	if err != nil {
 		return nil, err
 	}
@@ -119,10 +119,10 @@ func KindName(k pb.PinKind) string {
 	return k.String()
 }
 
-// MarkWritten records in root, which is being prepared, that the copy of a pin exists. It reports
-// whether that changes root.
-func MarkWritten(root *pb.Root, id string) bool {
-	p := PinOf(root, id)
+// MarkWritten records in manifest, which is being prepared, that the copy of a pin exists. It reports
+// whether that changes manifest.
+func MarkWritten(manifest *pb.Manifest, id string) bool {
+	p := PinOf(manifest, id)
 	if p == nil || p.Written {
 		return false
 	}
@@ -130,29 +130,29 @@ func MarkWritten(root *pb.Root, id string) bool {
 	return true
 }
 
-// DropPins removes pins from root, which is being prepared, and with them the objects that nothing
+// DropPins removes pins from manifest, which is being prepared, and with them the objects that nothing
 // else names. It reports whether it removed any.
-func DropPins(root *pb.Root, drop func(*pb.Pin) bool) bool {
-	n := len(root.Pins)
-	root.Pins = slices.DeleteFunc(root.Pins, drop)
-	if len(root.Pins) == n {
+func DropPins(manifest *pb.Manifest, drop func(*pb.Pin) bool) bool {
+	n := len(manifest.Pins)
+	manifest.Pins = slices.DeleteFunc(manifest.Pins, drop)
+	if len(manifest.Pins) == n {
 		return false
 	}
-	dropUnnamed(root)
+	dropUnnamed(manifest)
 	return true
 }
 
-// Retain removes the oldest retained checkpoints from root, which is being prepared, so that n
+// Retain removes the oldest retained checkpoints from manifest, which is being prepared, so that n
 // remain. Those whose copies are still being written are kept and do not count. It reports whether
 // it removed any.
-func Retain(root *pb.Root, n int) bool {
+func Retain(manifest *pb.Manifest, n int) bool {
 	written := 0
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		if p.Kind == pb.PinKind_RETAINED && p.Written {
 			written++
 		}
 	}
-	return DropPins(root, func(p *pb.Pin) bool {
+	return DropPins(manifest, func(p *pb.Pin) bool {
 		if p.Kind != pb.PinKind_RETAINED || !p.Written || written <= n {
 			return false
 		}
@@ -161,10 +161,10 @@ func Retain(root *pb.Root, n int) bool {
 	})
 }
 
-// takePins copies the pins of old that keep selects, and their objects, to root, which has no pins.
-func takePins(root, old *pb.Root, keep func(*pb.Pin) bool) {
+// takePins copies the pins of old that keep selects, and their objects, to manifest, which has no pins.
+func takePins(manifest, old *pb.Manifest, keep func(*pb.Pin) bool) {
 	at := map[string]uint32{}
-	for i, o := range root.Objects {
+	for i, o := range manifest.Objects {
 		at[o.Key] = uint32(i)
 	}
 	for _, p := range old.Pins {
@@ -186,30 +186,30 @@ func takePins(root, old *pb.Root, keep func(*pb.Pin) bool) {
 			o := old.Objects[i]
 			n, ok := at[o.Key]
 			if !ok {
-				n = uint32(len(root.Objects))
-				root.Objects = append(root.Objects, &pb.Object{Key: o.Key, Size: o.Size})
+				n = uint32(len(manifest.Objects))
+				manifest.Objects = append(manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
 				at[o.Key] = n
 			}
 			c.Objects = append(c.Objects, n)
 		}
-		root.Pins = append(root.Pins, c)
+		manifest.Pins = append(manifest.Pins, c)
 	}
 }
 
 func (v *validator) pins() error {
 	seen := map[string]bool{}
-	for _, p := range v.root.Pins {
+	for _, p := range v.manifest.Pins {
 		switch {
 		case CheckPinID(p.Id) != nil || seen[p.Id]:
 			return fmt.Errorf("pin %q has an invalid id or is listed twice", p.Id)
-		case p.Term > v.root.Term || p.Epoch > v.root.Epoch:
+		case p.Term > v.manifest.Term || p.Epoch > v.manifest.Epoch:
 			return fmt.Errorf(
 				"pin %q has term %d and epoch %d, which is above those of the root", p.Id, p.Term, p.Epoch)
 		}
 		seen[p.Id] = true
 		for _, i := range p.Objects {
-			if uint64(i) >= uint64(len(v.root.Objects)) {
-				return fmt.Errorf("pin %q names object %d, but there are only %d", p.Id, i, len(v.root.Objects))
+			if uint64(i) >= uint64(len(v.manifest.Objects)) {
+				return fmt.Errorf("pin %q names object %d, but there are only %d", p.Id, i, len(v.manifest.Objects))
 			}
 		}
 	}

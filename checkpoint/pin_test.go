@@ -14,35 +14,35 @@ import (
 
 var pinTime = time.Unix(2000, 0)
 
-// pinned returns sampleRoot with a savepoint named "before" and id p1.
-func pinned(t *testing.T, root *pb.Root) *pb.Pin {
+// pinned returns sampleManifest with a savepoint named "before" and id p1.
+func pinned(t *testing.T, manifest *pb.Manifest) *pb.Pin {
 	t.Helper()
-	p, err := AddPin(root, pb.PinKind_SAVEPOINT, "p1", "before", pinTime)
+	p, err := AddPin(manifest, pb.PinKind_SAVEPOINT, "p1", "before", pinTime)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// dropFirstTable removes the references to object a from root.
-func dropFirstTable(root *pb.Root) {
-	for _, p := range root.Stages[0].Partitions {
+// dropFirstTable removes the references to object a from manifest.
+func dropFirstTable(manifest *pb.Manifest) {
+	for _, p := range manifest.Stages[0].Partitions {
 		p.Refs = slices.DeleteFunc(p.Refs, func(r *pb.Reference) bool { return r.Object == 0 })
 	}
-	dropUnnamed(root)
+	dropUnnamed(manifest)
 }
 
 func TestPinKeepsObjects(t *testing.T) {
-	root := sampleRoot()
-	key := root.Objects[0].Key
-	copyKey := NewPaths("job").Copy(pinned(t, root))
-	held := sampleRoot()
+	manifest := sampleManifest()
+	key := manifest.Objects[0].Key
+	copyKey := NewPaths("job").Copy(pinned(t, manifest))
+	held := sampleManifest()
 	pinned(t, held)
 	dropFirstTable(held)
-	if g := Garbage(root, held); len(g) != 0 {
+	if g := Garbage(manifest, held); len(g) != 0 {
 		t.Errorf("garbage %q while the pin holds it", g)
 	}
 	if c := Collectable(held, []string{key, copyKey}); len(c) != 0 {
@@ -51,7 +51,7 @@ func TestPinKeepsObjects(t *testing.T) {
 	if err := Validate(held); err != nil {
 		t.Fatal(err)
 	}
-	without := sampleRoot()
+	without := sampleManifest()
 	pinned(t, without)
 	dropFirstTable(without)
 	if !DropPins(without, func(p *pb.Pin) bool { return p.Id == "p1" }) {
@@ -66,37 +66,37 @@ func TestPinKeepsObjects(t *testing.T) {
 }
 
 func TestAddPinRefusals(t *testing.T) {
-	root := sampleRoot()
-	pinned(t, root)
-	if _, err := AddPin(root, pb.PinKind_SAVEPOINT, "p2", "before", pinTime); base.KindOf(err) != base.Invalid {
+	manifest := sampleManifest()
+	pinned(t, manifest)
+	if _, err := AddPin(manifest, pb.PinKind_SAVEPOINT, "p2", "before", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("a second savepoint of that name: %v", err)
 	}
 	for i := range maxPins - 1 {
 		id := "r" + strings.Repeat("x", i%60+1) + string(rune('a'+i/60))
-		if _, err := AddPin(root, pb.PinKind_RETAINED, id, "", pinTime); err != nil {
+		if _, err := AddPin(manifest, pb.PinKind_RETAINED, id, "", pinTime); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := AddPin(root, pb.PinKind_RETAINED, "last", "", pinTime); base.KindOf(err) != base.Invalid {
+	if _, err := AddPin(manifest, pb.PinKind_RETAINED, "last", "", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("a pin too many: %v", err)
 	}
 }
 
 func TestRetainKeepsTheNewest(t *testing.T) {
-	root := sampleRoot()
-	pinned(t, root).Written = true
+	manifest := sampleManifest()
+	pinned(t, manifest).Written = true
 	for _, id := range []string{"r1", "r2", "r3", "r4"} {
-		p, err := AddPin(root, pb.PinKind_RETAINED, id, "", pinTime)
+		p, err := AddPin(manifest, pb.PinKind_RETAINED, id, "", pinTime)
 		if err != nil {
 			t.Fatal(err)
 		}
 		p.Written = id != "r4"
 	}
-	if !Retain(root, 2) || Retain(root, 2) {
+	if !Retain(manifest, 2) || Retain(manifest, 2) {
 		t.Error("the first call removes one, the second none")
 	}
 	var ids []string
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		ids = append(ids, p.Id)
 	}
 	if want := []string{"p1", "r2", "r3", "r4"}; !slices.Equal(ids, want) {
@@ -104,8 +104,8 @@ func TestRetainKeepsTheNewest(t *testing.T) {
 	}
 }
 
-func TestPinsAcrossRoots(t *testing.T) {
-	root := sampleRoot()
+func TestPinsAcrossManifests(t *testing.T) {
+	manifest := sampleManifest()
 	for _, p := range []struct {
 		id      string
 		kind    pb.PinKind
@@ -115,19 +115,19 @@ func TestPinsAcrossRoots(t *testing.T) {
 		{"unwritten", pb.PinKind_SAVEPOINT, false},
 		{"kept", pb.PinKind_RETAINED, true},
 	} {
-		x, err := AddPin(root, p.kind, p.id, p.id, pinTime)
+		x, err := AddPin(manifest, p.kind, p.id, p.id, pinTime)
 		if err != nil {
 			t.Fatal(err)
 		}
 		x.Written = p.written
 	}
-	if _, err := AddClone(root, "save", "clone", "other", pinTime); err != nil {
+	if _, err := AddClone(manifest, "save", "clone", "other", pinTime); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := AddClone(root, "gone", "clone2", "other2", pinTime); base.KindOf(err) != base.Invalid {
+	if _, err := AddClone(manifest, "gone", "clone2", "other2", pinTime); base.KindOf(err) != base.Invalid {
 		t.Errorf("clone of what is not there: %v", err)
 	}
-	ids := func(r *pb.Root) (out []string) {
+	ids := func(r *pb.Manifest) (out []string) {
 		if err := Validate(r); err != nil {
 			t.Fatal(err)
 		}
@@ -136,57 +136,57 @@ func TestPinsAcrossRoots(t *testing.T) {
 		}
 		return out
 	}
-	if got, want := ids(TakeOver(root)), []string{"save", "kept", "clone"}; !slices.Equal(got, want) {
+	if got, want := ids(TakeOver(manifest)), []string{"save", "kept", "clone"}; !slices.Equal(got, want) {
 		t.Errorf("after a takeover: %q, want %q", got, want)
 	}
-	fresh := FreshRoot(root, Start{Job: "job", Run: "run2", Now: pinTime})
+	fresh := FreshManifest(manifest, Start{Job: "job", Run: "run2", Now: pinTime})
 	if got, want := ids(fresh), []string{"save", "clone"}; !slices.Equal(got, want) {
 		t.Errorf("after a start from nothing: %q, want %q", got, want)
 	}
-	if len(fresh.Objects) != len(root.Objects) {
+	if len(fresh.Objects) != len(manifest.Objects) {
 		t.Errorf(
-			"a start from nothing holds %d objects, want the %d of its pins", len(fresh.Objects), len(root.Objects))
+			"a start from nothing holds %d objects, want the %d of its pins", len(fresh.Objects), len(manifest.Objects))
 	}
-	root.Ended, root.Outputs, root.DeadSections = true, nil, nil
-	if !Finish(root, pinTime) {
+	manifest.Ended, manifest.Outputs, manifest.DeadSections = true, nil, nil
+	if !Finish(manifest, pinTime) {
 		t.Fatal("not finished")
 	}
-	if got, want := ids(root), []string{"save", "unwritten", "clone"}; !slices.Equal(got, want) {
+	if got, want := ids(manifest), []string{"save", "unwritten", "clone"}; !slices.Equal(got, want) {
 		t.Errorf("when finished: %q, want %q", got, want)
 	}
 }
 
 func TestCopies(t *testing.T) {
 	ctx := context.Background()
-	b, root := stored(t)
+	b, manifest := stored(t)
 	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: newStill()}
-	p := pinned(t, root)
+	p := pinned(t, manifest)
 	if _, err := s.ReadCopy(ctx, p); base.KindOf(err) != base.Corrupt {
 		t.Errorf("a copy that is not there: %v", err)
 	}
-	if err := s.WriteCopy(ctx, root, p); err != nil {
+	if err := s.WriteCopy(ctx, manifest, p); err != nil {
 		t.Fatal(err)
 	}
-	if c, err := s.ReadCopy(ctx, p); err != nil || c.Epoch != root.Epoch {
+	if c, err := s.ReadCopy(ctx, p); err != nil || c.Epoch != manifest.Epoch {
 		t.Errorf("%v, %v", c, err)
 	}
-	other := sampleRoot() // without the pin
+	other := sampleManifest() // without the pin
 	if err := b.Put(ctx, s.Paths.Copy(p), encoded(t, other)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.ReadCopy(ctx, p); base.KindOf(err) != base.Corrupt {
 		t.Errorf("another root in the copy's place: %v", err)
 	}
-	later := &pb.Pin{Id: "later", Term: root.Term + 1, Epoch: 9}
-	if err := b.Put(ctx, s.Paths.Copy(later), encoded(t, root)); err != nil {
+	later := &pb.Pin{Id: "later", Term: manifest.Term + 1, Epoch: 9}
+	if err := b.Put(ctx, s.Paths.Copy(later), encoded(t, manifest)); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		what string
-		root *pb.Root
-		left int
-	}{{"pinned, and of a later term", root, 2}, {"of a later term only", sampleRoot(), 1}} {
-		if _, err := s.SweepCopies(ctx, func() *pb.Root { return c.root }); err != nil {
+		what     string
+		manifest *pb.Manifest
+		left     int
+	}{{"pinned, and of a later term", manifest, 2}, {"of a later term only", sampleManifest(), 1}} {
+		if _, err := s.SweepCopies(ctx, func() *pb.Manifest { return c.manifest }); err != nil {
 			t.Fatal(err)
 		}
 		if n := countKeys(t, b, s.Paths.Copies()); n != c.left {
@@ -208,22 +208,22 @@ func countKeys(t *testing.T, b objstore.Bucket, prefix string) (n int) {
 
 func TestFsckOfPins(t *testing.T) {
 	ctx := context.Background()
-	b, root := stored(t)
+	b, manifest := stored(t)
 	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: newStill()}
-	p := pinned(t, root)
-	if err := s.WriteCopy(ctx, root, p); err != nil {
+	p := pinned(t, manifest)
+	if err := s.WriteCopy(ctx, manifest, p); err != nil {
 		t.Fatal(err)
 	}
 	p.Written = true
-	dropFirstTable(root)
-	if err := b.Put(ctx, "job/CURRENT", encoded(t, root)); err != nil {
+	dropFirstTable(manifest)
+	if err := b.Put(ctx, "job/CURRENT", encoded(t, manifest)); err != nil {
 		t.Fatal(err)
 	}
 	r, err := Fsck(ctx, b, "job")
 	if err != nil || !r.OK() || r.RetainedBytes != 20 || r.LiveBytes != 65 || r.Pins != 1 || r.GarbageBytes != 0 {
 		t.Errorf("%+v, %v; want 20 of 85 bytes retained", r, err)
 	}
-	if err := b.Delete(ctx, root.Objects[0].Key); err != nil {
+	if err := b.Delete(ctx, manifest.Objects[0].Key); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := Fsck(ctx, b, "job"); err != nil || len(r.Bad) != 1 {

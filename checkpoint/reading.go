@@ -14,54 +14,54 @@ type Reading struct {
 	Parts []*ReadPart // ascending by hash
 }
 
-// ReadPart is a partition, and the last cut that it has read from each group.
+// ReadPart is a partition, and the last snapshot that it has read from each group.
 type ReadPart struct {
 	Lo, Hi uint64
 	Read   map[uint32]uint64
 }
 
-// NewReading returns the read positions of a group's partitions as of root.
-func NewReading(root *pb.Root, stage, group uint32) *Reading {
+// NewReading returns the read positions of a group's partitions as of manifest.
+func NewReading(manifest *pb.Manifest, stage, group uint32) *Reading {
 	r := &Reading{Stage: stage}
-	for st, p := range PartitionsOf(root, group) {
+	for st, p := range PartitionsOf(manifest, group) {
 		if st.Id != stage {
 			continue
 		}
 		x := &ReadPart{Lo: p.Lo, Hi: p.Hi, Read: map[uint32]uint64{}}
 		for _, in := range p.Inputs {
-			x.Read[in.Group] = in.Cut
+			x.Read[in.Group] = in.Snapshot
 		}
 		r.Parts = append(r.Parts, x)
 	}
 	return r
 }
 
-// Next returns the exchange with the lowest cut that some partition has not read, or nil if there
+// Next returns the exchange with the lowest snapshot that some partition has not read, or nil if there
 // is none.
-func (r *Reading) Next(root *pb.Root) *pb.Exchange {
+func (r *Reading) Next(manifest *pb.Manifest) *pb.Exchange {
 	var least *pb.Exchange
-	for _, e := range root.Exchanges {
-		if e.Stage != r.Stage || least != nil && least.Cut <= e.Cut {
+	for _, e := range manifest.Exchanges {
+		if e.Stage != r.Stage || least != nil && least.Snapshot <= e.Snapshot {
 			continue
 		}
-		if slices.ContainsFunc(r.Parts, func(p *ReadPart) bool { return p.Read[e.Group] < e.Cut }) {
+		if slices.ContainsFunc(r.Parts, func(p *ReadPart) bool { return p.Read[e.Group] < e.Snapshot }) {
 			least = e
 		}
 	}
 	return least
 }
 
-// Done records that all partitions have read everything that a group sent to the stage at a cut.
-func (r *Reading) Done(group uint32, cut uint64) {
+// Done records that all partitions have read everything that a group sent to the stage at a snapshot.
+func (r *Reading) Done(group uint32, snapshot uint64) {
 	for _, p := range r.Parts {
-		p.Read[group] = max(p.Read[group], cut)
+		p.Read[group] = max(p.Read[group], snapshot)
 	}
 }
 
 // Wants reports whether some partition still has to read a block of an exchange.
 func (r *Reading) Wants(e *pb.Exchange, b *pb.Block) bool {
 	return slices.ContainsFunc(r.Parts, func(p *ReadPart) bool {
-		return p.Lo < b.Hi && b.Lo < p.Hi && p.Read[e.Group] < e.Cut
+		return p.Lo < b.Hi && b.Lo < p.Hi && p.Read[e.Group] < e.Snapshot
 	})
 }
 
@@ -93,13 +93,13 @@ func (r *Reading) Takes(e *pb.Exchange, hash uint32) bool {
 	if !found {
 		i--
 	}
-	return i >= 0 && uint64(hash) < r.Parts[i].Hi && r.Parts[i].Read[e.Group] < e.Cut
+	return i >= 0 && uint64(hash) < r.Parts[i].Hi && r.Parts[i].Read[e.Group] < e.Snapshot
 }
 
 // Inputs returns the partition's read positions for a report, ordered by group.
 func (p *ReadPart) Inputs() (out []*pb.Input) {
-	for g, cut := range p.Read {
-		out = append(out, &pb.Input{Group: g, Cut: cut})
+	for g, snapshot := range p.Read {
+		out = append(out, &pb.Input{Group: g, Snapshot: snapshot})
 	}
 	slices.SortFunc(out, func(a, b *pb.Input) int { return cmp.Compare(a.Group, b.Group) })
 	return out

@@ -9,27 +9,27 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Reopened returns the root of a finished job in a form in which its input can go on.
+// Reopened returns the manifest of a finished job in a form in which its input can go on.
 //
 // Event time continues where the sources had left it. The end of the input had emitted all windows,
-// and they stay closed: rows that belong to them are late. For a root of an earlier version, which does
+// and they stay closed: rows that belong to them are late. For a manifest of an earlier version, which does
 // not record the latest row of its windows, this is assumed to be latest.
-func Reopened(old *pb.Root, latest base.Time) *pb.Root {
-	root := proto.Clone(old).(*pb.Root)
-	root.Ended, root.FinishedUs = false, 0
-	for _, g := range root.Groups {
+func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
+	manifest := proto.Clone(old).(*pb.Manifest)
+	manifest.Ended, manifest.FinishedUs = false, 0
+	for _, g := range manifest.Groups {
 		g.Ended = false
 	}
-	low := LastTime(root)
-	for _, src := range root.Sources {
+	low := LastTime(manifest)
+	for _, src := range manifest.Sources {
 		keepHighest(src)
 	}
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		for _, p := range st.Partitions {
 			SetInputWatermarks(p, []base.Time{low})
 		}
 	}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		switch {
 		case o.LatestUs != nil:
 			o.ClosedUs = proto.Int64(*o.LatestUs)
@@ -37,26 +37,26 @@ func Reopened(old *pb.Root, latest base.Time) *pb.Root {
 			o.ClosedUs = proto.Int64(int64(latest))
 		}
 	}
-	return root
+	return manifest
 }
 
 // LastTime returns the watermark that the sources had reached at the end of the input, or have reached so far.
-func LastTime(root *pb.Root) base.Time {
+func LastTime(manifest *pb.Manifest) base.Time {
 	low := base.EndOfTime
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		low = min(low, highest(src))
 	}
 	return low
 }
 
 // Reopen is Reopened for an unfinished job in which only some sources had ended. It lowers the
-// watermark of each input that had reached the end of time but can have rows again. Root is the
-// first root of a term and is modified in place.
-func (f Flow) Reopen(root *pb.Root) {
-	for _, st := range root.Stages { // upstream stages come first
+// watermark of each input that had reached the end of time but can have rows again. Manifest is the
+// first manifest of a term and is modified in place.
+func (f Flow) Reopen(manifest *pb.Manifest) {
+	for _, st := range manifest.Stages { // upstream stages come first
 		feeds := make([]base.Time, len(f[st.Id]))
 		for i, feed := range f[st.Id] {
-			feeds[i], _ = feed.Watermark(root)
+			feeds[i], _ = feed.Watermark(manifest)
 		}
 		for _, p := range st.Partitions {
 			inputs := InputWatermarks(p, len(feeds))
@@ -64,8 +64,8 @@ func (f Flow) Reopen(root *pb.Root) {
 				if w == base.EndOfTime || inputs[i] != base.EndOfTime {
 					continue
 				}
-				inputs[i] = max(w, closeReaders(root, st.Id, p, uint32(i)))
-				for _, g := range root.Groups {
+				inputs[i] = max(w, closeReaders(manifest, st.Id, p, uint32(i)))
+				for _, g := range manifest.Groups {
 					g.Ended, g.Previous = false, -1 // running lanes still have the old watermark
 				}
 			}
@@ -76,9 +76,9 @@ func (f Flow) Reopen(root *pb.Root) {
 
 // closeReaders marks the operators that read an input and have seen the end of time as closed. It
 // returns the highest watermark of the input's other readers, which must not fall.
-func closeReaders(root *pb.Root, stage uint32, p *pb.Partition, input uint32) base.Time {
+func closeReaders(manifest *pb.Manifest, stage uint32, p *pb.Partition, input uint32) base.Time {
 	floor := base.NoTime
-	for _, t := range root.Tables {
+	for _, t := range manifest.Tables {
 		if t.Stage != stage || !Reads(t, input) {
 			continue
 		}
@@ -86,7 +86,7 @@ func closeReaders(root *pb.Root, stage uint32, p *pb.Partition, input uint32) ba
 			floor = max(floor, w)
 			continue
 		}
-		for _, o := range root.Operators {
+		for _, o := range manifest.Operators {
 			if o.Name == t.Operator && o.LatestUs != nil {
 				o.ClosedUs = proto.Int64(*o.LatestUs)
 			}
@@ -102,16 +102,16 @@ func Reads(t *pb.Table, input uint32) bool {
 
 // Closing reports whether the end of the input has closed windows of a job that is about to finish.
 // It reads no new input until then. A job with an endless source never finishes, see Flow.Reopen.
-func Closing(root *pb.Root) bool {
-	if root.FinishedUs != 0 || root.Ended {
-		return root.FinishedUs == 0
+func Closing(manifest *pb.Manifest) bool {
+	if manifest.FinishedUs != 0 || manifest.Ended {
+		return manifest.FinishedUs == 0
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		if src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded && !s.Ended }) {
 			return false
 		}
 	}
-	for _, p := range Partitions(root) {
+	for _, p := range Partitions(manifest) {
 		if WatermarkOf(p) == base.EndOfTime {
 			return true
 		}
@@ -121,11 +121,11 @@ func Closing(root *pb.Root) bool {
 
 // ClosedOf returns the time up to which earlier input had ended for an operator, as operators.Lane
 // describes it, or nil if its input has never ended.
-func ClosedOf(root *pb.Root, operator string) *base.Time {
-	i := slices.IndexFunc(root.Operators, func(o *pb.OperatorCounts) bool { return o.Name == operator })
-	if i < 0 || root.Operators[i].ClosedUs == nil {
+func ClosedOf(manifest *pb.Manifest, operator string) *base.Time {
+	i := slices.IndexFunc(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == operator })
+	if i < 0 || manifest.Operators[i].ClosedUs == nil {
 		return nil
 	}
-	closed := base.Time(root.Operators[i].GetClosedUs())
+	closed := base.Time(manifest.Operators[i].GetClosedUs())
 	return &closed
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Quiet reports whether no rows are on their way between the stages of root: every exchange is
+// Quiet reports whether no rows are on their way between the stages of manifest: every exchange is
 // read, and all partitions of a stage have the same watermark.
-func Quiet(root *pb.Root) bool {
-	if len(root.Exchanges) > 0 {
+func Quiet(manifest *pb.Manifest) bool {
+	if len(manifest.Exchanges) > 0 {
 		return false
 	}
-	for st, p := range Partitions(root) {
+	for st, p := range Partitions(manifest) {
 		if !sameProgress(p, st.Partitions[0]) {
 			return false
 		}
@@ -22,28 +22,28 @@ func Quiet(root *pb.Root) bool {
 	return true
 }
 
-// Repartition divides the hash space of every keyed stage of root into n partitions, stored in at
-// most listed entries. root is being prepared and must be quiet. No state is copied, see redivide.
-// Every group must restart from this root.
-func Repartition(root *pb.Root, n, listed int) error {
+// Repartition divides the hash space of every keyed stage of manifest into n partitions, stored in at
+// most listed entries. manifest is being prepared and must be quiet. No state is copied, see redivide.
+// Every group must restart from this manifest.
+func Repartition(manifest *pb.Manifest, n, listed int) error {
 	if n < 1 || n > MaxPartitions {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
 	}
-	if !Quiet(root) {
+	if !Quiet(manifest) {
 		return errors.New("rows are on their way between stages, or partitions have different watermarks")
 	}
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		redivide(st, boundsOf(n, listed))
 		setCount(st, n)
 	}
-	dropUnnamed(root)
+	dropUnnamed(manifest)
 	return nil
 }
 
 // Fits reports whether the number of entries of every stage is close enough to listed. A stage with
 // fewer partitions than that can only have one entry for each.
-func Fits(root *pb.Root, listed int) bool {
-	return !slices.ContainsFunc(root.Stages, func(st *pb.Stage) bool { return !fits(st, listed) })
+func Fits(manifest *pb.Manifest, listed int) bool {
+	return !slices.ContainsFunc(manifest.Stages, func(st *pb.Stage) bool { return !fits(st, listed) })
 }
 
 func fits(st *pb.Stage, listed int) bool {
@@ -51,11 +51,11 @@ func fits(st *pb.Stage, listed int) bool {
 	return 2*have >= min(CountOf(st), listed) && have <= 4*listed
 }
 
-// Fit changes the number of entries of those stages of root, which is being prepared, that have far
-// fewer or far more than listed. If it returns true, every group must restart from this root. The
+// Fit changes the number of entries of those stages of manifest, which is being prepared, that have far
+// fewer or far more than listed. If it returns true, every group must restart from this manifest. The
 // number of partitions stays the same, and rows may be on their way between stages.
-func Fit(root *pb.Root, listed int) (changed bool) {
-	for _, st := range root.Stages {
+func Fit(manifest *pb.Manifest, listed int) (changed bool) {
+	for _, st := range manifest.Stages {
 		if fits(st, listed) {
 			continue
 		}
@@ -112,7 +112,7 @@ func sameProgress(a, b *pb.Partition) bool {
 		return false
 	}
 	for _, x := range a.Inputs {
-		if !slices.ContainsFunc(b.Inputs, func(y *pb.Input) bool { return x.Group == y.Group && x.Cut == y.Cut }) {
+		if !slices.ContainsFunc(b.Inputs, func(y *pb.Input) bool { return x.Group == y.Group && x.Snapshot == y.Snapshot }) {
 			return false
 		}
 	}
@@ -121,7 +121,7 @@ func sameProgress(a, b *pb.Partition) bool {
 
 func copyInputs(inputs []*pb.Input) (out []*pb.Input) {
 	for _, in := range inputs {
-		out = append(out, &pb.Input{Group: in.Group, Cut: in.Cut})
+		out = append(out, &pb.Input{Group: in.Group, Snapshot: in.Snapshot})
 	}
 	return out
 }

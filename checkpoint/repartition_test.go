@@ -13,16 +13,16 @@ import (
 // overlapping lists periods that overlap, as they may in a table after partitions were united.
 var overlapping = [5][2]int64{{0, 40}, {5, 10}, {0, 10}, {0, 80}, {4, 6}}
 
-// quietRoot returns a root with a stage of n partitions, owned by three groups. All of them refer
+// quietManifest returns a manifest with a stage of n partitions, owned by three groups. All of them refer
 // to the same few segments, which span the hash space.
-func quietRoot(r *rand.Rand, n int) *pb.Root {
-	root := FreshRoot(nil, Start{Job: "job", Run: "run", Stages: []*pb.Stage{{Id: 1, Partitions: EvenPartitions(n)}}})
-	root.Groups = append(root.Groups, &pb.Group{Id: 1, Generation: 1}, &pb.Group{Id: 2, Generation: 1})
+func quietManifest(r *rand.Rand, n int) *pb.Manifest {
+	manifest := FreshManifest(nil, Start{Job: "job", Run: "run", Stages: []*pb.Stage{{Id: 1, Partitions: EvenPartitions(n)}}})
+	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1, Generation: 1}, &pb.Group{Id: 2, Generation: 1})
 	for s := range 5 {
-		root.Objects = append(root.Objects, &pb.Object{Key: NewPaths("job").Pack(1, uint64(s+1), "x"), Size: 100})
+		manifest.Objects = append(manifest.Objects, &pb.Object{Key: NewPaths("job").Pack(1, uint64(s+1), "x"), Size: 100})
 	}
-	root.Epoch = 9
-	for i, p := range root.Stages[0].Partitions {
+	manifest.Epoch = 9
+	for i, p := range manifest.Stages[0].Partitions {
 		p.Group, p.HasWatermark, p.WatermarkUs = uint32(i%3), true, 77
 		for s := range 5 {
 			if r.IntN(4) > 0 {
@@ -33,23 +33,23 @@ func quietRoot(r *rand.Rand, n int) *pb.Root {
 					Lo:       p.Lo,
 					Hi:       p.Hi,
 					Rows:     10,
-					Cut:      uint64(s + 1),
+					Snapshot: uint64(s + 1),
 					PeriodLo: overlapping[s][0],
 					PeriodHi: overlapping[s][1],
 				})
 			}
 		}
 	}
-	dropUnnamed(root)
-	return root
+	dropUnnamed(manifest)
+	return manifest
 }
 
 // shown returns the segments of a table that are visible for a hash, oldest first.
-func shown(root *pb.Root, hash uint64, table string) (objects []string) {
-	for _, p := range root.Stages[0].Partitions {
+func shown(manifest *pb.Manifest, hash uint64, table string) (objects []string) {
+	for _, p := range manifest.Stages[0].Partitions {
 		for _, r := range p.Refs {
 			if r.Table == table && r.Lo <= hash && hash < r.Hi {
-				objects = append(objects, root.Objects[r.Object].Key)
+				objects = append(objects, manifest.Objects[r.Object].Key)
 			}
 		}
 	}
@@ -60,26 +60,26 @@ func shown(root *pb.Root, hash uint64, table string) (objects []string) {
 func TestRepartition(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		root := quietRoot(r, 1+r.IntN(12))
-		was := proto.Clone(root).(*pb.Root)
+		manifest := quietManifest(r, 1+r.IntN(12))
+		was := proto.Clone(manifest).(*pb.Manifest)
 		for range 4 {
-			if err := Repartition(root, 1+r.IntN(20), 1+r.IntN(20)); err != nil {
+			if err := Repartition(manifest, 1+r.IntN(20), 1+r.IntN(20)); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
-			if err := Validate(root); err != nil {
+			if err := Validate(manifest); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			for range 50 {
 				hash, table := r.Uint64N(HashSpace), fmt.Sprint("t", r.IntN(2))
-				if a, b := fmt.Sprint(shown(was, hash, table)), fmt.Sprint(shown(root, hash, table)); a != b {
+				if a, b := fmt.Sprint(shown(was, hash, table)), fmt.Sprint(shown(manifest, hash, table)); a != b {
 					t.Fatalf("seed %d: hash %d sees %s of table %s, want %s", seed, hash, b, table, a)
 				}
 			}
 		}
-		if err := Repartition(root, len(was.Stages[0].Partitions), MaxPartitions); err != nil {
+		if err := Repartition(manifest, len(was.Stages[0].Partitions), MaxPartitions); err != nil {
 			t.Fatal(err)
 		}
-		for i, p := range root.Stages[0].Partitions {
+		for i, p := range manifest.Stages[0].Partitions {
 			if len(p.Refs) != len(was.Stages[0].Partitions[i].Refs) {
 				t.Errorf(
 					"seed %d: partition %d has %d references after there and back, want %d",
@@ -91,20 +91,20 @@ func TestRepartition(t *testing.T) {
 
 func TestRepartitionNeedsQuiet(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
-	for name, spoil := range map[string]func(*pb.Root){
-		"rows on their way":  func(root *pb.Root) { root.Exchanges = []*pb.Exchange{{Stage: 1}} },
-		"another watermark":  func(root *pb.Root) { root.Stages[0].Partitions[1].WatermarkUs = 78 },
-		"no watermark there": func(root *pb.Root) { root.Stages[0].Partitions[1].HasWatermark = false },
+	for name, spoil := range map[string]func(*pb.Manifest){
+		"rows on their way":  func(manifest *pb.Manifest) { manifest.Exchanges = []*pb.Exchange{{Stage: 1}} },
+		"another watermark":  func(manifest *pb.Manifest) { manifest.Stages[0].Partitions[1].WatermarkUs = 78 },
+		"no watermark there": func(manifest *pb.Manifest) { manifest.Stages[0].Partitions[1].HasWatermark = false },
 	} {
-		root := quietRoot(r, 4)
-		spoil(root)
-		was := proto.Clone(root)
-		if err := Repartition(root, 8, 8); err == nil || !proto.Equal(was, root) {
-			t.Errorf("%s: %v; the root is changed: %v", name, err, !proto.Equal(was, root))
+		manifest := quietManifest(r, 4)
+		spoil(manifest)
+		was := proto.Clone(manifest)
+		if err := Repartition(manifest, 8, 8); err == nil || !proto.Equal(was, manifest) {
+			t.Errorf("%s: %v; the root is changed: %v", name, err, !proto.Equal(was, manifest))
 		}
 	}
 	for _, n := range []int{0, -1, MaxPartitions + 1} {
-		if err := Repartition(quietRoot(r, 4), n, 8); err == nil {
+		if err := Repartition(quietManifest(r, 4), n, 8); err == nil {
 			t.Errorf("%d partitions are taken", n)
 		}
 	}
@@ -115,26 +115,26 @@ func TestRepartitionNeedsQuiet(t *testing.T) {
 func TestFit(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		root := quietRoot(r, 1+r.IntN(12))
-		st := root.Stages[0]
-		if err := Repartition(root, 1+r.IntN(200), 1+r.IntN(20)); err != nil {
+		manifest := quietManifest(r, 1+r.IntN(12))
+		st := manifest.Stages[0]
+		if err := Repartition(manifest, 1+r.IntN(200), 1+r.IntN(20)); err != nil {
 			t.Fatal(err)
 		}
 		count, far := CountOf(st), map[string]bool{}
 		for _, p := range st.Partitions {
 			p.WatermarkUs += int64(r.IntN(2))
-			p.Inputs = []*pb.Input{{Group: uint32(r.IntN(2)), Cut: 3}, {Group: 2, Cut: 4}}
+			p.Inputs = []*pb.Input{{Group: uint32(r.IntN(2)), Snapshot: 3}, {Group: 2, Snapshot: 4}}
 			far[positions(p)] = true
 		}
-		was := proto.Clone(root).(*pb.Root)
+		was := proto.Clone(manifest).(*pb.Manifest)
 		for range 4 {
 			listed := 1 + r.IntN(40)
-			changed := Fit(root, listed)
-			if err := Validate(root); err != nil {
+			changed := Fit(manifest, listed)
+			if err := Validate(manifest); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			have := len(st.Partitions)
-			if CountOf(st) != count || !changed && !Fits(root, listed) && len(far) == 1 {
+			if CountOf(st) != count || !changed && !Fits(manifest, listed) && len(far) == 1 {
 				t.Fatalf("seed %d: %d entries, %d partitions; want %d and %d", seed, have, CountOf(st), listed, count)
 			}
 			next := 0
@@ -151,7 +151,7 @@ func TestFit(t *testing.T) {
 			for range 50 {
 				hash, table := r.Uint64N(HashSpace), fmt.Sprint("t", r.IntN(2))
 				want := fmt.Sprint(positions(ownerOf(was, hash)), shown(was, hash, table))
-				if got := fmt.Sprint(positions(ownerOf(root, hash)), shown(root, hash, table)); got != want {
+				if got := fmt.Sprint(positions(ownerOf(manifest, hash)), shown(manifest, hash, table)); got != want {
 					t.Fatalf("seed %d: hash %d of table %s has %s, want %s", seed, hash, table, got, want)
 				}
 			}
@@ -161,8 +161,8 @@ func TestFit(t *testing.T) {
 
 func positions(p *pb.Partition) string { return fmt.Sprint(p.WatermarkUs, p.HasWatermark, p.Inputs) }
 
-func ownerOf(root *pb.Root, hash uint64) *pb.Partition {
-	for _, p := range root.Stages[0].Partitions {
+func ownerOf(manifest *pb.Manifest, hash uint64) *pb.Partition {
+	for _, p := range manifest.Stages[0].Partitions {
 		if p.Lo <= hash && hash < p.Hi {
 			return p
 		}
@@ -171,50 +171,50 @@ func ownerOf(root *pb.Root, hash uint64) *pb.Partition {
 }
 
 // The maximum number of partitions takes no more entries than the lanes need, and dividing a stage
-// and uniting it again restores the root.
+// and uniting it again restores the manifest.
 func TestRepartitionMaximum(t *testing.T) {
-	root := quietRoot(rand.New(rand.NewPCG(1, 3)), 8)
-	was := proto.Clone(root).(*pb.Root)
-	if err := Repartition(root, MaxPartitions, Listed(6)); err != nil {
+	manifest := quietManifest(rand.New(rand.NewPCG(1, 3)), 8)
+	was := proto.Clone(manifest).(*pb.Manifest)
+	if err := Repartition(manifest, MaxPartitions, Listed(6)); err != nil {
 		t.Fatal(err)
 	}
-	if st := root.Stages[0]; CountOf(st) != MaxPartitions || len(st.Partitions) != Listed(6) {
+	if st := manifest.Stages[0]; CountOf(st) != MaxPartitions || len(st.Partitions) != Listed(6) {
 		t.Errorf("%d partitions in %d entries", CountOf(st), len(st.Partitions))
 	}
-	if err := Repartition(root, 8, Listed(6)); err != nil {
+	if err := Repartition(manifest, 8, Listed(6)); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range was.Stages[0].Partitions { // an entry goes to the owner of its first hash
-		p.Group = ownerOf(root, p.Lo).Group
+		p.Group = ownerOf(manifest, p.Lo).Group
 	}
-	if !proto.Equal(was, root) {
-		t.Errorf("got %v, want %v", root, was)
+	if !proto.Equal(was, manifest) {
+		t.Errorf("got %v, want %v", manifest, was)
 	}
 }
 
 // Earlier versions stored an entry with its own references for every partition. Fit shrinks such a
-// root to the size that the lanes need, because adjacent clips of a segment become one.
+// manifest to the size that the lanes need, because adjacent clips of a segment become one.
 func TestFitOfManyEntries(t *testing.T) {
-	root := quietRoot(rand.New(rand.NewPCG(1, 4)), 4096)
-	for _, p := range root.Stages[0].Partitions {
+	manifest := quietManifest(rand.New(rand.NewPCG(1, 4)), 4096)
+	for _, p := range manifest.Stages[0].Partitions {
 		p.Refs = nil
-		for i := range 50 { // cuts that have rows for every partition
+		for i := range 50 { // snapshots that have rows for every partition
 			p.Refs = append(p.Refs, &pb.Reference{
-				Table:  "t",
-				Offset: int64(i),
-				Length: 1,
-				Lo:     p.Lo,
-				Hi:     p.Hi,
-				Rows:   9,
-				Cut:    9,
+				Table:    "t",
+				Offset:   int64(i),
+				Length:   1,
+				Lo:       p.Lo,
+				Hi:       p.Hi,
+				Rows:     9,
+				Snapshot: 9,
 			})
 		}
 	}
-	dropUnnamed(root)
-	if !Fit(root, 24) {
+	dropUnnamed(manifest)
+	if !Fit(manifest, 24) {
 		t.Fatal("nothing has changed")
 	}
-	st := root.Stages[0]
+	st := manifest.Stages[0]
 	if len(st.Partitions) != 24 || CountOf(st) != 4096 {
 		t.Errorf("%d entries for %d partitions, want 24 for 4096", len(st.Partitions), CountOf(st))
 	}
@@ -223,7 +223,7 @@ func TestFitOfManyEntries(t *testing.T) {
 			t.Fatalf("an entry has %d references, want 50", len(p.Refs))
 		}
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		t.Error(err)
 	}
 }

@@ -24,8 +24,8 @@ func countsOf(src *pb.Source) *splitCounts { return &splitCounts{src.Discoveries
 
 // stale reports whether another listing has been applied since this one was made. A stale listing
 // would add back splits that have been archived or replaced, and their rows would be read twice.
-func (l Listing) stale(root *pb.Root, src *pb.Source) bool {
-	return archiveKey(root, src) != l.archive || l.shown != nil && *l.shown != *countsOf(src)
+func (l Listing) stale(manifest *pb.Manifest, src *pb.Source) bool {
+	return archiveKey(manifest, src) != l.archive || l.shown != nil && *l.shown != *countsOf(src)
 }
 
 // hasSuccessors reports whether other splits may continue where this one ends.
@@ -43,14 +43,14 @@ func Successors(listed []*pb.Split) map[string]string {
 }
 
 // retire ends the splits that the listing replaces, and returns their ids.
-func (l Listing) retire(root *pb.Root, src *pb.Source) map[string]bool {
+func (l Listing) retire(manifest *pb.Manifest, src *pb.Source) map[string]bool {
 	retired, next := map[string]bool{}, Successors(l.Now)
 	for _, s := range src.Splits {
 		if next[s.Id] == "" || !s.Ended && !l.Starting {
 			continue
 		}
 		if !s.Ended { // a worker that has survived its coordinator may have read past the position
-			Raise(root, s.Group)
+			Raise(manifest, s.Group)
 		}
 		retired[s.Id], s.Ended, s.Settled = true, true, true
 	}
@@ -79,17 +79,17 @@ func (l Listing) relink(src *pb.Source) {
 	}
 }
 
-// SetSequential records whether a source is read one split at a time in root, which is being
+// SetSequential records whether a source is read one split at a time in manifest, which is being
 // prepared. If it is, all of its open splits move to one group.
-func SetSequential(root *pb.Root, src *pb.Source, sequential bool) {
+func SetSequential(manifest *pb.Manifest, src *pb.Source, sequential bool) {
 	if src.Sequential = sequential; !sequential {
 		return
 	}
 	group := sequentialOwner(src, func() uint32 { return 0 })
 	for _, s := range src.Splits {
 		if !s.Ended && s.Group != group {
-			Raise(root, s.Group)
-			Raise(root, group)
+			Raise(manifest, s.Group)
+			Raise(manifest, group)
 			s.Group = group
 		}
 	}
@@ -114,8 +114,8 @@ func addWarnings(src *pb.Source, warnings []string) {
 
 // InputWarnings describes the splits that are set aside, and the accidents that may have lost or
 // duplicated rows during the run. Each entry is a sentence for the user.
-func InputWarnings(root *pb.Root) (all []string) {
-	for _, src := range root.GetSources() {
+func InputWarnings(manifest *pb.Manifest) (all []string) {
+	for _, src := range manifest.GetSources() {
 		if n := src.WarningCount - int64(len(src.Warnings)); n > 0 {
 			all = append(all, fmt.Sprintf("source %q: %d earlier warnings are only in the log", src.Name, n))
 		}

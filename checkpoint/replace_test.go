@@ -9,12 +9,12 @@ import (
 // Two listings of one manifest both continue a file at the same position. Only the first may count.
 func TestStaleSuccessorIsIgnored(t *testing.T) {
 	src := &pb.Source{Name: "in", Live: true, Splits: []*pb.Split{{Id: "a", Version: "1", Bounded: true, Ended: true}}}
-	root := &pb.Root{Sources: []*pb.Source{src}}
-	l := ListingOf(root, src)
+	manifest := &pb.Manifest{Sources: []*pb.Source{src}}
+	l := ListingOf(manifest, src)
 	l.Known = CopySplits(src)
 	for _, version := range []string{"2", "3"} {
 		l.Now = []*pb.Split{{Id: "a", Version: version, Bounded: true, Position: "10", Replaces: "a"}}
-		Discovered(root, l, func() uint32 { return 0 })
+		Discovered(manifest, l, func() uint32 { return 0 })
 		if len(src.Splits) != 1 || src.Splits[0].Version != "2" {
 			t.Fatalf("after the listing of version %s, the splits are %v", version, src.Splits)
 		}
@@ -27,10 +27,10 @@ func TestWatermarkOfASplitSetAside(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		s := &pb.Split{Id: "a", Bounded: true, Ended: true, Problem: "why", Interrupted: moved}
 		src := &pb.Source{Name: "in", Live: true, Splits: []*pb.Split{s}}
-		root, before := &pb.Root{Sources: []*pb.Source{src}}, Holds(src, s)
-		l := ListingOf(root, src)
+		manifest, before := &pb.Manifest{Sources: []*pb.Source{src}}, Holds(src, s)
+		l := ListingOf(manifest, src)
 		l.Now = CopySplits(src)
-		if Discovered(root, l, func() uint32 { return 0 }); before != moved || Holds(src, s) {
+		if Discovered(manifest, l, func() uint32 { return 0 }); before != moved || Holds(src, s) {
 			t.Errorf("moved %v: it holds the watermark before the discovery: %v, after: %v", moved, before, Holds(src, s))
 		}
 	}

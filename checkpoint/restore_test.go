@@ -11,53 +11,53 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// savedAndCurrent returns the root that introduced a savepoint, and the root a few cuts later.
-func savedAndCurrent(t *testing.T) (copied, current *pb.Root) {
+// savedAndCurrent returns the manifest that introduced a savepoint, and the manifest a few snapshots later.
+func savedAndCurrent(t *testing.T) (copied, current *pb.Manifest) {
 	t.Helper()
-	copied = sampleRoot()
+	copied = sampleManifest()
 	copied.Plan = []byte(`{"job":"job"}`)
 	pinned(t, copied)
-	current = proto.Clone(copied).(*pb.Root)
+	current = proto.Clone(copied).(*pb.Manifest)
 	MarkWritten(current, "p1")
-	mustFold(t, current, sampleReport())
+	mustApply(t, current, sampleReport())
 	dropFirstTable(current)
 	return copied, current
 }
 
 func TestRestored(t *testing.T) {
 	copied, current := savedAndCurrent(t)
-	before := proto.Clone(current).(*pb.Root)
-	root, rep, err := Restored(current, copied, PinOf(current, "p1"))
+	before := proto.Clone(current).(*pb.Manifest)
+	manifest, rep, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
 	if !proto.Equal(before, current) {
 		t.Error("the current root was changed")
 	}
-	if root.Term != 3 || root.Epoch != 6 || root.Floor != 3 || root.Run != "run1" || root.Nonce != "" {
-		t.Errorf("term %d, epoch %d, floor %d, run %s", root.Term, root.Epoch, root.Floor, root.Run)
+	if manifest.Term != 3 || manifest.Epoch != 6 || manifest.Floor != 3 || manifest.Run != "run1" || manifest.Nonce != "" {
+		t.Errorf("term %d, epoch %d, floor %d, run %s", manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run)
 	}
-	if sp := root.Sources[0].Splits[0]; sp.Position != "10" || sp.Rows != 10 {
+	if sp := manifest.Sources[0].Splits[0]; sp.Position != "10" || sp.Rows != 10 {
 		t.Errorf("split %v, want the position of the savepoint", sp)
 	}
-	wantRefs(t, root, 0, "t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0")
-	g := root.Groups[0]
-	if g.Generation != 6 || g.Previous != -1 || g.Cut != 6 || g.CutId != "" || g.Since != 6 {
+	wantRefs(t, manifest, 0, "t@a+0", "w@a+10", "t@b+0", "w@b+10", "t@c+0")
+	g := manifest.Groups[0]
+	if g.Generation != 6 || g.Previous != -1 || g.Snapshot != 6 || g.SnapshotId != "" || g.Since != 6 {
 		t.Errorf("group %v", g)
 	}
-	if p := PinOf(root, "p1"); p == nil || !p.Written || len(p.Objects) != 4 {
+	if p := PinOf(manifest, "p1"); p == nil || !p.Written || len(p.Objects) != 4 {
 		t.Errorf("pin %v, want it kept with its four objects", p)
 	}
 	if rep.Run != "run1" || rep.Above != 4 || len(rep.Open) != 1 || rep.Open[0].Number != 3 {
 		t.Errorf("repeated %+v", rep)
 	}
-	if o := root.Outputs[0]; o.Number != 6 || len(o.Sections) != 1 {
+	if o := manifest.Outputs[0]; o.Number != 6 || len(o.Sections) != 1 {
 		t.Errorf("the open output is %v, want it under a number that was never used", o)
 	}
-	if o := root.Outputs[1]; o.Number != 2 || !o.Closed {
+	if o := manifest.Outputs[1]; o.Number != 2 || !o.Closed {
 		t.Errorf("the closed output is %v, want it as it was", o)
 	}
 }
@@ -73,47 +73,47 @@ func TestRestoredOutputsOfOneRange(t *testing.T) {
 		Schema: []byte("s"),
 		Group:  1,
 	})
-	root, rep, err := Restored(current, copied, PinOf(current, "p1"))
+	manifest, rep, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
-	if len(rep.Open) != 2 || root.Outputs[0].Number == root.Outputs[2].Number || root.Outputs[2].Number > root.Epoch {
-		t.Errorf("outputs %v at epoch %d, want a new number for each that was open", root.Outputs, root.Epoch)
+	if len(rep.Open) != 2 || manifest.Outputs[0].Number == manifest.Outputs[2].Number || manifest.Outputs[2].Number > manifest.Epoch {
+		t.Errorf("outputs %v at epoch %d, want a new number for each that was open", manifest.Outputs, manifest.Epoch)
 	}
 }
 
 func TestRestoredVoidsEarlierReports(t *testing.T) {
 	copied, current := savedAndCurrent(t)
-	root, _, err := Restored(current, copied, PinOf(current, "p1"))
+	manifest, _, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := sampleReport()
-	old.Cut, old.CutId, old.Base, old.BaseId = 7, "c7", 5, "c5"
-	if out := Fold(proto.Clone(root).(*pb.Root), old); out.Reason == Folded {
+	old.Snapshot, old.SnapshotId, old.Base, old.BaseId = 7, "c7", 5, "c5"
+	if out := Apply(proto.Clone(manifest).(*pb.Manifest), old); out.Reason == Applied {
 		t.Error("a report of before was folded")
 	}
-	claim := &pb.Claim{Run: "run1", Generation: 5, Cut: 4, CutId: "c4", Again: true}
-	if MayGoOn(root, claim) || MayGoOn(TakeOver(root), claim) {
+	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", Again: true}
+	if MayGoOn(manifest, claim) || MayGoOn(TakeOver(manifest), claim) {
 		t.Error("who ran a group before may go on")
 	}
 	next := sampleReport()
-	next.Term, next.Generation, next.Cut, next.CutId, next.Base, next.BaseId = 3, 6, 7, "c7", 6, ""
+	next.Term, next.Generation, next.Snapshot, next.SnapshotId, next.Base, next.BaseId = 3, 6, 7, "c7", 6, ""
 	next.Objects[0].Key = NewPaths("job").Pack(3, 7, "e")
 	next.Outputs[0].Key.Number = 6
-	next.DeadSections[0].Cut = 7
-	mustFold(t, root, next)
+	next.DeadSections[0].Snapshot = 7
+	mustApply(t, manifest, next)
 }
 
 func TestRestoredFromAnEarlierRun(t *testing.T) {
 	copied, current := savedAndCurrent(t)
 	MarkWritten(current, "p1")
-	fresh := FreshRoot(current, Start{Job: "job", Run: "run2", Now: pinTime})
-	if root, _, err := Restored(fresh, copied, PinOf(current, "p1")); base.KindOf(err) != base.Invalid {
-		t.Errorf("root %v, %v; what that run published is removed", root, err)
+	fresh := FreshManifest(current, Start{Job: "job", Run: "run2", Now: pinTime})
+	if manifest, _, err := Restored(fresh, copied, PinOf(current, "p1")); base.KindOf(err) != base.Invalid {
+		t.Errorf("root %v, %v; what that run published is removed", manifest, err)
 	}
 }
 
@@ -122,25 +122,25 @@ func TestCloned(t *testing.T) {
 	if _, err := AddClone(current, "p1", "c1", "other", pinTime); err != nil {
 		t.Fatal(err)
 	}
-	root, err := Cloned(copied, "other", "run9", pinTime)
+	manifest, err := Cloned(copied, "other", "run9", pinTime)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
 	var plan plan.Plan
-	if err := json.Unmarshal(root.Plan, &plan); err != nil || plan.Job != "other" {
+	if err := json.Unmarshal(manifest.Plan, &plan); err != nil || plan.Job != "other" {
 		t.Errorf("plan of job %q, %v", plan.Job, err)
 	}
-	if root.Job != "other" || root.Run != "run9" || root.Term != 1 || len(root.Pins) != 0 ||
-		len(Foreign(root)) != 4 || len(Foreign(copied)) != 0 {
+	if manifest.Job != "other" || manifest.Run != "run9" || manifest.Term != 1 || len(manifest.Pins) != 0 ||
+		len(Foreign(manifest)) != 4 || len(Foreign(copied)) != 0 {
 		t.Errorf(
-			"job %s, run %s, term %d, pins %v, foreign %q", root.Job, root.Run, root.Term, root.Pins, Foreign(root))
+			"job %s, run %s, term %d, pins %v, foreign %q", manifest.Job, manifest.Run, manifest.Term, manifest.Pins, Foreign(manifest))
 	}
-	root.Floor = 99
-	dropFirstTable(root)
-	if c := Collectable(root, []string{copied.Objects[0].Key}); len(c) != 0 {
+	manifest.Floor = 99
+	dropFirstTable(manifest)
+	if c := Collectable(manifest, []string{copied.Objects[0].Key}); len(c) != 0 {
 		t.Errorf("the clone would delete the other job's %q", c)
 	}
 	// The other job may drop the savepoint: its clone holds the objects.
@@ -164,15 +164,15 @@ func TestRestoredFromAnAbandonedBranch(t *testing.T) {
 		}
 		x.Written = true
 	}
-	later := proto.Clone(current).(*pb.Root)
-	root, _, err := Restored(current, copied, PinOf(current, "p1"))
+	later := proto.Clone(current).(*pb.Manifest)
+	manifest, _, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if PinOf(root, "r2") != nil || PinOf(root, "p1").Abandoned || !PinOf(root, "p2").Abandoned {
-		t.Errorf("pins %v: want r2 gone, and p2 abandoned", root.Pins)
+	if PinOf(manifest, "r2") != nil || PinOf(manifest, "p1").Abandoned || !PinOf(manifest, "p2").Abandoned {
+		t.Errorf("pins %v: want r2 gone, and p2 abandoned", manifest.Pins)
 	}
-	if back, _, err := Restored(root, later, PinOf(root, "p2")); base.KindOf(err) != base.Invalid {
+	if back, _, err := Restored(manifest, later, PinOf(manifest, "p2")); base.KindOf(err) != base.Invalid {
 		t.Errorf("went back to %v, %v", back, err)
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// ShareOf returns the part of a committed root that the worker of a group needs, as a root. The
+// ShareOf returns the part of a committed manifest that the worker of a group needs, as a manifest. The
 // group's own splits, partitions, outputs and dead letters are complete. Of the rest, only the
 // owners of hash ranges, the watermarks and the exchanges that the group has not read yet remain,
-// so the more workers there are, the less each of them receives. The share may alias parts of root;
+// so the more workers there are, the less each of them receives. The share may alias parts of manifest;
 // neither must be modified.
-func ShareOf(root *pb.Root, group uint32) *pb.Root {
-	s := &sharer{root: root, group: group, out: shallow(root), index: map[uint32]uint32{}}
+func ShareOf(manifest *pb.Manifest, group uint32) *pb.Manifest {
+	s := &sharer{manifest: manifest, group: group, out: shallow(manifest), index: map[uint32]uint32{}}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History = nil, nil
 	s.sources()
@@ -39,19 +39,19 @@ func shallow[M proto.Message](m M) M {
 
 // sharer builds the share of one group.
 type sharer struct {
-	root  *pb.Root
-	group uint32
-	out   *pb.Root
-	index map[uint32]uint32 // from an object's index in root to its index in out
+	manifest *pb.Manifest
+	group    uint32
+	out      *pb.Manifest
+	index    map[uint32]uint32 // from an object's index in manifest to its index in out
 }
 
-// object returns the index in the share of an object of the root, and adds the object if necessary.
+// object returns the index in the share of an object of the manifest, and adds the object if necessary.
 func (s *sharer) object(i uint32) uint32 {
 	at, ok := s.index[i]
 	if !ok {
 		at = uint32(len(s.out.Objects))
 		s.index[i] = at
-		s.out.Objects = append(s.out.Objects, s.root.Objects[i])
+		s.out.Objects = append(s.out.Objects, s.manifest.Objects[i])
 	}
 	return at
 }
@@ -65,7 +65,7 @@ func (s *sharer) sources() {
 		holds                bool
 	}
 	s.out.Sources = nil
-	for _, src := range s.root.Sources {
+	for _, src := range s.manifest.Sources {
 		c := shallow(src)
 		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
 		sums := map[state]*pb.Split{}
@@ -107,7 +107,7 @@ func add(sum, sp *pb.Split) {
 // stages keeps the references and read positions of the group's own partitions only.
 func (s *sharer) stages() {
 	s.out.Stages = nil
-	for _, st := range s.root.Stages {
+	for _, st := range s.manifest.Stages {
 		c := shallow(st)
 		c.Partitions = nil
 		for _, p := range st.Partitions {
@@ -139,11 +139,11 @@ func (s *sharer) stages() {
 // group has written: its sources wait if too many of those bytes are unread.
 func (s *sharer) exchanges() {
 	own := map[uint32][]*pb.Partition{}
-	for st, p := range PartitionsOf(s.root, s.group) {
+	for st, p := range PartitionsOf(s.manifest, s.group) {
 		own[st.Id] = append(own[st.Id], p)
 	}
 	s.out.Exchanges = nil
-	for _, e := range s.root.Exchanges {
+	for _, e := range s.manifest.Exchanges {
 		unread := func(p *pb.Partition) bool { return !HasRead(p, e) }
 		if e.Group == s.group || slices.ContainsFunc(own[e.Stage], unread) {
 			c := shallow(e)
@@ -189,9 +189,9 @@ func (s *sharer) sections() {
 		return x
 	}
 	s.out.Outputs, s.out.DeadSections = nil, nil
-	for _, o := range s.root.Outputs {
+	for _, o := range s.manifest.Outputs {
 		if o.Group != s.group {
-			if o.Layout < s.root.Layout {
+			if o.Layout < s.manifest.Layout {
 				s.out.Outputs = append(s.out.Outputs, &pb.Output{
 					Sink:   o.Sink,
 					Range:  o.Range,
@@ -215,7 +215,7 @@ func (s *sharer) sections() {
 		}
 		s.out.Outputs = append(s.out.Outputs, c)
 	}
-	for _, d := range s.root.DeadSections {
+	for _, d := range s.manifest.DeadSections {
 		if d.Group == s.group {
 			c := shallow(d)
 			c.Section = section(d.Section)

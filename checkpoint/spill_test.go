@@ -7,18 +7,18 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// After a takeover, a spilled pack of an uncommitted cut is garbage, so its group must restart.
-func TestSpilledCutIsNotFiledAgain(t *testing.T) {
+// After a takeover, a spilled pack of an uncommitted snapshot is garbage, so its group must restart.
+func TestSpilledSnapshotIsNotFiledAgain(t *testing.T) {
 	for _, inMemory := range []bool{true, false} {
-		root := FreshRoot(nil, Start{Job: "job", Run: "run"})
-		l := NewLedger(root, 0)
+		manifest := FreshManifest(nil, Start{Job: "job", Run: "run"})
+		l := NewLedger(manifest, 0)
 		r, key, bodies := l.Begin(1, "id"), l.Pack(1, "a"), map[string]objstore.Pieces{}
 		r.Objects, r.Exchanges = []*pb.Object{{Key: key}}, []*pb.Exchange{{}}
 		if inMemory {
 			bodies[key] = objstore.Pieces{{1}}
 		}
 		l.Filed(r, bodies)
-		if got := MayGoOn(TakeOver(root), l.Claim(0)); got != inMemory {
+		if got := MayGoOn(TakeOver(manifest), l.Claim(0)); got != inMemory {
 			t.Errorf("pack in memory: %t, but the group may continue: %t", inMemory, got)
 		}
 	}

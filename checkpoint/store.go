@@ -20,7 +20,7 @@ const (
 	defaultPatience = 5 * time.Minute
 )
 
-// Store reads and replaces the root of one job. It has no state: any number of stores may be used
+// Store reads and replaces the manifest of one job. It has no state: any number of stores may be used
 // for one job at the same time.
 type Store struct {
 	Bucket   objstore.Bucket
@@ -30,41 +30,41 @@ type Store struct {
 	Patience time.Duration // how long Commit retries; 0: five minutes; negative: until its context is done
 }
 
-// Read returns the committed root and its version. If the job has none, the error wraps
+// Read returns the committed manifest and its version. If the job has none, the error wraps
 // objstore.ErrNotFound.
-func (s Store) Read(ctx context.Context) (*pb.Root, objstore.Version, error) {
+func (s Store) Read(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
 	key := s.Paths.Current()
 	b, v, err := s.Bucket.Get(ctx, key)
 	if err != nil {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
-	root, err := DecodeRoot(b)
+	manifest, err := DecodeManifest(b)
 	if err != nil {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
-	if root.Job != s.Paths.Job() {
+	if manifest.Job != s.Paths.Job() {
 		return nil, objstore.Absent, base.WithKind(base.Corrupt, fmt.Errorf(
-			"read %s: it holds the root of another job, %q", key, root.Job))
+			"read %s: it holds the root of another job, %q", key, manifest.Job))
 	}
-	return root, v, nil
+	return manifest, v, nil
 }
 
-// Commit replaces the committed root by body and returns the new version. expected is the version
-// of the root that body is based on, or Absent if the job has none yet. Commit sets the commit time
+// Commit replaces the committed manifest by body and returns the new version. expected is the version
+// of the manifest that body is based on, or Absent if the job has none yet. Commit sets the commit time
 // of body, and a nonce if it has none. The caller must not modify body afterwards.
 //
 // If the effect of a request is unknown, Commit reads CURRENT. If it holds body's nonce, the commit
 // has succeeded. If its version is still the expected one, Commit sends the same bytes again.
 // Otherwise another process leads the job, and the error is Fenced.
 //
-// After any error the caller must not commit a different root on the same version, because an
+// After any error the caller must not commit a different manifest on the same version, because an
 // earlier request may still take effect. It must start over from Read.
-func (s Store) Commit(ctx context.Context, body *pb.Root, expected objstore.Version) (objstore.Version, error) {
+func (s Store) Commit(ctx context.Context, body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	if body.Nonce == "" {
 		body.Nonce = s.Clock.Random(16)
 	}
 	body.CommittedUs = s.Clock.Now().UnixMicro()
-	b, err := EncodeRoot(body)
+	b, err := EncodeManifest(body)
 	if err != nil {
 		return objstore.Absent, base.WithKind(base.Internal, err)
 	}
@@ -80,7 +80,7 @@ func (s Store) Commit(ctx context.Context, body *pb.Root, expected objstore.Vers
 // commit holds the state of one call of Commit.
 type commit struct {
 	Store
-	body     *pb.Root
+	body     *pb.Manifest
 	bytes    []byte
 	expected objstore.Version
 	began    time.Time

@@ -117,15 +117,15 @@ func TestCommit(t *testing.T) {
 			ctx, clk, inner := context.Background(), newStill(), mem.New()
 			b := &scripted{Bucket: inner}
 			s := Store{Bucket: b, Paths: NewPaths("job"), Clock: clk}
-			origin, err := s.Commit(ctx, sampleRoot(), objstore.Absent)
+			origin, err := s.Commit(ctx, sampleManifest(), objstore.Absent)
 			if err != nil {
 				t.Fatal(err)
 			}
-			body := sampleRoot()
+			body := sampleManifest()
 			body.Nonce, body.Term = "", 3
 			b.puts, b.gets, b.bodies, b.reads = c.puts, c.gets, nil, 0
 			if c.other {
-				rival := sampleRoot()
+				rival := sampleManifest()
 				rival.Nonce, rival.Term = "rival", 4
 				if _, err := inner.PutIf(ctx, "job/CURRENT", encoded(t, rival), origin); err != nil {
 					t.Fatal(err)
@@ -175,7 +175,7 @@ func many(s string, n int) []string {
 func TestCommitStampsEachBody(t *testing.T) {
 	ctx := context.Background()
 	s := Store{Bucket: mem.New(), Paths: NewPaths("job"), Clock: newStill()}
-	a, b := sampleRoot(), sampleRoot()
+	a, b := sampleManifest(), sampleManifest()
 	a.Nonce, b.Nonce = "", ""
 	v, err := s.Commit(ctx, a, objstore.Absent)
 	if err != nil {
@@ -189,17 +189,17 @@ func TestCommitStampsEachBody(t *testing.T) {
 	}
 }
 
-func TestCommitOfVanishedRoot(t *testing.T) {
+func TestCommitOfVanishedManifest(t *testing.T) {
 	ctx := context.Background()
 	s := Store{Bucket: mem.New(), Paths: NewPaths("job"), Clock: newStill()}
-	v, err := s.Commit(ctx, sampleRoot(), objstore.Absent)
+	v, err := s.Commit(ctx, sampleManifest(), objstore.Absent)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Bucket.Delete(ctx, "job/CURRENT"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Commit(ctx, sampleRoot(), v); base.KindOf(err) != base.Corrupt {
+	if _, err := s.Commit(ctx, sampleManifest(), v); base.KindOf(err) != base.Corrupt {
 		t.Errorf("error %v, want a Corrupt one", err)
 	}
 }
@@ -210,7 +210,7 @@ func TestRead(t *testing.T) {
 	if _, _, err := s.Read(ctx); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("nothing there: %v", err)
 	}
-	if err := s.Bucket.Put(ctx, "other/CURRENT", encoded(t, sampleRoot())); err != nil {
+	if err := s.Bucket.Put(ctx, "other/CURRENT", encoded(t, sampleManifest())); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := s.Read(ctx); base.KindOf(err) != base.Corrupt {
@@ -223,11 +223,11 @@ func TestCommitOutlastsAnOutage(t *testing.T) {
 	ctx, clk := context.Background(), newStill()
 	b := &scripted{Bucket: mem.New()}
 	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: clk, Patience: -1}
-	base, err := s.Commit(ctx, sampleRoot(), objstore.Absent)
+	base, err := s.Commit(ctx, sampleManifest(), objstore.Absent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	body := sampleRoot()
+	body := sampleManifest()
 	body.Nonce = ""
 	b.puts, b.gets = many("unknown", 1), many("unknown", 2000)
 	began := clk.Now()

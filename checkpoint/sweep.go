@@ -16,7 +16,7 @@ import (
 const maxOldRuns = 8
 
 // oldRuns returns the earlier runs whose outputs must be removed by the run that follows old.
-func oldRuns(old *pb.Root) []string {
+func oldRuns(old *pb.Manifest) []string {
 	runs := slices.Clone(old.OldRuns)
 	if n := len(runs) - maxOldRuns; n > 0 && old.Swept {
 		runs = runs[n:]
@@ -25,16 +25,18 @@ func oldRuns(old *pb.Root) []string {
 }
 
 // Unswept reports whether the outputs of earlier runs have not been removed yet.
-func Unswept(root *pb.Root) bool { return len(root.OldRuns) > 0 && !root.Swept }
+func Unswept(manifest *pb.Manifest) bool { return len(manifest.OldRuns) > 0 && !manifest.Swept }
 
 // SweepDue reports whether the outputs of earlier runs must be removed now.
-func SweepDue(root *pb.Root) bool { return Unswept(root) || len(root.OldRuns) > 0 && root.Ended }
+func SweepDue(manifest *pb.Manifest) bool {
+	return Unswept(manifest) || len(manifest.OldRuns) > 0 && manifest.Ended
+}
 
 func (f *folder) applySweep() {
 	switch {
 	case f.r.SweptLast:
-		f.root.OldRuns, f.root.Swept = nil, false
+		f.manifest.OldRuns, f.manifest.Swept = nil, false
 	case f.r.Swept:
-		f.root.Swept = len(f.root.OldRuns) > 0
+		f.manifest.Swept = len(f.manifest.OldRuns) > 0
 	}
 }

@@ -10,22 +10,22 @@ import (
 // HashSpace is the number of 32-bit key hashes, and so the end of the last partition of a stage.
 const HashSpace = 1 << 32
 
-// Validate returns an error if the structure of a root is invalid, for example if an index is out
+// Validate returns an error if the structure of a manifest is invalid, for example if an index is out
 // of range, partitions leave a gap, or a clip reaches beyond its partition. The indexes of a valid
-// root can be followed without further checks.
-func Validate(root *pb.Root) error {
+// manifest can be followed without further checks.
+func Validate(manifest *pb.Manifest) error {
 	switch {
-	case root.Format == 0 || root.Format > Format:
-		return fmt.Errorf("unknown format %d", root.Format)
-	case root.Term == 0:
+	case manifest.Format == 0 || manifest.Format > Format:
+		return fmt.Errorf("unknown format %d", manifest.Format)
+	case manifest.Term == 0:
 		return errors.New("it has no term")
-	case root.Run == "":
+	case manifest.Run == "":
 		return errors.New("it has no run")
 	}
-	if err := CheckName(root.Job); err != nil {
+	if err := CheckName(manifest.Job); err != nil {
 		return err
 	}
-	v := validator{root: root, groups: map[uint32]bool{}}
+	v := validator{manifest: manifest, groups: map[uint32]bool{}}
 	for _, check := range []func() error{
 		v.checkObjects, v.checkGroups, v.sources, v.stages, v.outputs, v.deadSections, v.exchanges, v.pins,
 	} {
@@ -37,13 +37,13 @@ func Validate(root *pb.Root) error {
 }
 
 type validator struct {
-	root   *pb.Root
-	groups map[uint32]bool
+	manifest *pb.Manifest
+	groups   map[uint32]bool
 }
 
 func (v *validator) checkObjects() error {
-	seen := make(map[string]bool, len(v.root.Objects))
-	for _, o := range v.root.Objects {
+	seen := make(map[string]bool, len(v.manifest.Objects))
+	for _, o := range v.manifest.Objects {
 		switch {
 		case o.Key == "" || o.Size < 0:
 			return fmt.Errorf("object %q has an invalid key or size (%d bytes)", o.Key, o.Size)
@@ -56,15 +56,15 @@ func (v *validator) checkObjects() error {
 }
 
 func (v *validator) checkGroups() error {
-	for _, g := range v.root.Groups {
+	for _, g := range v.manifest.Groups {
 		switch {
 		case v.groups[g.Id]:
 			return fmt.Errorf("group %d is listed twice", g.Id)
-		case g.Cut > v.root.Epoch:
-			return fmt.Errorf("group %d has cut %d above epoch %d", g.Id, g.Cut, v.root.Epoch)
-		case g.Since > v.root.Epoch:
+		case g.Snapshot > v.manifest.Epoch:
+			return fmt.Errorf("group %d has cut %d above epoch %d", g.Id, g.Snapshot, v.manifest.Epoch)
+		case g.Since > v.manifest.Epoch:
 			return fmt.Errorf(
-				"group %d has its generation since %d, which is above epoch %d", g.Id, g.Since, v.root.Epoch)
+				"group %d has its generation since %d, which is above epoch %d", g.Id, g.Since, v.manifest.Epoch)
 		}
 		v.groups[g.Id] = true
 	}
@@ -73,13 +73,13 @@ func (v *validator) checkGroups() error {
 
 func (v *validator) sources() error {
 	names := map[string]bool{}
-	for _, s := range v.root.Sources {
+	for _, s := range v.manifest.Sources {
 		if names[s.Name] {
 			return fmt.Errorf("source %q is listed twice", s.Name)
 		}
 		names[s.Name] = true
 		if s.Archive != nil {
-			if err := checkSection(v.root.Objects, s.Archive.Ids); err != nil {
+			if err := checkSection(v.manifest.Objects, s.Archive.Ids); err != nil {
 				return fmt.Errorf("archive of source %q: %w", s.Name, err)
 			}
 		}
@@ -100,7 +100,7 @@ func (v *validator) sources() error {
 
 func (v *validator) stages() error {
 	ids := map[uint32]bool{}
-	for _, st := range v.root.Stages {
+	for _, st := range v.manifest.Stages {
 		if ids[st.Id] {
 			return fmt.Errorf("stage %d is listed twice", st.Id)
 		}
@@ -123,7 +123,7 @@ func (v *validator) partitions(st *pb.Stage) error {
 		}
 		at = p.Hi
 		for i, r := range p.Refs {
-			if err := checkReference(v.root.Objects, p.Lo, p.Hi, r); err != nil {
+			if err := checkReference(v.manifest.Objects, p.Lo, p.Hi, r); err != nil {
 				return fmt.Errorf("partition [%d,%d): reference %d: %w", p.Lo, p.Hi, i, err)
 			}
 		}
@@ -136,19 +136,19 @@ func (v *validator) partitions(st *pb.Stage) error {
 
 func (v *validator) outputs() error {
 	seen := map[outputID]bool{}
-	for _, o := range v.root.Outputs {
+	for _, o := range v.manifest.Outputs {
 		id := outputID{o.Sink, o.Range, o.Number}
 		if seen[id] {
 			return fmt.Errorf("output %v is listed twice", id)
 		}
 		seen[id] = true
 		for i, r := range o.Result {
-			if err := checkReference(v.root.Objects, 0, HashSpace, r); err != nil {
+			if err := checkReference(v.manifest.Objects, 0, HashSpace, r); err != nil {
 				return fmt.Errorf("output %v: reference %d: %w", id, i, err)
 			}
 		}
 		for i, s := range o.Sections {
-			if err := checkSection(v.root.Objects, s); err != nil {
+			if err := checkSection(v.manifest.Objects, s); err != nil {
 				return fmt.Errorf("output %v: section %d: %w", id, i, err)
 			}
 		}
@@ -158,13 +158,13 @@ func (v *validator) outputs() error {
 
 func (v *validator) deadSections() error {
 	seen := map[deadID]bool{}
-	for _, d := range v.root.DeadSections {
-		id := deadID{d.Cut, d.Index}
+	for _, d := range v.manifest.DeadSections {
+		id := deadID{d.Snapshot, d.Index}
 		if seen[id] {
 			return fmt.Errorf("dead letters %v are listed twice", id)
 		}
 		seen[id] = true
-		if err := checkSection(v.root.Objects, d.Section); err != nil {
+		if err := checkSection(v.manifest.Objects, d.Section); err != nil {
 			return fmt.Errorf("dead letters %v: %w", id, err)
 		}
 	}
@@ -178,13 +178,13 @@ type (
 		number    uint64
 	}
 	deadID struct {
-		cut   uint64
-		index uint32
+		snapshot uint64
+		index    uint32
 	}
 )
 
 func (o outputID) String() string { return fmt.Sprintf("%s/%s/%d", o.sink, o.rng, o.number) }
-func (d deadID) String() string   { return fmt.Sprintf("%d/%d", d.cut, d.index) }
+func (d deadID) String() string   { return fmt.Sprintf("%d/%d", d.snapshot, d.index) }
 
 // checkReference checks a reference in partition [lo,hi) that indexes objects.
 func checkReference(objects []*pb.Object, lo, hi uint64, r *pb.Reference) error {

@@ -68,7 +68,7 @@ func remains(src *pb.Source) bool { return summarize(src).Watermark() != base.En
 func Holds(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open(src.Live) }
 
 // keepHighest raises the recorded watermark of a source. A split may be read to its end, or become
-// idle, between two cuts, and no root then lists it with rows to come. If no other split has rows, it
+// idle, between two snapshots, and no manifest then lists it with rows to come. If no other split has rows, it
 // was the last one to determine the watermark. Partitions of a topic often become idle together, so
 // without this rule it would depend on their order whether the last windows fire. The source may be
 // about to get further splits.
@@ -79,13 +79,13 @@ func keepHighest(src *pb.Source, added ...*pb.Split) {
 // raiseIdle raises the recorded watermarks of idle sources to the lowest one of the sources that they meet and that have
 // rows. Otherwise a join or union would wait for them. If none has rows, all continue at the highest watermark, as
 // the splits of one source do.
-func raiseIdle(root *pb.Root) {
-	for _, src := range root.Sources {
+func raiseIdle(manifest *pb.Manifest) {
+	for _, src := range manifest.Sources {
 		if src.Component == "" || !remains(src) || !idles(src) {
 			continue
 		}
 		low, high, reading := base.EndOfTime, WatermarkOf(src), false
-		for _, other := range root.Sources {
+		for _, other := range manifest.Sources {
 			switch {
 			case other.Component != src.Component || !remains(other):
 			case idles(other):
@@ -131,13 +131,13 @@ func StageWatermark(st *pb.Stage, inputs ...uint32) base.Time {
 
 // Watermark returns the watermark of a job: the lowest one of its keyed stages, or that of its
 // sources if it has none.
-func Watermark(root *pb.Root) base.Time {
-	if len(root.Stages) == 0 {
-		low, _ := SourceWatermark(root.Sources...)
+func Watermark(manifest *pb.Manifest) base.Time {
+	if len(manifest.Stages) == 0 {
+		low, _ := SourceWatermark(manifest.Sources...)
 		return low
 	}
 	low := base.EndOfTime
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		low = min(low, StageWatermark(st))
 	}
 	return low

@@ -31,13 +31,13 @@ func TestSourceWatermark(t *testing.T) {
 				sources = append(sources, &pb.Source{Component: "a", Splits: []*pb.Split{s}})
 				keepHighest(sources[len(sources)-1])
 			}
-			raiseIdle(&pb.Root{Sources: sources}) // as each commit does
+			raiseIdle(&pb.Manifest{Sources: sources}) // as each commit does
 			for _, sources := range [][]*pb.Source{sources, {{Splits: c.splits}}} {
 				if low, idle := SourceWatermark(sources...); low != c.low || idle != c.idle {
 					t.Errorf("SourceWatermark of %d sources = %d, %v; want %d, %v", len(sources), low, idle, c.low, c.idle)
 				}
 			}
-			if low := Watermark(&pb.Root{Sources: sources}); low != c.low {
+			if low := Watermark(&pb.Manifest{Sources: sources}); low != c.low {
 				t.Errorf("Watermark of a job without keyed stages = %d, want %d", low, c.low)
 			}
 		})
@@ -90,7 +90,7 @@ func TestRaiseIdle(t *testing.T) {
 		"the other one waits for files": {
 			[]*pb.Source{source("a", idle(10)), source("a", ended(30)), source("a", at(40))}, 30},
 	} {
-		raiseIdle(&pb.Root{Sources: c.sources})
+		raiseIdle(&pb.Manifest{Sources: c.sources})
 		if got, none := SourceWatermark(c.sources[0]); got != c.want || none {
 			t.Errorf("%s: the watermark is %d, want %d", name, got, c.want)
 		}
@@ -99,15 +99,15 @@ func TestRaiseIdle(t *testing.T) {
 
 func TestWatermarkOfKeyedJob(t *testing.T) {
 	part := func(us int64) *pb.Partition { return &pb.Partition{HasWatermark: true, WatermarkUs: us} }
-	root := &pb.Root{
+	manifest := &pb.Manifest{
 		Sources: []*pb.Source{{Splits: []*pb.Split{{}}}},
 		Stages:  []*pb.Stage{{Partitions: []*pb.Partition{part(9), part(7)}}, {Partitions: []*pb.Partition{part(8)}}},
 	}
-	if low := Watermark(root); low != 7 {
+	if low := Watermark(manifest); low != 7 {
 		t.Errorf("watermark %d, want 7, the lowest of all partitions", low)
 	}
-	root.Stages[1].Partitions[0] = &pb.Partition{}
-	if low := Watermark(root); low != base.NoTime {
+	manifest.Stages[1].Partitions[0] = &pb.Partition{}
+	if low := Watermark(manifest); low != base.NoTime {
 		t.Errorf("watermark %d, want none as long as a partition has none", low)
 	}
 }

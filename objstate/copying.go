@@ -1,10 +1,10 @@
 package objstate
 
-// copying is the changed rows of a table that a cut has yet to copy to its frame.
+// copying is the changed rows of a table that a snapshot has yet to copy to its frame.
 //
 // A barrier only lists them, because copying some hundred thousand rows would stop the lane for too long. The
 // lane copies them in portions between its next events (Frozen.Copy), and the table copies each row early
-// that is about to change (Table.keep). The cut thus holds the state as it was at the barrier.
+// that is about to change (Table.keep). The snapshot thus holds the state as it was at the barrier.
 type copying struct {
 	frame  *Frame
 	slots  []uint32 // of the changed rows
@@ -17,7 +17,7 @@ type copying struct {
 
 // copyLater lists the slots in t.dirty as rows for f, and takes over their slice.
 func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
-	c := t.spare // reuses the memory of the cut before
+	c := t.spare // reuses the memory of the snapshot before
 	if t.spare = nil; c == nil {
 		c = &copying{}
 	}
@@ -25,7 +25,7 @@ func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	if cap(c.waits) < words {
 		c.waits = make([]uint64, words+words/2)
 	}
-	c.waits = c.waits[:words] // all bits are 0: those of the last cut were cleared one by one
+	c.waits = c.waits[:words] // all bits are 0: those of the last snapshot were cleared one by one
 	c.frame, c.suffix, c.at, c.next = f, suffix, at, 0
 	c.slots, t.dirty = t.dirty, c.slots[:0]
 	for _, slot := range c.slots {
@@ -36,7 +36,7 @@ func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	f.expected += len(c.slots)
 }
 
-// keep copies those of the given rows that a cut still needs, because they are about to change.
+// keep copies those of the given rows that a snapshot still needs, because they are about to change.
 func (t *Table) keep(slots ...uint32) {
 	if t.copying != nil {
 		t.copyNow(slots)
@@ -54,7 +54,7 @@ func (t *Table) copyNow(slots []uint32) {
 	c.write(t)
 }
 
-// keepAll copies all rows that a cut still needs.
+// keepAll copies all rows that a snapshot still needs.
 func (t *Table) keepAll() {
 	for t.copying != nil {
 		t.copySome(copyChunk)

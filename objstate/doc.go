@@ -21,7 +21,7 @@
 //	for _, slot := range slots {
 //		sums[slot]++
 //	}
-//	keys.Touch(slots...) // the next cut writes these rows
+//	keys.Touch(slots...) // the next snapshot writes these rows
 //
 // Slots reads stored rows that are not in memory, for all keys together. It panics with a
 // *StorageError if the bucket cannot be read: the lane recovers it, and the group restarts. Slots
@@ -47,11 +47,11 @@
 // Operators that keep whole rows have them packed (Spec.Packed): all fields of a row are one string, in
 // one place. The columns of segments are the same.
 //
-// # Cuts
+// # Snapshots
 //
 // At a barrier, Store.Freeze lists the rows that have changed since the previous barrier. The lane
 // copies them in portions between its next events, and each row early that is about to change, so
-// that the cut holds the state as it was at the barrier. Slots, Find, Put and the like see to that. Only
+// that the snapshot holds the state as it was at the barrier. Slots, Find, Put and the like see to that. Only
 // rows that an operator finds in another way, such as by a loop over the entries of a key, must be touched
 // before they are changed. Frozen.Encode runs beside the lane. It sorts the copies and encodes one
 // segment for each table and
@@ -72,7 +72,7 @@
 // table partial, and so does a shortage of memory.
 //
 // Memory limits the state that all lanes of a worker hold, and Store.Trim evicts slots that have
-// not been used lately. A slot that has changed stays until the cut with the change is committed.
+// not been used lately. A slot that has changed stays until the snapshot with the change is committed.
 // Evicted earlier, it would be read back with its old value. A key of Keys is in memory with its
 // values and entries, or with none of them. While a timer refers to an evicted key, a hollow slot
 // remains.

@@ -149,7 +149,7 @@ func (e *Entries) insert(slot uint32, suffix []byte) (row uint32) {
 }
 
 // firstSerial returns the number before that of the first row that Add creates. It depends on the last
-// committed cut, so that numbers of earlier rows seldom repeat.
+// committed snapshot, so that numbers of earlier rows seldom repeat.
 func (s *Store) firstSerial() uint64 {
 	if s.o.Committed == nil {
 		return 0
@@ -157,8 +157,8 @@ func (s *Store) firstSerial() uint64 {
 	return s.o.Committed() * 0x9e3779b97f4a7c15
 }
 
-// Touch marks a row as changed, so that the next cut writes it. A row that comes from Of, First, Next or an
-// earlier batch must be touched before it is changed, because the last cut may not have copied it yet.
+// Touch marks a row as changed, so that the next snapshot writes it. A row that comes from Of, First, Next or an
+// earlier batch must be touched before it is changed, because the last snapshot may not have copied it yet.
 func (e *Entries) Touch(row uint32) {
 	if e.t.flags[row]&flagDirty == 0 {
 		e.touch(row)

@@ -36,7 +36,7 @@ func (e *Entries) EnsureAll(slots []uint32, suffixes rowkey.Column, rows []int32
 	return dst
 }
 
-// TouchOf marks a row of a key as changed, so that the next cut writes it.
+// TouchOf marks a row of a key as changed, so that the next snapshot writes it.
 func (e *Entries) TouchOf(slot, row uint32) {
 	e.t.Touch(row)
 	e.k.mark(slot)

@@ -21,8 +21,8 @@ type Frame struct {
 	expected int      // number of rows that tables have listed
 	deleted  []deletedRows
 
-	cut       uint64 // number of the cut that the frame belongs to
-	committed uint64 // number of the last committed cut
+	snapshot  uint64 // number of the snapshot that the frame belongs to
+	committed uint64 // number of the last committed snapshot
 }
 
 // deletedRows is the keys of deleted rows of a table. Some may have been added again.

@@ -25,20 +25,22 @@ type Frozen struct {
 	frames    []*Frame    // by part; nil: no changes
 }
 
-// Freeze notes the rows that have changed since the last barrier. The lane calls it at the barrier of a cut,
+// Freeze notes the rows that have changed since the last barrier. The lane calls it at the barrier of a snapshot,
 // with its watermark, and afterwards Copy.
-func (s *Store) Freeze(w base.Time, cut uint64) *Frozen { return s.freeze(w, cut, true) }
+func (s *Store) Freeze(w base.Time, snapshot uint64) *Frozen { return s.freeze(w, snapshot, true) }
 
-// FreezeEarly is Freeze ahead of the barrier of a cut. Nothing expires, since only the barrier knows
+// FreezeEarly is Freeze ahead of the barrier of a snapshot. Nothing expires, since only the barrier knows
 // the watermark that will be committed.
-func (s *Store) FreezeEarly(w base.Time, cut uint64) *Frozen { return s.freeze(w, cut, false) }
+func (s *Store) FreezeEarly(w base.Time, snapshot uint64) *Frozen {
+	return s.freeze(w, snapshot, false)
+}
 
-func (s *Store) freeze(w base.Time, cut uint64, expire bool) *Frozen {
+func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	for _, add := range s.before {
 		add()
 	}
 	f := &Frozen{s: s, watermark: w, dead: make([]base.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
-	committed := s.committed(cut)
+	committed := s.committed(snapshot)
 	for _, k := range s.keys {
 		k.tidy()
 	}
@@ -50,7 +52,7 @@ func (s *Store) freeze(w base.Time, cut uint64, expire bool) *Frozen {
 			continue // nothing has changed
 		}
 		fr := s.spare.take(p)
-		fr.cut, fr.committed = cut, committed
+		fr.snapshot, fr.committed = snapshot, committed
 		if p.Freeze(fr); !fr.empty() {
 			f.frames[i] = fr
 		}
@@ -60,11 +62,11 @@ func (s *Store) freeze(w base.Time, cut uint64, expire bool) *Frozen {
 			}
 		}
 	}
-	// Keys whose entries have changed must stay in memory until the cut is committed, even if they
+	// Keys whose entries have changed must stay in memory until the snapshot is committed, even if they
 	// have no values to write.
 	for _, k := range s.keys {
 		k.Table.settle(committed)
-		k.markInFlight(cut)
+		k.markInFlight(snapshot)
 	}
 	return f
 }
@@ -81,10 +83,10 @@ func (p *part) deadAt(w base.Time) base.Time {
 	return base.NoTime
 }
 
-// committed returns the number of the last committed cut, at the barrier of the given cut.
-func (s *Store) committed(cut uint64) uint64 {
+// committed returns the number of the last committed snapshot, at the barrier of the given snapshot.
+func (s *Store) committed(snapshot uint64) uint64 {
 	if s.o.Committed == nil {
-		return cut - 1
+		return snapshot - 1
 	}
 	return s.o.Committed()
 }
@@ -110,9 +112,9 @@ type Meta struct {
 
 // Encode sorts and encodes the frozen rows, one segment for each table and period, and passes
 // each segment to add. It must be called once. It may run in any goroutine after Copy has returned true, but
-// the cuts of a store must be encoded one at a time, in the order of their barriers.
+// the snapshots of a store must be encoded one at a time, in the order of their barriers.
 func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
-	for !f.Copy(copyChunk) { // only if the lane waits for the cut, as tests do
+	for !f.Copy(copyChunk) { // only if the lane waits for the snapshot, as tests do
 	}
 	for i, fr := range f.frames {
 		if fr == nil {
@@ -238,9 +240,9 @@ func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Per
 	return b, true
 }
 
-// cutBlockBytes is the block size of segments written by cuts. They are compacted soon, and larger
+// snapshotBlockBytes is the block size of segments written by snapshots. They are compacted soon, and larger
 // blocks are cheaper to write.
-const cutBlockBytes = 32 << 10
+const snapshotBlockBytes = 32 << 10
 
 // encode encodes one segment, and notes which of the lane's ranges have rows in it.
 func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add func([]byte, Meta) error) error {
@@ -253,7 +255,7 @@ func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Ord
 	seg, info, err := segment.Encode(nil, p.Schema, rows, order, segment.Options{
 		Codec:      segment.LZ4,
 		Bounds:     bounds,
-		BlockBytes: cutBlockBytes,
+		BlockBytes: snapshotBlockBytes,
 		ShortLived: true,
 	})
 	if err != nil {

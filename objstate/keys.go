@@ -29,7 +29,7 @@ type Keys struct {
 	begun   bool
 	loose   []uint32 // slots that may have no state; tidy frees them
 	leaving []uint32 // slots without state whose deletion is not committed; may contain duplicates
-	settled uint64   // the committed cut that settle has handled
+	settled uint64   // the committed snapshot that settle has handled
 	wants   []Want   // scratch of read
 }
 

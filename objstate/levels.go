@@ -49,7 +49,7 @@ type segmentAt struct {
 	off    int64
 }
 
-// level is a reference of the last root and its open segment, which several references may share.
+// level is a reference of the last manifest and its open segment, which several references may share.
 type level struct {
 	Ref
 	seg *open
@@ -62,14 +62,14 @@ type open struct {
 	file   objstore.ObjectReader // nil: the object is not open
 }
 
-// levels returns the part's references as of the last root, oldest first in each partition, with
+// levels returns the part's references as of the last manifest, oldest first in each partition, with
 // their segments open. It reads the indexes of new segments, all of them together.
 func (s *Store) levels(p *part) ([]level, error) {
 	now := s.o.Refs()
-	if p.levels != nil && p.version == now.Version {
+	if p.levels != nil && p.version == now.ID {
 		return p.levels, nil
 	}
-	// Segments that the previous root named too keep their indexes; only new ones must be opened.
+	// Segments that the previous manifest named too keep their indexes; only new ones must be opened.
 	refs := now.Of(p.Name)
 	segs := map[segmentAt]*open{}
 	var fresh []Ref
@@ -87,7 +87,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 			return nil, err
 		}
 	}
-	// Close the files of segments that the root no longer names.
+	// Close the files of segments that the manifest no longer names.
 	old := p.levels
 	p.levels = make([]level, len(refs))
 	kept := map[*open]bool{}
@@ -100,7 +100,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 			s.closeFile(l.seg)
 		}
 	}
-	p.version = now.Version
+	p.version = now.ID
 	err := s.keepFilters(p)
 	p.indexes = p.indexBytes()
 	return p.levels, err
@@ -177,21 +177,21 @@ func (p *part) indexBytes() (n int64) {
 	return n
 }
 
-// retryRead calls f, which reads segments of the last root. If an object is missing because a newer
-// root has replaced it meanwhile, f is called again. Any other error unwinds the caller with a
+// retryRead calls f, which reads segments of the last manifest. If an object is missing because a newer
+// manifest has replaced it meanwhile, f is called again. Any other error unwinds the caller with a
 // *StorageError.
 func (h handle) retryRead(f func() error) {
 	for {
-		v := h.s.o.Refs().Version
+		v := h.s.o.Refs().ID
 		err := f()
 		if err == nil {
 			return
 		}
-		if h.s.o.Refs().Version != v && errors.Is(err, objstore.ErrNotFound) {
+		if h.s.o.Refs().ID != v && errors.Is(err, objstore.ErrNotFound) {
 			h.p.levels = nil // merged meanwhile, and the old objects are deleted
 			continue
 		}
-		if errors.Is(err, objstore.ErrNotFound) { // the newest known root still names the object
+		if errors.Is(err, objstore.ErrNotFound) { // the newest known manifest still names the object
 			err = base.WithKind(base.Corrupt, err)
 		}
 		panic(&StorageError{h.p.Name, err})
@@ -199,15 +199,15 @@ func (h handle) retryRead(f func() error) {
 }
 
 // readOnce calls f, which applies rows while it reads and so cannot be repeated. If an object is
-// missing because a newer root has replaced it meanwhile, the group must restart.
+// missing because a newer manifest has replaced it meanwhile, the group must restart.
 func (h handle) readOnce(f func() error) {
-	v := h.s.o.Refs().Version
+	v := h.s.o.Refs().ID
 	err := f()
 	switch {
 	case err == nil:
 		return
 	case !errors.Is(err, objstore.ErrNotFound):
-	case h.s.o.Refs().Version != v:
+	case h.s.o.Refs().ID != v:
 		err = base.WithKind(base.Retry, err)
 	default:
 		err = base.WithKind(base.Corrupt, err)

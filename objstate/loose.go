@@ -10,7 +10,7 @@ import (
 )
 
 // LooseRows is rows of a TimedEntries that are not in its memory, because the operator keeps them elsewhere.
-// A cut writes them as if they were.
+// A snapshot writes them as if they were.
 type LooseRows struct {
 	Hashes []uint64      // of the keys
 	Keys   rowkey.Column // of the stream
@@ -31,7 +31,7 @@ func (t *TimedEntries) Reserve(n int) uint64 {
 
 // LooseLog holds the loose rows of a complete table.
 type LooseLog interface {
-	// Freeze is called at each barrier. It returns functions whose rows the cut writes. They are called
+	// Freeze is called at each barrier. It returns functions whose rows the snapshot writes. They are called
 	// while the lane continues, so the rows must not change any more.
 	Freeze() []func() LooseRows
 	// Bytes returns the memory that the rows take.
@@ -43,7 +43,7 @@ type LooseLog interface {
 // Loose adds the rows of a log to the table.
 func (t *TimedEntries) Loose(log LooseLog) { t.loose = log }
 
-// Recall returns a loose row as one in memory, after a cut has written it, or NoSlot if it is gone. Its values
+// Recall returns a loose row as one in memory, after a snapshot has written it, or NoSlot if it is gone. Its values
 // must be set to those written.
 func (t *TimedEntries) Recall(slot uint32, at base.Time, number uint64) (row uint32) {
 	if t.isGone(at) {

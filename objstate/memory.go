@@ -10,7 +10,7 @@ import (
 type Memory struct {
 	limit int64
 	used  atomic.Int64
-	busy  atomic.Int64 // cannot be evicted before a cut is committed
+	busy  atomic.Int64 // cannot be evicted before a snapshot is committed
 	live  atomic.Int64 // taken by slots in use
 
 	stores atomic.Int64 // number of stores that can spill
@@ -26,7 +26,7 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Used returns the number of bytes in use.
 func (m *Memory) Used() int64 { return m.used.Load() }
 
-// Wants reports whether uncommitted changes take so much memory that a cut should be taken at once.
+// Wants reports whether uncommitted changes take so much memory that a snapshot should be taken at once.
 func (m *Memory) Wants() bool { return m != nil && m.busy.Load() > m.limit/6 }
 
 // Full reports whether uncommitted changes take so much memory that sources must wait for a commit.
@@ -35,7 +35,7 @@ func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/3 }
 // managed is state that can be evicted and read back. Its methods are called by the lane's
 // goroutine.
 type managed interface {
-	// settle reports the last committed cut. Changes up to it can be read back, and so may be
+	// settle reports the last committed snapshot. Changes up to it can be read back, and so may be
 	// evicted.
 	settle(committed uint64)
 	// Memory returns the state's memory usage.

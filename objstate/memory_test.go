@@ -8,13 +8,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// memoryRun is a store with little memory, whose cuts are committed at once.
+// memoryRun is a store with little memory, whose snapshots are committed at once.
 type memoryRun struct {
-	t       *testing.T
-	store   *Store
-	keys    *Keys
-	entries *Entries
-	cut     uint64
+	t        *testing.T
+	store    *Store
+	keys     *Keys
+	entries  *Entries
+	snapshot uint64
 }
 
 func newMemoryRun(t *testing.T, limit int64) *memoryRun {
@@ -24,8 +24,8 @@ func newMemoryRun(t *testing.T, limit int64) *memoryRun {
 		KeyFields: keyFields,
 		Watermark: base.NoTime,
 		Memory:    NewMemory(limit),
-		Committed: func() uint64 { return r.cut },
-		Refs:      func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} },
+		Committed: func() uint64 { return r.snapshot },
+		Refs:      func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -54,17 +54,17 @@ func (r *memoryRun) change(from, to int) {
 
 // commit commits all changes, and evicts. It returns the number of evicted keys.
 func (r *memoryRun) commit() int64 {
-	f := r.store.Freeze(base.NoTime, r.cut+1)
+	f := r.store.Freeze(base.NoTime, r.snapshot+1)
 	if err := f.Encode(func([]byte, Meta) error { return nil }); err != nil {
 		r.t.Fatal(err)
 	}
-	r.cut++
+	r.snapshot++
 	before := r.store.Stats().Evicted
 	r.store.Trim()
 	return r.store.Stats().Evicted - before
 }
 
-// The limit holds after each commit, even if every cut changes far more state than fits.
+// The limit holds after each commit, even if every snapshot changes far more state than fits.
 func TestCommittedStateIsEvicted(t *testing.T) {
 	const keys = 10_000
 	r := newMemoryRun(t, 100<<10)

@@ -3,7 +3,7 @@ package objstate
 import "github.com/apache/arrow-go/v18/arrow"
 
 // Object is a value of a binary column in the form in which its operator works with it, such as a set or
-// a sketch. It is encoded only when a cut writes it, so a value that changes with each row costs no
+// a sketch. It is encoded only when a snapshot writes it, so a value that changes with each row costs no
 // more than one that changes once.
 type Object interface {
 	// Append appends the encoded value.

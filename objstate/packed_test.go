@@ -40,7 +40,7 @@ func TestPackedRows(t *testing.T) {
 			want[slot] = want[other]
 			continue
 		case 2:
-			earlier[string(want[slot])] = col.Texts[slot] // as the frame of a cut does
+			earlier[string(want[slot])] = col.Texts[slot] // as the frame of a snapshot does
 		}
 		row := col.Room(r.IntN(1 + 200*r.IntN(2)*r.IntN(30)))
 		for i := range row {

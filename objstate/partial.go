@@ -43,21 +43,21 @@ func (t *Table) mark(slot uint32) {
 	}
 }
 
-// markInFlight records that all changes since the last barrier are part of the given cut.
-func (t *Table) markInFlight(cut uint64) {
+// markInFlight records that all changes since the last barrier are part of the given snapshot.
+func (t *Table) markInFlight(snapshot uint64) {
 	for _, slot := range t.marks {
 		f := t.flags[slot]
 		if t.flags[slot] = f&^flagMarked | flagInFlight; f&flagInFlight == 0 {
 			t.inFlight = append(t.inFlight, slot)
 		}
 	}
-	t.inFlightCut, t.dirty, t.marks, t.both = cut, t.dirty[:0], t.marks[:0], 0
+	t.inFlightSnapshot, t.dirty, t.marks, t.both = snapshot, t.dirty[:0], t.marks[:0], 0
 }
 
 // settle makes slots evictable whose changes are committed. Committed is the number of the last
-// committed cut.
+// committed snapshot.
 func (t *Table) settle(committed uint64) {
-	if t.inFlightCut <= committed {
+	if t.inFlightSnapshot <= committed {
 		for _, slot := range t.inFlight {
 			t.flags[slot] &^= flagInFlight
 		}

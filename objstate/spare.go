@@ -2,7 +2,7 @@ package objstate
 
 import "sync"
 
-// spareFrames keeps the frames of a store's last cut, one for each part, for reuse by the next cut.
+// spareFrames keeps the frames of a store's last snapshot, one for each part, for reuse by the next snapshot.
 // Touching fresh memory would take longer than the copy for which the lane is stopped. The lane
 // takes frames, and the goroutine that encodes them gives them back.
 type spareFrames struct {
@@ -15,7 +15,7 @@ const (
 	// maxSpareBytes is the size of the largest frame that is kept.
 	maxSpareBytes = 128 << 20
 	// maxSpareRatio is the largest ratio of a frame's size to its content for which the frame is
-	// kept. Otherwise one large cut would hold its memory for good.
+	// kept. Otherwise one large snapshot would hold its memory for good.
 	maxSpareRatio = 4
 )
 

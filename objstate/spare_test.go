@@ -17,34 +17,34 @@ func (m managedTable) memory() usage { return m.table(0).usage() }
 
 func (m managedTable) shrink(int64) int { return 0 }
 
-// cutOf changes the given number of keys and encodes the cut.
-func cutOf(t *testing.T, s *Store, p *plain, cut uint64, keys int) {
+// snapshotOf changes the given number of keys and encodes the snapshot.
+func snapshotOf(t *testing.T, s *Store, p *plain, snapshot uint64, keys int) {
 	t.Helper()
 	tab := p.table(0)
 	for k := range keys {
 		key := rowkey.AppendString(nil, fmt.Sprintf("key-%06d", k))
 		slot, _ := tab.upsert(rowkey.HashOf(key), key)
-		tab.Cols[0].Ints[slot], tab.Cols[1].Texts[slot], tab.Cols[1].Valid[slot] = int64(cut), "text", true
+		tab.Cols[0].Ints[slot], tab.Cols[1].Texts[slot], tab.Cols[1].Valid[slot] = int64(snapshot), "text", true
 		tab.Touch(slot)
 	}
 	rows := 0
-	err := s.Freeze(base.NoTime, cut).Encode(func(_ []byte, m Meta) error {
+	err := s.Freeze(base.NoTime, snapshot).Encode(func(_ []byte, m Meta) error {
 		rows += m.Info.Rows
 		return nil
 	})
 	if err != nil || rows != keys {
-		t.Fatalf("cut %d has %d rows, want %d: %v", cut, rows, keys, err)
+		t.Fatalf("cut %d has %d rows, want %d: %v", snapshot, rows, keys, err)
 	}
 }
 
 func (managedTable) page() {}
 
-// TestSpareFrames checks that the memory of a cut's frames counts as used, serves the next cut, and
-// is released when memory is short or a cut needs little of it.
+// TestSpareFrames checks that the memory of a snapshot's frames counts as used, serves the next snapshot, and
+// is released when memory is short or a snapshot needs little of it.
 func TestSpareFrames(t *testing.T) {
 	memory := NewMemory(64 << 20)
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: memory,
-		Refs: func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} }})
+		Refs: func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestSpareFrames(t *testing.T) {
 		return memory.Used()
 	}
 
-	cutOf(t, s, p, 1, 10_000)
+	snapshotOf(t, s, p, 1, 10_000)
 	kept, tables := s.spare.bytes(), p.table(0).usage().held
 	if kept < 10_000*30 {
 		t.Errorf("%d bytes are kept after 10,000 rows of at least 30 bytes", kept)
@@ -64,21 +64,21 @@ func TestSpareFrames(t *testing.T) {
 	if got, want := used(), tables+kept; got != want {
 		t.Errorf("%d bytes are in use, want %d for the table and %d for spare frames", got, tables, kept)
 	}
-	cutOf(t, s, p, 2, 9_000)
+	snapshotOf(t, s, p, 2, 9_000)
 	if got := s.spare.bytes(); got != kept {
 		t.Errorf("%d bytes are kept after another cut, want the same %d", got, kept)
 	}
-	cutOf(t, s, p, 3, 100)
+	snapshotOf(t, s, p, 3, 100)
 	if got := s.spare.bytes(); got != 0 {
 		t.Errorf("%d bytes are kept after a cut that needed a hundredth of them", got)
 	}
-	cutOf(t, s, p, 4, 10_000)
+	snapshotOf(t, s, p, 4, 10_000)
 	tables = p.table(0).usage().held
 	memory.limit = tables + kept/2
 	if got := used(); got != tables || s.spare.bytes() != 0 {
 		t.Errorf("with short memory %d bytes are in use and %d are kept, want %d and 0", got, s.spare.bytes(), tables)
 	}
-	cutOf(t, s, p, 5, 10_000)
+	snapshotOf(t, s, p, 5, 10_000)
 	if f := s.Freeze(base.NoTime, 6); f.frames[0] != nil || s.spare.bytes() != 0 {
 		t.Errorf("%d bytes are kept after a cut without changes", s.spare.bytes())
 	}

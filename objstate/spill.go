@@ -7,7 +7,7 @@ import (
 
 // pressure is a store's reaction to a shortage of memory.
 type pressure struct {
-	spill    func() error // nil: changes stay in memory until their cut is committed
+	spill    func() error // nil: changes stay in memory until their snapshot is committed
 	paging   bool         // memory has run short, so all tables are partial
 	pinned   int64        // live bytes that the last spill could not free
 	trims    uint         // number of calls of Trim
@@ -23,7 +23,7 @@ const (
 	firstStep, maxStep = 16, 1 << 16
 )
 
-// SpillWith lets the store free uncommitted changes. spill must wait until all earlier cuts are
+// SpillWith lets the store free uncommitted changes. spill must wait until all earlier snapshots are
 // committed, store the segments of FreezeEarly, and add them to the references that Options.Refs
 // returns. SpillWith must be called before the first batch.
 func (s *Store) SpillWith(spill func() error) {

@@ -44,11 +44,11 @@ func (e *StorageError) Unwrap() error { return e.Err }
 
 // Options configures a lane's Store.
 type Options struct {
-	Ranges    []rowkey.Range  // hash ranges of the lane's partitions, ascending
-	Watermark base.Time       // committed watermark; NoTime: none
-	KeyFields []arrow.Field   // columns of the stage's key
-	Refs      func() Snapshot // returns the committed references; called whenever segments are read
-	Committed func() uint64   // returns the last committed cut; nil: Freeze commits all earlier ones
+	Ranges    []rowkey.Range // hash ranges of the lane's partitions, ascending
+	Watermark base.Time      // committed watermark; NoTime: none
+	KeyFields []arrow.Field  // columns of the stage's key
+	Refs      func() Version // returns the committed references; called whenever segments are read
+	Committed func() uint64  // returns the last committed snapshot; nil: Freeze commits all earlier ones
 	Fetch     Fetch
 	// Open opens an object for small reads. It is nil if small reads are expensive; blocks are then
 	// fetched many at a time.
@@ -58,10 +58,10 @@ type Options struct {
 	Reserve func(bytes int64) error
 }
 
-// Snapshot is the state's references in one root.
-type Snapshot struct {
-	Version any                      // identifies the root; snapshots with equal versions are equal
-	Of      func(table string) []Ref // returns a table's references, oldest first in each partition
+// Version is the state's references in one manifest.
+type Version struct {
+	ID any                      // identifies the manifest; snapshots with equal versions are equal
+	Of func(table string) []Ref // returns a table's references, oldest first in each partition
 }
 
 // Part keeps keyed state in a Store. Its methods are called by the lane's goroutine.
@@ -133,7 +133,7 @@ type part struct {
 	lazy    bool       // its rows are not read together with their key
 	touched bool       // in use: changes are frozen
 	live    [][]Period // live periods by range; owned by the encoding goroutine
-	version any        // root that levels are of
+	version any        // manifest that levels are of
 	levels  []level
 	indexes int64 // bytes of the segments' indexes and filters
 	block   segment.Decoder

@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// TestStoreAgainstPlainMap compares a store with a map through random changes, cuts, compactions,
+// TestStoreAgainstPlainMap compares a store with a map through random changes, snapshots, compactions,
 // expiry, and restarts with other numbers of lanes and partitions. State is read whole, or key by
-// key with evictions between, also while cuts are in flight.
+// key with evictions between, also while snapshots are in flight.
 func TestStoreAgainstPlainMap(t *testing.T) {
 	for seed := range uint64(200) {
 		w := &world{
@@ -46,11 +46,11 @@ func TestStoreAgainstPlainMap(t *testing.T) {
 					w.commit(lanes)
 				}
 			case x < 19:
-				if w.frozen == nil { // a cut in flight will be folded into the references as they are now
+				if w.frozen == nil { // a snapshot in flight will be folded into the references as they are now
 					w.compact(step)
 				}
 			default: // a restart loses uncommitted changes
-				w.frozen, w.cuts = nil, w.cuts+1
+				w.frozen, w.snapshots = nil, w.snapshots+1
 				w.partial = w.r.IntN(2) == 0
 				w.repartition(rowkey.Even(1 + w.r.IntN(6)))
 				lanes = w.lanes(1 + w.r.IntN(len(w.parts)))
@@ -98,10 +98,10 @@ func (expiredLog) Freeze() []func() LooseRows {
 	return []func() LooseRows{func() LooseRows { return LooseRows{Release: func() {}} }}
 }
 
-// TestExpiredLooseRowsWriteNothing checks a cut whose only changes are loose rows that have all expired.
+// TestExpiredLooseRowsWriteNothing checks a snapshot whose only changes are loose rows that have all expired.
 func TestExpiredLooseRowsWriteNothing(t *testing.T) {
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: NewMemory(0),
-		Refs: func() Snapshot { return Snapshot{Version: 0, Of: func(string) []Ref { return nil }} }})
+		Refs: func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestDamagedSegments(t *testing.T) {
 			for range 100 {
 				w.change(lanes)
 			}
-			w.cut(lanes)
+			w.snapshot(lanes)
 			ref := w.refs[w.parts[0]]["values"][0]
 			damage(w, ref.Object)
 			defer func() {

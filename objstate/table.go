@@ -134,7 +134,7 @@ const (
 	flagDirty    = 1 << iota // changed since the last barrier
 	flagStored               // segments hold a row for it
 	flagMarked               // state kept elsewhere for its key has changed since the last barrier
-	flagInFlight             // its last change is in a cut that may not be committed yet
+	flagInFlight             // its last change is in a snapshot that may not be committed yet
 	flagUsed                 // used since the clock hand passed; in partial tables only
 	flagHollow               // its values must be read from segments
 	flagWanted               // hollow, and listed as missing
@@ -160,16 +160,16 @@ type Table struct {
 	both    int          // number of slots that are in dirty as well as in marks, or more
 	deleted []deletedKey // stored keys deleted since the last barrier
 
-	copying *copying // rows that the last cut has not copied yet; nil: none
-	spare   *copying // memory for the next cut
+	copying *copying // rows that the last snapshot has not copied yet; nil: none
+	spare   *copying // memory for the next snapshot
 
-	inFlight    []uint32 // slots with changes in cut inFlightCut, and perhaps some deleted since
-	inFlightCut uint64
-	partial     bool
-	missing     []uint32          // slots with flagWanted
-	hand        uint32            // clock hand of evict
-	fill        func()            // reads the rows of the missing slots
-	add         func(slot uint32) // prepares a new slot
+	inFlight         []uint32 // slots with changes in snapshot inFlightSnapshot, and perhaps some deleted since
+	inFlightSnapshot uint64
+	partial          bool
+	missing          []uint32          // slots with flagWanted
+	hand             uint32            // clock hand of evict
+	fill             func()            // reads the rows of the missing slots
+	add              func(slot uint32) // prepares a new slot
 
 	expand  expand           // nil: keys are the stream's, without a suffix
 	packing *segment.Packing // of the values in the last column; nil: none are packed
@@ -264,7 +264,7 @@ func (t *Table) prepare(slot uint32) {
 	}
 }
 
-// Touch marks slots as changed, so that the next cut writes their rows.
+// Touch marks slots as changed, so that the next snapshot writes their rows.
 func (t *Table) Touch(slots ...uint32) {
 	t.keep(slots...)
 	flags := t.flags
@@ -320,7 +320,7 @@ func (t *Table) erase(slot uint32) {
 	}
 }
 
-// unstore has the next cut delete the row of a slot in segments, if there is one.
+// unstore has the next snapshot delete the row of a slot in segments, if there is one.
 func (t *Table) unstore(slot uint32) {
 	t.keep(slot)
 	if t.flags[slot]&flagStored != 0 {
@@ -371,7 +371,7 @@ func (t *Table) reset() {
 // freeze passes the changes since the last barrier on to f. The suffix follows each key, and at selects the
 // period.
 func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
-	t.keepAll() // of an earlier cut, which has been given up
+	t.keepAll() // of an earlier snapshot, which has been given up
 	t.settle(f.committed)
 	if t.settleDirty(); len(t.dirty) > 0 {
 		t.copyLater(f, suffix, at)
@@ -380,7 +380,7 @@ func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
 		f.deleted = append(f.deleted, deletedRows{t.deleted, suffix, at, t.expand != nil})
 		t.deleted = nil
 	}
-	t.markInFlight(f.cut)
+	t.markInFlight(f.snapshot)
 }
 
 // settleDirty reduces dirty to the slots that must be written, each listed once, and marks them as

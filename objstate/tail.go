@@ -30,10 +30,10 @@ type Tail struct {
 
 // keyTail describes which rows of a key are in memory. The zero value means all.
 type keyTail struct {
-	unread bool  // none
-	cut    bool  // only rows whose rank is at least floor
-	floor  int64 // if cut
-	safe   int64 // if cut: the lowest rank whose context is in memory
+	unread    bool  // none
+	truncated bool  // only rows whose rank is at least floor
+	floor     int64 // if snapshot
+	safe      int64 // if snapshot: the lowest rank whose context is in memory
 
 	// While the key is read:
 	wanted bool
@@ -75,7 +75,7 @@ func (t *Tail) Want(slots []uint32, ranks []int64) []uint32 {
 		switch k := t.of(slot); {
 		case k.wanted:
 			k.need = min(k.need, ranks[i])
-		case k.unread || k.cut && ranks[i] < k.safe:
+		case k.unread || k.truncated && ranks[i] < k.safe:
 			k.wanted, k.need, k.least, k.trimAt = true, ranks[i], math.MinInt64, minTail
 			t.slots = append(t.slots, slot)
 		}
@@ -93,7 +93,7 @@ func (t *Tail) Load() {
 	t.e.h.lookup(keys.wants, base.NoTime)
 	for _, slot := range t.slots {
 		k := t.of(slot)
-		*k = keyTail{cut: k.least > math.MinInt64, floor: k.least, safe: k.need}
+		*k = keyTail{truncated: k.least > math.MinInt64, floor: k.least, safe: k.need}
 		keys.flags[slot] &^= flagKnown
 	}
 	t.slots = t.slots[:0]
@@ -103,20 +103,20 @@ func (t *Tail) Load() {
 func (t *Tail) load(slot, row uint32, rows *segment.Rows, i int) {
 	// From the floor up, memory is newer than the segments, both in the rows it has and those it lacks.
 	k, e := t.of(slot), t.e
-	if row != NoSlot && k.cut && t.Rank(row) >= k.floor {
+	if row != NoSlot && k.truncated && t.Rank(row) >= k.floor {
 		return
 	}
 	if e.load(slot, row, rows, i); rows.Ops[i] == segment.Delete {
 		return
 	}
-	if rank := t.Rank(e.last); rank < k.least || k.cut && rank >= k.floor {
+	if rank := t.Rank(e.last); rank < k.least || k.truncated && rank >= k.floor {
 		e.forget(e.last)
 		return
 	}
 	// Rows come in no useful order, so the context is narrowed whenever the key has doubled. That is
 	// wrong if a newer segment may still delete rows of the context.
 	if t.AppendOnly && e.Count(slot) >= k.trimAt {
-		if k.least = max(k.least, t.context(t.sorted(slot), k.need)); k.cut {
+		if k.least = max(k.least, t.context(t.sorted(slot), k.need)); k.truncated {
 			k.least = min(k.least, k.floor)
 		}
 		t.dropBelow(slot, k.least)
@@ -172,7 +172,7 @@ func (t *Tail) shrink() (dropped int) {
 		safe := ranks[n-n/4]
 		if floor := t.context(ranks, safe); floor > ranks[0] {
 			dropped += t.dropBelow(slot, floor)
-			*k = keyTail{cut: true, floor: floor, safe: safe}
+			*k = keyTail{truncated: true, floor: floor, safe: safe}
 			keys.flags[slot] &^= flagKnown
 		}
 	}

@@ -142,7 +142,7 @@ func (t *TimedEntries) rename(row, slot uint32) {
 // maxBehind is the number of rows that a barrier renames in a few milliseconds.
 const maxBehind = 1 << 14
 
-// Postpone is Move for a row that is due. The row keeps its slot, and its suffix until the next cut, because many rows are
+// Postpone is Move for a row that is due. The row keeps its slot, and its suffix until the next snapshot, because many rows are
 // postponed again and again. Other rows of the key must never have had the same time.
 func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 	if t.k.partial || !t.stays(row, at) {

@@ -61,7 +61,7 @@ func (t *Timers) purge() {
 // unread returns the earliest time at which a timer may be stored that is not in memory.
 func (t *Timers) unread() (at base.Time, ok bool) {
 	if t.front != nil {
-		if v := t.k.s.o.Refs().Version; v != t.version { // the lane asks after every event
+		if v := t.k.s.o.Refs().ID; v != t.version { // the lane asks after every event
 			t.version, t.periods = v, t.h.periods()
 		}
 		for _, b := range t.periods {

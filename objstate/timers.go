@@ -16,8 +16,8 @@ type Timers struct {
 	wall    bool                  // the clock is processing time
 	set     *timers.Set           // in memory
 	stored  []cluster             // not read yet, ascending
-	ahead   map[timers.Timer]bool // while a cluster is read: timers set in it before, and whether a cut has them
-	removed []removedTimer        // timers whose stored rows the next cut deletes
+	ahead   map[timers.Timer]bool // while a cluster is read: timers set in it before, and whether a snapshot has them
+	removed []removedTimer        // timers whose stored rows the next snapshot deletes
 
 	front   *frontier // nil: timers stay in memory once they are read
 	passed  base.Time // earlier timers of event time have fired
@@ -26,7 +26,7 @@ type Timers struct {
 	periods []Period
 }
 
-// removedTimer is a timer with its key, whose slot may be freed before the next cut.
+// removedTimer is a timer with its key, whose slot may be freed before the next snapshot.
 type removedTimer struct {
 	timers.Timer
 	hash uint64
@@ -254,10 +254,10 @@ func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 	}
 	if len(r.ahead) > 0 {
 		x.Slot = r.k.lookup(hash, key)
-		if cut, ok := r.ahead[x]; ok { // set since, so the row only decides whether the next cut must write the timer
+		if written, ok := r.ahead[x]; ok { // set since, so the row only decides whether the next snapshot must write the timer
 			if !deleted {
 				r.set.Load(x)
-			} else if !cut {
+			} else if !written {
 				r.set.Renew(x)
 			}
 			return

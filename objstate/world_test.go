@@ -90,10 +90,10 @@ type world struct {
 
 	partial   bool   // lanes look up missing keys, and evict
 	version   int    // of refs
-	committed uint64 // last committed cut
+	committed uint64 // last committed snapshot
 	frozen    []*Frozen
-	filed     map[string]string // state as of the frozen cut
-	cuts      uint64
+	filed     map[string]string // state as of the frozen snapshot
+	snapshots uint64
 }
 
 // lane is the state of one lane.
@@ -157,8 +157,8 @@ func (w *world) lanes(n int) []*lane {
 			Fetch:     w.fetch,
 			Open:      open,
 			Committed: func() uint64 { return w.committed },
-			Refs: func() Snapshot {
-				return Snapshot{Version: w.version, Of: func(table string) (refs []Ref) {
+			Refs: func() Version {
+				return Version{ID: w.version, Of: func(table string) (refs []Ref) {
 					for _, r := range l.ranges {
 						refs = append(refs, w.refs[r][table]...)
 					}
@@ -241,8 +241,8 @@ func (w *world) check(t *Table, slot uint32, id string) {
 	}
 }
 
-// cut freezes, encodes and commits all lanes at a watermark.
-func (w *world) cut(lanes []*lane) {
+// snapshot freezes, encodes and commits all lanes at a watermark.
+func (w *world) snapshot(lanes []*lane) {
 	w.freeze(lanes)
 	w.commit(lanes)
 }
@@ -250,25 +250,25 @@ func (w *world) cut(lanes []*lane) {
 // freeze freezes all lanes at a new watermark.
 func (w *world) freeze(lanes []*lane) {
 	w.low += base.Time(w.r.IntN(30))
-	w.cuts++
+	w.snapshots++
 	for _, l := range lanes {
 		for at := range l.timed.tables {
 			if base.Time(at) < w.low {
 				delete(l.timed.tables, at) // the window has fired, which writes nothing
 			}
 		}
-		w.frozen = append(w.frozen, l.store.Freeze(w.low, w.cuts))
+		w.frozen = append(w.frozen, l.store.Freeze(w.low, w.snapshots))
 	}
 	w.expire()
 	w.filed = maps.Clone(w.now)
 }
 
-// commit encodes and commits the frozen cut.
+// commit encodes and commits the frozen snapshot.
 func (w *world) commit(lanes []*lane) {
 	for k, fr := range w.frozen {
 		l := lanes[k]
 		if err := fr.Encode(func(seg []byte, m Meta) error {
-			name := fmt.Sprintf("pack%d-%d", w.cuts, len(w.objects))
+			name := fmt.Sprintf("pack%d-%d", w.snapshots, len(w.objects))
 			w.objects[name] = bytes.Clone(seg)
 			for _, r := range m.Ranges {
 				w.refs[r][m.Table] = append(w.refs[r][m.Table], Ref{
@@ -291,7 +291,7 @@ func (w *world) commit(lanes []*lane) {
 			}
 		}
 	}
-	w.frozen, w.committed = nil, w.cuts
+	w.frozen, w.committed = nil, w.snapshots
 	w.version++
 	w.model = w.filed
 }

@@ -32,7 +32,7 @@ type manyResults interface {
 	results(of []accumulator, out *batch.Builder, col int)
 }
 
-// objectAgg keeps the accumulators of a function in a column of state, which encodes them when a cut
+// objectAgg keeps the accumulators of a function in a column of state, which encodes them when a snapshot
 // writes it.
 type objectAgg struct {
 	f     objectFunc

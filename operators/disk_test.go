@@ -30,8 +30,8 @@ type disk struct {
 	version int                         // increases with each change of refs
 	low     base.Time
 	now     *objstate.Store
-	cut     uint64 // last frozen cut
-	done    uint64 // last committed cut
+	cut     uint64 // last frozen snapshot
+	done    uint64 // last committed snapshot
 
 	folder  bool             // objects are opened, as in a folder; alternates between stores
 	clock   func() time.Time // processing time; nil if nothing depends on it
@@ -53,7 +53,7 @@ func (d *disk) resume() *objstate.Store {
 		d.stats = d.total()
 		d.now.Close()
 	}
-	o := objstate.Options{Ranges: d.parts, Watermark: d.low, KeyFields: d.fields, Refs: d.snapshot,
+	o := objstate.Options{Ranges: d.parts, Watermark: d.low, KeyFields: d.fields, Refs: d.current,
 		Committed: func() uint64 { return d.done }, Memory: d.memory, Fetch: d.fetch}
 	if d.folder = !d.folder; d.folder {
 		o.Open = d.open
@@ -73,8 +73,8 @@ func (d *disk) total() objstate.Stats {
 		Evicted: d.stats.Evicted + s.Evicted}
 }
 
-func (d *disk) snapshot() objstate.Snapshot {
-	return objstate.Snapshot{Version: d.version, Of: func(table string) (refs []objstate.Ref) {
+func (d *disk) current() objstate.Version {
+	return objstate.Version{ID: d.version, Of: func(table string) (refs []objstate.Ref) {
 		for _, p := range d.refs {
 			refs = append(refs, p[table]...)
 		}
@@ -106,7 +106,7 @@ func (d *disk) write(seg []byte) string {
 	return name
 }
 
-// freeze freezes the store at a barrier. The returned function encodes and commits the cut; it may
+// freeze freezes the store at a barrier. The returned function encodes and commits the snapshot; it may
 // be called later.
 func (d *disk) freeze(low base.Time) (commit func()) {
 	d.cut++
@@ -261,7 +261,7 @@ func (d *disk) save() (restore func()) {
 	}
 	parts, refs, low := d.parts, clone(d.refs), d.low
 	return func() {
-		d.parts, d.refs, d.low, d.done = parts, clone(refs), low, d.cut // cut numbers never go back
+		d.parts, d.refs, d.low, d.done = parts, clone(refs), low, d.cut // snapshot numbers never go back
 		d.version++
 	}
 }
@@ -282,10 +282,10 @@ func (d *disk) press(bytes int64) {
 		d.other.Close()
 	}
 	var err error
-	none := objstate.Snapshot{Of: func(string) []objstate.Ref { return nil }}
+	none := objstate.Version{Of: func(string) []objstate.Ref { return nil }}
 	d.other, err = objstate.NewStore(objstate.Options{
 		KeyFields: d.fields,
-		Refs:      func() objstate.Snapshot { return none },
+		Refs:      func() objstate.Version { return none },
 		Memory:    d.memory,
 	})
 	if err != nil {

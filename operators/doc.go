@@ -27,7 +27,7 @@
 //
 // # Limits
 //
-// Operators do not know of cuts: the lane freezes the store at barriers. The package neither
+// Operators do not know of snapshots: the lane freezes the store at barriers. The package neither
 // connects operators to each other nor decides where late rows and dead letters go; the lane's
 // Collector does.
 package operators

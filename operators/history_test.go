@@ -45,15 +45,15 @@ type rig interface {
 	low() base.Time      // watermark
 }
 
-// history runs a rig through everything that can happen between its steps: cuts, which may be
+// history runs a rig through everything that can happen between its steps: snapshots, which may be
 // committed late, restarts, compactions, repartitioning, savepoints and lack of memory.
 type history struct {
 	rig
 	r         *rand.Rand
 	disk      *disk
 	unbounded bool   // never limit memory
-	pending   func() // commits the frozen cut; nil if there is none
-	frozen    func() // restores the model to the frozen cut
+	pending   func() // commits the frozen snapshot; nil if there is none
+	frozen    func() // restores the model to the frozen snapshot
 	kept      func() // restores the model to the committed state
 	saved     func() // restores a savepoint; nil if there is none
 }

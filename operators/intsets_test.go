@@ -123,13 +123,13 @@ func (r *intSetsRig) see(keys []int, values []int64, flags []uint64) {
 	}
 }
 
-// commit takes a cut.
+// commit takes a snapshot.
 func (r *intSetsRig) commit() {
 	r.sets.flush()
 	r.disk.freeze(base.NoTime)()
 }
 
-// Sets survive restarts and evictions, and a key has few rows of state, however many cuts there were.
+// Sets survive restarts and evictions, and a key has few rows of state, however many snapshots there were.
 func TestIntSetsResume(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for name, id := range idsOf(r) {

@@ -31,11 +31,11 @@ type joinLog struct {
 // loggedBatch is a batch with rows in a log.
 type loggedBatch struct {
 	*batch.Batch
-	rows    []int32   // that are not entries; replaced, and never changed, since a cut may read them
+	rows    []int32   // that are not entries; replaced, and never changed, since a snapshot may read them
 	last    base.Time // until which one of them is kept
 	asked   int       // number of rows that were searched for or, of patient ones, how often they were taken again
 	number  uint64    // of its first row
-	written bool      // by a cut
+	written bool      // by a snapshot
 }
 
 const (
@@ -194,7 +194,7 @@ func (l *joinLog) Bytes() (n int64) {
 	return n
 }
 
-// Freeze implements objstate.LooseLog. It returns the rows that no cut has written yet.
+// Freeze implements objstate.LooseLog. It returns the rows that no snapshot has written yet.
 func (l *joinLog) Freeze() (out []func() objstate.LooseRows) {
 	for _, x := range l.batches {
 		if x.written {

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// If the rows between two watermarks or cuts lie far apart in time, few of them wait in panes. The others take the
+// If the rows between two watermarks or snapshots lie far apart in time, few of them wait in panes. The others take the
 // direct way, because each pane has a table.
 func TestRowsFarApartDoNotWaitInPanes(t *testing.T) {
 	in := windowInput(int64Type)

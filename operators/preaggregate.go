@@ -124,7 +124,7 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 }
 
 // maxPanes is the number of panes from which on rows are not added up any more. Each pane has a table of its own,
-// which does not pay if a cut has few rows of each: days of history, for example, and windows of a second.
+// which does not pay if a snapshot has few rows of each: days of history, for example, and windows of a second.
 const maxPanes = 1024
 
 // noDeadLetters refuses batches with rows for which the condition of an aggregate fails.
@@ -192,7 +192,7 @@ func (p *PreAggregator) Take() (out []*batch.Batch) {
 	return out
 }
 
-// maxPause is the largest number of cuts for which rows are not added up before it is tried again.
+// maxPause is the largest number of snapshots for which rows are not added up before it is tried again.
 const maxPause = 63
 
 // batch returns the sums of a pane.

@@ -192,7 +192,7 @@ func TestListDuringIteration(t *testing.T) {
 }
 
 // A timer may be cancelled, and set again before the stored one has been read. It must then be set,
-// regardless of the order of rows in the segments, and of whether a cut has the new one.
+// regardless of the order of rows in the segments, and of whether a snapshot has the new one.
 func TestTimerSetAgainBeforeLoad(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		f := newFeed(t, arrow.NewSchema([]arrow.Field{{Name: "key", Type: int64Type},

@@ -262,7 +262,7 @@ func (p *processRun) mark() (back func()) {
 // low implements rig.
 func (p *processRun) low() base.Time { return p.model.low }
 
-// An operator that is opened from a committed cut continues exactly like the one that was frozen,
+// An operator that is opened from a committed snapshot continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state
 // is compacted and repartitioned meanwhile.
 func TestProcessResumes(t *testing.T) {

@@ -229,7 +229,7 @@ func (r *runningRun) mark() (back func()) {
 func (r *runningRun) low() base.Time { return base.NoTime }
 
 // The result of a running aggregation is that of all rows that are present, whatever the batches and
-// cuts were, and also after restarts from stored state. Only results that have changed are emitted.
+// snapshots were, and also after restarts from stored state. Only results that have changed are emitted.
 func TestRunningAggregates(t *testing.T) {
 	for _, changelog := range []bool{false, true} {
 		t.Run(fmt.Sprint("changelog ", changelog), func(t *testing.T) {

@@ -53,7 +53,7 @@ func (l *slotLists) remove(key uint32, i int) {
 	l.lists[key].n--
 }
 
-// cut shortens a list to n slots.
+// snapshot shortens a list to n slots.
 func (l *slotLists) cut(key uint32, n int) {
 	if int(key) < len(l.lists) {
 		l.lists[key].n = min(l.lists[key].n, uint32(n))

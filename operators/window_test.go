@@ -345,7 +345,7 @@ func (w *windowRun) mark() (back func()) {
 // low implements rig.
 func (w *windowRun) low() base.Time { return w.model.reached() }
 
-// An operator that is opened from a committed cut continues exactly like the one that was frozen,
+// An operator that is opened from a committed snapshot continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state
 // is compacted and repartitioned meanwhile.
 func TestWindowResumes(t *testing.T) {

@@ -206,10 +206,10 @@ func (a *accidents) clusterWithKills() {
 	}
 	all := []*process{start(0), start(1), start(2)}
 	for range 2 {
-		rows := checkpoint.RowsRead(cmp.Or(c.root(), &pb.Root{}))
+		rows := checkpoint.RowsRead(cmp.Or(c.manifest(), &pb.Manifest{}))
 		a.create(a.newName(".csv"), ".csv")
 		a.flush(a.files[len(a.files)-1], true)
-		tier.Wait(a.t, "the cluster to read", func() bool { return checkpoint.RowsRead(cmp.Or(c.root(), &pb.Root{})) > rows })
+		tier.Wait(a.t, "the cluster to read", func() bool { return checkpoint.RowsRead(cmp.Or(c.manifest(), &pb.Manifest{})) > rows })
 		a.steps(func() {
 			if i := a.rng.IntN(40); i < len(all) {
 				kill(all[i])

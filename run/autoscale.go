@@ -58,7 +58,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		Stale:   len(st.Workers) == 0 || st.BucketFails(),
 	}
 	if st.Moving { // a missing worker may come back, so count all that had a share
-		s.Workers = max(s.Workers, len(checkpoint.Owners(st.Root)))
+		s.Workers = max(s.Workers, len(checkpoint.Owners(st.Manifest)))
 	}
 	for _, w := range st.Workers {
 		if !w.Has {
@@ -77,10 +77,10 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 			s.Partitions++
 		}
 	}
-	for _, stage := range st.Root.Stages {
+	for _, stage := range st.Manifest.Stages {
 		s.Partitions = max(s.Partitions, checkpoint.CountOf(stage))
 	}
-	if st.Root.Together { // one worker gets the whole job, and others would only stand by
+	if st.Manifest.Together { // one worker gets the whole job, and others would only stand by
 		s.Partitions = min(s.Partitions, 1)
 	}
 	lag := time.Duration(-1)

@@ -41,11 +41,11 @@ func TestSampleOf(t *testing.T) {
 		}
 		return l
 	}
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: now,
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: now,
 		Sources: []*pb.Source{{Name: "s",
 			Splits: []*pb.Split{{Id: "a"}, {Id: "b", Group: 1}, {Id: "c", Group: 1, Ended: true}}}},
 		Stages: []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(8)}}})
-	root.Groups = []*pb.Group{{Id: 0}, {Id: 1}}
+	manifest.Groups = []*pb.Group{{Id: 0}, {Id: 1}}
 	splits := []coord.SplitStatus{{Source: "s", Rows: 10, LagRows: 5, Lag: 2 * time.Second, LagBytes: -1},
 		{Source: "s", Rows: 20, LagRows: 6, Lag: 3 * time.Second, LagBytes: -1}, {Source: "s", Rows: 30, Ended: true}}
 	two := func() []coord.WorkerStatus {
@@ -85,11 +85,11 @@ func TestSampleOf(t *testing.T) {
 			with(func(s *scaling.Sample) { s.Busy, s.Stale, s.Moving = 0, true, true }),
 		},
 		"no keyed stage": {
-			func(s *coord.Status) { s.Root.Stages = nil },
+			func(s *coord.Status) { s.Manifest.Stages = nil },
 			with(func(s *scaling.Sample) { s.Partitions = 2 }),
 		},
 		"one worker has the whole job": {
-			func(s *coord.Status) { s.Root.Together = true },
+			func(s *coord.Status) { s.Manifest.Together = true },
 			with(func(s *scaling.Sample) { s.Partitions = 1 }),
 		},
 		"an unknown lag": {
@@ -98,9 +98,9 @@ func TestSampleOf(t *testing.T) {
 		},
 	} {
 		st := coord.Status{
-			Root:    proto.Clone(root).(*pb.Root),
-			Workers: two(),
-			Splits:  slices.Clone(splits),
+			Manifest: proto.Clone(manifest).(*pb.Manifest),
+			Workers:  two(),
+			Splits:   slices.Clone(splits),
 		}
 		c.change(&st)
 		if got, lag := sampleOf(st, now); got != c.want || lag != 3*time.Second {

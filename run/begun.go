@@ -17,8 +17,8 @@ import (
 
 // otherColumns describes the columns of sources whose type differs from that at the run's first
 // start.
-func otherColumns(root *pb.Root, now map[string]*arrow.Schema) (differ []string, err error) {
-	was, err := committedSchemas(root)
+func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
+	was, err := committedSchemas(manifest)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func otherColumns(root *pb.Root, now map[string]*arrow.Schema) (differ []string,
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
 		}
-		if _, captured := connectors.ChangeKey(now[source]); captured && checkpoint.Begun(root) {
+		if _, captured := connectors.ChangeKey(now[source]); captured && checkpoint.Begun(manifest) {
 			continue // its reader stops the job if it reads such a column
 		}
 		for _, f := range was[source].Fields() {
@@ -42,8 +42,8 @@ func otherColumns(root *pb.Root, now map[string]*arrow.Schema) (differ []string,
 
 // addedColumns lists the columns that a job without changes would read if it began now, but does not because its
 // sources did not have them at the run's first start.
-func (r *localRun) addedColumns(root *pb.Root, now map[string]*arrow.Schema) (added []string) {
-	was, err := committedSchemas(root)
+func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (added []string) {
+	was, err := committedSchemas(manifest)
 	if err != nil {
 		return nil // the job does not get this far
 	}
@@ -70,9 +70,9 @@ func (r *localRun) addedColumns(root *pb.Root, now map[string]*arrow.Schema) (ad
 }
 
 // otherInput reports whether the splits of a source differ from those at the run's first start.
-func (r *localRun) otherInput(root *pb.Root, now map[string]described) bool {
+func (r *localRun) otherInput(manifest *pb.Manifest, now map[string]described) bool {
 	for _, src := range r.sources(now) {
-		was := checkpoint.SourceOf(root, src.Name)
+		was := checkpoint.SourceOf(manifest, src.Name)
 		if was != nil && r.discoverer(src.Name) == nil { // a start position is chosen only once
 			if differs, more := upgrade.Splits(was, src); len(differs)+len(more) > 0 {
 				return true

@@ -72,7 +72,7 @@ func (s *byteSize) parse(text string) error {
 }
 
 // stateShare is the fraction of --memory, less the program's own pages, that keyed state may take.
-// The rest is for batches in transit, cuts, compactions and the garbage collector.
+// The rest is for batches in transit, snapshots, compactions and the garbage collector.
 const stateShare = 0.3
 
 // stateMemory returns the limit of keyed state in bytes; 0: no limit.

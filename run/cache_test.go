@@ -36,8 +36,8 @@ func crashMeters(t *testing.T) crashed {
 	}()
 	store := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
 	for until := time.Now().Add(tier.Timeout); ; time.Sleep(5 * time.Millisecond) {
-		root, _, err := store.Read(t.Context())
-		if err == nil && checkpoint.RowsRead(root) > meterSplits*meterRows/4 {
+		manifest, _, err := store.Read(t.Context())
+		if err == nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/4 {
 			break
 		}
 		if time.Now().After(until) {

@@ -229,7 +229,7 @@ func (c *capturedTrial) difference() string {
 	if c.query.Logs {
 		sinks["result_log"] = "case op when 'insert' then 1 else -1 end"
 	}
-	if root := c.root(); root == nil || !strings.Contains(fmt.Sprint(root.Sources), "lsn") || strings.Contains(fmt.Sprint(root.Sources), "copying") {
+	if manifest := c.manifest(); manifest == nil || !strings.Contains(fmt.Sprint(manifest.Sources), "lsn") || strings.Contains(fmt.Sprint(manifest.Sources), "copying") {
 		return "the snapshot is incomplete"
 	}
 	for table, sign := range sinks {

@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// changed returns the root with which the job continues old after its graph has changed. If the
+// changed returns the manifest with which the job continues old after its graph has changed. If the
 // change is impossible, or loses state without permission, it returns an Invalid error that lists
 // all reasons.
-func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Root,
-	now map[string]described) (*planner.Graph, *pb.Root, error) {
+func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Manifest,
+	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
 	if err := r.mayChange(old); err != nil {
 		return nil, nil, err
 	}
@@ -45,8 +45,8 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Root
 	if err != nil {
 		return nil, nil, err
 	}
-	root := d.Root(old, plan, graph.Fingerprint())
-	if err := r.checkSinks(ctx, env, graph, root, fresh); err != nil {
+	manifest := d.Manifest(old, plan, graph.Fingerprint())
+	if err := r.checkSinks(ctx, env, graph, manifest, fresh); err != nil {
 		return nil, nil, err
 	}
 	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s rows read so far.",
@@ -54,12 +54,12 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Root
 	for _, text := range changes(d, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
 		r.opt.Notice("  " + text)
 	}
-	return graph, root, nil
+	return graph, manifest, nil
 }
 
 // joinsKeepLonger reports whether an earlier version expired rows of a join that this version keeps,
 // such as those of a changelog. The plan is unchanged then, but the join's state cannot be used.
-func joinsKeepLonger(old *pb.Root, graph *planner.Graph) bool {
+func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 	tables, err := graph.Tables()
 	if err != nil || old.FinishedUs != 0 { // resumed reports the error
 		return false
@@ -76,7 +76,7 @@ func joinsKeepLonger(old *pb.Root, graph *planner.Graph) bool {
 
 // mayChange returns an error if another process changed the graph while this one was a standby.
 // Otherwise the takeover would revert that change.
-func (r *localRun) mayChange(old *pb.Root) error {
+func (r *localRun) mayChange(old *pb.Manifest) error {
 	if r.stoodBy == "" || r.stoodBy == old.Fingerprint {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (r *localRun) mayChange(old *pb.Root) error {
 }
 
 // decide binds the job to the current columns of its sources and compares it with old.
-func (r *localRun) decide(old *pb.Root, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
+func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now))
 	if err != nil {
 		return nil, upgrade.Decision{}, err

@@ -96,7 +96,7 @@ func TestNewOperator(t *testing.T) {
 func TestReorderedOperators(t *testing.T) {
 	r := newChangeRig(t, all)
 	r.until(half, r.hours(r.byTens))
-	before := r.root()
+	before := r.manifest()
 	r.end(r.job(func(rows *sabot.Stream) {
 		r.byTens(rows, nil)
 		rows.KeyBy("key").Window(sabot.Tumbling(time.Hour)).Aggregate("hourly", sabot.Sum("v").As("sum")).
@@ -104,7 +104,7 @@ func TestReorderedOperators(t *testing.T) {
 	}))
 	published(r, "hours", allHours())
 	published(r, "tens", totals(readings(all), byBy, 10*time.Minute, time.Time{}, time.Time{}))
-	after := r.root()
+	after := r.manifest()
 	if after.Term != before.Term+1 || after.Groups[0].Generation != before.Groups[0].Generation+1 ||
 		after.Groups[0].Previous != -1 || after.Run != before.Run {
 		t.Errorf("term %d, groups %v, run %s after term %d, groups %v, run %s", after.Term, after.Groups, after.Run,
@@ -131,7 +131,7 @@ func TestDividedStage(t *testing.T) {
 	}
 	r.until(200, build(false))
 	r.until(400, build(true))
-	if n := len(r.root().Stages); n != 2 {
+	if n := len(r.manifest().Stages); n != 2 {
 		t.Fatalf("%d stages, want 2", n)
 	}
 	r.until(600, build(false))
@@ -322,22 +322,22 @@ func TestChangedWindow(t *testing.T) {
 func TestStandbyDoesNotRevertAChange(t *testing.T) {
 	r := newChangeRig(t, all)
 	r.until(half, r.hours())
-	first := r.root().Fingerprint
+	first := r.manifest().Fingerprint
 	r.until(half+20, r.hours(r.byTens))
-	root := r.root()
+	manifest := r.manifest()
 	plan, err := r.hours().Plan()
 	if err != nil {
 		t.Fatal(err)
 	}
 	standby := localRun{plan: plan, stoodBy: first, opt: Options{Bucket: ".sabot"}}
-	err = standby.mayChange(root)
+	err = standby.mayChange(manifest)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `the window "tens" was removed`) ||
 		!strings.HasSuffix(err.Error(), "To change it to this program's graph, start this program again") {
 		t.Errorf("standby with the replaced graph: %v", err)
 	}
-	for _, waited := range []string{"", root.Fingerprint} {
+	for _, waited := range []string{"", manifest.Fingerprint} {
 		standby.stoodBy = waited
-		if err := standby.mayChange(root); err != nil {
+		if err := standby.mayChange(manifest); err != nil {
 			t.Errorf("standby that waited for graph %q: %v", waited, err)
 		}
 	}

@@ -78,8 +78,8 @@ func TestClusterChangesItsGraph(t *testing.T) {
 			}
 			co := c.coordinator()
 			for began := time.Now(); ; time.Sleep(5 * time.Millisecond) { // until there are unread exchanges midway
-				if root := c.root(); root != nil && checkpoint.RowsRead(root) > meterSplits*meterRows/3 &&
-					len(root.Exchanges) > 0 {
+				if manifest := c.manifest(); manifest != nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/3 &&
+					len(manifest.Exchanges) > 0 {
 					break
 				}
 				if !co.running() || time.Since(began) > tier.Timeout {
@@ -103,9 +103,9 @@ func TestClusterChangesItsGraph(t *testing.T) {
 				t.Fatalf("the coordinator ended with %+v, %v", co.res, co.err)
 			}
 			c.wg.Wait()
-			root := c.root()
-			if len(root.Exchanges) > 0 || how != "stop" && len(root.Outputs) > 0 {
-				t.Fatalf("%d exchanges and %d outputs are left after the %s", len(root.Exchanges), len(root.Outputs),
+			manifest := c.manifest()
+			if len(manifest.Exchanges) > 0 || how != "stop" && len(manifest.Outputs) > 0 {
+				t.Fatalf("%d exchanges and %d outputs are left after the %s", len(manifest.Exchanges), len(manifest.Outputs),
 					how)
 			}
 
@@ -131,7 +131,7 @@ func (c *cluster) drainAlone(l *ledger) {
 	c.t.Helper()
 	opt := c.opt
 	opt.Store, opt.Partitions = c.bucket, 0
-	before := c.root()
+	before := c.manifest()
 	_, err := Run(c.ctx, wider(l), opt)
 	if len(before.Exchanges) > 0 &&
 		(sabot.KindOf(err) != sabot.Invalid ||
@@ -146,19 +146,19 @@ func (c *cluster) drainAlone(l *ledger) {
 }
 
 // A drain pauses the sources. If the coordinator dies meanwhile, its successor resumes them, even
-// if nothing else asks for a cut.
+// if nothing else asks for a snapshot.
 func TestCoordinatorDiesDuringDrain(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	var gate sync.RWMutex
 	c := newCluster(t, func() *sabot.Job { return gated(l, &gate) })
 	c.opt.Rate = 8000
-	c.worker("worker") // a single one: rows from other workers would ask for a cut
+	c.worker("worker") // a single one: rows from other workers would ask for a snapshot
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Root) bool) {
+	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			if root := c.root(); root != nil && ok(root) {
+			if manifest := c.manifest(); manifest != nil && ok(manifest) {
 				return
 			}
 			if !co.running() || time.Since(began) > tier.Timeout {
@@ -168,17 +168,17 @@ func TestCoordinatorDiesDuringDrain(t *testing.T) {
 		}
 	}
 	gate.Lock()
-	wait("a part of the input", func(r *pb.Root) bool { return checkpoint.RowsRead(r) > meterSplits*meterRows/4 })
+	wait("a part of the input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > meterSplits*meterRows/4 })
 	co.driver.Load().RequestDrain()
-	wait("a root with only outputs to publish", func(r *pb.Root) bool {
+	wait("a root with only outputs to publish", func(r *pb.Manifest) bool {
 		open := slices.ContainsFunc(r.Outputs, func(o *pb.Output) bool { return !o.Closed })
 		return len(r.Exchanges) == 0 && !open
 	})
-	time.Sleep(200 * time.Millisecond) // lets pending cuts end; otherwise they may hide the defect
+	time.Sleep(200 * time.Millisecond) // lets pending snapshots end; otherwise they may hide the defect
 	co.kill()
-	read := checkpoint.RowsRead(c.root())
+	read := checkpoint.RowsRead(c.manifest())
 	co = c.coordinator()
-	wait("more input", func(r *pb.Root) bool { return checkpoint.RowsRead(r) > read })
+	wait("more input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > read })
 	gate.Unlock()
 	<-co.ended
 	if co.err != nil || !co.res.Finished {

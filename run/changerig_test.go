@@ -181,13 +181,13 @@ func (r *changeRig) store(job string) *checkpoint.Store {
 		Log: slog.New(slog.DiscardHandler)}
 }
 
-func (r *changeRig) root() *pb.Root {
+func (r *changeRig) manifest() *pb.Manifest {
 	r.t.Helper()
-	root, _, err := r.store("change").Read(r.t.Context())
+	manifest, _, err := r.store("change").Read(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return root
+	return manifest
 }
 
 var errEnough = errors.New("the wanted rows are committed")
@@ -201,7 +201,7 @@ func (r *changeRig) until(n int, job *sabot.Job, opts ...func(*Options)) {
 	opt := r.options(opts)
 	go func() {
 		for ctx.Err() == nil {
-			if root, _, err := r.store(cmp.Or(opt.As, "change")).Read(ctx); err == nil && enough(root, int64(n)) {
+			if manifest, _, err := r.store(cmp.Or(opt.As, "change")).Read(ctx); err == nil && enough(manifest, int64(n)) {
 				cancel(errEnough)
 			}
 			time.Sleep(time.Millisecond) // until the next checkpoint
@@ -212,8 +212,8 @@ func (r *changeRig) until(n int, job *sabot.Job, opts ...func(*Options)) {
 	}
 }
 
-func enough(root *pb.Root, n int64) bool {
-	for _, s := range checkpoint.Splits(root) {
+func enough(manifest *pb.Manifest, n int64) bool {
+	for _, s := range checkpoint.Splits(manifest) {
 		if s.Rows < n {
 			return false
 		}
@@ -248,12 +248,12 @@ func (r *changeRig) end(job *sabot.Job, opts ...func(*Options)) Result {
 // drain publishes everything that the job has committed, without reading more input.
 func (r *changeRig) drain(job *sabot.Job, opts ...func(*Options)) {
 	r.t.Helper()
-	before := r.root()
+	before := r.manifest()
 	res, err := Run(r.t.Context(), job, r.options(append(opts, func(o *Options) { o.Drain = true })))
 	if err != nil || res.Finished {
 		r.t.Fatalf("the drain ended with %+v, %v", res, err)
 	}
-	after := r.root()
+	after := r.manifest()
 	if len(after.Outputs)+len(after.Exchanges)+len(after.DeadSections) > 0 ||
 		checkpoint.RowsRead(after) != checkpoint.RowsRead(before) {
 		r.t.Fatalf("after the drain: %d rows read (%d before), outputs %v, exchanges %v, dead letters %v",
@@ -269,7 +269,7 @@ var stored = regexp.MustCompile(`up to \d+ rows`)
 // refused starts a job and checks that it is refused with these lines, followed by help.
 func (r *changeRig) refused(job *sabot.Job, help string, lines ...string) {
 	r.t.Helper()
-	before := r.root()
+	before := r.manifest()
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute) // if accepted, it would wait for rows
 	defer cancel()
 	_, err := Run(ctx, job, r.options(nil))
@@ -285,7 +285,7 @@ func (r *changeRig) refused(job *sabot.Job, help string, lines ...string) {
 	if diff := gocmp.Diff(append(want, help), got); diff != "" {
 		r.t.Errorf("refused (-want +got):\n%s", diff)
 	}
-	if after := r.root(); after.Nonce != before.Nonce {
+	if after := r.manifest(); after.Nonce != before.Nonce {
 		r.t.Error("a refused start has changed the root")
 	}
 }

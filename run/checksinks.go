@@ -32,14 +32,14 @@ func (c sinkCheck) run(ctx context.Context, env connectors.Env) error {
 	return nil
 }
 
-// hasPublished reports whether a sink's destination should hold rows of the run. Root is nil for
+// hasPublished reports whether a sink's destination should hold rows of the run. Manifest is nil for
 // a new run.
-func hasPublished(root *pb.Root, sink string) bool {
-	if root == nil {
+func hasPublished(manifest *pb.Manifest, sink string) bool {
+	if manifest == nil {
 		return false
 	}
-	rows := checkpoint.RowsInto(root, sink)
-	for _, o := range root.Outputs {
+	rows := checkpoint.RowsInto(manifest, sink)
+	for _, o := range manifest.Outputs {
 		if o.Sink != sink {
 			continue
 		}
@@ -62,12 +62,12 @@ func (r *localRun) sinkNotice(text string) {
 
 // sinkChecks returns the checks of the sinks of a graph. If names is not nil, it returns only those of
 // these sinks.
-func (r *localRun) sinkChecks(graph *planner.Graph, root *pb.Root, names map[string]bool) (all []sinkCheck) {
+func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names map[string]bool) (all []sinkCheck) {
 	for _, n := range graph.Nodes {
 		c, ok := n.Spec.Impl.(connectors.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
 			name := fmt.Sprintf("sink %q (%s)", n.Spec.Name, n.Spec.At)
-			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(root, n.Spec.Name)})
+			all = append(all, sinkCheck{name, c, n.In[0].Columns, hasPublished(manifest, n.Spec.Name)})
 		}
 	}
 	if c, ok := r.job.DeadLetterSink().(connectors.Checker); ok && names == nil {
@@ -77,11 +77,11 @@ func (r *localRun) sinkChecks(graph *planner.Graph, root *pb.Root, names map[str
 }
 
 // checkSinks checks the sinks of a graph before their first use, all of them if names is nil.
-func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, root *pb.Root,
+func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest,
 	names map[string]bool) error {
 	env.Notice = r.sinkNotice
 	var bad []error
-	for _, c := range r.sinkChecks(graph, root, names) {
+	for _, c := range r.sinkChecks(graph, manifest, names) {
 		bad = append(bad, c.run(ctx, env))
 	}
 	return errors.Join(bad...)
@@ -100,7 +100,7 @@ const (
 // or a right withdrawn. The job starts even if a destination cannot be reached: until it answers, the
 // rows wait in the bucket, and the job's status names the cause. A standby that takes over checks
 // nothing, since the job was running a moment ago.
-func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, root *pb.Root) error {
+func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
 	if r.stoodBy != "" {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *
 	within, cancel := context.WithTimeout(ctx, recheckPatience)
 	defer cancel()
 	var bad []error
-	for _, c := range r.sinkChecks(graph, root, nil) {
+	for _, c := range r.sinkChecks(graph, manifest, nil) {
 		err := c.run(within, env)
 		for range rechecks - 1 {
 			if sabot.KindOf(err) != sabot.Invalid || r.opt.Clock.Sleep(within, recheckPause) != nil {

@@ -109,17 +109,17 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 	return v
 }
 
-// claimant returns the claimant for the run of root, which continues old, the job's last
-// committed root or nil.
-func (r *localRun) claimant(old, root *pb.Root) claimant {
+// claimant returns the claimant for the run of manifest, which continues old, the job's last
+// committed manifest or nil.
+func (r *localRun) claimant(old, manifest *pb.Manifest) claimant {
 	c := claimant{
 		me: connectors.Owner{
-			Job:   root.Job,
-			Run:   root.Run,
+			Job:   manifest.Job,
+			Run:   manifest.Run,
 			State: r.bucketIdentity(),
 			Since: r.opt.Clock.Now().UTC().Truncate(time.Second),
 		},
-		begins:   old == nil || old.Run != root.Run || old.Cloned,
+		begins:   old == nil || old.Run != manifest.Run || old.Cloned,
 		fresh:    r.opt.Fresh,
 		existing: r.opt.Existing,
 	}
@@ -132,11 +132,11 @@ func (r *localRun) claimant(old, root *pb.Root) claimant {
 	return c
 }
 
-// claim makes the run of root an owner of all its destinations, before its first commit. It shows
+// claim makes the run of manifest an owner of all its destinations, before its first commit. It shows
 // the user a list of all outputs that this start deletes, including those that --fresh deletes
 // after that commit, and those in doomed, and asks for consent.
-func (r *localRun) claim(ctx context.Context, old, root *pb.Root, doomed ...removal) error {
-	c := r.claimant(old, root)
+func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed ...removal) error {
+	c := r.claimant(old, manifest)
 	var refused []error
 	if r.opt.Fresh && old != nil {
 		files, err := r.published(ctx, old)

@@ -183,11 +183,11 @@ func TestClaimWithoutAnAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer done()
-	root := &pb.Root{Job: "j", Run: "r1"}
-	if err := r.claim(t.Context(), root, root); err != nil {
+	manifest := &pb.Manifest{Job: "j", Run: "r1"}
+	if err := r.claim(t.Context(), manifest, manifest); err != nil {
 		t.Errorf("a continued run: %v", err)
 	}
-	if err := r.claim(t.Context(), nil, root); err == nil || !strings.Contains(err.Error(), "no route to host") {
+	if err := r.claim(t.Context(), nil, manifest); err == nil || !strings.Contains(err.Error(), "no route to host") {
 		t.Errorf("a new run: error %v, want the destination's error", err)
 	}
 }

@@ -18,8 +18,8 @@ func (r *localRun) reportMetrics(ctx context.Context, d *coord.Driver) {
 	for r.opt.Clock.Sleep(ctx, reportEvery) == nil {
 		now := r.opt.Clock.Now()
 		var metrics []cloudwatch.Metric
-		if root := d.Root(); root != nil {
-			age := now.Sub(time.UnixMicro(root.CommittedUs)).Seconds()
+		if manifest := d.Manifest(); manifest != nil {
+			age := now.Sub(time.UnixMicro(manifest.CommittedUs)).Seconds()
 			metrics = append(metrics, cloudwatch.Metric{Name: "CommitAgeSeconds", Unit: "Seconds", Value: max(0, age)})
 		}
 		if s, ok := r.scale.decision(); ok {

@@ -107,7 +107,7 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 		return Result{}, err
 	}
 	defer done()
-	// Lead before reading the root. Otherwise two coordinators would keep fencing each other.
+	// Lead before reading the manifest. Otherwise two coordinators would keep fencing each other.
 	r.opt.waits.of(r)
 	leader, err := r.lead(ctx)
 	if err != nil {
@@ -117,8 +117,8 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 		defer func() { _ = leader.Release() }() // if this fails, the leadership ends with its lease
 	}
 	r.mayDiffer = true
-	graph, root, version, before, err := r.begin(ctx)
-	if err != nil || root == nil {
+	graph, manifest, version, before, err := r.begin(ctx)
+	if err != nil || manifest == nil {
 		return before, err
 	}
 	driver := coord.NewDriver(coord.Options{
@@ -159,7 +159,7 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 		}
 		listened <- err
 	}()
-	last, err := driver.Run(work, root, version)
+	last, err := driver.Run(work, manifest, version)
 	close(ended)
 	cause := context.Cause(work)
 	stop(nil)
@@ -191,19 +191,19 @@ func (r *localRun) standDown(ctx context.Context, leader objstore.Leadership, st
 	}
 }
 
-// begin reads the job's last root and returns the root to continue with. If the job has already
-// finished, that root is nil and the result is that of the job. While the bucket does not
+// begin reads the job's last manifest and returns the manifest to continue with. If the job has already
+// finished, that manifest is nil and the result is that of the job. While the bucket does not
 // respond, begin retries.
-func (r *localRun) begin(ctx context.Context) (graph *planner.Graph, root *pb.Root, version objstore.Version,
+func (r *localRun) begin(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
 	before Result, err error) {
 	err = r.persist(ctx, func() (err error) {
-		graph, root, version, before, err = r.beginOnce(ctx)
+		graph, manifest, version, before, err = r.beginOnce(ctx)
 		return err
 	})
-	return graph, root, version, before, err
+	return graph, manifest, version, before, err
 }
 
-func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Root, objstore.Version, Result, error) {
+func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest, objstore.Version, Result, error) {
 	old, version, err := r.store.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		old, err = nil, nil
@@ -220,14 +220,14 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Root, obj
 		r.opt.Notice("Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
 		r.opt.Resnapshot = nil
 	}
-	graph, root, err := r.prepare(ctx, old)
+	graph, manifest, err := r.prepare(ctx, old)
 	if err != nil {
 		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})
 	}
-	if root != nil {
-		root.Together, root.Described = graph.Together(), graph.Described()
+	if manifest != nil {
+		manifest.Together, manifest.Described = graph.Together(), graph.Described()
 	}
-	if root == nil {
+	if manifest == nil {
 		res := r.result(old)
 		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
 		return graph, nil, "", res, nil
@@ -243,18 +243,18 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Root, obj
 		}
 	}
 	// Claim the destinations before the first commit, so that a refused run leaves nothing behind.
-	doomed, err := r.reconcile(ctx, graph, old, root)
+	doomed, err := r.reconcile(ctx, graph, old, manifest)
 	if err == nil {
-		err = r.claim(ctx, old, root, doomed...)
+		err = r.claim(ctx, old, manifest, doomed...)
 	}
 	if err != nil {
 		return nil, nil, "", r.result(old), err
 	}
 	if r.initial == nil {
-		r.initial = new(resultOf(root))
+		r.initial = new(resultOf(manifest))
 	}
-	r.resumes = old != nil && old.FinishedUs == 0 && old.Run == root.Run && old.Fingerprint == root.Fingerprint
-	return graph, root, version, Result{}, nil
+	r.resumes = old != nil && old.FinishedUs == 0 && old.Run == manifest.Run && old.Fingerprint == manifest.Fingerprint
+	return graph, manifest, version, Result{}, nil
 }
 
 // probe checks that the bucket is safe for commits.
@@ -268,9 +268,9 @@ func (r *localRun) probe(ctx context.Context) error {
 	return nil
 }
 
-// outcome returns the result and error of a coordinator's run. Last is the last committed root,
+// outcome returns the result and error of a coordinator's run. Last is the last committed manifest,
 // cause the reason why the work was canceled, if it was.
-func (r *localRun) outcome(ctx context.Context, last *pb.Root, cause, err error) (Result, error) {
+func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err error) (Result, error) {
 	res := r.result(last)
 	switch {
 	case cause != nil && err != nil:
@@ -284,7 +284,7 @@ func (r *localRun) outcome(ctx context.Context, last *pb.Root, cause, err error)
 		if _, err := checkpoint.Sweep(ctx, r.bucket, last); err != nil {
 			r.opt.Log.Warn("could not delete all garbage; it takes space but does no harm", "error", err)
 		}
-		if _, err := r.store.SweepCopies(ctx, func() *pb.Root { return last }); err != nil {
+		if _, err := r.store.SweepCopies(ctx, func() *pb.Manifest { return last }); err != nil {
 			r.opt.Log.Warn("could not delete all garbage; it takes space but does no harm", "error", err)
 		}
 	}
@@ -396,11 +396,11 @@ func (k *clusterWorker) close(ctx context.Context) {
 // serve works for one coordinator until the connection ends. It reports end if the worker need
 // not look for another coordinator.
 func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
-	root, _, err := k.store.Read(ctx)
+	manifest, _, err := k.store.Read(ctx)
 	if err != nil {
-		return sabot.KindOf(err) == sabot.Invalid, err // without a root, wait for the coordinator to commit one
+		return sabot.KindOf(err) == sabot.Invalid, err // without a manifest, wait for the coordinator to commit one
 	}
-	if root.FinishedUs != 0 {
+	if manifest.FinishedUs != 0 {
 		if k.w == nil && k.opt.Clock.Now().Sub(k.began) < reopenPatience {
 			return false, errors.New("the job has finished, and no coordinator has continued it yet")
 		}
@@ -416,7 +416,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 		k.tools.Store(&t)
 		defer k.tools.Store(nil)
 	}
-	if err := k.make(ctx, root); err != nil {
+	if err := k.make(ctx, manifest); err != nil {
 		return true, err
 	}
 	err = k.w.Serve(ctx, conn)
@@ -442,21 +442,21 @@ type otherGraphError struct{ error }
 func (e *otherGraphError) Unwrap() error { return e.error }
 
 // make creates the worker unless it already exists for this run.
-func (k *clusterWorker) make(ctx context.Context, root *pb.Root) error {
-	if k.w != nil && k.run == root.Run {
+func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
+	if k.w != nil && k.run == manifest.Run {
 		return nil
 	}
 	k.close(ctx)
-	schemas, err := committedSchemas(root)
+	schemas, err := committedSchemas(manifest)
 	if err != nil {
 		return err
 	}
-	was, err := committedPlan(root)
+	was, err := committedPlan(manifest)
 	if err != nil {
 		return err
 	}
 	graph, err := planner.Bind(withTables(k.plan, was), schemas)
-	if err == nil && !graph.Matches(root) {
+	if err == nil && !graph.Matches(manifest) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))
 	}
@@ -478,12 +478,12 @@ func (k *clusterWorker) make(ctx context.Context, root *pb.Root) error {
 		Memory:      k.opt.stateMemory(),
 		Guard:       k.opt.guard(),
 		Unread:      k.opt.unread,
-		Observe:     k.cutObserver(),
+		Observe:     k.snapshotObserver(),
 		Trouble:     k.watch.Trouble,
 		Drain:       k.stop,
 		OnState:     k.opt.onState,
 	})
-	k.run = root.Run
+	k.run = manifest.Run
 	k.worker.Store(k.w)
 	return nil
 }

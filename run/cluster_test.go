@@ -338,7 +338,7 @@ func TestClusterIsExact(t *testing.T) {
 	c.wg.Wait()
 	l.check()
 	c.fsck()
-	if n := len(checkpoint.Owners(c.root())); n != 3 {
+	if n := len(checkpoint.Owners(c.manifest())); n != 3 {
 		t.Errorf("%d groups share the job, want 3", n)
 	}
 }
@@ -355,8 +355,8 @@ func TestClusterIsRescaled(t *testing.T) {
 			}
 			co := c.coordinator()
 			have := func() int {
-				if root := c.root(); root != nil {
-					return len(root.Stages[0].Partitions)
+				if manifest := c.manifest(); manifest != nil {
+					return len(manifest.Stages[0].Partitions)
 				}
 				return 0
 			}
@@ -368,9 +368,9 @@ func TestClusterIsRescaled(t *testing.T) {
 					}
 				}
 			}
-			wait("the first checkpoint", func() bool { return c.root() != nil && c.root().Epoch > 3 })
+			wait("the first checkpoint", func() bool { return c.manifest() != nil && c.manifest().Epoch > 3 })
 			for _, n := range []int{16, 5, 12} {
-				before := checkpoint.RowsRead(c.root())
+				before := checkpoint.RowsRead(c.manifest())
 				if before == meterSplits*meterRows {
 					t.Fatal("the job read all its input before it was rescaled: give it more rows")
 				}

@@ -259,33 +259,33 @@ func (p *process) status(ctx context.Context) (text string) {
 	return text
 }
 
-func (c *cluster) root() *pb.Root {
+func (c *cluster) manifest() *pb.Manifest {
 	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths("meters")}
-	root, _, err := store.Read(context.Background())
+	manifest, _, err := store.Read(context.Background())
 	if err != nil {
 		return nil
 	}
-	return root
+	return manifest
 }
 
-// stuck formats the parts of the last root that explain why a job makes no progress.
+// stuck formats the parts of the last manifest that explain why a job makes no progress.
 func (c *cluster) stuck() string {
-	root := c.root()
-	if root == nil {
+	manifest := c.manifest()
+	if manifest == nil {
 		return "there is no root"
 	}
-	root = proto.Clone(root).(*pb.Root)
-	root.Plan, root.Objects, root.Operators, root.OldRuns = nil, nil, nil, nil
-	for _, s := range root.Sources {
+	manifest = proto.Clone(manifest).(*pb.Manifest)
+	manifest.Plan, manifest.Objects, manifest.Operators, manifest.OldRuns = nil, nil, nil, nil
+	for _, s := range manifest.Sources {
 		s.Schema = nil
 	}
-	for _, p := range checkpoint.Partitions(root) {
+	for _, p := range checkpoint.Partitions(manifest) {
 		p.Refs = nil
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		o.Schema, o.Sections = nil, nil
 	}
-	return prototext.Format(root)
+	return prototext.Format(manifest)
 }
 
 // fsck checks that the bucket is consistent and holds no garbage.

@@ -41,8 +41,8 @@ func (r *localRun) discoveries() (all []coord.Discovery) {
 				Source:   n.Name,
 				Every:    r.discoverer(n.Name).Every(),
 				SkipLost: n.Source.SkipLost,
-				List: func(ctx context.Context, root *pb.Root) (checkpoint.Listing, error) {
-					return r.list(ctx, root, n.Name, false)
+				List: func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error) {
+					return r.list(ctx, manifest, n.Name, false)
 				},
 			})
 		}
@@ -51,25 +51,25 @@ func (r *localRun) discoveries() (all []coord.Discovery) {
 }
 
 // listingOf returns an empty listing of a source that is asked now.
-func (r *localRun) listingOf(root *pb.Root, src *pb.Source) checkpoint.Listing {
-	l := checkpoint.ListingOf(root, src)
+func (r *localRun) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
+	l := checkpoint.ListingOf(manifest, src)
 	l.At, l.IdleAfter = r.opt.Clock.Now(), r.plan.Node(src.Name).Source.Idle
 	return l
 }
 
-// list asks a source of root for its present splits. It does not change root.
-func (r *localRun) list(ctx context.Context, root *pb.Root, source string, starting bool) (checkpoint.Listing, error) {
+// list asks a source of manifest for its present splits. It does not change manifest.
+func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
 	env := connectors.Env{
 		Job:      r.plan.Job,
-		Run:      root.Run,
+		Run:      manifest.Run,
 		Log:      r.opt.Log,
 		Now:      r.opt.Clock.Now,
 		Share:    r.shared.Of(source),
 		Starting: starting,
 		SkipLost: r.plan.Node(source).Source.SkipLost,
 	}
-	src := checkpoint.SourceOf(root, source)
-	l := r.listingOf(root, src)
+	src := checkpoint.SourceOf(manifest, source)
+	l := r.listingOf(manifest, src)
 	known := make([]connectors.Split, len(src.Splits))
 	for i, s := range src.Splits {
 		known[i] = splitOf(s)
@@ -81,7 +81,7 @@ func (r *localRun) list(ctx context.Context, root *pb.Root, source string, start
 		l.Now = storedSplits(splits)
 		return l, err
 	}
-	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, root, src))
+	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, manifest, src))
 	l.Archives, l.Now, l.More = true, storedSplits(found.Splits), found.More
 	l.Pinned = map[string]bool{}
 	for _, id := range found.Pinned {
@@ -93,63 +93,63 @@ func (r *localRun) list(ctx context.Context, root *pb.Root, source string, start
 	return l, err
 }
 
-// discover brings the splits of a resumed root up to date, so that the job reads the splits that
+// discover brings the splits of a resumed manifest up to date, so that the job reads the splits that
 // appeared while it was stopped. Sources that do not discover splits have just described them.
-func (r *localRun) discover(ctx context.Context, root *pb.Root, described map[string]described) error {
-	if checkpoint.Closing(root) { // the end of the input is already taking effect
-		if r.more = r.hasMore(root, described); r.more {
+func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, described map[string]described) error {
+	if checkpoint.Closing(manifest) { // the end of the input is already taking effect
+		if r.more = r.hasMore(manifest, described); r.more {
 			r.opt.Notice("There is new input. It is read when the results of the earlier input are published.")
 		}
-		r.updateUnfinished(root, described)
+		r.updateUnfinished(manifest, described)
 		return nil
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		src.Live = r.live(src.Name)
-		l := r.listingOf(root, src)
+		l := r.listingOf(manifest, src)
 		l.Now = storedSplits(described[src.Name].splits)
 		if r.discoverer(src.Name) != nil {
 			// A source may have a fixed part, such as the files before a topic, which only Describe checks.
 			if l.Now = withSuccessors(src.Splits, l.Now); l.Now != nil {
-				r.applyListing(root, src, l)
+				r.applyListing(manifest, src, l)
 			}
 			var err error
-			if l, err = r.list(ctx, root, src.Name, true); err != nil && r.opt.UntilIdle {
+			if l, err = r.list(ctx, manifest, src.Name, true); err != nil && r.opt.UntilIdle {
 				return fmt.Errorf("find out whether source %q has new splits: %w", src.Name, err)
 			} else if err != nil { // a takeover must not fail because of this; the coordinator tries again
 				r.opt.Notice(fmt.Sprintf("Cannot find out yet whether source %q has new splits: %v", src.Name, err))
 				continue
 			}
 			// A coordinator does this too, but a short run ends before it looks for files.
-			if checkpoint.ArchiveDue(root, l) {
-				if l.Archive, err = r.store.WriteArchive(ctx, root, l, max(root.Epoch+1, root.Floor)); err != nil {
+			if checkpoint.ArchiveDue(manifest, l) {
+				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, max(manifest.Epoch+1, manifest.Floor)); err != nil {
 					return err
 				}
 				r.archived = true
 			}
 		}
-		r.applyListing(root, src, l)
+		r.applyListing(manifest, src, l)
 	}
 	return nil
 }
 
 // updateUnfinished updates the sources that a closing job still has to read. One of their files may
 // have been repaired, and the job could never finish with its old version.
-func (r *localRun) updateUnfinished(root *pb.Root, described map[string]described) {
-	for _, src := range root.Sources {
+func (r *localRun) updateUnfinished(manifest *pb.Manifest, described map[string]described) {
+	for _, src := range manifest.Sources {
 		if r.discoverer(src.Name) == nil && slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }) {
-			l := r.listingOf(root, src)
+			l := r.listingOf(manifest, src)
 			l.Now = storedSplits(described[src.Name].splits)
-			r.applyListing(root, src, l)
+			r.applyListing(manifest, src, l)
 		}
 	}
 }
 
 // applyListing applies a listing to the first manifest of this process. The coordinator decides on
 // splits that are missing.
-func (r *localRun) applyListing(root *pb.Root, src *pb.Source, l checkpoint.Listing) {
-	owners := append(checkpoint.Owners(root), root.Groups[0].Id)
+func (r *localRun) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
+	owners := append(checkpoint.Owners(manifest), manifest.Groups[0].Id)
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
-	for _, w := range checkpoint.Discovered(root, l, func() uint32 { return owners[0] }).Warnings {
+	for _, w := range checkpoint.Discovered(manifest, l, func() uint32 { return owners[0] }).Warnings {
 		r.opt.Log.Warn(w, "source", src.Name)
 	}
 }
@@ -167,12 +167,12 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 }
 
 // archivedSplits iterates over the archive of a source.
-func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.Source) iter.Seq2[connectors.Split, error] {
+func (r *localRun) archivedSplits(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
 		if r.store == nil {
 			return
 		}
-		for s, err := range r.store.Archived(ctx, root, src) {
+		for s, err := range r.store.Archived(ctx, manifest, src) {
 			if err != nil {
 				yield(connectors.Split{}, err)
 				return
@@ -184,7 +184,7 @@ func (r *localRun) archivedSplits(ctx context.Context, root *pb.Root, src *pb.So
 	}
 }
 
-// splitOf returns a split of a root as connectors see it.
+// splitOf returns a split of a manifest as connectors see it.
 func splitOf(s *pb.Split) connectors.Split {
 	after := make([]connectors.SplitID, len(s.After))
 	for i, id := range s.After {
@@ -203,7 +203,7 @@ func splitOf(s *pb.Split) connectors.Split {
 	}
 }
 
-// storedSplits returns the splits of a source as a root lists them before they are read.
+// storedSplits returns the splits of a source as a manifest lists them before they are read.
 func storedSplits(splits []connectors.Split) (out []*pb.Split) {
 	for _, s := range splits {
 		x := &pb.Split{

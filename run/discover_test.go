@@ -202,7 +202,7 @@ func TestSplitsComeAndGo(t *testing.T) {
 		opt := c.opt
 		opt.Store = c.bucket
 		go func() {
-			_, err := Run(ctx, libraryJob(s, callbackEachCut{p.sink()}), opt)
+			_, err := Run(ctx, libraryJob(s, callbackEachSnapshot{p.sink()}), opt)
 			ended <- err
 		}()
 		return func() error {
@@ -219,9 +219,9 @@ func TestSplitsComeAndGo(t *testing.T) {
 	p.until(t, "a0 a1 b0 b1 c0")
 	s.remove("a")
 	s.remove("b")
-	for end := time.Now().Add(tier.Timeout); len(c.root().Sources[0].Splits) > 1; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(tier.Timeout); len(c.manifest().Sources[0].Splits) > 1; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("splits that have ended are still listed: %v", c.root().Sources[0].Splits)
+			t.Fatalf("splits that have ended are still listed: %v", c.manifest().Sources[0].Splits)
 		}
 	}
 	if err := stop(); err != context.Canceled {
@@ -231,7 +231,7 @@ func TestSplitsComeAndGo(t *testing.T) {
 	stop = start()
 	s.add("c", 1, true)
 	p.until(t, "a0 a1 b0 b1 c0 c1 d0")
-	if n := checkpoint.RowsRead(c.root()); n != 7 {
+	if n := checkpoint.RowsRead(c.manifest()); n != 7 {
 		t.Errorf("the root counts %d rows, want 7 with those of the splits that are gone", n)
 	}
 	if err := stop(); err != context.Canceled {
@@ -239,10 +239,10 @@ func TestSplitsComeAndGo(t *testing.T) {
 	}
 }
 
-// callbackEachCut closes its outputs at every cut.
-type callbackEachCut struct{ connectors.Sink }
+// callbackEachSnapshot closes its outputs at every snapshot.
+type callbackEachSnapshot struct{ connectors.Sink }
 
-func (callbackEachCut) Roll() (int64, time.Duration) { return 1, 0 }
+func (callbackEachSnapshot) Roll() (int64, time.Duration) { return 1, 0 }
 
 // Rows that no longer exist stop the job with their number, unless the user accepts the loss.
 func TestLostRows(t *testing.T) {
@@ -262,7 +262,7 @@ func TestLostRows(t *testing.T) {
 		p.until(t, "a3 a4")
 		cancel()
 	}()
-	res, err := Run(ctx, libraryJob(s, callbackEachCut{p.sink()}, sabot.SkipLost()), opt)
+	res, err := Run(ctx, libraryJob(s, callbackEachSnapshot{p.sink()}, sabot.SkipLost()), opt)
 	if !errors.Is(err, context.Canceled) || res.Lost != 3 {
 		t.Errorf("the job ended with %v and %d lost rows, want 3", err, res.Lost)
 	}
@@ -293,7 +293,7 @@ func countPages(books *sabot.Stream, p *pages) {
 		return nil
 	})
 	books.KeyBy("meter").Window(sabot.Tumbling(time.Minute)).Aggregate("pages", sabot.Count().As("pages")).
-		Sink("out", callbackEachCut{out})
+		Sink("out", callbackEachSnapshot{out})
 }
 
 // A split whose source cannot be reached is silent, but not idle: its rows must not become late.
@@ -356,7 +356,7 @@ func TestSplitsArriveInCluster(t *testing.T) {
 	}
 	// The last window stays open, because more books may come.
 	p.until(t, strings.Join(append(want, "open:1"), " "))
-	if late := c.root().Late; late != 0 {
+	if late := c.manifest().Late; late != 0 {
 		t.Errorf("%d rows were late", late)
 	}
 }
@@ -406,7 +406,7 @@ func (e eager) Publish(_ context.Context, _ connectors.OutputID, rows arrow.Reco
 	return nil
 }
 
-// A job without keyed stages goes on when the root lists no split any more, and reads what comes later.
+// A job without keyed stages goes on when the manifest lists no split any more, and reads what comes later.
 func TestNoSplitsLeft(t *testing.T) {
 	s := newLibrary()
 	s.add("first", 3, false)
@@ -434,14 +434,14 @@ func TestNoSplitsLeft(t *testing.T) {
 		}
 	}
 	for begun := false; !begun; time.Sleep(time.Millisecond) {
-		root, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
-		begun = err == nil && checkpoint.RowsRead(root) == 3
+		manifest, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
+		begun = err == nil && checkpoint.RowsRead(manifest) == 3
 	}
 	s.remove("first") // before its rows are published
 	read(3)
 	for empty := false; !empty; time.Sleep(10 * time.Millisecond) {
-		root, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
-		empty = err == nil && len(root.Sources[0].Splits) == 0
+		manifest, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
+		empty = err == nil && len(manifest.Sources[0].Splits) == 0
 	}
 	time.Sleep(100 * time.Millisecond) // several checkpoints
 	s.add("second", 2, false)

@@ -232,17 +232,17 @@ func TestRequestsOfTwoWorkers(t *testing.T) {
 		})
 		s.golden("requests-two")
 		s.fsck()
-		if n := checkpoint.RowsRead(s.root()); n != int64(s.sent) {
+		if n := checkpoint.RowsRead(s.manifest()); n != int64(s.sent) {
 			t.Errorf("%d rows were read, want %d", n, s.sent)
 		}
 	})
 }
 
-// partitions checks the number of partitions in the root.
+// partitions checks the number of partitions in the manifest.
 func (s *script) partitions(want int) {
 	s.t.Helper()
-	if got := len(s.root().Stages[0].Partitions); got != want {
+	if got := len(s.manifest().Stages[0].Partitions); got != want {
 		s.t.Fatalf("%d partitions, want %d", got, want)
 	}
-	s.seen = len(s.calls.Calls()) // reading the root above was not a request of the job
+	s.seen = len(s.calls.Calls()) // reading the manifest above was not a request of the job
 }

@@ -70,12 +70,12 @@ func references(t *testing.T, bucket *mem.Bucket, job string) map[string]int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	root, err := checkpoint.DecodeRoot(body)
+	manifest, err := checkpoint.DecodeManifest(body)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := map[string]int{}
-	for _, r := range checkpoint.References(root) {
+	for _, r := range checkpoint.References(manifest) {
 		n[r.Table]++
 	}
 	return n

@@ -9,9 +9,9 @@ import (
 
 // noteSilence records for how long splits and sources have had no rows, if the run will be too short to find out. Other
 // runs find out anew.
-func (r *localRun) noteSilence(root *pb.Root) {
+func (r *localRun) noteSilence(manifest *pb.Manifest) {
 	now := r.opt.Clock.Now().UnixMicro()
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		if !r.opt.UntilIdle {
 			src.FinishedUs, src.Idle = 0, false
 		}
@@ -23,7 +23,7 @@ func (r *localRun) noteSilence(root *pb.Root) {
 				s.ReadUs = 0 // rows that are read from now on are not noted
 			case r.opt.UntilIdle:
 				// The last commit may have added the split, and an earlier one may not have noted when it had rows.
-				s.ReadUs = cmp.Or(s.ReadUs, root.CommittedUs, now)
+				s.ReadUs = cmp.Or(s.ReadUs, manifest.CommittedUs, now)
 				last = max(last, s.ReadUs)
 				s.SilentUs = max(0, now-s.ReadUs)
 			}
@@ -34,7 +34,7 @@ func (r *localRun) noteSilence(root *pb.Root) {
 
 // setComponents records which sources meet in an operator, directly or through others, if some of them have an idle
 // timeout. Sources without event time are left out, because they have no watermark that another one could follow.
-func setComponents(root *pb.Root, p *plan.Plan) {
+func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 	component := make([]int, len(p.Nodes)) // by node: its first source, or -1
 	join := func(a, b int) int {
 		if a < 0 || b < 0 {
@@ -65,7 +65,7 @@ func setComponents(root *pb.Root, p *plan.Plan) {
 			idle[component[i]] = idle[component[i]] || n.Source.Idle > 0
 		}
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		src.Component = ""
 		if c := component[p.Node(src.Name).ID]; c >= 0 && sources[c] > 1 && idle[c] {
 			src.Component = p.Nodes[c].Name

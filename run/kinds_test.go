@@ -86,7 +86,7 @@ func (s *sampled) rows(read func(split int) int) (out []kindtest.Row) {
 // job returns the job. The changed one has another sink for the results, and another stage ahead of
 // the sample's, which renumbers it.
 func (s *sampled) job(changed bool) *sabot.Job {
-	job := sabot.NewJob("meters") // the name under which the cluster reads the root
+	job := sabot.NewJob("meters") // the name under which the cluster reads the manifest
 	source := job.Source("measures", s.source, sabot.EventTime("at", sabot.MaxDelay(10*time.Second)))
 	if changed {
 		source.KeyBy("value").Window(sabot.Tumbling(time.Hour)).Aggregate("values", sabot.Count().As("n")).
@@ -169,13 +169,13 @@ func (s *sampled) look(c *cluster) {
 		}
 		got[r.Value("key").(string)] += r.Value(s.sample.Column).(int64)
 	}
-	root, read := v.Root(), map[string]int64{}
-	for _, split := range checkpoint.Splits(root) {
+	manifest, read := v.Manifest(), map[string]int64{}
+	for _, split := range checkpoint.Splits(manifest) {
 		read[split.Id] = split.Rows
 	}
 	rows := kindtest.ByKey(s.rows(func(split int) int { return int(read[fmt.Sprint(split)]) }))
 	for key, rows := range rows {
-		want := s.sample.Stored(rows, lowOf(root.Stages[0], key).UTC())
+		want := s.sample.Stored(rows, lowOf(manifest.Stages[0], key).UTC())
 		if got[key] != want {
 			t.Fatalf("table %q: the rows of key %s have %s %d in total, want %d", s.sample.Table, key, s.sample.Column,
 				got[key], want)
@@ -212,10 +212,10 @@ func (s *sampled) survive() {
 	s.source.here.Store(s.source.count() * 2 / 3) // the job cannot end before it has another number of partitions
 	workers := []*process{c.worker("worker-0"), c.worker("worker-1")}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Root) bool) {
+	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(2 * time.Millisecond) {
-			if root := c.root(); root != nil && ok(root) {
+			if manifest := c.manifest(); manifest != nil && ok(manifest) {
 				return
 			}
 			if !co.running() || time.Since(began) > tier.Timeout {
@@ -225,7 +225,7 @@ func (s *sampled) survive() {
 	}
 	read := func(percent int64) {
 		t.Helper()
-		wait(fmt.Sprint(percent, "% of the input"), func(r *pb.Root) bool {
+		wait(fmt.Sprint(percent, "% of the input"), func(r *pb.Manifest) bool {
 			return checkpoint.RowsRead(r) >= s.source.count()*meterSplits*percent/100
 		})
 	}
@@ -236,7 +236,7 @@ func (s *sampled) survive() {
 	if err := (inside{c, co}).Create(c.ctx, "s1", "mid"); err != nil {
 		t.Fatal(err)
 	}
-	wait("another number of partitions", func(r *pb.Root) bool {
+	wait("another number of partitions", func(r *pb.Manifest) bool {
 		co.rescale(c.ctx, 5) // refused while the splits of a new worker are being assigned
 		return len(r.Stages[0].Partitions) == 5
 	})

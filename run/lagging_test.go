@@ -25,7 +25,7 @@ func TestLaggingInputOfStage(t *testing.T) {
 	}
 	var mu sync.Mutex
 	published := map[string][]trip{}
-	out := callbackEachCut{callback.Committed(func(_ context.Context, id connectors.OutputID, rows []trip) error {
+	out := callbackEachSnapshot{callback.Committed(func(_ context.Context, id connectors.OutputID, rows []trip) error {
 		mu.Lock()
 		defer mu.Unlock()
 		published[id.String()] = slices.Clone(rows)
@@ -93,7 +93,7 @@ func TestUntimedInputOfStage(t *testing.T) {
 	a := job.Source("a", library("x", "y"), at).KeyBy("meter")
 	b := job.Source("b", library("z", "z2"), at).KeyBy("meter")
 	alone := a.AntiJoin("alone", b, sabot.Within(10*time.Second))
-	alone.Sink("out", callbackEachCut{p.sink()})
+	alone.Sink("out", callbackEachSnapshot{p.sink()})
 	alone.KeyBy("meter").Join("both", job.Source("names", library("x")).KeyBy("meter")).Sink("named",
 		callback.Committed(func(context.Context, connectors.OutputID, []measure) error { return nil }))
 	ctx, cancel := context.WithCancel(t.Context())

@@ -106,8 +106,8 @@ func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 		if !told {
 			r.opt.Notice(fmt.Sprintf("Waiting: %v.", held))
 			told = true
-			if root, _, err := r.store.Read(ctx); err == nil { // without a root, there is no graph to compare with
-				r.stoodBy = root.Fingerprint
+			if manifest, _, err := r.store.Read(ctx); err == nil { // without a manifest, there is no graph to compare with
+				r.stoodBy = manifest.Fingerprint
 			}
 		}
 	}

@@ -127,11 +127,11 @@ func TestFilterCountsAllRows(t *testing.T) {
 	if _, err := Run(t.Context(), job, Options{Store: bucket, Lanes: 1, Checkpoint: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	root, _, err := (checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("late")}).Read(t.Context())
+	manifest, _, err := (checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("late")}).Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		want := [2]int64{150_000, 150_000} // those of the source
 		switch o.Name {
 		case "out":

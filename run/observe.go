@@ -139,17 +139,17 @@ func (r *localRun) control(string) web.Control {
 	return nil
 }
 
-// cutObserver returns the function that receives the duration of each phase of a cut, or nil.
-func (r *localRun) cutObserver() func(worker.CutPhase, time.Duration) {
-	if r.tele == nil && r.opt.OnCut == nil {
+// snapshotObserver returns the function that receives the duration of each phase of a snapshot, or nil.
+func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) {
+	if r.tele == nil && r.opt.OnSnapshot == nil {
 		return nil
 	}
-	return func(p worker.CutPhase, took time.Duration) {
+	return func(p worker.SnapshotPhase, took time.Duration) {
 		if r.tele != nil {
-			r.tele.Cut(string(p), took)
+			r.tele.Snapshot(string(p), took)
 		}
-		if r.opt.OnCut != nil {
-			r.opt.OnCut(string(p), took)
+		if r.opt.OnSnapshot != nil {
+			r.opt.OnSnapshot(string(p), took)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (r *localRun) state() telemetry.State {
 	var s telemetry.State
 	_, s.Trouble = r.watch.Trouble(r.opt.Clock.Now())
 	if d := r.driver.Load(); d != nil {
-		s.Root = d.Root()
+		s.Manifest = d.Manifest()
 		if st, err := statusOf(d); err == nil { // on an error the driver has ended, or has not started
 			s.Coordinator = r.coordinatorState(st)
 			_, s.Trouble = st.Outage()
@@ -170,8 +170,8 @@ func (r *localRun) state() telemetry.State {
 		in, out := w.Flows()
 		s.Worker = &telemetry.Worker{Rows: st.RowsHere, Restarts: st.Restarts, Unsent: st.Unsent,
 			Retries: w.Retries(), In: flows(in), Out: flows(out), Load: w.Load()}
-		if s.Root == nil {
-			s.Root = st.Root
+		if s.Manifest == nil {
+			s.Manifest = st.Manifest
 		}
 	}
 	return s
@@ -224,7 +224,7 @@ func (r *localRun) ready() error {
 		return fmt.Errorf("the bucket has been failing for %s: %s", lasts.Round(time.Second), trouble)
 	}
 	if d != nil {
-		if d.Root() == nil {
+		if d.Manifest() == nil {
 			return errors.New("the coordinator has not committed its term yet")
 		}
 		return nil

@@ -35,7 +35,7 @@ type byHour struct {
 }
 
 // A running cluster is rescaled from 8 partitions to 4,096 and back. The cost of a commit depends
-// on the number of workers and not on the number of partitions, so the root stays small.
+// on the number of workers and not on the number of partitions, so the manifest stays small.
 func TestManyPartitions(t *testing.T) {
 	var mu sync.Mutex
 	outputs := map[string][]byHour{} // by id, because an output may be published twice
@@ -64,22 +64,22 @@ func TestManyPartitions(t *testing.T) {
 			if !co.running() || time.Since(began) > tier.Timeout {
 				t.Fatalf("waiting for %s: %s", what, co.status(c.ctx))
 			}
-			if root := c.root(); root != nil && root.Epoch != epoch {
-				largest, slowest = max(largest, proto.Size(root)), max(slowest, time.Since(last))
-				epoch, last = root.Epoch, time.Now()
+			if manifest := c.manifest(); manifest != nil && manifest.Epoch != epoch {
+				largest, slowest = max(largest, proto.Size(manifest)), max(slowest, time.Since(last))
+				epoch, last = manifest.Epoch, time.Now()
 			}
 		}
 	}
 	have := func(n int) func() bool {
-		return func() bool { return checkpoint.Summarize(c.root()).Partitions == n }
+		return func() bool { return checkpoint.Summarize(c.manifest()).Partitions == n }
 	}
 	read := func(rows int64) func() bool {
-		return func() bool { return c.root() != nil && checkpoint.RowsRead(c.root()) >= rows }
+		return func() bool { return c.manifest() != nil && checkpoint.RowsRead(c.manifest()) >= rows }
 	}
 	wait("the first rows", read(1000))
 	co.rescale(c.ctx, 4096)
 	wait("4096 partitions", have(4096))
-	wait("more rows", read(checkpoint.RowsRead(c.root())+6000))
+	wait("more rows", read(checkpoint.RowsRead(c.manifest())+6000))
 	co.rescale(c.ctx, 8)
 	wait("8 partitions", have(8))
 	<-co.ended

@@ -58,13 +58,13 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	}
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r := &localRun{opt: o, job: job, plan: plan}
-	var root *pb.Root
+	var manifest *pb.Manifest
 	if f.Diff {
-		if root, err = r.committed(ctx); err != nil {
+		if manifest, err = r.committed(ctx); err != nil {
 			return 0, err
 		}
 	}
-	now, err := r.describe(ctx, connectors.Env{Job: plan.Job, Log: o.Log, Now: o.Clock.Now}, root)
+	now, err := r.describe(ctx, connectors.Env{Job: plan.Job, Log: o.Log, Now: o.Clock.Now}, manifest)
 	if err != nil {
 		return 0, err
 	}
@@ -76,22 +76,22 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		return exitDone, err
 	}
 	var d upgrade.Decision
-	if root != nil {
-		if _, d, err = r.decide(root, now); err != nil {
+	if manifest != nil {
+		if _, d, err = r.decide(manifest, now); err != nil {
 			return 0, err
 		}
 	}
 	diff := planDiff{
 		Job:      plan.Job,
 		Bucket:   o.Bucket,
-		Epoch:    root.GetEpoch(),
+		Epoch:    manifest.GetEpoch(),
 		Items:    d.Items,
 		decision: d,
-		none:     root == nil,
+		none:     manifest == nil,
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
 	if diff.code == exitCannot && diff.decision.Verdict() == upgrade.Refused {
-		if deletes := r.freshDeletes(ctx, root); deletes != "" {
+		if deletes := r.freshDeletes(ctx, manifest); deletes != "" {
 			diff.help = strings.TrimSuffix(diff.help, ".") + deletes
 		}
 	}
@@ -101,9 +101,9 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	return diff.code, diff.print(stdout)
 }
 
-// committed returns the job's last committed root, or nil if there is none. It does not create
+// committed returns the job's last committed manifest, or nil if there is none. It does not create
 // the bucket.
-func (r *localRun) committed(ctx context.Context) (*pb.Root, error) {
+func (r *localRun) committed(ctx context.Context) (*pb.Manifest, error) {
 	if err := checkpoint.CheckName(r.plan.Job); err != nil {
 		return nil, err
 	}
@@ -113,11 +113,11 @@ func (r *localRun) committed(ctx context.Context) (*pb.Root, error) {
 	}
 	defer bucket.Close()
 	s := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(r.plan.Job), Clock: r.opt.Clock, Log: r.opt.Log}
-	root, _, err := s.Read(ctx)
+	manifest, _, err := s.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, nil
 	}
-	return root, err
+	return manifest, err
 }
 
 // planDiff is the output of plan --diff.

@@ -47,7 +47,7 @@ func TestPlanTranscript(t *testing.T) {
 	run(h(before), "--diff") // the bucket is empty
 	r.until(half, r.watching(before))
 	r.drain(r.watching(before))
-	nonce := r.root().Nonce
+	nonce := r.manifest().Nonce
 	run(h(before), "--diff")
 	run(h(handles{count: true, greatest: true, timer: true, places: true}), "--diff")
 	run(h(handles{count: true, timer: true}), "--diff")
@@ -60,7 +60,7 @@ func TestPlanTranscript(t *testing.T) {
 				Sink("hours", keeping[total](r, "hours"))
 		})
 	}, "--diff")
-	if r.root().Nonce != nonce {
+	if r.manifest().Nonce != nonce {
 		t.Error("plan --diff has changed the root")
 	}
 	golden(t, filepath.Join("testdata", "plan.golden"),

@@ -38,9 +38,9 @@ func schemasOf(now map[string]described) map[string]*arrow.Schema {
 	return schemas
 }
 
-// prepare binds the job and returns the first root to commit, either of a new run or of one that
-// is resumed. The root is nil if the job has already finished.
-func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*planner.Graph, *pb.Root, error) {
+// prepare binds the job and returns the first manifest to commit, either of a new run or of one that
+// is resumed. The manifest is nil if the job has already finished.
+func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
 	if err := r.checkResnapshot(); err != nil {
 		return nil, nil, err
 	}
@@ -100,20 +100,20 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*planner.Graph, *
 	}
 	graph, err := planner.Bind(r.plan, schemas)
 	if resume {
-		graph, root, err := r.resume(ctx, env, old, graph, err, now)
-		if err != nil || root == nil {
-			return graph, root, err
+		graph, manifest, err := r.resume(ctx, env, old, graph, err, now)
+		if err != nil || manifest == nil {
+			return graph, manifest, err
 		}
-		if err := r.recheckSinks(ctx, env, graph, root); err != nil {
+		if err := r.recheckSinks(ctx, env, graph, manifest); err != nil {
 			return nil, nil, err
 		}
-		setComponents(root, r.plan) // a version that did not record them may have written the root
-		setSequential(root, r.plan)
-		r.resnapshot(root, now)
-		r.noteSilence(root)
-		err = r.discover(ctx, root, now)
-		lane.FlowOf(graph).Reopen(root)
-		return graph, root, err
+		setComponents(manifest, r.plan) // a version that did not record them may have written the manifest
+		setSequential(manifest, r.plan)
+		r.resnapshot(manifest, now)
+		r.noteSilence(manifest)
+		err = r.discover(ctx, manifest, now)
+		lane.FlowOf(graph).Reopen(manifest)
+		return graph, manifest, err
 	}
 	if err != nil {
 		return nil, nil, err
@@ -122,19 +122,19 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Root) (*planner.Graph, *
 		return nil, nil, err
 	}
 	r.warnOfEndless(graph)
-	root, err := r.fresh(old, graph, now, run)
+	manifest, err := r.fresh(old, graph, now, run)
 	if err != nil {
 		return nil, nil, err
 	}
-	setComponents(root, r.plan)
-	setSequential(root, r.plan)
-	return graph, root, nil
+	setComponents(manifest, r.plan)
+	setSequential(manifest, r.plan)
+	return graph, manifest, nil
 }
 
-// resume returns the root that continues old. Graph is the job's graph bound to the columns of
+// resume returns the manifest that continues old. Graph is the job's graph bound to the columns of
 // old, and unbound the error if that failed.
-func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Root, graph *planner.Graph, unbound error,
-	now map[string]described) (*planner.Graph, *pb.Root, error) {
+func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph, unbound error,
+	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
 	moved := unbound == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but waiting rows may still need a new address.
 	if moved || unbound == nil && old.Ended && old.FinishedUs == 0 && r.stoodBy == "" && !graph.Matches(old) {
@@ -159,17 +159,17 @@ func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Root,
 			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
 			strings.Join(added, ", ")))
 	}
-	root, err := r.resumed(old, graph, now)
+	manifest, err := r.resumed(old, graph, now)
 	if err == nil && moved {
-		err = r.checkSinks(ctx, env, graph, root, nil)
+		err = r.checkSinks(ctx, env, graph, manifest, nil)
 	}
-	return graph, root, err
+	return graph, manifest, err
 }
 
 // endedWithout handles a finished job whose input is missing. It returns nil if the job is
 // unchanged: the result is still valid. If the job differs, the missing input may be a typing
 // error, and the user must not mistake the old result for that of the new input.
-func (r *localRun) endedWithout(old *pb.Root, missing error) error {
+func (r *localRun) endedWithout(old *pb.Manifest, missing error) error {
 	was, err := committedPlan(old)
 	if err != nil {
 		return err
@@ -186,9 +186,9 @@ func (r *localRun) endedWithout(old *pb.Root, missing error) error {
 
 // describe returns the columns and splits of all sources, and records the columns of tables in the plan. An
 // error lists all failures.
-// Known is the root of a run to resume, or nil. Such a run can begin while a source cannot be reached, and
+// Known is the manifest of a run to resume, or nil. Such a run can begin while a source cannot be reached, and
 // a source that now reads something else describes it anew.
-func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.Root) (map[string]described, error) {
+func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.Manifest) (map[string]described, error) {
 	out := map[string]described{}
 	var bad []error
 	missing := 0 // errors of sources that have no input yet
@@ -236,9 +236,9 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.R
 	return out, errors.Join(bad...)
 }
 
-// knownOf returns the description of a source that a root has recorded, or nil.
-func knownOf(root *pb.Root, source string) *connectors.Known {
-	s := checkpoint.SourceOf(root, source)
+// knownOf returns the description of a source that a manifest has recorded, or nil.
+func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
+	s := checkpoint.SourceOf(manifest, source)
 	if s == nil {
 		return nil
 	}
@@ -252,8 +252,8 @@ func knownOf(root *pb.Root, source string) *connectors.Known {
 	return known
 }
 
-// fresh returns the root of a new run.
-func (r *localRun) fresh(old *pb.Root, graph *planner.Graph, now map[string]described, run string) (*pb.Root, error) {
+// fresh returns the manifest of a new run.
+func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]described, run string) (*pb.Manifest, error) {
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
@@ -275,7 +275,7 @@ func (r *localRun) fresh(old *pb.Root, graph *planner.Graph, now map[string]desc
 			s.Stages = append(s.Stages, out)
 		}
 	}
-	return checkpoint.FreshRoot(old, s), nil
+	return checkpoint.FreshManifest(old, s), nil
 }
 
 // partitions returns the number of partitions of a new stage.
@@ -297,10 +297,10 @@ func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
 	return out
 }
 
-// resumed returns the root with which this process continues old, or nil if the run has finished.
+// resumed returns the manifest with which this process continues old, or nil if the run has finished.
 // If input or partitions differ from the committed ones, it returns an Invalid error that lists
 // all differences.
-func (r *localRun) resumed(old *pb.Root, graph *planner.Graph, now map[string]described) (*pb.Root, error) {
+func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[string]described) (*pb.Manifest, error) {
 	// Collect all differences before returning an error, so that the user can fix them at once.
 	differs := r.otherPartitions(old)
 	partitions := len(differs)
@@ -319,23 +319,23 @@ func (r *localRun) resumed(old *pb.Root, graph *planner.Graph, now map[string]de
 	if old.FinishedUs != 0 && !r.mustReconcile(old) {
 		return nil, nil
 	}
-	// The new term in this root fences the process that ran the job before.
-	root := checkpoint.TakeOver(old)
-	root.FinishedUs = 0
+	// The new term in this manifest fences the process that ran the job before.
+	manifest := checkpoint.TakeOver(old)
+	manifest.FinishedUs = 0
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
 	}
 	// The graph is the same, but an earlier version may have stored it in another form.
-	root.Plan, root.Fingerprint = plan, graph.Fingerprint()
+	manifest.Plan, manifest.Fingerprint = plan, graph.Fingerprint()
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
 	}
-	if len(root.Tables) == 0 { // written by a version that did not record them
-		root.Tables = tables
+	if len(manifest.Tables) == 0 { // written by a version that did not record them
+		manifest.Tables = tables
 	}
-	for _, t := range root.Tables { // or that did not record their inputs
+	for _, t := range manifest.Tables { // or that did not record their inputs
 		if i := slices.IndexFunc(tables, func(now *pb.Table) bool { return now.Name == t.Name }); i >= 0 {
 			t.Inputs = tables[i].Inputs
 		}
@@ -344,12 +344,12 @@ func (r *localRun) resumed(old *pb.Root, graph *planner.Graph, now map[string]de
 		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s rows read so far.", r.plan.Job, old.Epoch,
 			grouped(rows)))
 	}
-	return root, nil
+	return manifest, nil
 }
 
 // moved returns old with the destinations of this job. Any sink of a clone may move, and otherwise
 // only a relocatable sink. If the job differs in anything else, moved returns old unchanged.
-func (r *localRun) moved(old *pb.Root, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Root, error) {
+func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err
@@ -397,7 +397,7 @@ func (r *localRun) cannotResume(why []string, help string) error {
 
 // otherPartitions returns a difference if the job has another number of partitions than
 // requested.
-func (r *localRun) otherPartitions(old *pb.Root) []string {
+func (r *localRun) otherPartitions(old *pb.Manifest) []string {
 	for _, st := range old.Stages {
 		if n := checkpoint.CountOf(st); !r.mayDiffer && r.opt.Partitions != 0 && r.opt.Partitions != n {
 			return []string{fmt.Sprintf("--partitions is %d, but the job has %d", r.opt.Partitions, n)}
@@ -406,19 +406,19 @@ func (r *localRun) otherPartitions(old *pb.Root) []string {
 	return nil
 }
 
-// committedPlan returns the plan stored in a root.
-func committedPlan(root *pb.Root) (*plan.Plan, error) {
+// committedPlan returns the plan stored in a manifest.
+func committedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 	var p plan.Plan
-	if err := json.Unmarshal(root.Plan, &p); err != nil {
+	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
 		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
 	return &p, nil
 }
 
-// committedSchemas returns the columns of the sources stored in a root.
-func committedSchemas(root *pb.Root) (map[string]*arrow.Schema, error) {
+// committedSchemas returns the columns of the sources stored in a manifest.
+func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 	out := map[string]*arrow.Schema{}
-	for _, s := range root.Sources {
+	for _, s := range manifest.Sources {
 		schema, err := pack.DecodeSchema(s.Schema)
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)

@@ -22,10 +22,10 @@ func hasKey(n *plan.Node) bool {
 	return ok && n.Publishes() && len(s.UpsertKey()) > 0
 }
 
-// mustReconcile reports whether a restore has left a sink with a key ahead of root.
-func (r *localRun) mustReconcile(root *pb.Root) bool {
+// mustReconcile reports whether a restore has left a sink with a key ahead of manifest.
+func (r *localRun) mustReconcile(manifest *pb.Manifest) bool {
 	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
-		return hasKey(n) && slices.Contains(root.Rewound, n.Name)
+		return hasKey(n) && slices.Contains(manifest.Rewound, n.Name)
 	})
 }
 
@@ -34,36 +34,36 @@ func (r *localRun) mustReconcile(root *pb.Root) bool {
 // publish its outputs, so the work survives any crash.
 type reconciler struct {
 	*localRun
-	graph     *planner.Graph
-	old, root *pb.Root
-	doomed    []removal // deletions that need the user's consent
+	graph         *planner.Graph
+	old, manifest *pb.Manifest
+	doomed        []removal // deletions that need the user's consent
 }
 
-// reconcile edits root, which follows old, and returns the deletions that need consent.
-func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, root *pb.Root) ([]removal, error) {
+// reconcile edits manifest, which follows old, and returns the deletions that need consent.
+func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, manifest *pb.Manifest) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range tables {
-		if t.Kind == checkpoint.ResultKind && checkpoint.ResultOf(root, t.Name) == nil {
-			root.Tables = append(root.Tables, t) // an earlier version has started the run
+		if t.Kind == checkpoint.ResultKind && checkpoint.ResultOf(manifest, t.Name) == nil {
+			manifest.Tables = append(manifest.Tables, t) // an earlier version has started the run
 		}
 	}
-	c := &reconciler{localRun: r, graph: graph, old: old, root: root}
+	c := &reconciler{localRun: r, graph: graph, old: old, manifest: manifest}
 	var refused []error
 	for _, n := range graph.Nodes {
 		switch {
 		case !hasKey(n.Spec):
-		case old.GetRun() != root.Run:
+		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
-		case slices.Contains(root.Rewound, n.Spec.Name):
+		case slices.Contains(manifest.Rewound, n.Spec.Name):
 			refused = append(refused, c.restored(n))
 		case r.resnapshots(graph.Plan, n.Spec):
 			c.rewrite(n)
 		}
 	}
-	root.Rewound = nil
+	manifest.Rewound = nil
 	return c.doomed, errors.Join(refused...)
 }
 
@@ -72,7 +72,7 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
 	replace := inherited || c.opt.Existing == replaceExisting || c.opt.Fresh && c.opt.Existing != adoptExisting
-	result := checkpoint.ResultOf(c.root, n.Spec.Name)
+	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
 	if !replace && result == nil && !c.copiesTable(n) {
 		return nil
 	}
@@ -113,15 +113,15 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 // restored replaces the rows in a sink's destination with the restored result.
 func (c *reconciler) restored(n *planner.Node) error {
 	name := n.Spec.Name
-	result, obstacle := checkpoint.ResultOf(c.root, name), c.obstacle(n)
+	result, obstacle := checkpoint.ResultOf(c.manifest, name), c.obstacle(n)
 	switch {
 	case c.copiesTable(n): // its source replays the log, or demands a new snapshot if that is gone
 		return nil
 	case c.opt.Existing == adoptExisting:
-		checkpoint.Reconcile(c.root, name, pack.EncodeSchema(n.In[0].Columns), false)
+		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
 		return nil
 	case obstacle != "":
-	case result.GetComplete() || checkpoint.RowsInto(c.root, name) == 0:
+	case result.GetComplete() || checkpoint.RowsInto(c.manifest, name) == 0:
 		c.replace(n, !result.GetExclusive())
 		return nil
 	case result == nil:
@@ -160,10 +160,10 @@ func (c *reconciler) obstacle(n *planner.Node) string {
 
 // replace schedules the replacement of all rows in a sink's destination.
 func (c *reconciler) replace(n *planner.Node, ask bool) {
-	checkpoint.Reconcile(c.root, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
+	checkpoint.Reconcile(c.manifest, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
 	if ask {
 		c.doomed = append(c.doomed, removal{place: placeOf(n.Spec)})
-	} else if c.old.GetRun() == c.root.Run {
+	} else if c.old.GetRun() == c.manifest.Run {
 		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with those of the restored checkpoint.", placeOf(n.Spec)))
 	}
 }

@@ -67,12 +67,12 @@ func removals(of []removal) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// published returns the outputs that --fresh deletes: those of the run of root and of all earlier
+// published returns the outputs that --fresh deletes: those of the run of manifest and of all earlier
 // runs.
-func (r *localRun) published(ctx context.Context, root *pb.Root) ([]removal, error) {
+func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]removal, error) {
 	var runs []connectors.Owner
-	for _, run := range append(slices.Clone(root.OldRuns), root.Run) {
-		runs = append(runs, connectors.Owner{Job: root.Job, Run: run})
+	for _, run := range append(slices.Clone(manifest.OldRuns), manifest.Run) {
+		runs = append(runs, connectors.Owner{Job: manifest.Job, Run: run})
 	}
 	var out []removal
 	seen := map[string]bool{}
@@ -94,10 +94,10 @@ func (r *localRun) published(ctx context.Context, root *pb.Root) ([]removal, err
 
 // freshDeletes returns the end of a sentence that suggests --fresh, with a list of the outputs
 // that this would delete. It is empty if there are none.
-func (r *localRun) freshDeletes(ctx context.Context, root *pb.Root) string {
-	doomed, err := r.published(ctx, root)
+func (r *localRun) freshDeletes(ctx context.Context, manifest *pb.Manifest) string {
+	doomed, err := r.published(ctx, manifest)
 	for _, n := range r.plan.Nodes {
-		if hasKey(n) && connectors.CanTruncate(n.Impl) && checkpoint.RowsInto(root, n.Name) > 0 {
+		if hasKey(n) && connectors.CanTruncate(n.Impl) && checkpoint.RowsInto(manifest, n.Name) > 0 {
 			doomed = append(doomed, removal{place: placeOf(n)})
 		}
 	}
@@ -117,7 +117,7 @@ func (e *startOverError) Unwrap() error { return e.error }
 
 // explain appends a list of the outputs that --fresh would delete to an error that suggests
 // --fresh.
-func (r *localRun) explain(ctx context.Context, old *pb.Root, err error) error {
+func (r *localRun) explain(ctx context.Context, old *pb.Manifest, err error) error {
 	if over := (*startOverError)(nil); !errors.As(err, &over) || old == nil {
 		return err
 	}

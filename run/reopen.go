@@ -9,7 +9,7 @@ import (
 
 // hasMore reports whether the sources of a job that has read all its input have more by now, or may get
 // more.
-func (r *localRun) hasMore(old *pb.Root, now map[string]described) bool {
+func (r *localRun) hasMore(old *pb.Manifest, now map[string]described) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(old, src.Name)
 		if was == nil || src.Live {
@@ -22,8 +22,8 @@ func (r *localRun) hasMore(old *pb.Root, now map[string]described) bool {
 	return false
 }
 
-// reopened returns the root of a finished job in a form in which its input can go on.
-func reopened(old *pb.Root) (*pb.Root, error) {
+// reopened returns the manifest of a finished job in a form in which its input can go on.
+func reopened(old *pb.Manifest) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 	t.Errorf("an idle job sent %d requests: %v", len(calls), calls)
 }
 
-// A checkpoint writes one object per worker, and one root for all of them.
+// A checkpoint writes one object per worker, and one manifest for all of them.
 func TestRequestsPerCheckpoint(t *testing.T) {
 	const workers = 3
 	bucket := fault.Wrap(mem.New(), nil)

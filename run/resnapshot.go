@@ -36,16 +36,16 @@ func (r *localRun) checkResnapshot() error {
 
 // resnapshot moves the sources in Options.Resnapshot to the position of a new snapshot, and adopts the
 // current columns of their tables. The request is part of the manifest, so it survives a crash.
-func (r *localRun) resnapshot(root *pb.Root, now map[string]described) {
+func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 	for _, name := range r.opt.Resnapshot {
-		source, impl := checkpoint.SourceOf(root, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
+		source, impl := checkpoint.SourceOf(manifest, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
 		source.Schema = pack.EncodeSchema(now[name].schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue
 		}
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
-		checkpoint.Raise(root, split.Group) // a worker that is still running must not continue at its own position
+		checkpoint.Raise(manifest, split.Group) // a worker that is still running must not continue at its own position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
 			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
 		} else {
@@ -66,10 +66,10 @@ func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
 // from the job's state, which would not repair a destination that has lost or refused rows.
 func (c *reconciler) rewrite(n *planner.Node) {
 	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
-	result := checkpoint.ResultOf(c.root, name)
+	result := checkpoint.ResultOf(c.manifest, name)
 	if c.copiesTable(n) || result.GetComplete() && result.GetExclusive() && c.obstacle(n) == "" {
-		checkpoint.Replace(c.root, name, schema)
+		checkpoint.Replace(c.manifest, name, schema)
 	} else {
-		checkpoint.Reconcile(c.root, name, schema, false)
+		checkpoint.Reconcile(c.manifest, name, schema, false)
 	}
 }

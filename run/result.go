@@ -57,9 +57,9 @@ type SourceResult struct {
 	Unknown map[string]int64
 }
 
-// result returns the Result of a committed root, which may be nil.
-func (r *localRun) result(root *pb.Root) Result {
-	res := resultOf(root)
+// result returns the Result of a committed manifest, which may be nil.
+func (r *localRun) result(manifest *pb.Manifest) Result {
+	res := resultOf(manifest)
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
 	}
@@ -84,32 +84,32 @@ func (r *localRun) deadLettersAt(run string) string {
 	}
 }
 
-func resultOf(root *pb.Root) Result {
-	if root == nil {
+func resultOf(manifest *pb.Manifest) Result {
+	if manifest == nil {
 		return Result{}
 	}
-	r := Result{Job: root.Job, Run: root.Run, Finished: root.FinishedUs != 0, Epoch: root.Epoch,
-		RowsRead: checkpoint.RowsRead(root), Late: root.Late,
-		Dead: root.Dead, Lost: root.Lost, Started: time.UnixMicro(root.StartedUs)}
-	r.InputWarnings = checkpoint.InputWarnings(root)
-	if root.CommittedUs != 0 {
-		r.Committed = time.UnixMicro(root.CommittedUs)
+	r := Result{Job: manifest.Job, Run: manifest.Run, Finished: manifest.FinishedUs != 0, Epoch: manifest.Epoch,
+		RowsRead: checkpoint.RowsRead(manifest), Late: manifest.Late,
+		Dead: manifest.Dead, Lost: manifest.Lost, Started: time.UnixMicro(manifest.StartedUs)}
+	r.InputWarnings = checkpoint.InputWarnings(manifest)
+	if manifest.CommittedUs != 0 {
+		r.Committed = time.UnixMicro(manifest.CommittedUs)
 	}
 	if r.Finished {
-		r.Ended = time.UnixMicro(root.FinishedUs)
+		r.Ended = time.UnixMicro(manifest.FinishedUs)
 	}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		if o.Late > 0 {
 			r.TooLate = append(r.TooLate, strconv.Quote(o.Name))
 			r.Reopened = r.Reopened || o.ClosedUs != nil
 		}
 	}
-	for _, s := range root.Sources {
+	for _, s := range manifest.Sources {
 		sr := SourceResult{Name: s.Name, Splits: len(s.Splits) + int(s.PastSplits), Rows: s.PastRows}
 		for _, sp := range s.Splits {
 			sr.Rows += sp.Rows
 		}
-		for _, o := range root.Operators {
+		for _, o := range manifest.Operators {
 			if o.Name == s.Name {
 				sr.Unknown = unknownOf(o)
 			}

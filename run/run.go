@@ -101,10 +101,10 @@ type Options struct {
 	// Confirm gets a list of the published outputs that this start deletes. If it returns an error,
 	// nothing is deleted and the job does not start. If Confirm is nil, they are deleted.
 	Confirm func(ctx context.Context, list string) error
-	// OnCut gets the duration of each phase of a cut in this process: align (until the barrier has
+	// OnSnapshot gets the duration of each phase of a snapshot in this process: align (until the barrier has
 	// reached every lane), freeze (the longest time that a lane stood still, part of align), encode
 	// and upload. It may be called from any goroutine and must not block. May be nil.
-	OnCut func(phase string, took time.Duration)
+	OnSnapshot func(phase string, took time.Duration)
 
 	role    role
 	program bool // this package has the process to itself
@@ -232,7 +232,7 @@ type localRun struct {
 	stoodBy   string // fingerprint of the running graph when this process became a standby; empty: it never was
 	reached   bool   // the bucket has answered this process
 	resumes   bool   // the run continues an unfinished one with the same graph
-	archived  bool   // the first root names a new archive of splits
+	archived  bool   // the first manifest names a new archive of splits
 	newLookup bool   // a resnapshot adopts another version of a lookup table
 	more      bool   // there is input that can only be read once the job has finished with the earlier one
 
@@ -243,22 +243,22 @@ type localRun struct {
 	// The coordinator of a worker; nil while it has none.
 	tools atomic.Pointer[control.Remote]
 
-	shared connectors.SharedClients                  // clients of the sources, for discoveries
-	watch  metered.Watch                             // records failures of the bucket
-	traced func(*pb.Root, []*pb.CutTimes, time.Time) // gets the cuts of each commit; nil without --traces
-	tele   *telemetry.Process                        // nil without --http
-	scale  *autoscale                                // answers /v1/scaling; nil unless this is a coordinator with --http or --cloudwatch
+	shared connectors.SharedClients                           // clients of the sources, for discoveries
+	watch  metered.Watch                                      // records failures of the bucket
+	traced func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // gets the snapshots of each commit; nil without --traces
+	tele   *telemetry.Process                                 // nil without --http
+	scale  *autoscale                                         // answers /v1/scaling; nil unless this is a coordinator with --http or --cloudwatch
 
 	sinkNotices sync.Map // the notices that checks of sinks have shown
 }
 
 func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
 	for {
-		graph, root, version, before, err := r.begin(ctx)
-		if err != nil || root == nil {
+		graph, manifest, version, before, err := r.begin(ctx)
+		if err != nil || manifest == nil {
 			return before, err
 		}
-		res, err := r.work(ctx, leader, graph, root, version)
+		res, err := r.work(ctx, leader, graph, manifest, version)
 		if err != nil || !res.Finished || !r.more {
 			return res, err
 		}
@@ -267,7 +267,7 @@ func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result,
 }
 
 // work runs the coordinator and one worker until the job has ended, has failed or was stopped.
-func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, root *pb.Root,
+func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
 	w := worker.New(worker.Config{
@@ -285,7 +285,7 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		Memory:      r.opt.stateMemory(),
 		Guard:       r.opt.guard(),
 		Hold:        r.opt.Drain,
-		Observe:     r.cutObserver(),
+		Observe:     r.snapshotObserver(),
 		Trouble:     r.watch.Trouble,
 		OnState:     r.opt.onState,
 	})
@@ -329,7 +329,7 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		}
 	}()
 
-	last, err := driver.Run(work, root, version)
+	last, err := driver.Run(work, manifest, version)
 	close(ended)
 	cause := context.Cause(work)
 	stop(nil)

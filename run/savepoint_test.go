@@ -27,38 +27,38 @@ type inside struct {
 	co *process
 }
 
-func (k inside) do(f func(*coord.Machine, time.Time) error, done func(*pb.Root) bool) error {
+func (k inside) do(f func(*coord.Machine, time.Time) error, done func(*pb.Manifest) bool) error {
 	var refused error
 	err := k.co.driver.Load().Do(k.c.ctx, func(m *coord.Machine, now time.Time) { refused = f(m, now) })
 	if err != nil || refused != nil {
 		return fmt.Errorf("%w, %w", err, refused)
 	}
-	for !done(k.c.root()) {
+	for !done(k.c.manifest()) {
 		if !k.co.running() {
 			return fmt.Errorf("the coordinator has ended: %w", k.co.err)
 		}
-		time.Sleep(2 * time.Millisecond) // until the change is in the root
+		time.Sleep(2 * time.Millisecond) // until the change is in the manifest
 	}
 	return nil
 }
 
 func (k inside) Create(_ context.Context, id, name string) error {
 	return k.do(func(m *coord.Machine, now time.Time) error { return m.Savepoint(id, name, now) },
-		func(r *pb.Root) bool {
+		func(r *pb.Manifest) bool {
 			p := checkpoint.PinOf(r, id)
 			return p != nil && p.Written
 		})
 }
 
 func (k inside) Remove(_ context.Context, id string) error {
-	return k.do(func(m *coord.Machine, now time.Time) error { return m.RemovePin(id, now) }, func(r *pb.Root) bool {
+	return k.do(func(m *coord.Machine, now time.Time) error { return m.RemovePin(id, now) }, func(r *pb.Manifest) bool {
 		return checkpoint.PinOf(r, id) == nil
 	})
 }
 
 func (k inside) Clone(_ context.Context, of, id, job string) error {
 	return k.do(func(m *coord.Machine, now time.Time) error { return m.PinClone(of, id, job, now) },
-		func(r *pb.Root) bool { return checkpoint.PinOf(r, id) != nil })
+		func(r *pb.Manifest) bool { return checkpoint.PinOf(r, id) != nil })
 }
 
 // withSavepoint runs the job on a cluster to its end. Midway it creates the savepoint "mid",
@@ -71,10 +71,10 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 		c.worker(fmt.Sprint("worker-", i))
 	}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Root) bool) {
+	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			if root := c.root(); root != nil && ok(root) {
+			if manifest := c.manifest(); manifest != nil && ok(manifest) {
 				return
 			}
 			if !co.running() || time.Since(began) > tier.Timeout {
@@ -82,7 +82,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 			}
 		}
 	}
-	wait("a third of the input", func(r *pb.Root) bool {
+	wait("a third of the input", func(r *pb.Manifest) bool {
 		return checkpoint.RowsRead(r) > meterSplits*meterRows/3 && len(r.Exchanges) > 0
 	})
 	k := inside{c, co}
@@ -90,7 +90,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 		t.Fatal(err)
 	}
 	co.rescale(c.ctx, 5)
-	wait("another number of partitions", func(r *pb.Root) bool { return len(r.Stages[0].Partitions) == 5 })
+	wait("another number of partitions", func(r *pb.Manifest) bool { return len(r.Stages[0].Partitions) == 5 })
 	if _, err := savepoint.Clone(c.ctx, k, s, "mid", "copy"); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func (l *ledger) forget(rep checkpoint.Repeated) {
 // publishedAgain reports whether a restored job publishes the rows of an output again.
 func publishedAgain(rep checkpoint.Repeated, id connectors.OutputID) bool {
 	return id.Run == rep.Run &&
-		(id.Number > rep.Above || slices.Contains(rep.Cuts, id.Number) ||
+		(id.Number > rep.Above || slices.Contains(rep.Snapshots, id.Number) ||
 			slices.ContainsFunc(rep.Open, func(o *pb.OutputKey) bool {
 				return o.Sink == id.Sink && o.Range == id.Range && o.Number == id.Number
 			}))
@@ -125,11 +125,11 @@ func TestRestoreSavepoint(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	c, s := withSavepoint(t, l)
-	root, rep, err := savepoint.Offline{Bucket: c.bucket, Job: "meters", Clock: clock.Real()}.Restore(c.ctx, "mid")
+	manifest, rep, err := savepoint.Offline{Bucket: c.bucket, Job: "meters", Clock: clock.Real()}.Restore(c.ctx, "mid")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := checkpoint.RowsRead(root); n == 0 || n >= meterSplits*meterRows {
+	if n := checkpoint.RowsRead(manifest); n == 0 || n >= meterSplits*meterRows {
 		t.Fatalf("the savepoint has read %d rows, want a part of %d", n, meterSplits*meterRows)
 	}
 	l.forget(rep)
@@ -149,7 +149,7 @@ func TestRestoreSavepoint(t *testing.T) {
 	if _, err := savepoint.Remove(c.ctx, k, s, "mid"); sabot.KindOf(err) != sabot.Invalid {
 		t.Errorf("remove a savepoint twice: %v, want an error of kind invalid", err)
 	}
-	for _, p := range c.root().Pins {
+	for _, p := range c.manifest().Pins {
 		if p.Kind != pb.PinKind_CLONE {
 			t.Errorf("pin %v is left", p)
 		}
@@ -163,7 +163,7 @@ func TestCloneOfSavepoint(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	l := newLedger(t)
 	c, s := withSavepoint(t, l)
-	pin, err := checkpoint.FindPin(c.root(), "mid")
+	pin, err := checkpoint.FindPin(c.manifest(), "mid")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +171,7 @@ func TestCloneOfSavepoint(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rep, err := checkpoint.Restored(c.root(), copied, pin)
+	_, rep, err := checkpoint.Restored(c.manifest(), copied, pin)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestCloneOfSavepoint(t *testing.T) {
 }
 
 func (c *cluster) clonePin() string {
-	for _, p := range c.root().Pins {
+	for _, p := range c.manifest().Pins {
 		if p.Kind == pb.PinKind_CLONE {
 			return p.Id
 		}

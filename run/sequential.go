@@ -10,12 +10,12 @@ import (
 )
 
 // setSequential records which sources are read one split at a time. See connectors.OrderedSource.
-func setSequential(root *pb.Root, p *plan.Plan) {
-	for _, src := range root.Sources {
+func setSequential(manifest *pb.Manifest, p *plan.Plan) {
+	for _, src := range manifest.Sources {
 		n := p.Node(src.Name)
 		ordered, ok := n.Impl.(connectors.OrderedSource)
 		_, timed := n.Source.EventTime()
-		checkpoint.SetSequential(root, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
+		checkpoint.SetSequential(manifest, src, ok && (ordered.StrictOrder() && !timed || feedsUpserts(p, n)))
 	}
 }
 

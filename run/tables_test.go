@@ -39,7 +39,7 @@ func TestTableGrowsWhileClusterRuns(t *testing.T) {
 	})
 	c.worker("first")
 	co := c.coordinator()
-	for began := time.Now(); c.root() == nil || c.root().Epoch < 3; time.Sleep(5 * time.Millisecond) {
+	for began := time.Now(); c.manifest() == nil || c.manifest().Epoch < 3; time.Sleep(5 * time.Millisecond) {
 		if !co.running() || time.Since(began) > tier.Timeout {
 			t.Fatalf("there is no checkpoint: %v", co.err)
 		}

@@ -40,10 +40,10 @@ func TestTakeoverKeepsReaders(t *testing.T) {
 		c.worker(fmt.Sprint("worker-", i))
 	}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Root) bool) {
+	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			if root := c.root(); root != nil && ok(root) {
+			if manifest := c.manifest(); manifest != nil && ok(manifest) {
 				return
 			}
 			if !co.running() || time.Since(began) > tier.Timeout {
@@ -51,16 +51,16 @@ func TestTakeoverKeepsReaders(t *testing.T) {
 			}
 		}
 	}
-	wait("a share for each worker", func(root *pb.Root) bool {
-		return len(checkpoint.Owners(root)) == 3 && checkpoint.RowsRead(root) > 2000
+	wait("a share for each worker", func(manifest *pb.Manifest) bool {
+		return len(checkpoint.Owners(manifest)) == 3 && checkpoint.RowsRead(manifest) > 2000
 	})
 	before := opens.Load()
 	for range 3 {
 		co.kill()
 		co = c.coordinator()
-		rows := checkpoint.RowsRead(c.root())
-		wait("progress under the next coordinator", func(root *pb.Root) bool {
-			return checkpoint.RowsRead(root) > rows
+		rows := checkpoint.RowsRead(c.manifest())
+		wait("progress under the next coordinator", func(manifest *pb.Manifest) bool {
+			return checkpoint.RowsRead(manifest) > rows
 		})
 	}
 	if n := opens.Load() - before; n != 0 {

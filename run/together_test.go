@@ -35,19 +35,19 @@ func TestWorkersStandBy(t *testing.T) {
 	})
 	first := c.worker("first")
 	co := c.coordinator()
-	for c.root() == nil || checkpoint.RowsRead(c.root()) == 0 {
+	for c.manifest() == nil || checkpoint.RowsRead(c.manifest()) == 0 {
 		time.Sleep(time.Millisecond)
 	}
-	owner := checkpoint.Owners(c.root())
+	owner := checkpoint.Owners(c.manifest())
 	c.worker("second")
 	c.worker("third")
-	for len(c.root().Groups) < 3 {
+	for len(c.manifest().Groups) < 3 {
 		if !first.running() || !co.running() {
 			t.Fatal("the job ended before the other workers had joined: give it more rows")
 		}
 		time.Sleep(time.Millisecond)
 	}
-	if now := checkpoint.Owners(c.root()); len(now) != 1 || now[0] != owner[0] {
+	if now := checkpoint.Owners(c.manifest()); len(now) != 1 || now[0] != owner[0] {
 		t.Errorf("the job belongs to groups %v, want %v", now, owner)
 	}
 	first.kill()

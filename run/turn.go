@@ -77,7 +77,7 @@ var errTurnOver = errors.New("the time of the turn is up")
 type turn struct {
 	began, deadline time.Time // deadline is zero if there is none
 	slowest         atomic.Int64
-	cut             atomic.Int64 // time that the present checkpoint has taken so far
+	snapshot        atomic.Int64 // time that the present checkpoint has taken so far
 	driver          atomic.Pointer[coord.Driver]
 	lag, lagRows    atomic.Int64 // when the turn stopped reading
 }
@@ -85,12 +85,12 @@ type turn struct {
 func newTurn(ctx context.Context, o *Options) *turn {
 	t := &turn{began: time.Now()}
 	t.deadline, _ = ctx.Deadline()
-	seen := o.OnCut
-	o.OnCut = func(phase string, took time.Duration) {
+	seen := o.OnSnapshot
+	o.OnSnapshot = func(phase string, took time.Duration) {
 		if phase == "align" { // the first phase
-			t.cut.Store(0)
+			t.snapshot.Store(0)
 		}
-		t.slowest.Store(max(t.slowest.Load(), t.cut.Add(int64(took))))
+		t.slowest.Store(max(t.slowest.Load(), t.snapshot.Add(int64(took))))
 		if seen != nil {
 			seen(phase, took)
 		}
@@ -150,8 +150,8 @@ func (r *localRun) last() time.Duration {
 
 // overtaken returns the error of a run that has failed, or a Fenced one if another process has committed in
 // the meantime: a turn that has committed nothing may have read state that was replaced. The run began with
-// a version of CURRENT and ended with a root.
-func (r *localRun) overtaken(ctx context.Context, began objstore.Version, last *pb.Root, err error) error {
+// a version of CURRENT and ended with a manifest.
+func (r *localRun) overtaken(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
 	if err == nil || r.opt.turn == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// A busy turn sends five requests to the job's bucket, and an idle one reads the root. Estimates of costs rely
+// A busy turn sends five requests to the job's bucket, and an idle one reads the manifest. Estimates of costs rely
 // on these numbers.
 func TestRequestsOfTurns(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)

@@ -72,7 +72,7 @@ type (
 // seenJob keeps, for each key, maps from the split to the number of its last row and to its row
 // count. A value and a window that stays open until the end count the rows of all splits.
 func seenJob(rows *gate) *sabot.Job {
-	job := sabot.NewJob("meters") // the name under which the cluster reads the root
+	job := sabot.NewJob("meters") // the name under which the cluster reads the manifest
 	keyed := job.Source("rows", rows, sabot.EventTime("at")).KeyBy("key")
 	sabot.Process(keyed, "seen", func(p *sabot.Proc[int64, numberedRow, seenKey]) {
 		all := sabot.NewValue[int64](p, "all")
@@ -130,13 +130,13 @@ func hashOf(key int64) uint64 {
 
 // agrees checks that each partition is consistent: it reflects all rows of a split up to some
 // position, and none after it. It returns the number of rows.
-func (l looked) agrees(t *testing.T, root *pb.Root) (rows int64) {
+func (l looked) agrees(t *testing.T, manifest *pb.Manifest) (rows int64) {
 	t.Helper()
 	hashes := map[int64]uint64{}
 	for k := range seenSource.Keys {
 		hashes[k] = hashOf(k)
 	}
-	for _, p := range root.Stages[0].Partitions {
+	for _, p := range manifest.Stages[0].Partitions {
 		upTo := make([]int64, seenSource.Splits)
 		for at, n := range l.last {
 			if h := hashes[at.key]; h >= p.Lo && h < p.Hi {
@@ -157,7 +157,7 @@ func (l looked) agrees(t *testing.T, root *pb.Root) (rows int64) {
 			if h < p.Lo || h >= p.Hi {
 				continue
 			}
-			if l.all[key] != want.all[key] || l.hour[key] != want.all[key] && root.FinishedUs == 0 {
+			if l.all[key] != want.all[key] || l.hour[key] != want.all[key] && manifest.FinishedUs == 0 {
 				t.Errorf("partition %08x: key %d has %d rows in its value and %d in its window, want %d", p.Lo, key,
 					l.all[key], l.hour[key], want.all[key])
 			}
@@ -212,12 +212,12 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 		return v
 	}
 	stale, reads := 0, 0
-	// wait reads the state again and again until the root meets the condition.
-	wait := func(what string, ok func(*pb.Root) bool) {
+	// wait reads the state again and again until the manifest meets the condition.
+	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
 		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			root := c.root()
-			if root != nil && checkpoint.RowsRead(root) > 0 {
+			manifest := c.manifest()
+			if manifest != nil && checkpoint.RowsRead(manifest) > 0 {
 				v := open()
 				l, err := look(c.ctx, v)
 				reads++
@@ -225,11 +225,11 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 					stale++
 				} else if err != nil {
 					t.Fatal(err)
-				} else if l.agrees(t, v.Root()); t.Failed() {
+				} else if l.agrees(t, v.Manifest()); t.Failed() {
 					t.FailNow()
 				}
 			}
-			if root != nil && ok(root) {
+			if manifest != nil && ok(manifest) {
 				return
 			}
 			if !co.running() || time.Since(began) > tier.Timeout {
@@ -237,12 +237,12 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 			}
 		}
 	}
-	groups := func(root *pb.Root) int { return len(checkpoint.Owners(root)) }
-	more := func(r *pb.Root) bool { return checkpoint.RowsRead(r) >= rows.rows.Load()*int64(seenSource.Splits) }
+	groups := func(manifest *pb.Manifest) int { return len(checkpoint.Owners(manifest)) }
+	more := func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) >= rows.rows.Load()*int64(seenSource.Splits) }
 
 	// The savepoint is created midway, and must show the same state until the end of the test.
 	rows.rows.Store(1000)
-	wait("a part of the input by three workers", func(r *pb.Root) bool { return more(r) && groups(r) == 3 })
+	wait("a part of the input by three workers", func(r *pb.Manifest) bool { return more(r) && groups(r) == 3 })
 	if err := (inside{c, co}).Create(c.ctx, "s1", "before"); err != nil {
 		t.Fatal(err)
 	}
@@ -255,7 +255,7 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if was.agrees(t, before.Root()) == 0 {
+	if was.agrees(t, before.Manifest()) == 0 {
 		t.Fatal("the savepoint has no state, so the test proves nothing")
 	}
 	// unchanged checks that the savepoint still shows the same state, also if it is opened by its
@@ -271,14 +271,14 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 				t.Errorf("%s differs from the savepoint's original state (error %v)", name, err)
 			}
 		}
-		if n := len(at.Root().Stages[0].Partitions); n != 8 {
+		if n := len(at.Manifest().Stages[0].Partitions); n != 8 {
 			t.Errorf("the savepoint has %d partitions, want the original 8", n)
 		}
 	}
 	// Rescaling and new workers move partitions while the views read them.
 	for _, n := range []int{16, 3} {
 		co.rescale(c.ctx, n)
-		wait(fmt.Sprint(n, " partitions"), func(r *pb.Root) bool { return len(r.Stages[0].Partitions) == n })
+		wait(fmt.Sprint(n, " partitions"), func(r *pb.Manifest) bool { return len(r.Stages[0].Partitions) == n })
 		c.worker(fmt.Sprint("late-", n))
 		rows.rows.Add(1000)
 		wait("more input", more)
@@ -299,7 +299,7 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 	}
 	end := open()
 	l, err := look(c.ctx, end)
-	if n := l.agrees(t, end.Root()); err != nil || n != seenSource.Rows {
+	if n := l.agrees(t, end.Manifest()); err != nil || n != seenSource.Rows {
 		t.Errorf("the final state reflects %d rows, want %d; error %v", n, seenSource.Rows, err)
 	}
 	unchanged(end)

@@ -127,8 +127,8 @@ func (j *job) published(folder string, flights []oracle.Flight) {
 	}
 }
 
-// snapshot holds the fields of inspect --json that the tests use.
-type snapshot struct {
+// summary holds the fields of inspect --json that the tests use.
+type summary struct {
 	Epoch    uint64 `json:"epoch"`
 	Term     uint64 `json:"term"`
 	RowsRead int64  `json:"rows_read"`
@@ -139,13 +139,13 @@ type snapshot struct {
 }
 
 // inspect returns the job's snapshot; ok is false before the first checkpoint.
-func (j *job) inspect() (s snapshot, ok bool) {
+func (j *job) inspect() (s summary, ok bool) {
 	j.t.Helper()
 	return inspect(j.t, j.bucket())
 }
 
 // inspect returns the snapshot of a job in a bucket.
-func inspect(t *testing.T, bucket string, flags ...string) (s snapshot, ok bool) {
+func inspect(t *testing.T, bucket string, flags ...string) (s summary, ok bool) {
 	t.Helper()
 	out, err := exec.Command(filepath.Join(bin, "sabot"), append([]string{"inspect", "--json", "--bucket", bucket}, flags...)...).
 		Output()

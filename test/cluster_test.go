@@ -160,7 +160,7 @@ func (c *cluster) ask(into any, args ...string) bool {
 }
 
 // committed returns the job's snapshot, or a zero one before the first checkpoint.
-func (c *cluster) committed() (s snapshot) {
+func (c *cluster) committed() (s summary) {
 	c.t.Helper()
 	c.ask(&s, "inspect", "--json", "--bucket", c.url)
 	return s

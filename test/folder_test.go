@@ -24,11 +24,11 @@ const (
 	rowsPerFile = 10
 	fileEvery   = 100 * time.Millisecond
 	killEvery   = 3 * time.Second
-	// folderMemory bounds the memory of every process, and folderRoot the size of a checkpoint's root,
+	// folderMemory bounds the memory of every process, and folderManifest the size of a checkpoint's root,
 	// however many files the job has read. A process takes about 90 MiB. Linux may add up to 128 MiB, because
 	// it backs that part of the heap with huge pages, even if little of each is in use.
-	folderMemory = 224 << 20
-	folderRoot   = 256 << 10
+	folderMemory   = 224 << 20
+	folderManifest = 256 << 10
 )
 
 // Files arrive in a folder while workers, and sometimes the coordinator, are killed. Each row is
@@ -64,10 +64,10 @@ func TestFolder(t *testing.T) {
 			for name := range f.procs {
 				f.observe(name)
 			}
-			t.Logf("%d files, %d kills; most memory: %d MiB; largest root: %d KiB", f.files, f.kills, f.memory>>20, f.root>>10)
-			if f.memory > folderMemory || f.root > folderRoot {
-				t.Errorf("a process took %d MiB, and a root %d KiB; the bounds are %d and %d", f.memory>>20, f.root>>10,
-					folderMemory>>20, folderRoot>>10)
+			t.Logf("%d files, %d kills; most memory: %d MiB; largest root: %d KiB", f.files, f.kills, f.memory>>20, f.manifest>>10)
+			if f.memory > folderMemory || f.manifest > folderManifest {
+				t.Errorf("a process took %d MiB, and a root %d KiB; the bounds are %d and %d", f.memory>>20, f.manifest>>10,
+					folderMemory>>20, folderManifest>>10)
 			}
 		})
 	}
@@ -75,15 +75,15 @@ func TestFolder(t *testing.T) {
 
 // folder is a job that copies the files of a folder, in several processes.
 type folder struct {
-	t      *testing.T
-	dir    string
-	addr   string
-	procs  map[string]*exec.Cmd
-	logs   map[string]*bytes.Buffer
-	files  int
-	kills  int
-	memory int64 // most bytes that one process has taken
-	root   int64 // size of the largest root
+	t        *testing.T
+	dir      string
+	addr     string
+	procs    map[string]*exec.Cmd
+	logs     map[string]*bytes.Buffer
+	files    int
+	kills    int
+	memory   int64 // most bytes that one process has taken
+	manifest int64 // size of the largest root
 }
 
 func newFolder(t *testing.T, order string) *folder {
@@ -173,7 +173,7 @@ func (f *folder) observe(name string) {
 		f.memory = max(f.memory, kib<<10)
 	}
 	if st, err := os.Stat(filepath.Join(f.dir, "bucket", "folder", "CURRENT")); err == nil {
-		f.root = max(f.root, st.Size())
+		f.manifest = max(f.manifest, st.Size())
 	}
 }
 

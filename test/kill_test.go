@@ -88,7 +88,7 @@ func TestKilled(t *testing.T) {
 			j := newJob(t, ex, slice)
 			r := rand.New(rand.NewPCG(42, 42))
 			resumed, beyond := 0, 0
-			var last snapshot
+			var last summary
 			for kill := range kills {
 				read := j.kill(150*time.Millisecond+time.Duration(r.IntN(150))*time.Millisecond, killRate,
 					"--checkpoint", interval.String())

@@ -266,16 +266,16 @@ func TestUnwritableBucket(t *testing.T) {
 }
 
 // A truncated or corrupt root is refused and not overwritten.
-func TestBadRoot(t *testing.T) {
+func TestBadManifest(t *testing.T) {
 	j := newJob(t, "flights", slice)
 	j.killCommitted()
 	current := filepath.Join(j.bucket(), "flights", "CURRENT")
-	root, err := os.ReadFile(current)
+	manifest, err := os.ReadFile(current)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, bad := range map[string][]byte{"cut": root[:len(root)/2], "empty": {},
-		"flipped": append([]byte{}, append(root[:20:20], append([]byte{root[20] ^ 8}, root[21:]...)...)...)} {
+	for name, bad := range map[string][]byte{"cut": manifest[:len(manifest)/2], "empty": {},
+		"flipped": append([]byte{}, append(manifest[:20:20], append([]byte{manifest[20] ^ 8}, manifest[21:]...)...)...)} {
 		t.Run(name, func(t *testing.T) {
 			if err := os.WriteFile(current, bad, 0o644); err != nil {
 				t.Fatal(err)

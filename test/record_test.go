@@ -52,11 +52,11 @@ func (j *job) killedAfter(epoch uint64) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // reports the kill
 	}()
-	j.reaches(epoch, func() (snapshot, bool) { return inspect(j.t, filepath.Join(j.dir, ".sabot"), "--job", j.example) })
+	j.reaches(epoch, func() (summary, bool) { return inspect(j.t, filepath.Join(j.dir, ".sabot"), "--job", j.example) })
 }
 
 // reaches waits until a running job has committed the checkpoint with a number.
-func (j *job) reaches(epoch uint64, inspect func() (snapshot, bool)) {
+func (j *job) reaches(epoch uint64, inspect func() (summary, bool)) {
 	j.t.Helper()
 	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 		if s, ok := inspect(); ok && s.Epoch >= epoch {

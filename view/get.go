@@ -84,7 +84,7 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 // get is a call of GetAll.
 type get struct {
 	*table
-	snap  *snapshot
+	snap  *version
 	wants []objstate.Want
 	out   [][]Row
 }

@@ -33,7 +33,7 @@ func line(schema *arrow.Schema, values []any) string {
 
 // model returns the expected rows of each table.
 func model(all []reading, v *View) map[string][]string {
-	rows := all[:checkpoint.RowsRead(v.Root())]
+	rows := all[:checkpoint.RowsRead(v.Manifest())]
 	out := map[string][]string{"all": nil, "all.words": nil, "all.floats": nil, "all.list": nil, "all.lately": nil,
 		"all.timers": nil, "all.ticks": nil, "hops": nil}
 	keys := map[string][]reading{}
@@ -43,7 +43,7 @@ func model(all []reading, v *View) map[string][]string {
 	low := LowOf(v, "all")
 	aged := low // state that ends before this time has expired
 	if low == base.EndOfTime {
-		aged = checkpoint.LastTime(v.Root())
+		aged = checkpoint.LastTime(v.Manifest())
 	}
 	for key, of := range keys {
 		processModel(key, of, low, aged, out)

@@ -32,7 +32,7 @@ type partKey struct {
 // checkpoints have are not opened again.
 type part struct {
 	mu     sync.Mutex
-	snap   *snapshot
+	snap   *version
 	meta   *pb.Partition
 	reader *objstate.Reader
 	fetch  objstate.Fetch // of the current call
@@ -46,7 +46,7 @@ func (p *parts) clear() {
 }
 
 // keep drops the parts of tables and partitions that a checkpoint does not have.
-func (p *parts) keep(s *snapshot) {
+func (p *parts) keep(s *version) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	found := map[partKey]bool{}
@@ -83,8 +83,8 @@ func newPart(t *table, m *pb.Partition, partitions int) (*part, error) {
 		Ranges:    []rowkey.Range{{Lo: m.Lo, Hi: m.Hi}},
 		KeyFields: t.Key,
 		Memory:    objstate.NewMemory(16 * filterBytes / int64(partitions)), // filters may use a sixteenth of it
-		Refs: func() objstate.Snapshot {
-			return objstate.Snapshot{Version: x.snap, Of: func(string) []objstate.Ref { return x.snap.refs(x.meta, t) }}
+		Refs: func() objstate.Version {
+			return objstate.Version{ID: x.snap, Of: func(string) []objstate.Ref { return x.snap.refs(x.meta, t) }}
 		},
 		Fetch: func(spans []objstate.Span) ([][]byte, error) { return x.fetch(spans) },
 	})
@@ -96,7 +96,7 @@ func newPart(t *table, m *pb.Partition, partitions int) (*part, error) {
 }
 
 // use prepares the part for one call, which reads checkpoint s by f.
-func (p *part) use(s *snapshot, m *pb.Partition, f objstate.Fetch) { p.snap, p.meta, p.fetch = s, m, f }
+func (p *part) use(s *version, m *pb.Partition, f objstate.Fetch) { p.snap, p.meta, p.fetch = s, m, f }
 
 // lookup reads the newest rows of the wanted keys, including deletes, into p.found.
 func (p *part) lookup(wants []objstate.Want) error { return p.reader.Find(wants, p.found.add) }

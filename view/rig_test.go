@@ -211,13 +211,13 @@ func (r *rig) store() checkpoint.Store {
 	return checkpoint.Store{Bucket: r.bucket, Paths: checkpoint.NewPaths("seen"), Clock: clock.Real()}
 }
 
-func (r *rig) root() *pb.Root {
+func (r *rig) manifest() *pb.Manifest {
 	r.t.Helper()
-	root, _, err := r.store().Read(r.t.Context())
+	manifest, _, err := r.store().Read(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return root
+	return manifest
 }
 
 var errEnoughRead = errors.New("enough is read")
@@ -233,7 +233,7 @@ func (r *rig) until(n int, meanwhile func()) {
 	o.Store = r.bucket
 	before := "" // the run that --fresh replaces
 	if o.Fresh {
-		before = r.root().Run
+		before = r.manifest().Run
 	}
 	done := make(chan error, 1)
 	go func() {
@@ -248,14 +248,14 @@ func (r *rig) until(n int, meanwhile func()) {
 			}
 			return
 		case <-time.After(time.Millisecond): // until the next checkpoint
-			root, _, err := r.store().Read(ctx)
-			if err != nil || root.Run == before {
+			manifest, _, err := r.store().Read(ctx)
+			if err != nil || manifest.Run == before {
 				continue // the new run has no checkpoint yet, or the job is stopping
 			}
 			if meanwhile != nil && ctx.Err() == nil {
 				meanwhile()
 			}
-			if checkpoint.RowsRead(root) >= int64(n) {
+			if checkpoint.RowsRead(manifest) >= int64(n) {
 				cancel(errEnoughRead)
 			}
 		}
@@ -294,19 +294,19 @@ func (r *rig) view(opts ...Option) *View {
 // repartition changes the number of partitions of the stopped job.
 func (r *rig) repartition(n int) {
 	r.t.Helper()
-	root, version, err := r.store().Read(r.t.Context())
+	manifest, version, err := r.store().Read(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	root.Nonce = ""
-	root.Term++
-	if err := checkpoint.Repartition(root, n, n); err != nil {
+	manifest.Nonce = ""
+	manifest.Term++
+	if err := checkpoint.Repartition(manifest, n, n); err != nil {
 		r.t.Fatal(err)
 	}
-	for _, g := range root.Groups {
-		checkpoint.Raise(root, g.Id)
+	for _, g := range manifest.Groups {
+		checkpoint.Raise(manifest, g.Id)
 	}
-	if _, err := r.store().Commit(r.t.Context(), root, version); err != nil {
+	if _, err := r.store().Commit(r.t.Context(), manifest, version); err != nil {
 		r.t.Fatal(err)
 	}
 }

@@ -71,7 +71,7 @@ type scan struct {
 	yield func(arrow.RecordBatch, error) bool
 }
 
-func (v *View) scan(ctx context.Context, s *snapshot, m *pb.Partition, sc *scan) error {
+func (v *View) scan(ctx context.Context, s *version, m *pb.Partition, sc *scan) error {
 	p, err := newPart(sc.table, m, len(s.partitions(sc.table)))
 	if err != nil {
 		return err

@@ -89,29 +89,29 @@ func (t *table) unique() {
 }
 
 // tablesOf returns the tables of a checkpoint, in its order.
-func tablesOf(root *pb.Root) ([]*table, error) {
+func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 	var job plan.Plan
-	if err := json.Unmarshal(root.Plan, &job); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", root.Job, err))
+	if err := json.Unmarshal(manifest.Plan, &job); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err))
 	}
-	if len(root.Tables) == 0 && slices.ContainsFunc(root.Stages, func(s *pb.Stage) bool {
+	if len(manifest.Tables) == 0 && slices.ContainsFunc(manifest.Stages, func(s *pb.Stage) bool {
 		return slices.ContainsFunc(s.Partitions, func(p *pb.Partition) bool { return len(p.Refs) > 0 })
 	}) {
 		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("checkpoint %d of job %s does not describe its tables, because an earlier version "+
-				"of sabot wrote it: run the job with this version until it has made a checkpoint", root.Epoch, root.Job))
+				"of sabot wrote it: run the job with this version until it has made a checkpoint", manifest.Epoch, manifest.Job))
 	}
 	var out []*table
-	for _, t := range root.Tables {
+	for _, t := range manifest.Tables {
 		n := job.Node(t.Operator)
 		if n == nil {
 			return nil, base.WithKind(base.Corrupt,
 				fmt.Errorf("table %q of job %s belongs to operator %q, which is not in the job's plan", t.Name,
-					root.Job, t.Operator))
+					manifest.Job, t.Operator))
 		}
 		x, err := newTable(t, n, job.Layouts)
 		if err != nil {
-			return nil, fmt.Errorf("table %q of job %s: %w", t.Name, root.Job, err)
+			return nil, fmt.Errorf("table %q of job %s: %w", t.Name, manifest.Job, err)
 		}
 		out = append(out, x)
 	}

@@ -44,18 +44,18 @@ type View struct {
 	now     func() time.Time
 
 	mu    sync.RWMutex // held for reading by Get, and for writing by Refresh
-	snap  *snapshot
+	snap  *version
 	parts parts
 }
 
-// snapshot is a checkpoint with its tables.
-type snapshot struct {
-	root   *pb.Root
-	pin    *pb.Pin // keeps the checkpoint; nil if it was the newest
-	tables []*table
-	err    error     // why the tables cannot be read
-	now    base.Time // processing time
-	last   base.Time // see operators.Instant
+// version is a checkpoint with its tables.
+type version struct {
+	manifest *pb.Manifest
+	pin      *pb.Pin // keeps the checkpoint; nil if it was the newest
+	tables   []*table
+	err      error     // why the tables cannot be read
+	now      base.Time // processing time
+	last     base.Time // see operators.Instant
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -72,18 +72,18 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 	for _, o := range opts {
 		o(v)
 	}
-	root, _, err := v.store.Read(ctx)
+	manifest, _, err := v.store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v.snap = v.snapshot(root, nil)
+	v.snap = v.version(manifest, nil)
 	v.fetcher, v.own = fetch.New(bucket, fetch.Options{}), true
 	return v, nil
 }
 
-func (v *View) snapshot(root *pb.Root, pin *pb.Pin) *snapshot {
-	s := &snapshot{root: root, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(root)}
-	s.tables, s.err = tablesOf(root)
+func (v *View) version(manifest *pb.Manifest, pin *pb.Pin) *version {
+	s := &version{manifest: manifest, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(manifest)}
+	s.tables, s.err = tablesOf(manifest)
 	return s
 }
 
@@ -94,14 +94,14 @@ func (v *View) Close() {
 	}
 }
 
-func (v *View) current() *snapshot {
+func (v *View) current() *version {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.snap
 }
 
 // Epoch returns the number of the view's checkpoint.
-func (v *View) Epoch() uint64 { return v.current().root.Epoch }
+func (v *View) Epoch() uint64 { return v.current().manifest.Epoch }
 
 // Tables returns the job's tables, grouped by operator in the order of the job's graph. The result
 // is empty if the checkpoint does not describe its tables; Table then returns the reason.
@@ -123,7 +123,7 @@ func (v *View) Table(name string) (Table, error) {
 	return t.Table, nil
 }
 
-func (s *snapshot) table(name string) (*table, error) {
+func (s *version) table(name string) (*table, error) {
 	if s.err != nil {
 		return nil, s.err
 	}
@@ -135,7 +135,7 @@ func (s *snapshot) table(name string) (*table, error) {
 		names[i] = t.Name
 	}
 	return nil, base.WithKind(base.Invalid,
-		fmt.Errorf("job %s has no table %q among %q%s", s.root.Job, name, names, base.DidYouMean(name, names)))
+		fmt.Errorf("job %s has no table %q among %q%s", s.manifest.Job, name, names, base.DidYouMean(name, names)))
 }
 
 // Refresh moves the view to the job's newest checkpoint. It does nothing for views that At or
@@ -144,20 +144,20 @@ func (v *View) Refresh(ctx context.Context) error {
 	if v.current().pin != nil {
 		return nil
 	}
-	root, _, err := v.store.Read(ctx)
+	manifest, _, err := v.store.Read(ctx)
 	if err != nil {
 		return err
 	}
-	next := v.snapshot(root, nil)
+	next := v.version(manifest, nil)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if next.root.Term < v.snap.root.Term || next.root.Term == v.snap.root.Term &&
-		next.root.CommittedUs < v.snap.root.CommittedUs {
+	if next.manifest.Term < v.snap.manifest.Term || next.manifest.Term == v.snap.manifest.Term &&
+		next.manifest.CommittedUs < v.snap.manifest.CommittedUs {
 		return nil // a concurrent Refresh has read a newer checkpoint
 	}
 	// Indexes that were read for the old checkpoint stay valid for its segments, but only if the
 	// tables have the same columns.
-	if next.root.Fingerprint != v.snap.root.Fingerprint ||
+	if next.manifest.Fingerprint != v.snap.manifest.Fingerprint ||
 		!slices.EqualFunc(next.tables, v.snap.tables, (*table).same) {
 		v.parts.clear()
 	}
@@ -189,81 +189,81 @@ func (v *View) AtSavepoint(ctx context.Context, nameOrID string) (*View, error) 
 
 // Named returns a view of a kept checkpoint, or of the newest, by its name, id or number as people write it.
 func (v *View) Named(ctx context.Context, checkpoint string) (*View, error) {
-	root, pin, err := v.store.ReadKept(ctx, checkpoint)
+	manifest, pin, err := v.store.ReadKept(ctx, checkpoint)
 	if err != nil {
 		return nil, err
 	}
-	return v.of(root, pin), nil
+	return v.of(manifest, pin), nil
 }
 
-// of returns a view of another root of the job.
-func (v *View) of(root *pb.Root, pin *pb.Pin) *View {
+// of returns a view of another manifest of the job.
+func (v *View) of(manifest *pb.Manifest, pin *pb.Pin) *View {
 	out := &View{store: v.store, fetcher: v.fetcher, follow: v.follow, now: v.now,
 		parts: parts{of: map[partKey]*part{}}}
-	out.snap = out.snapshot(root, pin)
+	out.snap = out.version(manifest, pin)
 	return out
 }
 
 // at returns a view of the newest pin that match accepts. If there is none, it returns a view of the
 // newest checkpoint, provided that this has the given epoch. Errors call the checkpoint name.
 func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*pb.Pin) bool) (*View, error) {
-	root, _, err := v.store.Read(ctx)
+	manifest, _, err := v.store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pin := checkpoint.NewestKept(root, match)
+	pin := checkpoint.NewestKept(manifest, match)
 	switch {
 	case pin != nil:
-		root, err = v.store.ReadCopy(ctx, pin)
-	case epoch == nil || root.Epoch != *epoch:
-		err = base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep %s; %s", root.Job, name,
-			checkpoint.DescribeKept(root)))
+		manifest, err = v.store.ReadCopy(ctx, pin)
+	case epoch == nil || manifest.Epoch != *epoch:
+		err = base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep %s; %s", manifest.Job, name,
+			checkpoint.DescribeKept(manifest)))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return v.of(root, pin), nil
+	return v.of(manifest, pin), nil
 }
 
-// failed returns the error for a failed read of a table. If an object is missing, it reads the root
+// failed returns the error for a failed read of a table. If an object is missing, it reads the manifest
 // again: either the checkpoint is no longer kept, and the view is stale, or the bucket has lost an
 // object, and the state is corrupt.
-func (v *View) failed(ctx context.Context, s *snapshot, table string, err error) error {
+func (v *View) failed(ctx context.Context, s *version, table string, err error) error {
 	if !errors.Is(err, objstore.ErrNotFound) {
-		return fmt.Errorf("job %s at checkpoint %d: %w", s.root.Job, s.root.Epoch, err)
+		return fmt.Errorf("job %s at checkpoint %d: %w", s.manifest.Job, s.manifest.Epoch, err)
 	}
-	root, _, rootErr := v.store.Read(ctx)
+	manifest, _, manifestErr := v.store.Read(ctx)
 	switch {
-	case rootErr != nil && !errors.Is(rootErr, objstore.ErrNotFound):
-		return rootErr
-	case rootErr == nil && s.pin == nil && root.Nonce == s.root.Nonce, rootErr == nil && s.pin != nil &&
-		checkpoint.PinOf(root, s.pin.Id) != nil:
-		return base.WithKind(base.Corrupt, fmt.Errorf("job %s at checkpoint %d: %v", s.root.Job, s.root.Epoch, err))
+	case manifestErr != nil && !errors.Is(manifestErr, objstore.ErrNotFound):
+		return manifestErr
+	case manifestErr == nil && s.pin == nil && manifest.Nonce == s.manifest.Nonce, manifestErr == nil && s.pin != nil &&
+		checkpoint.PinOf(manifest, s.pin.Id) != nil:
+		return base.WithKind(base.Corrupt, fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
 	}
-	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.root.Job,
-		s.root.Epoch, ErrStale))
+	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.manifest.Job,
+		s.manifest.Epoch, ErrStale))
 }
 
 // partitions returns a table's partitions in the order of their hash ranges.
-func (s *snapshot) partitions(t *table) []*pb.Partition {
-	return checkpoint.StageOf(s.root, t.stage).GetPartitions()
+func (s *version) partitions(t *table) []*pb.Partition {
+	return checkpoint.StageOf(s.manifest, t.stage).GetPartitions()
 }
 
 // instant returns the times that decide which rows of a partition have expired.
-func (s *snapshot) instant(t *table, p *pb.Partition) operators.Instant {
+func (s *version) instant(t *table, p *pb.Partition) operators.Instant {
 	return operators.Instant{Low: checkpoint.InputWatermark(p, t.inputs...), Last: s.last, Now: s.now}
 }
 
 // refs returns a partition's references to segments of a table, without those whose periods
 // have expired.
-func (s *snapshot) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
+func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	dead := t.rows.Dead(s.instant(t, p))
 	for _, r := range p.Refs {
 		b := objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)}
 		if r.Table != t.Name || b != (objstate.Period{}) && b.Hi <= dead {
 			continue
 		}
-		o := s.root.Objects[r.Object]
+		o := s.manifest.Objects[r.Object]
 		out = append(out, objstate.Ref{
 			Object: o.Key,
 			Size:   o.Size,
@@ -279,6 +279,6 @@ func (s *snapshot) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	return out
 }
 
-// Root returns the checkpoint as it is stored, for tools of this module. The caller must not change
+// Manifest returns the checkpoint as it is stored, for tools of this module. The caller must not change
 // it.
-func (v *View) Root() *pb.Root { return v.current().root }
+func (v *View) Manifest() *pb.Manifest { return v.current().manifest }

@@ -92,7 +92,7 @@ func agrees(t *testing.T, all []reading, v *View) (stale bool) {
 		}
 		if diff := cmp.Diff(want, lines); err != nil || diff != "" {
 			t.Fatalf("scan of %s at checkpoint %d, %d rows read: %v (-want +got):\n%s", table, v.Epoch(),
-				checkpoint.RowsRead(v.Root()), err, diff)
+				checkpoint.RowsRead(v.Manifest()), err, diff)
 		}
 		lines, err = got(t, v, table, all)
 		if errors.Is(err, ErrStale) {
@@ -100,7 +100,7 @@ func agrees(t *testing.T, all []reading, v *View) (stale bool) {
 		}
 		if diff := cmp.Diff(want, lines); err != nil || diff != "" {
 			t.Fatalf("keys of %s at checkpoint %d, %d rows read: %v (-want +got):\n%s", table, v.Epoch(),
-				checkpoint.RowsRead(v.Root()), err, diff)
+				checkpoint.RowsRead(v.Manifest()), err, diff)
 		}
 	}
 	return false
@@ -131,7 +131,7 @@ func TestAgainstBruteForce(t *testing.T) {
 	if err := held.Refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := checkpoint.RowsRead(held.Root()); n != 1500 {
+	if n := checkpoint.RowsRead(held.Manifest()); n != 1500 {
 		t.Fatalf("the refreshed view has read %d rows, want 1500", n)
 	}
 	agrees(t, r.rows, held)
@@ -140,11 +140,11 @@ func TestAgainstBruteForce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := checkpoint.RowsRead(early.Root()); n != 400 || agrees(t, r.rows, early) {
+	if n := checkpoint.RowsRead(early.Manifest()); n != 400 || agrees(t, r.rows, early) {
 		t.Fatalf("the savepoint has read %d rows, want 400, or is stale", n)
 	}
 	retained := 0
-	for _, p := range r.root().Pins {
+	for _, p := range r.manifest().Pins {
 		if p.Kind == pb.PinKind_RETAINED && p.Written {
 			old, err := held.At(t.Context(), p.Epoch)
 			if err != nil {
@@ -165,7 +165,7 @@ func TestAgainstBruteForce(t *testing.T) {
 		if agrees(t, r.rows, r.view()) {
 			t.Fatalf("the view is stale with %d partitions", n)
 		}
-		r.until(int(checkpoint.RowsRead(r.root()))+500, nil)
+		r.until(int(checkpoint.RowsRead(r.manifest()))+500, nil)
 		if agrees(t, r.rows, r.view()) {
 			t.Fatalf("the view is stale after the job has resumed with %d partitions", n)
 		}
@@ -185,7 +185,7 @@ func TestAgainstBruteForce(t *testing.T) {
 
 // gone returns the number of objects that a view needs and the job has deleted.
 func gone(r *rig, v *View) (n int) {
-	for _, o := range v.Root().Objects {
+	for _, o := range v.Manifest().Objects {
 		if _, _, err := r.bucket.Get(r.t.Context(), o.Key); err != nil {
 			n++
 		}
@@ -297,7 +297,7 @@ func TestErrors(t *testing.T) {
 	if now, err := v.At(t.Context(), v.Epoch()); err != nil || agrees(t, r.rows, now) {
 		t.Errorf("the newest checkpoint by its number: %v", err)
 	}
-	for _, o := range v.Root().Objects {
+	for _, o := range v.Manifest().Objects {
 		if err := r.bucket.Delete(t.Context(), o.Key); err != nil {
 			t.Fatal(err)
 		}

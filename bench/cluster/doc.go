@@ -9,7 +9,7 @@
 //	 │                      │ /metrics: requests     │ samples: rows given to the sinks, with times
 //	 └── watches CURRENT <──┴────────────────────────┘
 //
-// The progress of the job is read from its committed root alone, several times in each checkpoint
+// The progress of the job is read from its committed manifest alone, several times in each checkpoint
 // interval. Progress is measured for shares of the job: a split, or a place in the hash space of a
 // keyed stage. A pause is the longest time in which some share makes no committed progress. It is
 // therefore never shorter than a checkpoint interval, and is printed beside the same figure of an

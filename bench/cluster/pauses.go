@@ -125,25 +125,25 @@ func (s scene) planned(ctx context.Context) error {
 			return err
 		}
 		_, err := s.w.until(ctx, fmt.Sprint(parts, " partitions"),
-			func(root *pb.Root) bool { return len(root.Stages[0].Partitions) == parts })
+			func(manifest *pb.Manifest) bool { return len(manifest.Stages[0].Partitions) == parts })
 		return err
 	}, 1)
 }
 
-// workerDies measures how long the share of a killed worker makes no progress. Cuts that were in
+// workerDies measures how long the share of a killed worker makes no progress. Snapshots that were in
 // flight when it died do not count as progress.
 func (s scene) workerDies(ctx context.Context) error {
 	name := s.c.names("worker")[0]
 	lost := map[string]bool{}
-	root := s.w.last()
-	group := root.Groups[slices.IndexFunc(root.Groups, func(g *pb.Group) bool { return g.Worker == name })].Id
-	for _, x := range progress(root) {
+	manifest := s.w.last()
+	group := manifest.Groups[slices.IndexFunc(manifest.Groups, func(g *pb.Group) bool { return g.Worker == name })].Id
+	for _, x := range progress(manifest) {
 		lost[x.name] = x.group == group
 	}
 	from := clock.Real().Now()
 	s.c.kill(name)
 	if _, err := s.w.until(ctx, "new owners of a lost share",
-		func(root *pb.Root) bool { return !slices.Contains(checkpoint.Owners(root), group) }); err != nil {
+		func(manifest *pb.Manifest) bool { return !slices.Contains(checkpoint.Owners(manifest), group) }); err != nil {
 		return err
 	}
 	to, err := s.w.beyond(ctx, s.w.last(), func(x share) bool { return lost[x.name] })

@@ -53,7 +53,7 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 		}
 		c.params = append(c.params, "--pace=0.001")
 	}
-	// Count only once the cluster is steady. Starting processes read the root, list the bucket and
+	// Count only once the cluster is steady. Starting processes read the manifest, list the bucket and
 	// run compactions, which would distort the rates.
 	for i := range l.coordinators {
 		if err := c.coordinator(i); err != nil {
@@ -74,7 +74,7 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 		return err
 	}
 	defer w.end()
-	if _, err := w.until(ctx, "a checkpoint", func(*pb.Root) bool { return true }); err != nil {
+	if _, err := w.until(ctx, "a checkpoint", func(*pb.Manifest) bool { return true }); err != nil {
 		return err
 	}
 	began, first := clock.Real().Now(), w.count()

@@ -28,7 +28,7 @@ const (
 type look struct {
 	rss, heap float64 // bytes, summed over all processes; heap is the live heap after the last garbage collection
 	objects   float64 // number of objects in the bucket
-	bytes     float64 // bytes of packs that the root names
+	bytes     float64 // bytes of packs that the manifest names
 	live      float64 // share of these bytes in all packs
 }
 
@@ -69,7 +69,7 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		if err != nil {
 			return err
 		}
-		if _, err := w.until(ctx, "the end", func(root *pb.Root) bool { return root.FinishedUs != 0 }); err != nil {
+		if _, err := w.until(ctx, "the end", func(manifest *pb.Manifest) bool { return manifest.FinishedUs != 0 }); err != nil {
 			return err
 		}
 		// Print the growth before any check may end the function, so that its figures are there for

@@ -49,8 +49,8 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 		return 0, err
 	}
 	defer w.end()
-	if _, err := w.until(ctx, "rows from all workers", func(root *pb.Root) bool {
-		return len(checkpoint.Owners(root)) == workers && checkpoint.RowsRead(root) > 0
+	if _, err := w.until(ctx, "rows from all workers", func(manifest *pb.Manifest) bool {
+		return len(checkpoint.Owners(manifest)) == workers && checkpoint.RowsRead(manifest) > 0
 	}); err != nil {
 		return 0, err
 	}
@@ -62,7 +62,7 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 		return 0, err
 	}
 	if _, err := w.until(ctx, "a checkpoint",
-		func(root *pb.Root) bool { return checkpoint.RowsRead(root) > checkpoint.RowsRead(first) }); err != nil {
+		func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) > checkpoint.RowsRead(first) }); err != nil {
 		return 0, err
 	}
 	last := w.last()

@@ -25,17 +25,17 @@ const (
 	patience = 5 * time.Minute
 )
 
-// watch follows the committed roots of a cluster.
+// watch follows the committed manifests of a cluster.
 type watch struct {
 	c      *cluster
 	bucket objstore.Bucket
 	stop   context.CancelFunc
 	done   chan struct{}
 
-	mu     sync.Mutex
-	root   *pb.Root // newest root
-	roots  int      // number of roots read so far
-	shares map[string][]mark
+	mu        sync.Mutex
+	manifest  *pb.Manifest // newest manifest
+	manifests int          // number of manifests read so far
+	shares    map[string][]mark
 }
 
 // mark is a time at which a share was seen to have made progress.
@@ -44,7 +44,7 @@ type mark struct {
 	far int64
 }
 
-// watch starts to follow the cluster's roots.
+// watch starts to follow the cluster's manifests.
 func (c *cluster) watch(ctx context.Context) (*watch, error) {
 	bucket, err := bucketurl.Open(ctx, c.url)
 	if err != nil {
@@ -67,9 +67,9 @@ func (w *watch) look(ctx context.Context) {
 	defer close(w.done)
 	store := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("bench"), Clock: clock.Real()}
 	for {
-		// There is no root at first, and a read may fail. The next one follows soon.
-		if root, _, err := store.Read(ctx); err == nil {
-			w.note(root, clock.Real().Now())
+		// There is no manifest at first, and a read may fail. The next one follows soon.
+		if manifest, _, err := store.Read(ctx); err == nil {
+			w.note(manifest, clock.Real().Now())
 		}
 		if clock.Real().Sleep(ctx, lookEvery) != nil {
 			return
@@ -77,15 +77,15 @@ func (w *watch) look(ctx context.Context) {
 	}
 }
 
-func (w *watch) note(root *pb.Root, now time.Time) {
+func (w *watch) note(manifest *pb.Manifest, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.root != nil && w.root.Nonce == root.Nonce {
+	if w.manifest != nil && w.manifest.Nonce == manifest.Nonce {
 		return
 	}
-	w.root = root
-	w.roots++
-	for _, s := range progress(root) {
+	w.manifest = manifest
+	w.manifests++
+	for _, s := range progress(manifest) {
 		marks := w.shares[s.name]
 		if len(marks) == 0 || marks[len(marks)-1].far < s.far {
 			w.shares[s.name] = append(marks, mark{now, s.far})
@@ -101,11 +101,11 @@ type share struct {
 }
 
 // progress returns the progress of each split and of each watched place of the keyed stages.
-func progress(root *pb.Root) (all []share) {
-	for _, s := range checkpoint.Splits(root) {
+func progress(manifest *pb.Manifest) (all []share) {
+	for _, s := range checkpoint.Splits(manifest) {
 		all = append(all, share{"split " + s.Id, s.Group, s.Rows})
 	}
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		for i := range uint64(places) {
 			at := i * (checkpoint.HashSpace / places)
 			p := st.Partitions[slices.IndexFunc(st.Partitions, func(p *pb.Partition) bool { return at < p.Hi })]
@@ -115,33 +115,33 @@ func progress(root *pb.Root) (all []share) {
 	return all
 }
 
-// last returns the newest root, or nil if there is none yet.
-func (w *watch) last() *pb.Root {
+// last returns the newest manifest, or nil if there is none yet.
+func (w *watch) last() *pb.Manifest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.root
+	return w.manifest
 }
 
-// count returns the number of roots read so far.
+// count returns the number of manifests read so far.
 func (w *watch) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.roots
+	return w.manifests
 }
 
-// until waits until a condition holds for the newest root, and returns the time at which that root
+// until waits until a condition holds for the newest manifest, and returns the time at which that manifest
 // was read.
-func (w *watch) until(ctx context.Context, what string, ok func(*pb.Root) bool) (time.Time, error) {
+func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bool) (time.Time, error) {
 	for began := clock.Real().Now(); ; {
-		root, now := w.last(), clock.Real().Now()
-		if root != nil && ok(root) {
+		manifest, now := w.last(), clock.Real().Now()
+		if manifest != nil && ok(manifest) {
 			return now, nil
 		}
 		if err := w.c.alive(); err != nil { // the job may have finished; the next check sees that
 			if err := clock.Real().Sleep(ctx, 5*lookEvery); err != nil {
 				return now, err
 			}
-			if root := w.last(); root != nil && ok(root) {
+			if manifest := w.last(); manifest != nil && ok(manifest) {
 				return clock.Real().Now(), nil
 			}
 			return now, err
@@ -157,13 +157,13 @@ func (w *watch) until(ctx context.Context, what string, ok func(*pb.Root) bool) 
 
 // rows waits until n rows are read and committed.
 func (w *watch) rows(ctx context.Context, n int64) error {
-	_, err := w.until(ctx, fmt.Sprint(n, " rows"), func(root *pb.Root) bool { return checkpoint.RowsRead(root) >= n })
+	_, err := w.until(ctx, fmt.Sprint(n, " rows"), func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) >= n })
 	return err
 }
 
-// beyond waits until every chosen share has advanced beyond the root was, and returns the time at
+// beyond waits until every chosen share has advanced beyond the manifest was, and returns the time at
 // which that was seen.
-func (w *watch) beyond(ctx context.Context, was *pb.Root, chosen func(share) bool) (time.Time, error) {
+func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(share) bool) (time.Time, error) {
 	if was == nil {
 		return time.Time{}, errors.New("the measured job has no checkpoint")
 	}
@@ -173,8 +173,8 @@ func (w *watch) beyond(ctx context.Context, was *pb.Root, chosen func(share) boo
 			from[s.name] = s.far
 		}
 	}
-	return w.until(ctx, "progress of each share", func(root *pb.Root) bool {
-		return !slices.ContainsFunc(progress(root), func(s share) bool {
+	return w.until(ctx, "progress of each share", func(manifest *pb.Manifest) bool {
+		return !slices.ContainsFunc(progress(manifest), func(s share) bool {
 			far, ok := from[s.name]
 			return ok && s.far <= far
 		})
@@ -186,8 +186,8 @@ func everything(share) bool { return true }
 // settle waits until the given number of workers share the job and every share has made progress
 // twice since.
 func (w *watch) settle(ctx context.Context, workers int) error {
-	if _, err := w.until(ctx, fmt.Sprint("shares of ", workers, " workers"), func(root *pb.Root) bool {
-		return len(checkpoint.Owners(root)) == workers
+	if _, err := w.until(ctx, fmt.Sprint("shares of ", workers, " workers"), func(manifest *pb.Manifest) bool {
+		return len(checkpoint.Owners(manifest)) == workers
 	}); err != nil {
 		return err
 	}

@@ -34,13 +34,13 @@ func TestGapOf(t *testing.T) {
 
 // The watched places do not depend on the number of partitions.
 func TestProgressIsOfPlaces(t *testing.T) {
-	root := &pb.Root{Sources: []*pb.Source{{Splits: []*pb.Split{{Id: "a", Group: 3, Rows: 7}}}}}
-	root.Stages = []*pb.Stage{{Id: 1, Partitions: []*pb.Partition{{Hi: checkpoint.HashSpace, WatermarkUs: 5}}}}
-	one := progress(root)
+	manifest := &pb.Manifest{Sources: []*pb.Source{{Splits: []*pb.Split{{Id: "a", Group: 3, Rows: 7}}}}}
+	manifest.Stages = []*pb.Stage{{Id: 1, Partitions: []*pb.Partition{{Hi: checkpoint.HashSpace, WatermarkUs: 5}}}}
+	one := progress(manifest)
 	half := checkpoint.HashSpace / 2
-	root.Stages[0].Partitions = []*pb.Partition{{Hi: uint64(half), WatermarkUs: 5, Group: 1},
+	manifest.Stages[0].Partitions = []*pb.Partition{{Hi: uint64(half), WatermarkUs: 5, Group: 1},
 		{Lo: uint64(half), Hi: checkpoint.HashSpace, WatermarkUs: 6, Group: 2}}
-	two := progress(root)
+	two := progress(manifest)
 	if len(one) != 1+places || len(two) != 1+places || one[0] != (share{"split a", 3, 7}) {
 		t.Fatalf("%v, %v", one, two)
 	}

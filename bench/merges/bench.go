@@ -13,7 +13,7 @@ import (
 
 // Options configures the simulation.
 type Options struct {
-	Cuts       int   // number of cuts, one a second
+	Snapshots  int   // number of snapshots, one a second
 	Rows       int   // rows written in each second
 	Keys       int64 // number of keys of workloads that update rows
 	Partitions int
@@ -40,10 +40,10 @@ type Result struct {
 	Space, SpaceMean float64
 	FanIn            int     // highest number of references that cover one place of the hash space
 	FanInMean        float64 // references that a lookup consults, mean over places and time
-	Written          float64 // bytes written for each byte that cuts wrote
+	Written          float64 // bytes written for each byte that snapshots wrote
 	ExpiredRead      int64   // bytes read from segments of expired periods, including the warm-up
 	Live             int64   // bytes of live rows, encoded once, at the end
-	Cut              int64   // mean size of a cut in bytes
+	Snapshot         int64   // mean size of a snapshot in bytes
 	Tasks            int     // number of compactions, including the warm-up
 }
 
@@ -77,10 +77,10 @@ func Run(ctx context.Context, o Options, name string) (Result, error) {
 
 func (o Options) validate() error {
 	var errs []error
-	if o.Cuts < 20 || o.Rows < 1 || o.Keys < 1 || o.Throughput < 1 {
+	if o.Snapshots < 20 || o.Rows < 1 || o.Keys < 1 || o.Throughput < 1 {
 		errs = append(errs,
 			fmt.Errorf("%d cuts, %d rows, %d keys, %d bytes a second: there must be at least 20 cuts, and all must "+
-				"be positive", o.Cuts,
+				"be positive", o.Snapshots,
 				o.Rows, o.Keys, o.Throughput))
 	}
 	if o.Lanes < 1 || o.Partitions < o.Lanes {
@@ -113,13 +113,13 @@ func simulate(ctx context.Context, o Options, w workload) (Result, error) {
 	t := j.tally
 	return Result{
 		Space:       t.space,
-		SpaceMean:   t.spaceSum / float64(t.cuts),
+		SpaceMean:   t.spaceSum / float64(t.snapshots),
 		FanIn:       t.fanIn,
-		FanInMean:   t.fanInSum / float64(t.cuts),
+		FanInMean:   t.fanInSum / float64(t.snapshots),
 		Written:     float64(j.bucket.written-t.warmedAll) / float64(t.first-t.warmed),
 		ExpiredRead: t.expiredRead,
 		Live:        t.live,
-		Cut:         (t.first - t.warmed) / int64(t.cuts),
+		Snapshot:    (t.first - t.warmed) / int64(t.snapshots),
 		Tasks:       t.tasks,
 	}, nil
 }
@@ -133,7 +133,7 @@ func (o Options) print(name string, r Result) {
 		{"write amplification", "ratio", r.Written},
 		{"read of expired periods", "bytes", float64(r.ExpiredRead)},
 		{"live state", "bytes", float64(r.Live)},
-		{"written by a cut", "bytes", float64(r.Cut)},
+		{"written by a cut", "bytes", float64(r.Snapshot)},
 		{"compactions", "tasks", float64(r.Tasks)},
 	} {
 		f.Name = name + ": " + f.Name

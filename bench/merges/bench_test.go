@@ -9,7 +9,7 @@ import (
 
 // short returns options for a simulation of a second or two.
 func short() Options {
-	return Options{Cuts: 300, Rows: 1500, Keys: 60_000, Partitions: 4, Lanes: 2, Throughput: 4e6, Seed: 1}
+	return Options{Snapshots: 300, Rows: 1500, Keys: 60_000, Partitions: 4, Lanes: 2, Throughput: 4e6, Seed: 1}
 }
 
 // Compaction keeps space, reads and writes within the promised bounds, and never reads an expired
@@ -34,7 +34,7 @@ func TestBounds(t *testing.T) {
 // The same options give the same figures.
 func TestSame(t *testing.T) {
 	o := short()
-	o.Cuts, o.Only = 60, []string{"zipf"}
+	o.Snapshots, o.Only = 60, []string{"zipf"}
 	var out [2]string
 	for i := range out {
 		var b bytes.Buffer
@@ -52,7 +52,7 @@ func TestSame(t *testing.T) {
 func TestFiguresAsJSON(t *testing.T) {
 	var b bytes.Buffer
 	o := short()
-	o.Cuts, o.Only, o.Figures, o.JSON = 40, []string{"uniform"}, &b, true
+	o.Snapshots, o.Only, o.Figures, o.JSON = 40, []string{"uniform"}, &b, true
 	if err := Bench(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestFiguresAsJSON(t *testing.T) {
 
 func TestOptionsAreChecked(t *testing.T) {
 	o := short()
-	o.Cuts, o.Lanes, o.Only = 3, 9, []string{"other"}
+	o.Snapshots, o.Lanes, o.Only = 3, 9, []string{"other"}
 	err := Bench(t.Context(), o)
 	for _, want := range []string{"3 cuts", "9 lanes", `"other"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -1,13 +1,13 @@
-// Package merges simulates the cuts and compactions of a job in virtual time. It measures how much
+// Package merges simulates the snapshots and compactions of a job in virtual time. It measures how much
 // space the state takes compared with its live rows, how many segments a lookup consults, and how
-// many bytes are written for each byte that a cut writes.
+// many bytes are written for each byte that a snapshot writes.
 //
 //	workload ── rows of a second ──> lanes (objstate.Store) ── cut, report ──> coord.Machine
 //	                                                                                 │
 //	         compaction.Runner, at a fixed rate of bytes <── tasks ── root, garbage ─┘
 //
 // All decisions and all bytes come from the production code: stores freeze and encode state,
-// coord.Machine requests cuts, folds reports, plans compactions and names the garbage, and
+// coord.Machine requests snapshots, folds reports, plans compactions and names the garbage, and
 // compaction.Runner merges real segments.
 //
 // Only time, the bucket and the speed of compactions are simulated. The bucket is in memory. A

@@ -19,19 +19,19 @@ import (
 
 // job is a job with one worker and its coordinator.
 type job struct {
-	o       Options
-	w       workload
-	spec    objstate.Spec
-	now     time.Time
-	rows    int64 // rows read so far
-	machine *coord.Machine
-	root    *pb.Root // committed root
-	ledger  *checkpoint.Ledger
-	lanes   []*lane
-	parts   []rowkey.Range
-	bucket  bucket
-	runner  compaction.Runner
-	failed  error
+	o        Options
+	w        workload
+	spec     objstate.Spec
+	now      time.Time
+	rows     int64 // rows read so far
+	machine  *coord.Machine
+	manifest *pb.Manifest // committed manifest
+	ledger   *checkpoint.Ledger
+	lanes    []*lane
+	parts    []rowkey.Range
+	bucket   bucket
+	runner   compaction.Runner
+	failed   error
 
 	compactors [2]compactor // one for short tasks, and one for long ones
 	done       []*compaction.Done
@@ -64,7 +64,7 @@ func newJob(o Options, w workload) (*job, error) {
 		}
 		j.lanes = append(j.lanes, l)
 	}
-	j.root = checkpoint.FreshRoot(nil, checkpoint.Start{
+	j.manifest = checkpoint.FreshManifest(nil, checkpoint.Start{
 		Job:     jobName,
 		Run:     "run",
 		Now:     j.now,
@@ -72,7 +72,7 @@ func newJob(o Options, w workload) (*job, error) {
 		Stages:  []*pb.Stage{{Id: stageID, Partitions: parts}},
 		Tables:  []*pb.Table{{Name: j.spec.Name, Stage: stageID}},
 	})
-	j.ledger = checkpoint.NewLedger(j.root, 0)
+	j.ledger = checkpoint.NewLedger(j.manifest, 0)
 	names := rand.New(rand.NewPCG(o.Seed, 1))
 	j.runner = compaction.Runner{
 		Paths:  checkpoint.NewPaths(jobName),
@@ -84,14 +84,14 @@ func newJob(o Options, w workload) (*job, error) {
 		Now:    j.micros,
 		Failed: func(_ *pb.CompactionTask, err error) { j.failed = err },
 	}
-	j.machine = coord.NewMachine(j.root, coord.Settings{Interval: time.Second, CutTimeout: time.Minute,
+	j.machine = coord.NewMachine(j.manifest, coord.Settings{Interval: time.Second, SnapshotTimeout: time.Minute,
 		CompactionTimeout: 5 * time.Minute}, j.now)
 	return j, nil
 }
 
-// run simulates the given number of cuts, one a second.
+// run simulates the given number of snapshots, one a second.
 func (j *job) run(ctx context.Context) error {
-	for n := range j.o.Cuts {
+	for n := range j.o.Snapshots {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
@@ -114,13 +114,13 @@ func (j *job) step(ctx context.Context) error {
 	j.w.second(j.micros(), j.put)
 	j.rows += int64(j.o.Rows)
 	j.compact(ctx)
-	epoch := j.root.Epoch
+	epoch := j.manifest.Epoch
 	j.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: j.root.Groups[0].Generation,
+		Generation: j.manifest.Groups[0].Generation,
 		Rows:       j.rows,
 		Pending:    len(j.done) > 0,
 	}}})
-	if j.failed == nil && j.root.Epoch == epoch {
+	if j.failed == nil && j.manifest.Epoch == epoch {
 		return errors.New("the coordinator requested no cut")
 	}
 	return j.failed
@@ -161,25 +161,25 @@ func (j *job) send(m *pb.FromWorker) {
 	}
 }
 
-// commit replaces the committed root, and deletes the objects that become garbage.
-func (j *job) commit(root *pb.Root) {
-	b, err := checkpoint.EncodeRoot(root)
+// commit replaces the committed manifest, and deletes the objects that become garbage.
+func (j *job) commit(manifest *pb.Manifest) {
+	b, err := checkpoint.EncodeManifest(manifest)
 	if err != nil {
 		j.failed = err
 		return
 	}
 	j.bucket.put(checkpoint.NewPaths(jobName).Current(), b)
-	j.root = root
-	j.ledger.Committed(root)
+	j.manifest = manifest
+	j.ledger.Committed(manifest)
 	j.machine.CommitDone(j.now)
 }
 
 // heard handles a message from the coordinator.
 func (j *job) heard(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
-	case *pb.ToWorker_Cut:
-		if take, _ := j.ledger.Asked(m.Cut); take {
-			r, err := j.cut(m.Cut.Cut)
+	case *pb.ToWorker_Snapshot:
+		if take, _ := j.ledger.Asked(m.Snapshot); take {
+			r, err := j.snapshot(m.Snapshot.Snapshot)
 			if err != nil {
 				j.failed = err
 				return
@@ -193,12 +193,12 @@ func (j *job) heard(m *pb.ToWorker) {
 		}
 		j.compactors[i].waiting = append(j.compactors[i].waiting, m.Compaction)
 	case *pb.ToWorker_Refused:
-		j.failed = fmt.Errorf("cut %d was refused: %s", m.Refused.Cut, m.Refused.Reason)
+		j.failed = fmt.Errorf("cut %d was refused: %s", m.Refused.Snapshot, m.Refused.Reason)
 	}
 }
 
-// cut writes the changed state as one pack, and returns the report.
-func (j *job) cut(n uint64) (*pb.Report, error) {
+// snapshot writes the changed state as one pack, and returns the report.
+func (j *job) snapshot(n uint64) (*pb.Report, error) {
 	r := j.ledger.Begin(n, fmt.Sprint("cut", n))
 	watermark := j.micros()
 	r.Splits = []*pb.ReportSplit{{Source: "rows", Id: "0", Rows: j.rows, WatermarkUs: int64(watermark),
@@ -256,7 +256,7 @@ func (j *job) compact(ctx context.Context) {
 				break
 			}
 			j.bucket.moved()
-			c.running = j.runner.Run(ctx, j.root, j.batch(c))
+			c.running = j.runner.Run(ctx, j.manifest, j.batch(c))
 			if begun := j.now.Add(-time.Second); c.until.Before(begun) {
 				c.until = begun // it was idle before the last second
 			}
@@ -270,16 +270,16 @@ func (j *job) compact(ctx context.Context) {
 func (j *job) batch(c *compactor) (tasks []*pb.CompactionTask) {
 	dead := int64(math.MinInt64)
 	if j.spec.Before != nil {
-		dead = int64(j.spec.Before(base.Time(j.root.Stages[0].Partitions[0].WatermarkUs)))
+		dead = int64(j.spec.Before(base.Time(j.manifest.Stages[0].Partitions[0].WatermarkUs)))
 	}
 	for len(c.waiting) > 0 {
 		t := c.waiting[0]
-		if len(tasks) > 0 && t.Compaction.Cut != tasks[0].Compaction.Cut {
+		if len(tasks) > 0 && t.Compaction.Snapshot != tasks[0].Compaction.Snapshot {
 			break
 		}
 		tasks, c.waiting = append(tasks, t), c.waiting[1:]
 		for _, r := range t.Compaction.Inputs {
-			if r.PeriodHi <= dead && compaction.Current(j.root, t) {
+			if r.PeriodHi <= dead && compaction.Current(j.manifest, t) {
 				j.tally.expiredRead += r.Length
 			}
 		}

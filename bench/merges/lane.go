@@ -24,13 +24,13 @@ type lane struct {
 
 func newLane(spec objstate.Spec, ranges []rowkey.Range) (*lane, error) {
 	l := &lane{ranges: ranges, at: map[id]int{}}
-	none := objstate.Snapshot{Of: func(string) []objstate.Ref { return nil }}
+	none := objstate.Version{Of: func(string) []objstate.Ref { return nil }}
 	var err error
 	l.store, err = objstate.NewStore(objstate.Options{
 		Ranges:    ranges,
 		Watermark: base.NoTime,
 		KeyFields: []arrow.Field{{Name: "key", Type: int64Type}},
-		Refs:      func() objstate.Snapshot { return none },
+		Refs:      func() objstate.Version { return none },
 	})
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func rowsOf(schema segment.Schema, all []row) *segment.Rows {
 }
 
 // pack appends the frozen state to body, and returns the new references by partition.
-func (l *lane) pack(f *objstate.Frozen, body []byte, cut uint64) ([]byte, map[rowkey.Range][]*pb.Reference, error) {
+func (l *lane) pack(f *objstate.Frozen, body []byte, snapshot uint64) ([]byte, map[rowkey.Range][]*pb.Reference, error) {
 	refs := map[rowkey.Range][]*pb.Reference{}
 	err := f.Encode(func(seg []byte, m objstate.Meta) error {
 		for _, rng := range m.Ranges {
@@ -101,7 +101,7 @@ func (l *lane) pack(f *objstate.Frozen, body []byte, cut uint64) ([]byte, map[ro
 				PeriodLo: int64(m.Period.Lo),
 				PeriodHi: int64(m.Period.Hi),
 				Rows:     int64(m.Info.Rows),
-				Cut:      cut,
+				Snapshot: snapshot,
 				Lo:       rng.Lo,
 				Hi:       rng.Hi,
 			})
@@ -110,7 +110,7 @@ func (l *lane) pack(f *objstate.Frozen, body []byte, cut uint64) ([]byte, map[ro
 		return nil
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("encode cut %d: %w", cut, err)
+		return nil, nil, fmt.Errorf("encode cut %d: %w", snapshot, err)
 	}
 	return body, refs, nil
 }

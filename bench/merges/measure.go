@@ -14,16 +14,16 @@ import (
 
 // tally holds the counts so far. Except for the bytes, they start after the warm-up.
 type tally struct {
-	first       int64 // bytes written by cuts
+	first       int64 // bytes written by snapshots
 	expiredRead int64 // bytes read from segments whose period had expired
 	tasks       int
 
 	rowBytes        float64 // size of a live row in the last sample
-	cuts            int
-	space, spaceSum float64 // stored bytes for each live byte: maximum, and sum over cuts
+	snapshots       int
+	space, spaceSum float64 // stored bytes for each live byte: maximum, and sum over snapshots
 	fanIn           int     // highest number of references that cover one place
-	fanInSum        float64 // mean over places, sum over cuts
-	warmed          int64   // bytes that cuts had written at the end of the warm-up
+	fanInSum        float64 // mean over places, sum over snapshots
+	warmed          int64   // bytes that snapshots had written at the end of the warm-up
 	warmedAll       int64   // all bytes written by then
 	live            int64   // bytes of live rows in the last sample
 }
@@ -33,7 +33,7 @@ const samples = 12
 
 // measure updates the figures after a simulated second.
 func (j *job) measure(n int) error {
-	warm := j.o.Cuts / 4
+	warm := j.o.Snapshots / 4
 	if n < warm {
 		return nil
 	}
@@ -41,7 +41,7 @@ func (j *job) measure(n int) error {
 	if n == warm {
 		t.warmed, t.warmedAll = t.first, j.bucket.written
 	}
-	if every := max(1, (j.o.Cuts-warm)/samples); (n-warm)%every == 0 || n == j.o.Cuts-1 {
+	if every := max(1, (j.o.Snapshots-warm)/samples); (n-warm)%every == 0 || n == j.o.Snapshots-1 {
 		size, rows, err := j.encoded()
 		if err != nil {
 			return err
@@ -49,10 +49,10 @@ func (j *job) measure(n int) error {
 		t.rowBytes = float64(size) / float64(rows)
 		t.live = size
 	}
-	t.cuts++
+	t.snapshots++
 	space := float64(j.bucket.stored) / (t.rowBytes * float64(j.w.count(j.micros())))
 	t.space, t.spaceSum = max(t.space, space), t.spaceSum+space
-	most, mean := fanIn(j.root)
+	most, mean := fanIn(j.manifest)
 	t.fanIn, t.fanInSum = max(t.fanIn, most), t.fanInSum+mean
 	return nil
 }
@@ -99,9 +99,9 @@ type periodOf struct {
 
 // fanIn returns how many references a lookup consults: the maximum, and the mean over periods
 // and hashes.
-func fanIn(root *pb.Root) (most int, mean float64) {
+func fanIn(manifest *pb.Manifest) (most int, mean float64) {
 	refs := map[periodOf][]*pb.Reference{}
-	parts := root.Stages[0].Partitions
+	parts := manifest.Stages[0].Partitions
 	for i, p := range parts {
 		for _, r := range p.Refs {
 			at := periodOf{i, r.PeriodLo, r.PeriodHi}
@@ -133,7 +133,7 @@ func (j *job) check() error {
 		for k, x := range all {
 			want[string(r.Key(k))] = x
 		}
-		if err := j.shown(j.root.Stages[0].Partitions[i], func(key []byte, x row) error {
+		if err := j.shown(j.manifest.Stages[0].Partitions[i], func(key []byte, x row) error {
 			w, ok := want[string(key)]
 			if !ok {
 				return nil
@@ -159,7 +159,7 @@ func (j *job) shown(p *pb.Partition, yield func(key []byte, x row) error) error 
 	in := map[periodOf][]objstate.Ref{}
 	for _, r := range p.Refs {
 		at := periodOf{0, r.PeriodLo, r.PeriodHi}
-		in[at] = append(in[at], compaction.Ref(r, j.root.Objects))
+		in[at] = append(in[at], compaction.Ref(r, j.manifest.Objects))
 	}
 	for _, refs := range in {
 		seg, _, err := objstate.Compact(j.bucket.fetch, refs, true)

@@ -115,7 +115,7 @@ const second = base.Time(1e6)
 
 // retention returns the longest lifetime of rows that expire. It is a sixth of the simulated time,
 // so that several generations of rows expire.
-func (o Options) retention() base.Time { return base.Time(max(10, o.Cuts/6)) * second }
+func (o Options) retention() base.Time { return base.Time(max(10, o.Snapshots/6)) * second }
 
 // appends only inserts rows. Each has an end time, at which its period expires.
 type appends struct {

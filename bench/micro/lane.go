@@ -21,14 +21,14 @@ type Lane struct {
 	Found int   // number of rows found by Find
 	Sum   int64 // sum of the first values of these rows
 
-	ctx     context.Context // context for requests, because objstate.Fetch has none
-	bucket  objstore.Bucket
-	fetcher *fetch.Fetcher
-	store   *objstate.Store
-	reader  *objstate.Reader
-	refs    []objstate.Ref
-	cut     uint64
-	slots   []uint32
+	ctx      context.Context // context for requests, because objstate.Fetch has none
+	bucket   objstore.Bucket
+	fetcher  *fetch.Fetcher
+	store    *objstate.Store
+	reader   *objstate.Reader
+	refs     []objstate.Ref
+	snapshot uint64
+	slots    []uint32
 }
 
 // Values is the number of integers in a row of a Lane.
@@ -56,8 +56,8 @@ func newLane(ctx context.Context, bucket objstore.Bucket, fetcher *fetch.Fetcher
 		Watermark: base.NoTime,
 		KeyFields: laneKey,
 		Fetch:     l.fetch,
-		Refs: func() objstate.Snapshot {
-			return objstate.Snapshot{Version: len(l.refs), Of: func(string) []objstate.Ref { return l.refs }}
+		Refs: func() objstate.Version {
+			return objstate.Version{ID: len(l.refs), Of: func(string) []objstate.Ref { return l.refs }}
 		},
 	}
 	if opener := objstore.OpenerOf(bucket); opener != nil { // like a worker with a bucket in a folder
@@ -132,8 +132,8 @@ func (l *Lane) ReadWhole() (map[string]int64, error) {
 
 // Barrier freezes the changes since the last barrier.
 func (l *Lane) Barrier() *objstate.Frozen {
-	l.cut++
-	return l.store.Freeze(base.NoTime, l.cut)
+	l.snapshot++
+	return l.store.Freeze(base.NoTime, l.snapshot)
 }
 
 // Write encodes the changes that Barrier has returned, and writes them to the bucket.

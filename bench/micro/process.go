@@ -128,8 +128,8 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 // emptyStore returns a lane's Store without any segments.
 func emptyStore(keyFields []arrow.Field) (*objstate.Store, error) {
 	return objstate.NewStore(objstate.Options{Ranges: rowkey.Even(1), Watermark: base.NoTime, KeyFields: keyFields,
-		Refs: func() objstate.Snapshot {
-			return objstate.Snapshot{Version: 0, Of: func(string) []objstate.Ref { return nil }}
+		Refs: func() objstate.Version {
+			return objstate.Version{ID: 0, Of: func(string) []objstate.Ref { return nil }}
 		},
 		Fetch: func(spans []objstate.Span) ([][]byte, error) {
 			return nil, fmt.Errorf("fetch of %d spans from an empty store", len(spans))

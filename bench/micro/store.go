@@ -15,7 +15,7 @@ import (
 
 func storeWorks() []Work {
 	return []Work{
-		{Name: "cut.1M", Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}}, Open: cuts},
+		{Name: "cut.1M", Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}}, Open: snapshots},
 		{Name: "compaction", Units: []Unit{{Name: "MB/s", More: true}}, Open: compactions},
 		{Name: "resume.first-lookup", Units: []Unit{{Name: "ms"}}, Open: resumes},
 	}
@@ -28,10 +28,10 @@ type pair struct{ a, b int64 }
 
 const dirtyKeys = 1_000_000
 
-// cuts measures a cut in which a million keys of 16 bytes have changed, with 32 bytes of values
+// snapshots measures a snapshot in which a million keys of 16 bytes have changed, with 32 bytes of values
 // each. Stall is the time for which the lane stands still; total includes sorting and encoding. The
 // baseline clones a Go map, sorts it by key, and writes it to a buffer.
-func cuts(bool) (*Race, error) {
+func snapshots(bool) (*Race, error) {
 	l, err := NewLane(context.Background(), mem.New())
 	if err != nil {
 		return nil, err

@@ -73,11 +73,11 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 	seen := &observed{requests: map[metered.Op]int64{}}
 	res, err := run.Run(ctx, queries.Job(m.Params), run.Options{
 		Memory:          memlimit.Default(),
-		Store:           roots{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
+		Store:           manifests{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
 		Bucket:          m.Bucket,
 		Checkpoint:      m.Checkpoint,
 		FailOnBadRecord: true,
-		OnCut:           seen.phase,
+		OnSnapshot:      seen.phase,
 	})
 	if err != nil {
 		return f, fmt.Errorf("run %s: %w", m.Query, err)
@@ -117,37 +117,37 @@ func (o *observed) phase(name string, took time.Duration) {
 	}
 }
 
-// roots is a bucket that notes the size of the state whenever a checkpoint is committed.
-type roots struct {
+// manifests is a bucket that notes the size of the state whenever a checkpoint is committed.
+type manifests struct {
 	objstore.Bucket
 	seen *observed
 }
 
 // Unwrap returns the bucket below.
-func (r roots) Unwrap() objstore.Bucket { return r.Bucket }
+func (r manifests) Unwrap() objstore.Bucket { return r.Bucket }
 
 // PutPieces implements objstore.PieceWriter.
-func (r roots) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
+func (r manifests) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
 	return objstore.PutPieces(ctx, r.Bucket, key, body)
 }
 
-// PutPiecesIf implements objstore.PieceWriter. Roots are never in pieces.
-func (r roots) PutPiecesIf(
+// PutPiecesIf implements objstore.PieceWriter. Manifests are never in pieces.
+func (r manifests) PutPiecesIf(
 	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {
 	return objstore.PutPiecesIf(ctx, r.Bucket, key, body, expected)
 }
 
 // PutIf implements objstore.Bucket.
-func (r roots) PutIf(ctx context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
+func (r manifests) PutIf(ctx context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
 	version, err := r.Bucket.PutIf(ctx, key, body, expected)
 	if err != nil || !strings.HasSuffix(key, "/CURRENT") {
 		return version, err
 	}
-	if root, err := checkpoint.DecodeRoot(body); err == nil { // the job itself reports a damaged root
+	if manifest, err := checkpoint.DecodeManifest(body); err == nil { // the job itself reports a damaged manifest
 		r.seen.mu.Lock()
 		defer r.seen.mu.Unlock()
-		r.seen.state = max(r.seen.state, checkpoint.Summarize(root).Bytes)
+		r.seen.state = max(r.seen.state, checkpoint.Summarize(manifest).Bytes)
 	}
 	return version, nil
 }

@@ -41,7 +41,7 @@ type LargeResult struct {
 	Calls     map[metered.Op]Sum
 	Chain     int // longest chain of Calls that depend on each other
 	Reads     Sum // reads of open files
-	Cuts      []Cut
+	Snapshots []Snapshot
 	RSS       int64
 }
 
@@ -49,8 +49,8 @@ type LargeResult struct {
 // row.
 type Sum struct{ N, Bytes int64 }
 
-// Cut holds the durations of a checkpoint that covers a whole burst.
-type Cut struct {
+// Snapshot holds the durations of a checkpoint that covers a whole burst.
+type Snapshot struct {
 	Stall  float64            // seconds for which the most affected lane stood still
 	Commit float64            // seconds from the barrier until the sources were told of the commit
 	Stages map[string]float64 // durations of the phases of Commit by name
@@ -134,12 +134,12 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 		mark      progress
 		first     onceAt
 		committed onceAt
-		cuts      cutLog
+		snapshots snapshotLog
 	)
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	watched := make(chan int64, 1)
-	mark.burst = func() { cuts.committed(mark.given.Load(), c.Burst) }
+	mark.burst = func() { snapshots.committed(mark.given.Load(), c.Burst) }
 	go func() { watched <- mark.watch(work, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(work, c.job(&mark, func() {
 		first.now(func() { r.Reads = Sum{log.reads.Load(), log.reread.Load()} })
@@ -152,7 +152,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 			Retain:          -1,
 			CacheDir:        c.Cache,
 			FailOnBadRecord: true,
-			OnCut:           cuts.stage,
+			OnSnapshot:      snapshots.stage,
 		})
 	// The source has no end, so the watcher cancels the run once all rows are committed. That is no
 	// error.
@@ -164,7 +164,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("the job of %d keys: %w", c.Keys, err)
 	}
-	r.Output, r.Committed, r.RSS, r.Cuts = first.since(c.Began), committed.since(c.Began), process.MostMemory(), cuts.whole
+	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.MostMemory(), snapshots.whole
 	if at := first.at.Load(); at != 0 {
 		before := log.until(time.Unix(0, at))
 		r.Chain, r.Calls = chain(before), map[metered.Op]Sum{}
@@ -199,24 +199,24 @@ func (o *onceAt) since(began int64) float64 {
 	return 0
 }
 
-// cutLog records the checkpoints of bursts. It is safe for concurrent use.
-type cutLog struct {
+// snapshotLog records the checkpoints of bursts. It is safe for concurrent use.
+type snapshotLog struct {
 	mu      sync.Mutex
-	now     Cut
+	now     Snapshot
 	barrier time.Time
-	begun   int   // cuts started since the last burst was committed
+	begun   int   // snapshots started since the last burst was committed
 	given   int64 // rows delivered up to that commit
-	whole   []Cut
+	whole   []Snapshot
 }
 
-// stage records the end of a phase of a cut.
-func (l *cutLog) stage(name string, took time.Duration) {
+// stage records the end of a phase of a snapshot.
+func (l *snapshotLog) stage(name string, took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch name {
 	case "align": // the first phase
 		l.begun++
-		l.now, l.barrier = Cut{Stages: map[string]float64{}}, clock.Real().Now().Add(-took)
+		l.now, l.barrier = Snapshot{Stages: map[string]float64{}}, clock.Real().Now().Add(-took)
 	case "freeze":
 		l.now.Stall = took.Seconds()
 		return
@@ -225,10 +225,10 @@ func (l *cutLog) stage(name string, took time.Duration) {
 }
 
 // committed records that a burst is committed. Given is the number of rows delivered up to its end.
-func (l *cutLog) committed(given, burst int64) {
+func (l *snapshotLog) committed(given, burst int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.begun == 1 && given-l.given == burst { // otherwise it took several cuts, or began before this run
+	if l.begun == 1 && given-l.given == burst { // otherwise it took several snapshots, or began before this run
 		l.now.Commit = clock.Real().Now().Sub(l.barrier).Seconds()
 		l.whole = append(l.whole, l.now)
 	}

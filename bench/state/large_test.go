@@ -51,13 +51,13 @@ func TestRunLarge(t *testing.T) {
 	c.Burst, c.AtOnce, c.Checkpoint = 40, 0, time.Second
 	c.Rows += 3 * c.Burst
 	r, err = RunLarge(t.Context(), c)
-	if err != nil || len(r.Cuts) == 0 {
+	if err != nil || len(r.Snapshots) == 0 {
 		t.Fatalf("checkpoints: %+v, %v", r, err)
 	}
-	for _, cut := range r.Cuts {
-		if cut.Commit < cut.Stages["align"]+cut.Stages["encode"]+cut.Stages["upload"] ||
-			cut.Stages["align"] < cut.Stall || cut.Stall <= 0 {
-			t.Errorf("inconsistent durations of a checkpoint: %+v", cut)
+	for _, snapshot := range r.Snapshots {
+		if snapshot.Commit < snapshot.Stages["align"]+snapshot.Stages["encode"]+snapshot.Stages["upload"] ||
+			snapshot.Stages["align"] < snapshot.Stall || snapshot.Stall <= 0 {
+			t.Errorf("inconsistent durations of a checkpoint: %+v", snapshot)
 		}
 	}
 }

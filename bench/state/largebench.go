@@ -21,28 +21,28 @@ import (
 
 // LargeOptions selects the measurements of jobs with much state.
 type LargeOptions struct {
-	Program []string // see Options
-	Sizes   []int64  // sizes of state to measure, in bytes of values
-	Value   int      // bytes of state for each key
-	Starts  int      // number of starts for each size; figures are their medians
-	Rows    int      // rows that a split returns in one read after a start; 0: as many as the engine takes
-	Memory  int64    // memory limit of the job, except for the measured starts; 0: none
-	Every   time.Duration
-	Cuts    int           // number of checkpoints to measure with the largest state; 0: none
-	MinIO   string        // path of a MinIO program to start for the bucket; empty: use a folder
-	Latency time.Duration // additional latency of each request during the measured starts
-	Folder  string        // folder for buckets; empty: a temporary one
-	Profile string        // folder for profiles of the starts; empty: none
-	Figures io.Writer
-	JSON    bool
-	Told    func(format string, args ...any) // receives messages about the progress
+	Program   []string // see Options
+	Sizes     []int64  // sizes of state to measure, in bytes of values
+	Value     int      // bytes of state for each key
+	Starts    int      // number of starts for each size; figures are their medians
+	Rows      int      // rows that a split returns in one read after a start; 0: as many as the engine takes
+	Memory    int64    // memory limit of the job, except for the measured starts; 0: none
+	Every     time.Duration
+	Snapshots int           // number of checkpoints to measure with the largest state; 0: none
+	MinIO     string        // path of a MinIO program to start for the bucket; empty: use a folder
+	Latency   time.Duration // additional latency of each request during the measured starts
+	Folder    string        // folder for buckets; empty: a temporary one
+	Profile   string        // folder for profiles of the starts; empty: none
+	Figures   io.Writer
+	JSON      bool
+	Told      func(format string, args ...any) // receives messages about the progress
 }
 
 // dirty is the number of keys for each key that has changed in a measured checkpoint.
 const dirty = 100
 
-// betweenCuts is the interval between the measured checkpoints. A burst must be read within it.
-const betweenCuts = 8 * time.Second
+// betweenSnapshots is the interval between the measured checkpoints. A burst must be read within it.
+const betweenSnapshots = 8 * time.Second
 
 // BenchLarge measures, by size of the state, how soon a job has output that needs its state after a
 // start, and which requests it makes before that. It also measures the duration of checkpoints, and
@@ -84,7 +84,7 @@ func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 }
 
 func (o LargeOptions) validate() error {
-	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Every <= 0 || o.Latency < 0 || o.Cuts < 0 {
+	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Every <= 0 || o.Latency < 0 || o.Snapshots < 0 {
 		return sabot.WithKind(sabot.Invalid,
 			errors.New("sizes, values, starts and checkpoints must be given, and none may be negative"))
 	}
@@ -147,8 +147,8 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	}
 	// Checkpoints come last, because they change the state that the starts are measured with.
 	o.requests(all, say)
-	if last && o.Cuts > 0 {
-		return o.cuts(ctx, c, say)
+	if last && o.Snapshots > 0 {
+		return o.snapshots(ctx, c, say)
 	}
 	return nil
 }
@@ -183,12 +183,12 @@ func values(all []LargeResult, of func(LargeResult) float64) (v []float64) {
 	return v
 }
 
-// cuts measures checkpoints that contain a hundredth of the keys.
-func (o LargeOptions) cuts(ctx context.Context, c LargeCase, say func(what, unit string, v float64)) error {
+// snapshots measures checkpoints that contain a hundredth of the keys.
+func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, say func(what, unit string, v float64)) error {
 	c.Burst = max(2, c.Keys/dirty/2*2)
 	// The source counts bursts from the first row of the job.
-	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Cuts)*c.Burst
-	c.Checkpoint, c.Latency = betweenCuts, o.Latency
+	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Snapshots)*c.Burst
+	c.Checkpoint, c.Latency = betweenSnapshots, o.Latency
 	if o.Profile != "" {
 		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("cuts-%d.pprof", c.Keys))
 	}
@@ -197,25 +197,25 @@ func (o LargeOptions) cuts(ctx context.Context, c LargeCase, say func(what, unit
 	if err != nil {
 		return err
 	}
-	if len(r.Cuts) == 0 {
+	if len(r.Snapshots) == 0 {
 		return fmt.Errorf("no checkpoint contained a whole burst of %d rows: reading one took longer than %s", c.Burst,
-			betweenCuts)
+			betweenSnapshots)
 	}
-	for _, cut := range r.Cuts {
-		o.Told("a checkpoint: %+v", cut)
+	for _, snapshot := range r.Snapshots {
+		o.Told("a checkpoint: %+v", snapshot)
 	}
-	worst := slices.MaxFunc(r.Cuts, func(a, b Cut) int { return cmp.Compare(a.Commit, b.Commit) })
-	slices.SortFunc(r.Cuts, func(a, b Cut) int { return cmp.Compare(a.Commit, b.Commit) })
-	middle := r.Cuts[len(r.Cuts)/2]
-	say("checkpoints of a hundredth of the keys", "checkpoints", float64(len(r.Cuts)))
+	worst := slices.MaxFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
+	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
+	middle := r.Snapshots[len(r.Snapshots)/2]
+	say("checkpoints of a hundredth of the keys", "checkpoints", float64(len(r.Snapshots)))
 	say("from the barrier until it is committed", "s", middle.Commit)
 	say("from the barrier until it is committed, slowest", "s", worst.Commit)
 	for _, stage := range []string{"align", "encode", "upload"} {
 		say("of that, "+stage, "s", middle.Stages[stage])
 	}
-	slices.SortFunc(r.Cuts, func(a, b Cut) int { return cmp.Compare(a.Stall, b.Stall) })
-	say("of that, a lane stands still", "s", r.Cuts[len(r.Cuts)/2].Stall)
-	say("of that, a lane stands still, longest", "s", r.Cuts[len(r.Cuts)-1].Stall)
+	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Stall, b.Stall) })
+	say("of that, a lane stands still", "s", r.Snapshots[len(r.Snapshots)/2].Stall)
+	say("of that, a lane stands still, longest", "s", r.Snapshots[len(r.Snapshots)-1].Stall)
 	return nil
 }
 
@@ -240,7 +240,7 @@ func stored(ctx context.Context, url string) (h holding, err error) {
 		return h, err
 	}
 	defer func() { err = errors.Join(err, bucket.Close()) }()
-	root, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(largeJob)}.Read(ctx)
+	manifest, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(largeJob)}.Read(ctx)
 	if err != nil {
 		return h, err
 	}
@@ -249,12 +249,12 @@ func stored(ctx context.Context, url string) (h holding, err error) {
 		offset int64
 	}
 	seen := map[place]bool{}
-	for _, r := range checkpoint.References(root) {
+	for _, r := range checkpoint.References(manifest) {
 		if at := (place{r.Object, r.Offset}); !seen[at] {
 			seen[at] = true
 			h.bytes += r.Length
 		}
 	}
-	h.segments, h.objects, h.rows = len(seen), len(root.Objects), checkpoint.RowsRead(root)
+	h.segments, h.objects, h.rows = len(seen), len(manifest.Objects), checkpoint.RowsRead(manifest)
 	return h, nil
 }

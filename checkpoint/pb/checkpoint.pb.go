@@ -180,20 +180,20 @@ func (PinKind) EnumDescriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
-// Root is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
+// Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
 // of package checkpoint for its invariants.
-type Root struct {
+type Manifest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"` // 1; readers refuse newer formats
 	Job    string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	Run    string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`    // id of the run; part of the names of its outputs
 	Term   uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"` // fences off earlier coordinators
-	// Highest cut folded; never restarts, not even if the job is started afresh.
+	// Highest snapshot folded; never restarts, not even if the job is started afresh.
 	Epoch       uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Floor       uint64 `protobuf:"varint,6,opt,name=floor,proto3" json:"floor,omitempty"`                                // lowest cut number that may still be folded
+	Floor       uint64 `protobuf:"varint,6,opt,name=floor,proto3" json:"floor,omitempty"`                                // lowest snapshot number that may still be folded
 	Nonce       string `protobuf:"bytes,7,opt,name=nonce,proto3" json:"nonce,omitempty"`                                 // makes every body unique, so that a commit can be recognised
-	StartedUs   int64  `protobuf:"varint,8,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`       // when the run's first root was committed
-	CommittedUs int64  `protobuf:"varint,9,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // when this root was committed
+	StartedUs   int64  `protobuf:"varint,8,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`       // when the run's first manifest was committed
+	CommittedUs int64  `protobuf:"varint,9,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // when this manifest was committed
 	FinishedUs  int64  `protobuf:"varint,10,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`   // when all output was published; 0: the job is not finished
 	Plan        []byte `protobuf:"bytes,11,opt,name=plan,proto3" json:"plan,omitempty"`                                  // the job's plan as JSON
 	// Hash of the parts of the plan that must be unchanged to resume.
@@ -234,20 +234,20 @@ type Root struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Root) Reset() {
-	*x = Root{}
+func (x *Manifest) Reset() {
+	*x = Manifest{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Root) String() string {
+func (x *Manifest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Root) ProtoMessage() {}
+func (*Manifest) ProtoMessage() {}
 
-func (x *Root) ProtoReflect() protoreflect.Message {
+func (x *Manifest) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -259,257 +259,257 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Root.ProtoReflect.Descriptor instead.
-func (*Root) Descriptor() ([]byte, []int) {
+// Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
+func (*Manifest) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{0}
 }
 
-func (x *Root) GetFormat() uint32 {
+func (x *Manifest) GetFormat() uint32 {
 	if x != nil {
 		return x.Format
 	}
 	return 0
 }
 
-func (x *Root) GetJob() string {
+func (x *Manifest) GetJob() string {
 	if x != nil {
 		return x.Job
 	}
 	return ""
 }
 
-func (x *Root) GetRun() string {
+func (x *Manifest) GetRun() string {
 	if x != nil {
 		return x.Run
 	}
 	return ""
 }
 
-func (x *Root) GetTerm() uint64 {
+func (x *Manifest) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *Root) GetEpoch() uint64 {
+func (x *Manifest) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
 	return 0
 }
 
-func (x *Root) GetFloor() uint64 {
+func (x *Manifest) GetFloor() uint64 {
 	if x != nil {
 		return x.Floor
 	}
 	return 0
 }
 
-func (x *Root) GetNonce() string {
+func (x *Manifest) GetNonce() string {
 	if x != nil {
 		return x.Nonce
 	}
 	return ""
 }
 
-func (x *Root) GetStartedUs() int64 {
+func (x *Manifest) GetStartedUs() int64 {
 	if x != nil {
 		return x.StartedUs
 	}
 	return 0
 }
 
-func (x *Root) GetCommittedUs() int64 {
+func (x *Manifest) GetCommittedUs() int64 {
 	if x != nil {
 		return x.CommittedUs
 	}
 	return 0
 }
 
-func (x *Root) GetFinishedUs() int64 {
+func (x *Manifest) GetFinishedUs() int64 {
 	if x != nil {
 		return x.FinishedUs
 	}
 	return 0
 }
 
-func (x *Root) GetPlan() []byte {
+func (x *Manifest) GetPlan() []byte {
 	if x != nil {
 		return x.Plan
 	}
 	return nil
 }
 
-func (x *Root) GetFingerprint() string {
+func (x *Manifest) GetFingerprint() string {
 	if x != nil {
 		return x.Fingerprint
 	}
 	return ""
 }
 
-func (x *Root) GetSources() []*Source {
+func (x *Manifest) GetSources() []*Source {
 	if x != nil {
 		return x.Sources
 	}
 	return nil
 }
 
-func (x *Root) GetStages() []*Stage {
+func (x *Manifest) GetStages() []*Stage {
 	if x != nil {
 		return x.Stages
 	}
 	return nil
 }
 
-func (x *Root) GetGroups() []*Group {
+func (x *Manifest) GetGroups() []*Group {
 	if x != nil {
 		return x.Groups
 	}
 	return nil
 }
 
-func (x *Root) GetOutputs() []*Output {
+func (x *Manifest) GetOutputs() []*Output {
 	if x != nil {
 		return x.Outputs
 	}
 	return nil
 }
 
-func (x *Root) GetObjects() []*Object {
+func (x *Manifest) GetObjects() []*Object {
 	if x != nil {
 		return x.Objects
 	}
 	return nil
 }
 
-func (x *Root) GetOldRuns() []string {
+func (x *Manifest) GetOldRuns() []string {
 	if x != nil {
 		return x.OldRuns
 	}
 	return nil
 }
 
-func (x *Root) GetOperators() []*OperatorCounts {
+func (x *Manifest) GetOperators() []*OperatorCounts {
 	if x != nil {
 		return x.Operators
 	}
 	return nil
 }
 
-func (x *Root) GetLate() int64 {
+func (x *Manifest) GetLate() int64 {
 	if x != nil {
 		return x.Late
 	}
 	return 0
 }
 
-func (x *Root) GetDead() int64 {
+func (x *Manifest) GetDead() int64 {
 	if x != nil {
 		return x.Dead
 	}
 	return 0
 }
 
-func (x *Root) GetEnded() bool {
+func (x *Manifest) GetEnded() bool {
 	if x != nil {
 		return x.Ended
 	}
 	return false
 }
 
-func (x *Root) GetDeadSections() []*DeadSection {
+func (x *Manifest) GetDeadSections() []*DeadSection {
 	if x != nil {
 		return x.DeadSections
 	}
 	return nil
 }
 
-func (x *Root) GetTimersDropped() int64 {
+func (x *Manifest) GetTimersDropped() int64 {
 	if x != nil {
 		return x.TimersDropped
 	}
 	return 0
 }
 
-func (x *Root) GetExchanges() []*Exchange {
+func (x *Manifest) GetExchanges() []*Exchange {
 	if x != nil {
 		return x.Exchanges
 	}
 	return nil
 }
 
-func (x *Root) GetPins() []*Pin {
+func (x *Manifest) GetPins() []*Pin {
 	if x != nil {
 		return x.Pins
 	}
 	return nil
 }
 
-func (x *Root) GetCloned() bool {
+func (x *Manifest) GetCloned() bool {
 	if x != nil {
 		return x.Cloned
 	}
 	return false
 }
 
-func (x *Root) GetTables() []*Table {
+func (x *Manifest) GetTables() []*Table {
 	if x != nil {
 		return x.Tables
 	}
 	return nil
 }
 
-func (x *Root) GetSwept() bool {
+func (x *Manifest) GetSwept() bool {
 	if x != nil {
 		return x.Swept
 	}
 	return false
 }
 
-func (x *Root) GetLayout() uint64 {
+func (x *Manifest) GetLayout() uint64 {
 	if x != nil {
 		return x.Layout
 	}
 	return 0
 }
 
-func (x *Root) GetLost() int64 {
+func (x *Manifest) GetLost() int64 {
 	if x != nil {
 		return x.Lost
 	}
 	return 0
 }
 
-func (x *Root) GetListedUs() int64 {
+func (x *Manifest) GetListedUs() int64 {
 	if x != nil {
 		return x.ListedUs
 	}
 	return 0
 }
 
-func (x *Root) GetTogether() bool {
+func (x *Manifest) GetTogether() bool {
 	if x != nil {
 		return x.Together
 	}
 	return false
 }
 
-func (x *Root) GetDescribed() []*Described {
+func (x *Manifest) GetDescribed() []*Described {
 	if x != nil {
 		return x.Described
 	}
 	return nil
 }
 
-func (x *Root) GetHistory() *History {
+func (x *Manifest) GetHistory() *History {
 	if x != nil {
 		return x.History
 	}
 	return nil
 }
 
-func (x *Root) GetRewound() []string {
+func (x *Manifest) GetRewound() []string {
 	if x != nil {
 		return x.Rewound
 	}
@@ -672,9 +672,9 @@ type Sample struct {
 	DelayUs       int64                  `protobuf:"zigzag64,12,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"` // of the watermark behind the clock
 	Busy          int32                  `protobuf:"zigzag32,13,opt,name=busy,proto3" json:"busy,omitempty"`                      // thousandths of its time for which the busiest lane worked
 	Workers       uint32                 `protobuf:"varint,14,opt,name=workers,proto3" json:"workers,omitempty"`
-	Slowest       *CutTimes              `protobuf:"bytes,15,opt,name=slowest,proto3" json:"slowest,omitempty"`                                    // of the slowest cut; unset: none was reported
+	Slowest       *SnapshotTimes         `protobuf:"bytes,15,opt,name=slowest,proto3" json:"slowest,omitempty"`                                    // of the slowest snapshot; unset: none was reported
 	CommitUs      int64                  `protobuf:"varint,16,opt,name=commit_us,json=commitUs,proto3" json:"commit_us,omitempty"`                 // longest commit, without the last one
-	OperatorsIn   []int64                `protobuf:"varint,17,rep,packed,name=operators_in,json=operatorsIn,proto3" json:"operators_in,omitempty"` // rows into each operator, in the order of Root.operators
+	OperatorsIn   []int64                `protobuf:"varint,17,rep,packed,name=operators_in,json=operatorsIn,proto3" json:"operators_in,omitempty"` // rows into each operator, in the order of Manifest.operators
 	OperatorsOut  []int64                `protobuf:"varint,18,rep,packed,name=operators_out,json=operatorsOut,proto3" json:"operators_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -808,7 +808,7 @@ func (x *Sample) GetWorkers() uint32 {
 	return 0
 }
 
-func (x *Sample) GetSlowest() *CutTimes {
+func (x *Sample) GetSlowest() *SnapshotTimes {
 	if x != nil {
 		return x.Slowest
 	}
@@ -836,10 +836,10 @@ func (x *Sample) GetOperatorsOut() []int64 {
 	return nil
 }
 
-// CutTimes has the durations of a cut's phases.
-type CutTimes struct {
+// CutTimes has the durations of a snapshot's phases.
+type SnapshotTimes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cut           uint64                 `protobuf:"varint,1,opt,name=cut,proto3" json:"cut,omitempty"` // only in a Sample, like the worker
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // only in a Sample, like the worker
 	Worker        string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	AlignUs       int64                  `protobuf:"varint,3,opt,name=align_us,json=alignUs,proto3" json:"align_us,omitempty"`
 	FreezeUs      int64                  `protobuf:"varint,4,opt,name=freeze_us,json=freezeUs,proto3" json:"freeze_us,omitempty"` // the longest pause of a single lane, a part of align_us
@@ -851,20 +851,20 @@ type CutTimes struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *CutTimes) Reset() {
-	*x = CutTimes{}
+func (x *SnapshotTimes) Reset() {
+	*x = SnapshotTimes{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *CutTimes) String() string {
+func (x *SnapshotTimes) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*CutTimes) ProtoMessage() {}
+func (*SnapshotTimes) ProtoMessage() {}
 
-func (x *CutTimes) ProtoReflect() protoreflect.Message {
+func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -876,61 +876,61 @@ func (x *CutTimes) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use CutTimes.ProtoReflect.Descriptor instead.
-func (*CutTimes) Descriptor() ([]byte, []int) {
+// Deprecated: Use SnapshotTimes.ProtoReflect.Descriptor instead.
+func (*SnapshotTimes) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *CutTimes) GetCut() uint64 {
+func (x *SnapshotTimes) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *CutTimes) GetWorker() string {
+func (x *SnapshotTimes) GetWorker() string {
 	if x != nil {
 		return x.Worker
 	}
 	return ""
 }
 
-func (x *CutTimes) GetAlignUs() int64 {
+func (x *SnapshotTimes) GetAlignUs() int64 {
 	if x != nil {
 		return x.AlignUs
 	}
 	return 0
 }
 
-func (x *CutTimes) GetFreezeUs() int64 {
+func (x *SnapshotTimes) GetFreezeUs() int64 {
 	if x != nil {
 		return x.FreezeUs
 	}
 	return 0
 }
 
-func (x *CutTimes) GetEncodeUs() int64 {
+func (x *SnapshotTimes) GetEncodeUs() int64 {
 	if x != nil {
 		return x.EncodeUs
 	}
 	return 0
 }
 
-func (x *CutTimes) GetUploadUs() int64 {
+func (x *SnapshotTimes) GetUploadUs() int64 {
 	if x != nil {
 		return x.UploadUs
 	}
 	return 0
 }
 
-func (x *CutTimes) GetBytes() int64 {
+func (x *SnapshotTimes) GetBytes() int64 {
 	if x != nil {
 		return x.Bytes
 	}
 	return 0
 }
 
-func (x *CutTimes) GetUploadedUs() int64 {
+func (x *SnapshotTimes) GetUploadedUs() int64 {
 	if x != nil {
 		return x.UploadedUs
 	}
@@ -1405,21 +1405,21 @@ func (x *Aggregate) GetCondition() string {
 	return ""
 }
 
-// Pin keeps the objects of an earlier root. The copy of that root is the body that introduced the
+// Pin keeps the objects of an earlier manifest. The copy of that manifest is the body that introduced the
 // pin.
 type Pin struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`        // random; part of the copy's key
-	Term      uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`   // of the earlier root
-	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the earlier root
+	Term      uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`   // of the earlier manifest
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the earlier manifest
 	Kind      PinKind                `protobuf:"varint,4,opt,name=kind,proto3,enum=sabot.checkpoint.v1.PinKind" json:"kind,omitempty"`
 	Name      string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"` // of the savepoint, or of the clone's job
 	CreatedUs int64                  `protobuf:"varint,6,opt,name=created_us,json=createdUs,proto3" json:"created_us,omitempty"`
 	Written   bool                   `protobuf:"varint,7,opt,name=written,proto3" json:"written,omitempty"`        // the copy exists; always set for a clone, which needs none
-	Objects   []uint32               `protobuf:"varint,8,rep,packed,name=objects,proto3" json:"objects,omitempty"` // indexes of the objects that the earlier root named
-	// Cuts up to the epoch that had been requested, but are not part of the earlier root.
+	Objects   []uint32               `protobuf:"varint,8,rep,packed,name=objects,proto3" json:"objects,omitempty"` // indexes of the objects that the earlier manifest named
+	// Snapshots up to the epoch that had been requested, but are not part of the earlier manifest.
 	Unfolded []uint64 `protobuf:"varint,9,rep,packed,name=unfolded,proto3" json:"unfolded,omitempty"`
-	// The job has since gone back to a root before this one, and cannot return to it.
+	// The job has since gone back to a manifest before this one, and cannot return to it.
 	Abandoned     bool `protobuf:"varint,10,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1525,14 +1525,14 @@ func (x *Pin) GetAbandoned() bool {
 	return false
 }
 
-// Exchange holds the rows that one cut of a group sends to one input of a keyed stage, as adjacent
+// Exchange holds the rows that one snapshot of a group sends to one input of a keyed stage, as adjacent
 // blocks in one object.
 type Exchange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stage         uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"` // the stage that reads the rows
 	Input         uint32                 `protobuf:"varint,2,opt,name=input,proto3" json:"input,omitempty"` // the input of that stage
 	Group         uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"` // the group that wrote them
-	Cut           uint64                 `protobuf:"varint,4,opt,name=cut,proto3" json:"cut,omitempty"`
+	Snapshot      uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Object        uint32                 `protobuf:"varint,5,opt,name=object,proto3" json:"object,omitempty"`
 	Offset        int64                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
 	Blocks        []*Block               `protobuf:"bytes,7,rep,name=blocks,proto3" json:"blocks,omitempty"` // ascending by hash, not empty
@@ -1593,9 +1593,9 @@ func (x *Exchange) GetGroup() uint32 {
 	return 0
 }
 
-func (x *Exchange) GetCut() uint64 {
+func (x *Exchange) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -1713,11 +1713,11 @@ func (x *Block) GetRows() int64 {
 }
 
 // Input is the read position of a partition for one sending group: it has read every exchange up to
-// and including this cut.
+// and including this snapshot.
 type Input struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Cut           uint64                 `protobuf:"varint,2,opt,name=cut,proto3" json:"cut,omitempty"`
+	Snapshot      uint64                 `protobuf:"varint,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1759,9 +1759,9 @@ func (x *Input) GetGroup() uint32 {
 	return 0
 }
 
-func (x *Input) GetCut() uint64 {
+func (x *Input) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -2005,7 +2005,7 @@ func (x *Source) GetSequential() bool {
 }
 
 // Archive has the ids of splits that have been read to their end and still exist, in place of the
-// root, which would grow with each of them.
+// manifest, which would grow with each of them.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ids   *Section               `protobuf:"bytes,1,opt,name=ids,proto3" json:"ids,omitempty"` // ascending, in the format of package checkpoint; rows counts them
@@ -2367,7 +2367,7 @@ type Partition struct {
 	WatermarkUs  int64                  `protobuf:"varint,4,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
 	HasWatermark bool                   `protobuf:"varint,5,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
 	Refs         []*Reference           `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"`     // oldest first
-	Inputs       []*Input               `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"` // only for groups with exchanges in the root
+	Inputs       []*Input               `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"` // only for groups with exchanges in the manifest
 	// The watermark of each input of the stage; the lowest int64 stands for none. watermark_us is their
 	// minimum. Empty if they are all equal.
 	InputWatermarksUs []int64 `protobuf:"varint,50,rep,packed,name=input_watermarks_us,json=inputWatermarksUs,proto3" json:"input_watermarks_us,omitempty"`
@@ -2465,7 +2465,7 @@ func (x *Partition) GetInputWatermarksUs() []int64 {
 type Reference struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Table         string                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
-	Object        uint32                 `protobuf:"varint,2,opt,name=object,proto3" json:"object,omitempty"` // index into Root.objects
+	Object        uint32                 `protobuf:"varint,2,opt,name=object,proto3" json:"object,omitempty"` // index into Manifest.objects
 	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	Length        int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
 	Crc           uint32                 `protobuf:"varint,5,opt,name=crc,proto3" json:"crc,omitempty"`                           // CRC32C of the segment
@@ -2473,9 +2473,9 @@ type Reference struct {
 	PeriodHi      int64                  `protobuf:"varint,7,opt,name=period_hi,json=periodHi,proto3" json:"period_hi,omitempty"` // exclusive
 	Lo            uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"`                             // clip: only rows with hashes in [lo,hi) are visible
 	Hi            uint64                 `protobuf:"varint,9,opt,name=hi,proto3" json:"hi,omitempty"`
-	Rows          int64                  `protobuf:"varint,10,opt,name=rows,proto3" json:"rows,omitempty"` // rows of the whole segment
-	Cut           uint64                 `protobuf:"varint,11,opt,name=cut,proto3" json:"cut,omitempty"`   // the cut that wrote it; informational
-	Tail          int64                  `protobuf:"varint,12,opt,name=tail,proto3" json:"tail,omitempty"` // size of the filter, index and footer at the end of the segment; 0: unknown
+	Rows          int64                  `protobuf:"varint,10,opt,name=rows,proto3" json:"rows,omitempty"`         // rows of the whole segment
+	Snapshot      uint64                 `protobuf:"varint,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // the snapshot that wrote it; informational
+	Tail          int64                  `protobuf:"varint,12,opt,name=tail,proto3" json:"tail,omitempty"`         // size of the filter, index and footer at the end of the segment; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2580,9 +2580,9 @@ func (x *Reference) GetRows() int64 {
 	return 0
 }
 
-func (x *Reference) GetCut() uint64 {
+func (x *Reference) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -2601,12 +2601,12 @@ type Group struct {
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"` // fences off earlier owners and restarts
 	// The generation that may continue after a takeover; -1: none, the group must restart.
 	Previous      int64  `protobuf:"varint,3,opt,name=previous,proto3" json:"previous,omitempty"`
-	Cut           uint64 `protobuf:"varint,4,opt,name=cut,proto3" json:"cut,omitempty"`                           // last committed cut
-	CutId         string `protobuf:"bytes,5,opt,name=cut_id,json=cutId,proto3" json:"cut_id,omitempty"`           // random id of that cut
-	Since         uint64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`                       // epoch of the root that raised the generation; later cuts only are accepted
-	Ended         bool   `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`                       // its input has ended, and every window of its partitions has fired
-	Worker        string `protobuf:"bytes,8,opt,name=worker,proto3" json:"worker,omitempty"`                      // the worker that runs it; informational
-	PastRows      int64  `protobuf:"varint,9,opt,name=past_rows,json=pastRows,proto3" json:"past_rows,omitempty"` // rows of its splits that are no longer listed
+	Snapshot      uint64 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                      // last committed snapshot
+	SnapshotId    string `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"` // random id of that snapshot
+	Since         uint64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`                            // epoch of the manifest that raised the generation; later snapshots only are accepted
+	Ended         bool   `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`                            // its input has ended, and every window of its partitions has fired
+	Worker        string `protobuf:"bytes,8,opt,name=worker,proto3" json:"worker,omitempty"`                           // the worker that runs it; informational
+	PastRows      int64  `protobuf:"varint,9,opt,name=past_rows,json=pastRows,proto3" json:"past_rows,omitempty"`      // rows of its splits that are no longer listed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2662,16 +2662,16 @@ func (x *Group) GetPrevious() int64 {
 	return 0
 }
 
-func (x *Group) GetCut() uint64 {
+func (x *Group) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *Group) GetCutId() string {
+func (x *Group) GetSnapshotId() string {
 	if x != nil {
-		return x.CutId
+		return x.SnapshotId
 	}
 	return ""
 }
@@ -2704,19 +2704,19 @@ func (x *Group) GetPastRows() int64 {
 	return 0
 }
 
-// Output is an output of a committed sink. It is open while cuts add rows to it, and then closed
+// Output is an output of a committed sink. It is open while snapshots add rows to it, and then closed
 // until it has been published.
 type Output struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sink     string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
 	Range    string                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`    // the hash range of the lane that writes it
-	Number   uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // the committed cut that opened it
+	Number   uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // the committed snapshot that opened it
 	Schema   []byte                 `protobuf:"bytes,4,opt,name=schema,proto3" json:"schema,omitempty"`  // Arrow IPC schema message
 	Sections []*Section             `protobuf:"bytes,5,rep,name=sections,proto3" json:"sections,omitempty"`
 	Closed   bool                   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`
 	OpenedUs int64                  `protobuf:"varint,7,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
 	Group    uint32                 `protobuf:"varint,8,opt,name=group,proto3" json:"group,omitempty"`   // the group that publishes it
-	Layout   uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"` // of the root when it was opened
+	Layout   uint64                 `protobuf:"varint,9,opt,name=layout,proto3" json:"layout,omitempty"` // of the manifest when it was opened
 	// An output that reconciles a destination has these before any sections.
 	Truncate      bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"` // it first deletes all rows
 	Result        []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`      // segments of the sink's result table, whose rows it writes
@@ -2926,12 +2926,12 @@ func (x *Section) GetStartsPart() bool {
 
 // DeadSection is a byte range of a pack that holds dead letters as JSON lines.
 type DeadSection struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Section *Section               `protobuf:"bytes,1,opt,name=section,proto3" json:"section,omitempty"`
-	Cut     uint64                 `protobuf:"varint,2,opt,name=cut,proto3" json:"cut,omitempty"`
-	Index   uint32                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // within the cut
-	Group   uint32                 `protobuf:"varint,4,opt,name=group,proto3" json:"group,omitempty"` // the group that writes it out
-	// Those of a range were committed in the order of their cuts. Roots only.
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Section  *Section               `protobuf:"bytes,1,opt,name=section,proto3" json:"section,omitempty"`
+	Snapshot uint64                 `protobuf:"varint,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Index    uint32                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // within the snapshot
+	Group    uint32                 `protobuf:"varint,4,opt,name=group,proto3" json:"group,omitempty"` // the group that writes it out
+	// Those of a range were committed in the order of their snapshots. Manifests only.
 	Range         string `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2974,9 +2974,9 @@ func (x *DeadSection) GetSection() *Section {
 	return nil
 }
 
-func (x *DeadSection) GetCut() uint64 {
+func (x *DeadSection) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -3002,8 +3002,8 @@ func (x *DeadSection) GetRange() string {
 	return ""
 }
 
-// OperatorCounts counts the rows of an operator: in a root since the run began, in a report since
-// the base cut.
+// OperatorCounts counts the rows of an operator: in a manifest since the run began, in a report since
+// the base snapshot.
 type OperatorCounts struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3017,7 +3017,7 @@ type OperatorCounts struct {
 	Remedy string `protobuf:"bytes,8,opt,name=remedy,proto3" json:"remedy,omitempty"` // reports only: how to fix that cause
 	// The latest event time in state that the end of the input closes, such as windows and joins.
 	LatestUs *int64 `protobuf:"varint,9,opt,name=latest_us,json=latestUs,proto3,oneof" json:"latest_us,omitempty"`
-	// Roots only: windows that contain this time, or an earlier one, were closed by the end of earlier
+	// Manifests only: windows that contain this time, or an earlier one, were closed by the end of earlier
 	// input and stay closed.
 	ClosedUs      *int64 `protobuf:"varint,10,opt,name=closed_us,json=closedUs,proto3,oneof" json:"closed_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3177,16 +3177,16 @@ func (x *UnknownField) GetRecords() int64 {
 	return 0
 }
 
-// Report describes one cut of a group. It is folded into the root as a whole or not at all.
+// Report describes one snapshot of a group. It is folded into the manifest as a whole or not at all.
 type Report struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Group        uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term         uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	Generation   uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	Run          string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	Cut          uint64                 `protobuf:"varint,5,opt,name=cut,proto3" json:"cut,omitempty"`
-	CutId        string                 `protobuf:"bytes,6,opt,name=cut_id,json=cutId,proto3" json:"cut_id,omitempty"`
-	Base         uint64                 `protobuf:"varint,7,opt,name=base,proto3" json:"base,omitempty"` // the cut that it builds on: the group's previous one
+	Snapshot     uint64                 `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	SnapshotId   string                 `protobuf:"bytes,6,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	Base         uint64                 `protobuf:"varint,7,opt,name=base,proto3" json:"base,omitempty"` // the snapshot that it builds on: the group's previous one
 	BaseId       string                 `protobuf:"bytes,8,opt,name=base_id,json=baseId,proto3" json:"base_id,omitempty"`
 	Objects      []*Object              `protobuf:"bytes,9,rep,name=objects,proto3" json:"objects,omitempty"` // the objects that this report refers to by index
 	Splits       []*ReportSplit         `protobuf:"bytes,10,rep,name=splits,proto3" json:"splits,omitempty"`
@@ -3194,19 +3194,19 @@ type Report struct {
 	Compactions  []*Compaction          `protobuf:"bytes,12,rep,name=compactions,proto3" json:"compactions,omitempty"`
 	Outputs      []*ReportOutput        `protobuf:"bytes,13,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Published    []*OutputKey           `protobuf:"bytes,14,rep,name=published,proto3" json:"published,omitempty"`
-	Operators    []*OperatorCounts      `protobuf:"bytes,15,rep,name=operators,proto3" json:"operators,omitempty"` // since the base cut
-	Late         int64                  `protobuf:"varint,16,opt,name=late,proto3" json:"late,omitempty"`          // since the base cut
-	Dead         int64                  `protobuf:"varint,17,opt,name=dead,proto3" json:"dead,omitempty"`          // since the base cut
+	Operators    []*OperatorCounts      `protobuf:"bytes,15,rep,name=operators,proto3" json:"operators,omitempty"` // since the base snapshot
+	Late         int64                  `protobuf:"varint,16,opt,name=late,proto3" json:"late,omitempty"`          // since the base snapshot
+	Dead         int64                  `protobuf:"varint,17,opt,name=dead,proto3" json:"dead,omitempty"`          // since the base snapshot
 	Ended        bool                   `protobuf:"varint,18,opt,name=ended,proto3" json:"ended,omitempty"`
 	DeadSections []*DeadSection         `protobuf:"bytes,19,rep,name=dead_sections,json=deadSections,proto3" json:"dead_sections,omitempty"`
 	DeadWritten  []*DeadKey             `protobuf:"bytes,20,rep,name=dead_written,json=deadWritten,proto3" json:"dead_written,omitempty"` // sections that have been written out
 	// The outputs of earlier runs were removed at the start of the run.
-	Swept         bool        `protobuf:"varint,21,opt,name=swept,proto3" json:"swept,omitempty"`
-	TimersDropped int64       `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
-	Exchanges     []*Exchange `protobuf:"bytes,23,rep,name=exchanges,proto3" json:"exchanges,omitempty"`                   // object is an index into Report.objects
-	SweptLast     bool        `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"` // ... and once more after the end of the input
-	Lost          int64       `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                            // since the base cut
-	Times         *CutTimes   `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                           // informational
+	Swept         bool           `protobuf:"varint,21,opt,name=swept,proto3" json:"swept,omitempty"`
+	TimersDropped int64          `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
+	Exchanges     []*Exchange    `protobuf:"bytes,23,rep,name=exchanges,proto3" json:"exchanges,omitempty"`                   // object is an index into Report.objects
+	SweptLast     bool           `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"` // ... and once more after the end of the input
+	Lost          int64          `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                            // since the base snapshot
+	Times         *SnapshotTimes `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                           // informational
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3269,16 +3269,16 @@ func (x *Report) GetRun() string {
 	return ""
 }
 
-func (x *Report) GetCut() uint64 {
+func (x *Report) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *Report) GetCutId() string {
+func (x *Report) GetSnapshotId() string {
 	if x != nil {
-		return x.CutId
+		return x.SnapshotId
 	}
 	return ""
 }
@@ -3416,14 +3416,14 @@ func (x *Report) GetLost() int64 {
 	return 0
 }
 
-func (x *Report) GetTimes() *CutTimes {
+func (x *Report) GetTimes() *SnapshotTimes {
 	if x != nil {
 		return x.Times
 	}
 	return nil
 }
 
-// ReportSplit is the progress of a split as of the cut.
+// ReportSplit is the progress of a split as of the snapshot.
 type ReportSplit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
@@ -3572,8 +3572,8 @@ func (x *ReportSplit) GetInterrupted() bool {
 	return false
 }
 
-// ReportPartition is the progress of a partition as of the cut, and the state that changed since
-// the base cut.
+// ReportPartition is the progress of a partition as of the snapshot, and the state that changed since
+// the base snapshot.
 type ReportPartition struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Stage             uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"`
@@ -3739,7 +3739,7 @@ func (x *Expiry) GetBeforeUs() int64 {
 type ReportOutput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *OutputKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Schema        []byte                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`     // Arrow IPC schema message; only if the cut opens the output
+	Schema        []byte                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`     // Arrow IPC schema message; only if the snapshot opens the output
 	Sections      []*Section             `protobuf:"bytes,3,rep,name=sections,proto3" json:"sections,omitempty"` // added to the existing ones
 	Close         bool                   `protobuf:"varint,4,opt,name=close,proto3" json:"close,omitempty"`
 	OpenedUs      int64                  `protobuf:"varint,5,opt,name=opened_us,json=openedUs,proto3" json:"opened_us,omitempty"`
@@ -3876,7 +3876,7 @@ func (x *OutputKey) GetNumber() uint64 {
 // DeadKey identifies a section of dead letters.
 type DeadKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cut           uint64                 `protobuf:"varint,1,opt,name=cut,proto3" json:"cut,omitempty"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Index         uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3912,9 +3912,9 @@ func (*DeadKey) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
-func (x *DeadKey) GetCut() uint64 {
+func (x *DeadKey) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -3932,11 +3932,11 @@ type Compaction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"` // under which it was scheduled
 	// The number under which it was scheduled; void once it is below the floor.
-	Cut    uint64       `protobuf:"varint,2,opt,name=cut,proto3" json:"cut,omitempty"`
-	Stage  uint32       `protobuf:"varint,3,opt,name=stage,proto3" json:"stage,omitempty"`
-	Lo     uint64       `protobuf:"varint,4,opt,name=lo,proto3" json:"lo,omitempty"` // hash range of the partition
-	Hi     uint64       `protobuf:"varint,5,opt,name=hi,proto3" json:"hi,omitempty"`
-	Inputs []*Reference `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"` // object is an index into CompactionTask.objects or Report.objects
+	Snapshot uint64       `protobuf:"varint,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Stage    uint32       `protobuf:"varint,3,opt,name=stage,proto3" json:"stage,omitempty"`
+	Lo       uint64       `protobuf:"varint,4,opt,name=lo,proto3" json:"lo,omitempty"` // hash range of the partition
+	Hi       uint64       `protobuf:"varint,5,opt,name=hi,proto3" json:"hi,omitempty"`
+	Inputs   []*Reference `protobuf:"bytes,6,rep,name=inputs,proto3" json:"inputs,omitempty"` // object is an index into CompactionTask.objects or Report.objects
 	// Ascending by hash, covering the range of the inputs; none if no rows are left.
 	Outputs       []*Reference `protobuf:"bytes,7,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Bottom        bool         `protobuf:"varint,8,opt,name=bottom,proto3" json:"bottom,omitempty"` // no older reference may hold the same keys, so deletes can be dropped
@@ -3982,9 +3982,9 @@ func (x *Compaction) GetTerm() uint64 {
 	return 0
 }
 
-func (x *Compaction) GetCut() uint64 {
+func (x *Compaction) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
@@ -4044,7 +4044,7 @@ type ToWorker struct {
 	// Types that are valid to be assigned to Message:
 	//
 	//	*ToWorker_Assignment
-	//	*ToWorker_Cut
+	//	*ToWorker_Snapshot
 	//	*ToWorker_Committed
 	//	*ToWorker_Refused
 	//	*ToWorker_Compaction
@@ -4100,10 +4100,10 @@ func (x *ToWorker) GetAssignment() *Assignment {
 	return nil
 }
 
-func (x *ToWorker) GetCut() *Cut {
+func (x *ToWorker) GetSnapshot() *Snapshot {
 	if x != nil {
-		if x, ok := x.Message.(*ToWorker_Cut); ok {
-			return x.Cut
+		if x, ok := x.Message.(*ToWorker_Snapshot); ok {
+			return x.Snapshot
 		}
 	}
 	return nil
@@ -4153,8 +4153,8 @@ type ToWorker_Assignment struct {
 	Assignment *Assignment `protobuf:"bytes,1,opt,name=assignment,proto3,oneof"`
 }
 
-type ToWorker_Cut struct {
-	Cut *Cut `protobuf:"bytes,2,opt,name=cut,proto3,oneof"`
+type ToWorker_Snapshot struct {
+	Snapshot *Snapshot `protobuf:"bytes,2,opt,name=snapshot,proto3,oneof"`
 }
 
 type ToWorker_Committed struct {
@@ -4175,7 +4175,7 @@ type ToWorker_Stop struct {
 
 func (*ToWorker_Assignment) isToWorker_Message() {}
 
-func (*ToWorker_Cut) isToWorker_Message() {}
+func (*ToWorker_Snapshot) isToWorker_Message() {}
 
 func (*ToWorker_Committed) isToWorker_Message() {}
 
@@ -4185,11 +4185,11 @@ func (*ToWorker_Compaction) isToWorker_Message() {}
 
 func (*ToWorker_Stop) isToWorker_Message() {}
 
-// Assignment starts a worker's group from a root. With go_on, the group keeps its state and
-// continues under the term and generation of the root.
+// Assignment starts a worker's group from a manifest. With go_on, the group keeps its state and
+// continues under the term and generation of the manifest.
 type Assignment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Root          *Root                  `protobuf:"bytes,1,opt,name=root,proto3" json:"root,omitempty"`
+	Manifest      *Manifest              `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
 	GoOn          bool                   `protobuf:"varint,3,opt,name=go_on,json=goOn,proto3" json:"go_on,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4226,9 +4226,9 @@ func (*Assignment) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
-func (x *Assignment) GetRoot() *Root {
+func (x *Assignment) GetManifest() *Manifest {
 	if x != nil {
-		return x.Root
+		return x.Manifest
 	}
 	return nil
 }
@@ -4247,34 +4247,34 @@ func (x *Assignment) GetGoOn() bool {
 	return false
 }
 
-// Cut requests a barrier. After a cut with hold, the sources produce no rows until the group starts
-// again. With close, the cut closes all outputs, so that they are published.
-type Cut struct {
+// Snapshot requests a barrier. After a snapshot with hold, the sources produce no rows until the group starts
+// again. With close, the snapshot closes all outputs, so that they are published.
+type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	Cut           uint64                 `protobuf:"varint,3,opt,name=cut,proto3" json:"cut,omitempty"`
-	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"` // the last cut of the group
+	Snapshot      uint64                 `protobuf:"varint,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"` // the last snapshot of the group
 	Hold          bool                   `protobuf:"varint,5,opt,name=hold,proto3" json:"hold,omitempty"`
 	Close         bool                   `protobuf:"varint,8,opt,name=close,proto3" json:"close,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Cut) Reset() {
-	*x = Cut{}
+func (x *Snapshot) Reset() {
+	*x = Snapshot{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Cut) String() string {
+func (x *Snapshot) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Cut) ProtoMessage() {}
+func (*Snapshot) ProtoMessage() {}
 
-func (x *Cut) ProtoReflect() protoreflect.Message {
+func (x *Snapshot) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4286,57 +4286,57 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Cut.ProtoReflect.Descriptor instead.
-func (*Cut) Descriptor() ([]byte, []int) {
+// Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
+func (*Snapshot) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
-func (x *Cut) GetTerm() uint64 {
+func (x *Snapshot) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *Cut) GetGeneration() uint64 {
+func (x *Snapshot) GetGeneration() uint64 {
 	if x != nil {
 		return x.Generation
 	}
 	return 0
 }
 
-func (x *Cut) GetCut() uint64 {
+func (x *Snapshot) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *Cut) GetFinal() bool {
+func (x *Snapshot) GetFinal() bool {
 	if x != nil {
 		return x.Final
 	}
 	return false
 }
 
-func (x *Cut) GetHold() bool {
+func (x *Snapshot) GetHold() bool {
 	if x != nil {
 		return x.Hold
 	}
 	return false
 }
 
-func (x *Cut) GetClose() bool {
+func (x *Snapshot) GetClose() bool {
 	if x != nil {
 		return x.Close
 	}
 	return false
 }
 
-// Committed carries a newly committed root.
+// Committed carries a newly committed manifest.
 type Committed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Root          *Root                  `protobuf:"bytes,1,opt,name=root,proto3" json:"root,omitempty"`
+	Manifest      *Manifest              `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4371,20 +4371,20 @@ func (*Committed) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *Committed) GetRoot() *Root {
+func (x *Committed) GetManifest() *Manifest {
 	if x != nil {
-		return x.Root
+		return x.Manifest
 	}
 	return nil
 }
 
-// Refused means that a report was not folded. The worker must restart its group from the root.
+// Refused means that a report was not folded. The worker must restart its group from the manifest.
 type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cut           uint64                 `protobuf:"varint,1,opt,name=cut,proto3" json:"cut,omitempty"`
-	CutId         string                 `protobuf:"bytes,2,opt,name=cut_id,json=cutId,proto3" json:"cut_id,omitempty"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	SnapshotId    string                 `protobuf:"bytes,2,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	Root          *Root                  `protobuf:"bytes,4,opt,name=root,proto3" json:"root,omitempty"`
+	Manifest      *Manifest              `protobuf:"bytes,4,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4419,16 +4419,16 @@ func (*Refused) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
-func (x *Refused) GetCut() uint64 {
+func (x *Refused) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *Refused) GetCutId() string {
+func (x *Refused) GetSnapshotId() string {
 	if x != nil {
-		return x.CutId
+		return x.SnapshotId
 	}
 	return ""
 }
@@ -4440,9 +4440,9 @@ func (x *Refused) GetReason() string {
 	return ""
 }
 
-func (x *Refused) GetRoot() *Root {
+func (x *Refused) GetManifest() *Manifest {
 	if x != nil {
-		return x.Root
+		return x.Manifest
 	}
 	return nil
 }
@@ -4763,7 +4763,7 @@ func (x *Part) GetLast() bool {
 	return false
 }
 
-// Leave announces that a worker wants to shut down. It takes a last cut, its splits and partitions
+// Leave announces that a worker wants to shut down. It takes a last snapshot, its splits and partitions
 // move to other workers, and then it is told to stop.
 type Leave struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4802,7 +4802,7 @@ func (*Leave) Descriptor() ([]byte, []int) {
 }
 
 // Register announces a worker that has just connected, or that has lost its group and needs the
-// committed root.
+// committed manifest.
 type Register struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
@@ -4886,14 +4886,14 @@ type Claim struct {
 	Run        string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Group      uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
 	Generation uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	Cut        uint64                 `protobuf:"varint,4,opt,name=cut,proto3" json:"cut,omitempty"` // the last cut that it reported
-	CutId      string                 `protobuf:"bytes,5,opt,name=cut_id,json=cutId,proto3" json:"cut_id,omitempty"`
-	Base       uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"` // the cut that the last one builds on
+	Snapshot   uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // the last snapshot that it reported
+	SnapshotId string                 `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	Base       uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"` // the snapshot that the last one builds on
 	BaseId     string                 `protobuf:"bytes,7,opt,name=base_id,json=baseId,proto3" json:"base_id,omitempty"`
-	Asked      uint64                 `protobuf:"varint,8,opt,name=asked,proto3" json:"asked,omitempty"`  // the highest cut number that it was asked for
-	Rows       int64                  `protobuf:"varint,9,opt,name=rows,proto3" json:"rows,omitempty"`    // rows of its splits in the root from which it started
-	Again      bool                   `protobuf:"varint,10,opt,name=again,proto3" json:"again,omitempty"` // it can file its last cut again, if only the base is committed
-	// No longer read: a cut that is filed again numbers its outputs anew.
+	Asked      uint64                 `protobuf:"varint,8,opt,name=asked,proto3" json:"asked,omitempty"`  // the highest snapshot number that it was asked for
+	Rows       int64                  `protobuf:"varint,9,opt,name=rows,proto3" json:"rows,omitempty"`    // rows of its splits in the manifest from which it started
+	Again      bool                   `protobuf:"varint,10,opt,name=again,proto3" json:"again,omitempty"` // it can file its last snapshot again, if only the base is committed
+	// No longer read: a snapshot that is filed again numbers its outputs anew.
 	//
 	// Deprecated: Marked as deprecated in checkpoint/pb/checkpoint.proto.
 	Opened        uint64 `protobuf:"varint,11,opt,name=opened,proto3" json:"opened,omitempty"`
@@ -4952,16 +4952,16 @@ func (x *Claim) GetGeneration() uint64 {
 	return 0
 }
 
-func (x *Claim) GetCut() uint64 {
+func (x *Claim) GetSnapshot() uint64 {
 	if x != nil {
-		return x.Cut
+		return x.Snapshot
 	}
 	return 0
 }
 
-func (x *Claim) GetCutId() string {
+func (x *Claim) GetSnapshotId() string {
 	if x != nil {
-		return x.CutId
+		return x.SnapshotId
 	}
 	return ""
 }
@@ -5019,12 +5019,12 @@ type Progress struct {
 	Pending    bool                   `protobuf:"varint,4,opt,name=pending,proto3" json:"pending,omitempty"`
 	Ended      bool                   `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"`
 	Load       *Load                  `protobuf:"bytes,6,opt,name=load,proto3" json:"load,omitempty"`
-	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a cut at once
+	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
 	// Every split of the group has been read up to the rows that existed, at least once: 1 plus the
-	// discoveries of the root whose splits these are. 0: not yet.
+	// discoveries of the manifest whose splits these are. 0: not yet.
 	CaughtUp      uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
-	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their cuts
+	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5135,8 +5135,8 @@ type Load struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Splits []*SplitLoad           `protobuf:"bytes,1,rep,name=splits,proto3" json:"splits,omitempty"` // those being read
 	Lanes  []*LaneLoad            `protobuf:"bytes,2,rep,name=lanes,proto3" json:"lanes,omitempty"`
-	// Progress of the open cut: align, encode or upload; empty: no cut is open.
-	CutPhase string `protobuf:"bytes,3,opt,name=cut_phase,json=cutPhase,proto3" json:"cut_phase,omitempty"`
+	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
+	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
 	// A storage request that is being retried, and its last error; empty: none.
 	Trouble       string     `protobuf:"bytes,4,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	TroubleUs     int64      `protobuf:"varint,5,opt,name=trouble_us,json=troubleUs,proto3" json:"trouble_us,omitempty"` // for how long it has been retried
@@ -5189,9 +5189,9 @@ func (x *Load) GetLanes() []*LaneLoad {
 	return nil
 }
 
-func (x *Load) GetCutPhase() string {
+func (x *Load) GetSnapshotPhase() string {
 	if x != nil {
-		return x.CutPhase
+		return x.SnapshotPhase
 	}
 	return ""
 }
@@ -5630,9 +5630,9 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x8a\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x8e\n" +
 	"\n" +
-	"\x04Root\x12\x16\n" +
+	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\tR\x03run\x12\x12\n" +
@@ -5681,7 +5681,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tpublishes\x18\x06 \x01(\bR\tpublishes\"Y\n" +
 	"\aHistory\x12\x17\n" +
 	"\astep_us\x18\x01 \x01(\x03R\x06stepUs\x125\n" +
-	"\asamples\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.SampleR\asamples\"\xfc\x03\n" +
+	"\asamples\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.SampleR\asamples\"\x81\x04\n" +
 	"\x06Sample\x12\x17\n" +
 	"\afrom_us\x18\x01 \x01(\x03R\x06fromUs\x12\x13\n" +
 	"\x05to_us\x18\x02 \x01(\x03R\x04toUs\x12\x18\n" +
@@ -5698,13 +5698,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06lag_us\x18\v \x01(\x12R\x05lagUs\x12\x19\n" +
 	"\bdelay_us\x18\f \x01(\x12R\adelayUs\x12\x12\n" +
 	"\x04busy\x18\r \x01(\x11R\x04busy\x12\x18\n" +
-	"\aworkers\x18\x0e \x01(\rR\aworkers\x127\n" +
-	"\aslowest\x18\x0f \x01(\v2\x1d.sabot.checkpoint.v1.CutTimesR\aslowest\x12\x1b\n" +
+	"\aworkers\x18\x0e \x01(\rR\aworkers\x12<\n" +
+	"\aslowest\x18\x0f \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\aslowest\x12\x1b\n" +
 	"\tcommit_us\x18\x10 \x01(\x03R\bcommitUs\x12!\n" +
 	"\foperators_in\x18\x11 \x03(\x03R\voperatorsIn\x12#\n" +
-	"\roperators_out\x18\x12 \x03(\x03R\foperatorsOut\"\xdd\x01\n" +
-	"\bCutTimes\x12\x10\n" +
-	"\x03cut\x18\x01 \x01(\x04R\x03cut\x12\x16\n" +
+	"\roperators_out\x18\x12 \x03(\x03R\foperatorsOut\"\xec\x01\n" +
+	"\rSnapshotTimes\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
 	"\balign_us\x18\x03 \x01(\x03R\aalignUs\x12\x1b\n" +
 	"\tfreeze_us\x18\x04 \x01(\x03R\bfreezeUs\x12\x1b\n" +
@@ -5766,12 +5766,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aobjects\x18\b \x03(\rR\aobjects\x12\x1a\n" +
 	"\bunfolded\x18\t \x03(\x04R\bunfolded\x12\x1c\n" +
 	"\tabandoned\x18\n" +
-	" \x01(\bR\tabandoned\"\xec\x01\n" +
+	" \x01(\bR\tabandoned\"\xf6\x01\n" +
 	"\bExchange\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\rR\x05input\x12\x14\n" +
-	"\x05group\x18\x03 \x01(\rR\x05group\x12\x10\n" +
-	"\x03cut\x18\x04 \x01(\x04R\x03cut\x12\x16\n" +
+	"\x05group\x18\x03 \x01(\rR\x05group\x12\x1a\n" +
+	"\bsnapshot\x18\x04 \x01(\x04R\bsnapshot\x12\x16\n" +
 	"\x06object\x18\x05 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x03R\x06offset\x122\n" +
 	"\x06blocks\x18\a \x03(\v2\x1a.sabot.checkpoint.v1.BlockR\x06blocks\x12\x14\n" +
@@ -5782,10 +5782,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x02hi\x18\x02 \x01(\x04R\x02hi\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x10\n" +
 	"\x03crc\x18\x04 \x01(\rR\x03crc\x12\x12\n" +
-	"\x04rows\x18\x05 \x01(\x03R\x04rows\"/\n" +
+	"\x04rows\x18\x05 \x01(\x03R\x04rows\"9\n" +
 	"\x05Input\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\rR\x05group\x12\x10\n" +
-	"\x03cut\x18\x02 \x01(\x04R\x03cut\".\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1a\n" +
+	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\".\n" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\"\xc5\x04\n" +
@@ -5856,7 +5856,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\rhas_watermark\x18\x05 \x01(\bR\fhasWatermark\x122\n" +
 	"\x04refs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x04refs\x122\n" +
 	"\x06inputs\x18\a \x03(\v2\x1a.sabot.checkpoint.v1.InputR\x06inputs\x12.\n" +
-	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\x8f\x02\n" +
+	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\x99\x02\n" +
 	"\tReference\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x16\n" +
 	"\x06object\x18\x02 \x01(\rR\x06object\x12\x16\n" +
@@ -5868,17 +5868,18 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x02lo\x18\b \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\t \x01(\x04R\x02hi\x12\x12\n" +
 	"\x04rows\x18\n" +
-	" \x01(\x03R\x04rows\x12\x10\n" +
-	"\x03cut\x18\v \x01(\x04R\x03cut\x12\x12\n" +
-	"\x04tail\x18\f \x01(\x03R\x04tail\"\xdd\x01\n" +
+	" \x01(\x03R\x04rows\x12\x1a\n" +
+	"\bsnapshot\x18\v \x01(\x04R\bsnapshot\x12\x12\n" +
+	"\x04tail\x18\f \x01(\x03R\x04tail\"\xf1\x01\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x1a\n" +
-	"\bprevious\x18\x03 \x01(\x03R\bprevious\x12\x10\n" +
-	"\x03cut\x18\x04 \x01(\x04R\x03cut\x12\x15\n" +
-	"\x06cut_id\x18\x05 \x01(\tR\x05cutId\x12\x14\n" +
+	"\bprevious\x18\x03 \x01(\x03R\bprevious\x12\x1a\n" +
+	"\bsnapshot\x18\x04 \x01(\x04R\bsnapshot\x12\x1f\n" +
+	"\vsnapshot_id\x18\x05 \x01(\tR\n" +
+	"snapshotId\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05ended\x18\a \x01(\bR\x05ended\x12\x16\n" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
@@ -5903,10 +5904,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04rows\x18\x05 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05signs\x18\x06 \x01(\bR\x05signs\x12\x1f\n" +
 	"\vstarts_part\x187 \x01(\bR\n" +
-	"startsPart\"\x99\x01\n" +
+	"startsPart\"\xa3\x01\n" +
 	"\vDeadSection\x126\n" +
-	"\asection\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\asection\x12\x10\n" +
-	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
+	"\asection\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\asection\x12\x1a\n" +
+	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\rR\x05index\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\"\xcb\x02\n" +
@@ -5928,16 +5929,17 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"_closed_us\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\x9a\b\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xb3\b\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
-	"\x03run\x18\x04 \x01(\tR\x03run\x12\x10\n" +
-	"\x03cut\x18\x05 \x01(\x04R\x03cut\x12\x15\n" +
-	"\x06cut_id\x18\x06 \x01(\tR\x05cutId\x12\x12\n" +
+	"\x03run\x18\x04 \x01(\tR\x03run\x12\x1a\n" +
+	"\bsnapshot\x18\x05 \x01(\x04R\bsnapshot\x12\x1f\n" +
+	"\vsnapshot_id\x18\x06 \x01(\tR\n" +
+	"snapshotId\x12\x12\n" +
 	"\x04base\x18\a \x01(\x04R\x04base\x12\x17\n" +
 	"\abase_id\x18\b \x01(\tR\x06baseId\x125\n" +
 	"\aobjects\x18\t \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\x128\n" +
@@ -5960,8 +5962,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\texchanges\x18\x17 \x03(\v2\x1d.sabot.checkpoint.v1.ExchangeR\texchanges\x12\x1d\n" +
 	"\n" +
 	"swept_last\x18\x18 \x01(\bR\tsweptLast\x12\x12\n" +
-	"\x04lost\x18\x19 \x01(\x03R\x04lost\x123\n" +
-	"\x05times\x18\x1a \x01(\v2\x1d.sabot.checkpoint.v1.CutTimesR\x05times\"\xea\x02\n" +
+	"\x04lost\x18\x19 \x01(\x03R\x04lost\x128\n" +
+	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05times\"\xea\x02\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -6000,54 +6002,55 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tOutputKey\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
-	"\x06number\x18\x03 \x01(\x04R\x06number\"1\n" +
-	"\aDeadKey\x12\x10\n" +
-	"\x03cut\x18\x01 \x01(\x04R\x03cut\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\rR\x05index\"\x8a\x02\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\";\n" +
+	"\aDeadKey\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\rR\x05index\"\x94\x02\n" +
 	"\n" +
 	"Compaction\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
-	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\x12\x14\n" +
 	"\x05stage\x18\x03 \x01(\rR\x05stage\x12\x0e\n" +
 	"\x02lo\x18\x04 \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\x05 \x01(\x04R\x02hi\x126\n" +
 	"\x06inputs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06inputs\x128\n" +
 	"\aoutputs\x18\a \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\aoutputs\x12\x16\n" +
 	"\x06bottom\x18\b \x01(\bR\x06bottom\x12\x16\n" +
-	"\x06failed\x18\t \x01(\bR\x06failed\"\xf8\x02\n" +
+	"\x06failed\x18\t \x01(\bR\x06failed\"\x87\x03\n" +
 	"\bToWorker\x12A\n" +
 	"\n" +
 	"assignment\x18\x01 \x01(\v2\x1f.sabot.checkpoint.v1.AssignmentH\x00R\n" +
-	"assignment\x12,\n" +
-	"\x03cut\x18\x02 \x01(\v2\x18.sabot.checkpoint.v1.CutH\x00R\x03cut\x12>\n" +
+	"assignment\x12;\n" +
+	"\bsnapshot\x18\x02 \x01(\v2\x1d.sabot.checkpoint.v1.SnapshotH\x00R\bsnapshot\x12>\n" +
 	"\tcommitted\x18\x03 \x01(\v2\x1e.sabot.checkpoint.v1.CommittedH\x00R\tcommitted\x128\n" +
 	"\arefused\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.RefusedH\x00R\arefused\x12E\n" +
 	"\n" +
 	"compaction\x18\x05 \x01(\v2#.sabot.checkpoint.v1.CompactionTaskH\x00R\n" +
 	"compaction\x12/\n" +
 	"\x04stop\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.StopH\x00R\x04stopB\t\n" +
-	"\amessage\"f\n" +
+	"\amessage\"r\n" +
 	"\n" +
-	"Assignment\x12-\n" +
-	"\x04root\x18\x01 \x01(\v2\x19.sabot.checkpoint.v1.RootR\x04root\x12\x14\n" +
+	"Assignment\x129\n" +
+	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x13\n" +
-	"\x05go_on\x18\x03 \x01(\bR\x04goOn\"\x8b\x01\n" +
-	"\x03Cut\x12\x12\n" +
+	"\x05go_on\x18\x03 \x01(\bR\x04goOn\"\x9a\x01\n" +
+	"\bSnapshot\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
-	"generation\x12\x10\n" +
-	"\x03cut\x18\x03 \x01(\x04R\x03cut\x12\x14\n" +
+	"generation\x12\x1a\n" +
+	"\bsnapshot\x18\x03 \x01(\x04R\bsnapshot\x12\x14\n" +
 	"\x05final\x18\x04 \x01(\bR\x05final\x12\x12\n" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x14\n" +
-	"\x05close\x18\b \x01(\bR\x05close\":\n" +
-	"\tCommitted\x12-\n" +
-	"\x04root\x18\x01 \x01(\v2\x19.sabot.checkpoint.v1.RootR\x04root\"y\n" +
-	"\aRefused\x12\x10\n" +
-	"\x03cut\x18\x01 \x01(\x04R\x03cut\x12\x15\n" +
-	"\x06cut_id\x18\x02 \x01(\tR\x05cutId\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\x12-\n" +
-	"\x04root\x18\x04 \x01(\v2\x19.sabot.checkpoint.v1.RootR\x04root\"\x88\x01\n" +
+	"\x05close\x18\b \x01(\bR\x05close\"F\n" +
+	"\tCommitted\x129\n" +
+	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\"\x99\x01\n" +
+	"\aRefused\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x1f\n" +
+	"\vsnapshot_id\x18\x02 \x01(\tR\n" +
+	"snapshotId\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x129\n" +
+	"\bmanifest\x18\x04 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\"\x88\x01\n" +
 	"\x0eCompactionTask\x12?\n" +
 	"\n" +
 	"compaction\x18\x01 \x01(\v2\x1f.sabot.checkpoint.v1.CompactionR\n" +
@@ -6075,15 +6078,16 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\rR\bprotocol\x120\n" +
 	"\x05claim\x18\x04 \x01(\v2\x1a.sabot.checkpoint.v1.ClaimR\x05claim\x12\x14\n" +
-	"\x05lanes\x18\x05 \x01(\rR\x05lanes\"\x81\x02\n" +
+	"\x05lanes\x18\x05 \x01(\rR\x05lanes\"\x95\x02\n" +
 	"\x05Claim\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\x04R\n" +
-	"generation\x12\x10\n" +
-	"\x03cut\x18\x04 \x01(\x04R\x03cut\x12\x15\n" +
-	"\x06cut_id\x18\x05 \x01(\tR\x05cutId\x12\x12\n" +
+	"generation\x12\x1a\n" +
+	"\bsnapshot\x18\x04 \x01(\x04R\bsnapshot\x12\x1f\n" +
+	"\vsnapshot_id\x18\x05 \x01(\tR\n" +
+	"snapshotId\x12\x12\n" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x17\n" +
 	"\abase_id\x18\a \x01(\tR\x06baseId\x12\x14\n" +
 	"\x05asked\x18\b \x01(\x04R\x05asked\x12\x12\n" +
@@ -6103,11 +6107,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
-	"\x06spills\x187 \x01(\x04R\x06spills\"\x83\x02\n" +
+	"\x06spills\x187 \x01(\x04R\x06spills\"\x8d\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
-	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12\x1b\n" +
-	"\tcut_phase\x18\x03 \x01(\tR\bcutPhase\x12\x18\n" +
+	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
+	"\x0esnapshot_phase\x18\x03 \x01(\tR\rsnapshotPhase\x12\x18\n" +
 	"\atrouble\x18\x04 \x01(\tR\atrouble\x12\x1d\n" +
 	"\n" +
 	"trouble_us\x18\x05 \x01(\x03R\ttroubleUs\x128\n" +
@@ -6178,11 +6182,11 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),          // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),               // 1: sabot.checkpoint.v1.Role
 	(PinKind)(0),            // 2: sabot.checkpoint.v1.PinKind
-	(*Root)(nil),            // 3: sabot.checkpoint.v1.Root
+	(*Manifest)(nil),        // 3: sabot.checkpoint.v1.Manifest
 	(*Described)(nil),       // 4: sabot.checkpoint.v1.Described
 	(*History)(nil),         // 5: sabot.checkpoint.v1.History
 	(*Sample)(nil),          // 6: sabot.checkpoint.v1.Sample
-	(*CutTimes)(nil),        // 7: sabot.checkpoint.v1.CutTimes
+	(*SnapshotTimes)(nil),   // 7: sabot.checkpoint.v1.SnapshotTimes
 	(*Table)(nil),           // 8: sabot.checkpoint.v1.Table
 	(*Term)(nil),            // 9: sabot.checkpoint.v1.Term
 	(*Timer)(nil),           // 10: sabot.checkpoint.v1.Timer
@@ -6215,7 +6219,7 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Compaction)(nil),      // 37: sabot.checkpoint.v1.Compaction
 	(*ToWorker)(nil),        // 38: sabot.checkpoint.v1.ToWorker
 	(*Assignment)(nil),      // 39: sabot.checkpoint.v1.Assignment
-	(*Cut)(nil),             // 40: sabot.checkpoint.v1.Cut
+	(*Snapshot)(nil),        // 40: sabot.checkpoint.v1.Snapshot
 	(*Committed)(nil),       // 41: sabot.checkpoint.v1.Committed
 	(*Refused)(nil),         // 42: sabot.checkpoint.v1.Refused
 	(*CompactionTask)(nil),  // 43: sabot.checkpoint.v1.CompactionTask
@@ -6234,20 +6238,20 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Failed)(nil),          // 56: sabot.checkpoint.v1.Failed
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	18, // 0: sabot.checkpoint.v1.Root.sources:type_name -> sabot.checkpoint.v1.Source
-	21, // 1: sabot.checkpoint.v1.Root.stages:type_name -> sabot.checkpoint.v1.Stage
-	24, // 2: sabot.checkpoint.v1.Root.groups:type_name -> sabot.checkpoint.v1.Group
-	25, // 3: sabot.checkpoint.v1.Root.outputs:type_name -> sabot.checkpoint.v1.Output
-	17, // 4: sabot.checkpoint.v1.Root.objects:type_name -> sabot.checkpoint.v1.Object
-	28, // 5: sabot.checkpoint.v1.Root.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	27, // 6: sabot.checkpoint.v1.Root.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	14, // 7: sabot.checkpoint.v1.Root.exchanges:type_name -> sabot.checkpoint.v1.Exchange
-	13, // 8: sabot.checkpoint.v1.Root.pins:type_name -> sabot.checkpoint.v1.Pin
-	8,  // 9: sabot.checkpoint.v1.Root.tables:type_name -> sabot.checkpoint.v1.Table
-	4,  // 10: sabot.checkpoint.v1.Root.described:type_name -> sabot.checkpoint.v1.Described
-	5,  // 11: sabot.checkpoint.v1.Root.history:type_name -> sabot.checkpoint.v1.History
+	18, // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	21, // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	24, // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	25, // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	17, // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	28, // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	27, // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	14, // 7: sabot.checkpoint.v1.Manifest.exchanges:type_name -> sabot.checkpoint.v1.Exchange
+	13, // 8: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	8,  // 9: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	4,  // 10: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	5,  // 11: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
 	6,  // 12: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	7,  // 13: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.CutTimes
+	7,  // 13: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
 	11, // 14: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
 	11, // 15: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
 	9,  // 16: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
@@ -6277,7 +6281,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	27, // 40: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
 	36, // 41: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
 	14, // 42: sabot.checkpoint.v1.Report.exchanges:type_name -> sabot.checkpoint.v1.Exchange
-	7,  // 43: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.CutTimes
+	7,  // 43: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
 	23, // 44: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
 	33, // 45: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
 	16, // 46: sabot.checkpoint.v1.ReportPartition.inputs:type_name -> sabot.checkpoint.v1.Input
@@ -6286,14 +6290,14 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	23, // 49: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
 	23, // 50: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
 	39, // 51: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	40, // 52: sabot.checkpoint.v1.ToWorker.cut:type_name -> sabot.checkpoint.v1.Cut
+	40, // 52: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
 	41, // 53: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
 	42, // 54: sabot.checkpoint.v1.ToWorker.refused:type_name -> sabot.checkpoint.v1.Refused
 	43, // 55: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
 	44, // 56: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	3,  // 57: sabot.checkpoint.v1.Assignment.root:type_name -> sabot.checkpoint.v1.Root
-	3,  // 58: sabot.checkpoint.v1.Committed.root:type_name -> sabot.checkpoint.v1.Root
-	3,  // 59: sabot.checkpoint.v1.Refused.root:type_name -> sabot.checkpoint.v1.Root
+	3,  // 57: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	3,  // 58: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	3,  // 59: sabot.checkpoint.v1.Refused.manifest:type_name -> sabot.checkpoint.v1.Manifest
 	37, // 60: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
 	17, // 61: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
 	48, // 62: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
@@ -6323,7 +6327,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	file_checkpoint_pb_checkpoint_proto_msgTypes[25].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[35].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
-		(*ToWorker_Cut)(nil),
+		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
 		(*ToWorker_Refused)(nil),
 		(*ToWorker_Compaction)(nil),

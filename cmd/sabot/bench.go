@@ -101,7 +101,7 @@ func (c benchCompactionCmd) Run(ctx context.Context, w io.Writer) error {
 	ctx, stop := untilSignal(ctx)
 	defer stop()
 	o := benchcompact.Options{
-		Cuts:       c.Cuts,
+		Snapshots:  c.Cuts,
 		Rows:       int(c.Rows),
 		Keys:       int64(c.Keys),
 		Partitions: c.Partitions,
@@ -113,7 +113,7 @@ func (c benchCompactionCmd) Run(ctx context.Context, w io.Writer) error {
 		JSON:       c.JSON,
 	}
 	if c.Quick {
-		o.Cuts, o.Rows, o.Keys = 300, 500, 50_000
+		o.Snapshots, o.Rows, o.Keys = 300, 500, 50_000
 	}
 	return benchcompact.Bench(ctx, o)
 }
@@ -199,23 +199,23 @@ func (c benchResumeCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	opt := benchstate.LargeOptions{
-		Program: []string{self, "bench", "case"},
-		Value:   c.Value,
-		Memory:  int64(c.Memory) << 20,
-		Starts:  c.Starts,
-		Rows:    int(c.Rows),
-		Every:   c.Every,
-		Cuts:    c.Cuts,
-		MinIO:   c.MinIO,
-		Latency: c.Latency,
-		Folder:  c.Folder,
-		Profile: c.Profile,
-		Figures: w,
-		JSON:    c.JSON,
-		Told:    func(string, ...any) {},
+		Program:   []string{self, "bench", "case"},
+		Value:     c.Value,
+		Memory:    int64(c.Memory) << 20,
+		Starts:    c.Starts,
+		Rows:      int(c.Rows),
+		Every:     c.Every,
+		Snapshots: c.Cuts,
+		MinIO:     c.MinIO,
+		Latency:   c.Latency,
+		Folder:    c.Folder,
+		Profile:   c.Profile,
+		Figures:   w,
+		JSON:      c.JSON,
+		Told:      func(string, ...any) {},
 	}
 	if c.Quick {
-		c.Sizes, opt.Starts, opt.Cuts = []int64{1, 40}, 1, min(1, c.Cuts)
+		c.Sizes, opt.Starts, opt.Snapshots = []int64{1, 40}, 1, min(1, c.Cuts)
 	}
 	for _, mb := range c.Sizes {
 		opt.Sizes = append(opt.Sizes, mb*1e6)

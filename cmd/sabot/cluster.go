@@ -127,8 +127,8 @@ func (c rescaleCmd) Run(ctx context.Context, w io.Writer) error {
 		have := 0
 		err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
 			reply, err := client.Status(ctx, &controlpb.StatusRequest{})
-			if err == nil && len(reply.Root.Stages) > 0 {
-				have = checkpoint.CountOf(reply.Root.Stages[0])
+			if err == nil && len(reply.Manifest.Stages) > 0 {
+				have = checkpoint.CountOf(reply.Manifest.Stages[0])
 			}
 			return err
 		})

@@ -68,12 +68,12 @@ func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
 	if err := k.Create(ctx, id, name); err != nil {
 		return err
 	}
-	root, _, err := s.Read(ctx)
+	manifest, _, err := s.Read(ctx)
 	if err != nil {
 		return err
 	}
 	epoch := uint64(0)
-	if p := checkpoint.PinOf(root, id); p != nil {
+	if p := checkpoint.PinOf(manifest, id); p != nil {
 		epoch = p.Epoch
 	}
 	fmt.Fprintf(w, "Savepoint %s keeps checkpoint %d of job %s.\n", name, epoch, s.Paths.Job())
@@ -103,15 +103,15 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer bucket.Close()
-	root, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}.Read(ctx)
+	manifest, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}.Read(ctx)
 	if err != nil {
 		return err
 	}
 	rows := []pinRow{}
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		r := pinRow{p.Id, checkpoint.KindName(p.Kind), p.Name, p.Epoch, checkpoint.Instant(p.CreatedUs), 0, p.Written}
 		for _, o := range p.Objects {
-			r.Bytes += root.Objects[o].Size
+			r.Bytes += manifest.Objects[o].Size
 		}
 		rows = append(rows, r)
 	}
@@ -176,23 +176,23 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s is running: stop it first (sabot stop), "+
 			"or create a new job from the savepoint with --as", s.Paths.Job()))
 	}
-	root, rep, err := o.Restore(ctx, c.Name)
+	manifest, rep, err := o.Restore(ctx, c.Name)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "Job %s will resume from %s, with %d rows read, when it is started.\n", root.Job, c.Name,
-		checkpoint.RowsRead(root))
+	fmt.Fprintf(w, "Job %s will resume from %s, with %d rows read, when it is started.\n", manifest.Job, c.Name,
+		checkpoint.RowsRead(manifest))
 	fmt.Fprintf(w, "Output that run %s has published since will be published again: numbers above %d", rep.Run,
 		rep.Above)
-	if len(rep.Cuts) > 0 {
-		fmt.Fprintf(w, ", numbers %v", rep.Cuts)
+	if len(rep.Snapshots) > 0 {
+		fmt.Fprintf(w, ", numbers %v", rep.Snapshots)
 	}
 	for _, o := range rep.Open {
 		fmt.Fprintf(w, ", and number %d of %s %s", o.Number, o.Sink, o.Range)
 	}
 	fmt.Fprintln(w, ".")
-	for _, sink := range root.Rewound {
-		if checkpoint.ResultOf(root, sink).GetComplete() {
+	for _, sink := range manifest.Rewound {
+		if checkpoint.ResultOf(manifest, sink).GetComplete() {
 			fmt.Fprintf(w, "The next start replaces all rows in the destination of sink %q with the restored result. "+
 				"To keep other rows there, start with --existing-output=adopt.\n", sink)
 		}
@@ -202,12 +202,12 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 
 // createClone creates a job from a pin of another job.
 func createClone(ctx context.Context, w io.Writer, k savepoint.Keeper, s checkpoint.Store, pin, job string) error {
-	root, err := savepoint.Clone(ctx, k, s, pin, job)
+	manifest, err := savepoint.Clone(ctx, k, s, pin, job)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "Created job %s from %s of job %s, with %d rows read. Start it with --as %s.\n",
-		job, pin, s.Paths.Job(), checkpoint.RowsRead(root), job)
+		job, pin, s.Paths.Job(), checkpoint.RowsRead(manifest), job)
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 type stateLsCmd struct {
-	snapshot `embed:""`
+	summary `embed:""`
 }
 
 // tableSum sums up the references to one period of one table.
@@ -23,7 +23,7 @@ type tableSum struct {
 	stage      uint32
 	table      string
 	lo, hi     int64
-	partitions map[uint64]int // number of partitions in each entry of the root, by first hash
+	partitions map[uint64]int // number of partitions in each entry of the manifest, by first hash
 	refs       int
 	bytes      map[string]int64
 	rows       map[string]int64
@@ -50,7 +50,7 @@ func (c stateLsCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	defer done()
 	rows := []tableRow{}
-	for _, s := range tables(v.Root()) {
+	for _, s := range tables(v.Manifest()) {
 		count := 0
 		for _, n := range s.partitions {
 			count += n
@@ -83,10 +83,10 @@ func (c stateLsCmd) Run(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// tables sums up the root's references by table and period, in order.
-func tables(root *pb.Root) []*tableSum {
+// tables sums up the manifest's references by table and period, in order.
+func tables(manifest *pb.Manifest) []*tableSum {
 	sums := map[string]*tableSum{}
-	for st, p := range checkpoint.Partitions(root) {
+	for st, p := range checkpoint.Partitions(manifest) {
 		_, n := checkpoint.IndexOf(st, p)
 		for _, r := range p.Refs {
 			id := fmt.Sprint(st.Id, r.Table, r.PeriodLo, r.PeriodHi)

@@ -18,15 +18,15 @@ import (
 
 // reply is a coordinator's reply for a job with three workers, 12 splits and 64 partitions.
 func reply() *controlpb.StatusReply {
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "flights", Run: "12ab34cd", Now: time.Unix(1000, 0),
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "flights", Run: "12ab34cd", Now: time.Unix(1000, 0),
 		Sources: []*pb.Source{{Name: "flights"}}, Stages: []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(64)}}})
-	root.Epoch, root.CommittedUs = 120, 2_000_000_000
-	r := &controlpb.StatusReply{Root: root, NowUs: root.CommittedUs + 13_400_000, CommitUs: 13_000_000,
+	manifest.Epoch, manifest.CommittedUs = 120, 2_000_000_000
+	r := &controlpb.StatusReply{Manifest: manifest, NowUs: manifest.CommittedUs + 13_400_000, CommitUs: 13_000_000,
 		Stuck: []string{"bucket, as the coordinator sees it: put_if of flights/CURRENT is not answered, and has failed before: write: timeout awaiting response headers, for 43s"},
 		Slow:  []string{"the sources at worker-2 are held to --rate for 97 % of the time"}}
 	for i := range uint32(12) {
 		id := fmt.Sprintf("s3://a-bucket/a/folder/of/flights-%02d.parquet", i)
-		root.Sources[0].Splits = append(root.Sources[0].Splits, &pb.Split{Id: id, Group: i % 4, Rows: 1000})
+		manifest.Sources[0].Splits = append(manifest.Sources[0].Splits, &pb.Split{Id: id, Group: i % 4, Rows: 1000})
 		x := &controlpb.SplitStatus{Source: "flights", Id: id, Group: i % 4, Rows: 1200,
 			LagRows: 100_000_000 * int64(i), LagBytes: -1, LagUs: 1_500_000 * int64(i),
 			WatermarkUs: 1_700_000_000_123_456, HasWatermark: true}
@@ -40,8 +40,8 @@ func reply() *controlpb.StatusReply {
 		}
 		r.Splits = append(r.Splits, x)
 	}
-	root.Objects = []*pb.Object{{Key: "o"}}
-	for i, p := range root.Stages[0].Partitions {
+	manifest.Objects = []*pb.Object{{Key: "o"}}
+	for i, p := range manifest.Stages[0].Partitions {
 		p.Group = uint32(i % 4)
 		p.Refs = []*pb.Reference{{Table: "t", Length: 150_000}}
 	}
@@ -53,7 +53,7 @@ func reply() *controlpb.StatusReply {
 				HasWatermark: true}}}
 		r.Workers = append(r.Workers, w)
 	}
-	r.Workers[0].OpenCut, r.Workers[0].OpenUs, r.Workers[0].Load.CutPhase = 121, 12_000_000, "upload"
+	r.Workers[0].OpenSnapshot, r.Workers[0].OpenUs, r.Workers[0].Load.SnapshotPhase = 121, 12_000_000, "upload"
 	r.Workers[1].Load.Trouble, r.Workers[1].Load.TroubleUs = "put of flights/packs/x is not answered", 12_000_000
 	r.Workers[2].Leaving = true
 	r.Workers = append(r.Workers, &controlpb.WorkerStatus{Id: "0000000000000007", Name: "worker-1",

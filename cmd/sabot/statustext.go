@@ -106,10 +106,10 @@ func doing(x status.Worker) string {
 		return "bucket " + short(x.TroubleFor)
 	case x.Leaving:
 		return "draining"
-	case x.Cut != 0 && x.CutPhase == "":
-		return "cut " + short(x.CutFor)
-	case x.Cut != 0:
-		return x.CutPhase + " " + short(x.CutFor)
+	case x.Snapshot != 0 && x.SnapshotPhase == "":
+		return "cut " + short(x.SnapshotFor)
+	case x.Snapshot != 0:
+		return x.SnapshotPhase + " " + short(x.SnapshotFor)
 	case x.Ended:
 		return "input read"
 	}

@@ -286,7 +286,7 @@ func damage(t *testing.T, bucket string) {
 	}
 }
 
-// Every command refuses a root written by a newer version, and leaves it unchanged.
+// Every command refuses a manifest written by a newer version, and leaves it unchanged.
 func TestNewerFormat(t *testing.T) {
 	bucket := filepath.Join(t.TempDir(), "bucket")
 	runJob(t, bucket, "visits")

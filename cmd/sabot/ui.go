@@ -128,8 +128,8 @@ func askJob[In, Out any](ctx context.Context, c jobControl, in In,
 	err = c.ask(ctx, func(ctx context.Context, client *control.Client) error {
 		r := control.Remote{Client: client}
 		st, err := r.Status(ctx, &controlpb.StatusRequest{})
-		if err == nil && st.Root.Job != c.job {
-			err = sabot.WithKind(sabot.Retry, fmt.Errorf("it leads job %q, not %q", st.Root.Job, c.job))
+		if err == nil && st.Manifest.Job != c.job {
+			err = sabot.WithKind(sabot.Retry, fmt.Errorf("it leads job %q, not %q", st.Manifest.Job, c.job))
 		}
 		if err == nil {
 			out, err = do(r, ctx, in)

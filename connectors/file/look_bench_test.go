@@ -106,9 +106,9 @@ func (r *rack) ListFrom(_ context.Context, _, from string) iter.Seq2[objstore.Ob
 }
 
 // archived returns a root whose source has read all files.
-func archived(ctx context.Context, b *testing.B, store checkpoint.Store, source file.Source, ids []string) *pb.Root {
+func archived(ctx context.Context, b *testing.B, store checkpoint.Store, source file.Source, ids []string) *pb.Manifest {
 	src := &pb.Source{Name: "in", Live: true}
-	root := &pb.Root{Job: "job", Run: "r", Term: 1, Sources: []*pb.Source{src}}
+	root := &pb.Manifest{Job: "job", Run: "r", Term: 1, Sources: []*pb.Source{src}}
 	var names []connectors.Split
 	for _, id := range ids {
 		names = append(names, connectors.Split{ID: connectors.SplitID(id), Ended: true})

@@ -41,7 +41,7 @@ func tokenFile(t *testing.T, token string) string {
 type running struct {
 	addr string
 	logs *bytes.Buffer
-	end  func() (*pb.Root, error)
+	end  func() (*pb.Manifest, error)
 }
 
 // serve runs the coordinator of a job with one split, on a bucket in memory.
@@ -67,28 +67,28 @@ func serve(t *testing.T, sec control.Security) running {
 		s.Lead(ctx, d, nil)
 	}()
 	type outcome struct {
-		root *pb.Root
-		err  error
+		manifest *pb.Manifest
+		err      error
 	}
 	ran := make(chan outcome, 1)
 	go func() {
-		root, err := d.Run(ctx, checkpoint.FreshRoot(nil, checkpoint.Start{
+		manifest, err := d.Run(ctx, checkpoint.FreshManifest(nil, checkpoint.Start{
 			Job:         "job",
 			Run:         "run",
 			Fingerprint: "plan",
 			Now:         time.Now(),
 			Sources:     []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a", Bounded: true}}}},
 		}), objstore.Absent)
-		ran <- outcome{root, err}
+		ran <- outcome{manifest, err}
 	}()
 	ended := false
-	end := func() (*pb.Root, error) {
+	end := func() (*pb.Manifest, error) {
 		ended = true
 		d.RequestStop()
 		o := <-ran
 		cancel()
 		<-over
-		return o.root, errors.Join(o.err, <-served)
+		return o.manifest, errors.Join(o.err, <-served)
 	}
 	t.Cleanup(func() {
 		if !ended {
@@ -133,7 +133,7 @@ func TestWorkerReceivesItsShare(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := c.Recv(t.Context())
-	if err != nil || m.GetAssignment() == nil || m.GetAssignment().Root.Job != "job" {
+	if err != nil || m.GetAssignment() == nil || m.GetAssignment().Manifest.Job != "job" {
 		t.Fatalf("the worker receives %v, %v, want an assignment", m, err)
 	}
 	cl, err := control.Dial(r.addr, sec)

@@ -17,7 +17,7 @@
 //   - A server that other machines can reach requires a token or client certificates. Otherwise it
 //     refuses to start.
 //   - The token is sent with every request, but never to another machine without TLS, unless that has
-//     been allowed explicitly. It does not appear in logs, roots or the status.
+//     been allowed explicitly. It does not appear in logs, manifests or the status.
 //   - A client without the token cannot use up the coordinator's memory or connections: the token is
 //     checked before the body of a request is read, and the number of connections that have not sent it
 //     is bounded.

@@ -26,7 +26,7 @@ import (
 const Protocol = 2
 
 const (
-	// maxMessage is the maximum size of a message. The root of a very large job has several
+	// maxMessage is the maximum size of a message. The manifest of a very large job has several
 	// megabytes.
 	maxMessage = 64 << 20
 	// maxHeaders is the maximum size of the headers of a call, which are read before the token is

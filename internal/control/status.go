@@ -22,7 +22,7 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 	}
 	why := st.Why()
 	reply := &controlpb.StatusReply{
-		Root:     withoutSchemas(st.Root),
+		Manifest: withoutSchemas(st.Manifest),
 		NowUs:    s.clock.Now().UnixMicro(),
 		Stuck:    why.Stuck,
 		Slow:     why.Slow,
@@ -38,33 +38,33 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 	return reply, nil
 }
 
-// withoutSchemas returns a copy of a root without its plan and schemas, which are large and of no
+// withoutSchemas returns a copy of a manifest without its plan and schemas, which are large and of no
 // use to tools.
-func withoutSchemas(root *pb.Root) *pb.Root {
-	root = proto.Clone(root).(*pb.Root)
-	root.Plan = nil
-	for _, src := range root.Sources {
+func withoutSchemas(manifest *pb.Manifest) *pb.Manifest {
+	manifest = proto.Clone(manifest).(*pb.Manifest)
+	manifest.Plan = nil
+	for _, src := range manifest.Sources {
 		src.Schema = nil
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		o.Schema = nil
 	}
-	return root
+	return manifest
 }
 
 func workerStatus(w coord.WorkerStatus) *controlpb.WorkerStatus {
 	return &controlpb.WorkerStatus{
-		Id:       string(w.ID),
-		Name:     w.Name,
-		Group:    w.Group,
-		HasGroup: w.Has,
-		Leaving:  w.Leaving,
-		SilentUs: w.Silent.Microseconds(),
-		Progress: w.Progress,
-		OpenCut:  w.Open,
-		OpenUs:   w.OpenFor.Microseconds(),
-		Load:     w.Load,
-		LoadUs:   w.LoadAge.Microseconds(),
+		Id:           string(w.ID),
+		Name:         w.Name,
+		Group:        w.Group,
+		HasGroup:     w.Has,
+		Leaving:      w.Leaving,
+		SilentUs:     w.Silent.Microseconds(),
+		Progress:     w.Progress,
+		OpenSnapshot: w.Open,
+		OpenUs:       w.OpenFor.Microseconds(),
+		Load:         w.Load,
+		LoadUs:       w.LoadAge.Microseconds(),
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// assign distributes the splits and partitions of root, which is being prepared, among the groups
-// in live, and returns the groups that must restart. live must not be empty, and root must list its
+// assign distributes the splits and partitions of manifest, which is being prepared, among the groups
+// in live, and returns the groups that must restart. live must not be empty, and manifest must list its
 // groups. If one group must have the whole job, the others are left without a share, and stand by.
 //
 // A group keeps its splits and partitions up to its fair share. The rest is distributed by load if
@@ -21,13 +21,13 @@ import (
 // A group whose share changes gets a new generation. If the job changes between one group and
 // several, all groups do, because rows then pass between stages in another way: in memory with one
 // group, through the bucket with several.
-func assign(root *pb.Root, live []uint32, loads loads) (changed []uint32) {
-	before, shared := shares(root), checkpoint.Shared(root)
+func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32) {
+	before, shared := shares(manifest), checkpoint.Shared(manifest)
 	slices.Sort(live)
-	if root.Together {
-		live = one(live, checkpoint.Owners(root))
+	if manifest.Together {
+		live = one(live, checkpoint.Owners(manifest))
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		// Splits that wait for others are divided among all groups, too. Otherwise some groups would get
 		// the files and others the partitions that follow them, and each would be idle half of the time.
 		var open, waiting []owned
@@ -49,7 +49,7 @@ func assign(root *pb.Root, live []uint32, loads loads) (changed []uint32) {
 		}
 		divide(waiting, live)
 	}
-	for _, st := range root.Stages {
+	for _, st := range manifest.Stages {
 		all := make([]owned, len(st.Partitions))
 		for i, p := range st.Partitions {
 			all[i] = &p.Group
@@ -60,26 +60,26 @@ func assign(root *pb.Root, live []uint32, loads loads) (changed []uint32) {
 			divide(all, live)
 		}
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if !slices.Contains(live, o.Group) {
 			// The new owner does not restart, and so does not learn that the output is open.
 			// Nothing would ever close it.
 			o.Group, o.Closed = live[0], true
 		}
 	}
-	for _, d := range root.DeadSections {
+	for _, d := range manifest.DeadSections {
 		if !slices.Contains(live, d.Group) {
 			d.Group = live[0]
 		}
 	}
-	after := shares(root)
-	all := checkpoint.Shared(root) != shared
-	for _, g := range root.Groups {
+	after := shares(manifest)
+	all := checkpoint.Shared(manifest) != shared
+	for _, g := range manifest.Groups {
 		own := after[g.Id]
 		if slices.Equal(before[g.Id], own) && !(all && len(own) > 0) {
 			continue
 		}
-		checkpoint.Raise(root, g.Id)
+		checkpoint.Raise(manifest, g.Id)
 		g.Ended = false
 		changed = append(changed, g.Id)
 	}
@@ -143,30 +143,30 @@ type share struct {
 }
 
 // shares returns the splits and partitions of each group.
-func shares(root *pb.Root) map[uint32][]share {
+func shares(manifest *pb.Manifest) map[uint32][]share {
 	m := map[uint32][]share{}
-	for src, s := range checkpoint.Splits(root) {
+	for src, s := range checkpoint.Splits(manifest) {
 		m[s.Group] = append(m[s.Group], share{src.Name + "/" + s.Id, 0})
 	}
-	for st, p := range checkpoint.Partitions(root) {
+	for st, p := range checkpoint.Partitions(manifest) {
 		m[p.Group] = append(m[p.Group], share{"", uint64(st.Id)<<40 | p.Lo})
 	}
 	return m
 }
 
-// newGroup adds a group that owns nothing and returns its id. No committed cut has the number of
-// its base with an empty id, so the group's first cut can build on this root only.
-func newGroup(root *pb.Root) uint32 {
+// newGroup adds a group that owns nothing and returns its id. No committed snapshot has the number of
+// its base with an empty id, so the group's first snapshot can build on this manifest only.
+func newGroup(manifest *pb.Manifest) uint32 {
 	id := uint32(0)
-	for checkpoint.GroupOf(root, id) != nil {
+	for checkpoint.GroupOf(manifest, id) != nil {
 		id++
 	}
-	root.Groups = append(root.Groups, &pb.Group{
+	manifest.Groups = append(manifest.Groups, &pb.Group{
 		Id:         id,
 		Generation: 1,
 		Previous:   -1,
-		Cut:        root.Epoch,
-		Since:      root.Epoch,
+		Snapshot:   manifest.Epoch,
+		Since:      manifest.Epoch,
 	})
 	return id
 }

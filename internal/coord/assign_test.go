@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-func clusterRoot(splits, partitions int) *pb.Root {
+func clusterManifest(splits, partitions int) *pb.Manifest {
 	src := &pb.Source{Name: "src"}
 	for i := range splits {
 		src.Splits = append(src.Splits, &pb.Split{Id: fmt.Sprint(i), Bounded: true})
 	}
-	return checkpoint.FreshRoot(nil, checkpoint.Start{
+	return checkpoint.FreshManifest(nil, checkpoint.Start{
 		Job:     "job",
 		Run:     "run",
 		Now:     time.Unix(1, 0),
@@ -27,13 +27,13 @@ func clusterRoot(splits, partitions int) *pb.Root {
 
 // owners returns the owner of each split and partition as text, and the number that each group has
 // of each kind.
-func ownersOf(root *pb.Root) (who []string, splits, parts map[uint32]int) {
+func ownersOf(manifest *pb.Manifest) (who []string, splits, parts map[uint32]int) {
 	splits, parts = map[uint32]int{}, map[uint32]int{}
-	for _, sp := range root.Sources[0].Splits {
+	for _, sp := range manifest.Sources[0].Splits {
 		who = append(who, fmt.Sprint("s", sp.Id, " ", sp.Group))
 		splits[sp.Group]++
 	}
-	for _, p := range root.Stages[0].Partitions {
+	for _, p := range manifest.Stages[0].Partitions {
 		who = append(who, fmt.Sprint("p", p.Lo, " ", p.Group))
 		parts[p.Group]++
 	}
@@ -42,14 +42,14 @@ func ownersOf(root *pb.Root) (who []string, splits, parts map[uint32]int) {
 
 // Each group gets its share of the splits that can be read now, and of those that follow them.
 func TestAssignDividesSplitsThatWait(t *testing.T) {
-	root := clusterRoot(200, 1)
-	for _, sp := range root.Sources[0].Splits[100:] {
+	manifest := clusterManifest(200, 1)
+	for _, sp := range manifest.Sources[0].Splits[100:] {
 		sp.After = []string{"99"}
 	}
-	live := []uint32{0, newGroup(root), newGroup(root), newGroup(root)}
-	assign(root, live, nil)
+	live := []uint32{0, newGroup(manifest), newGroup(manifest), newGroup(manifest)}
+	assign(manifest, live, nil)
 	now, later := map[uint32]int{}, map[uint32]int{}
-	for _, sp := range root.Sources[0].Splits {
+	for _, sp := range manifest.Sources[0].Splits {
 		if len(sp.After) == 0 {
 			now[sp.Group]++
 		} else {
@@ -68,24 +68,24 @@ func TestAssignDividesSplitsThatWait(t *testing.T) {
 func TestAssign(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		root := clusterRoot(1+r.IntN(10), 1+r.IntN(20))
+		manifest := clusterManifest(1+r.IntN(10), 1+r.IntN(20))
 		live := []uint32{0}
 		for range 12 {
 			if r.IntN(2) == 0 && len(live) > 1 {
 				live = slices.Delete(live, 0, 1)
-			} else if id := newGroup(root); len(live) < 6 {
+			} else if id := newGroup(manifest); len(live) < 6 {
 				live = append(live, id)
 			}
-			was, _, _ := ownersOf(root)
+			was, _, _ := ownersOf(manifest)
 			generations := map[uint32]uint64{}
-			for _, g := range root.Groups {
+			for _, g := range manifest.Groups {
 				generations[g.Id] = g.Generation
 			}
-			changed := assign(root, slices.Clone(live), nil)
-			if err := checkpoint.Validate(root); err != nil {
+			changed := assign(manifest, slices.Clone(live), nil)
+			if err := checkpoint.Validate(manifest); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
-			now, splits, parts := ownersOf(root)
+			now, splits, parts := ownersOf(manifest)
 			for what, n := range map[string]map[uint32]int{"splits": splits, "partitions": parts} {
 				least, most, total := 1<<30, 0, 0
 				for _, g := range live {
@@ -94,21 +94,21 @@ func TestAssign(t *testing.T) {
 				if most-least > 1 {
 					t.Fatalf("seed %d: %s are assigned as %v", seed, what, n)
 				}
-				all := len(root.Sources[0].Splits)
+				all := len(manifest.Sources[0].Splits)
 				if what == "partitions" {
-					all = len(root.Stages[0].Partitions)
+					all = len(manifest.Stages[0].Partitions)
 				}
 				if total != all {
 					t.Fatalf("seed %d: only %d of %d %s belong to live groups", seed, total, all, what)
 				}
 			}
-			if again := assign(root, slices.Clone(live), nil); len(again) > 0 {
+			if again := assign(manifest, slices.Clone(live), nil); len(again) > 0 {
 				t.Fatalf("seed %d: assigning a second time changes groups %v", seed, again)
 			}
-			if slices.Equal(was, now) && len(changed) > 0 && checkpoint.Shared(root) {
+			if slices.Equal(was, now) && len(changed) > 0 && checkpoint.Shared(manifest) {
 				t.Fatalf("seed %d: nothing moves, but groups %v restart", seed, changed)
 			}
-			for _, g := range root.Groups {
+			for _, g := range manifest.Groups {
 				if raised := g.Generation > generations[g.Id]; raised != slices.Contains(changed, g.Id) {
 					t.Fatalf(
 						"seed %d: group %d has a new generation: %v; groups to restart: %v",
@@ -120,15 +120,15 @@ func TestAssign(t *testing.T) {
 }
 
 func TestAssignKeepsWhatItCan(t *testing.T) {
-	root := clusterRoot(6, 12)
+	manifest := clusterManifest(6, 12)
 	for range 2 {
-		newGroup(root)
+		newGroup(manifest)
 	}
-	assign(root, []uint32{0, 1, 2}, nil)
-	was, _, _ := ownersOf(root)
-	newGroup(root)
-	assign(root, []uint32{0, 1, 2, 3}, nil)
-	now, _, _ := ownersOf(root)
+	assign(manifest, []uint32{0, 1, 2}, nil)
+	was, _, _ := ownersOf(manifest)
+	newGroup(manifest)
+	assign(manifest, []uint32{0, 1, 2, 3}, nil)
+	now, _, _ := ownersOf(manifest)
 	moved := 0
 	for i := range was {
 		if was[i] != now[i] {
@@ -142,34 +142,34 @@ func TestAssignKeepsWhatItCan(t *testing.T) {
 
 // The group that gets an output does not restart, so it would never learn that the output is open.
 func TestOpenOutputsOfALostGroupAreClosed(t *testing.T) {
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{
 		Job:     "job",
 		Run:     "run",
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a"}}}},
 	})
-	root.Groups = append(root.Groups, &pb.Group{Id: 1})
-	root.Outputs = []*pb.Output{{Sink: "s", Range: "mine", Number: 1}, {Sink: "s", Range: "lost", Number: 2, Group: 1}}
-	if changed := assign(root, []uint32{0}, nil); len(changed) != 0 {
+	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 1})
+	manifest.Outputs = []*pb.Output{{Sink: "s", Range: "mine", Number: 1}, {Sink: "s", Range: "lost", Number: 2, Group: 1}}
+	if changed := assign(manifest, []uint32{0}, nil); len(changed) != 0 {
 		t.Fatalf("groups %v restart, want none", changed)
 	}
-	if o := root.Outputs[0]; o.Closed {
+	if o := manifest.Outputs[0]; o.Closed {
 		t.Error("the output of a remaining group is closed")
 	}
-	if o := root.Outputs[1]; !o.Closed || o.Group != 0 {
+	if o := manifest.Outputs[1]; !o.Closed || o.Group != 0 {
 		t.Errorf("the lost group's output is %v, want it closed and owned by group 0", o)
 	}
 }
 
 // A job that must stay together has one owner, which changes only when it is lost.
 func TestAssignTogether(t *testing.T) {
-	root := clusterRoot(6, 12)
-	root.Together = true
-	newGroup(root)
-	newGroup(root)
+	manifest := clusterManifest(6, 12)
+	manifest.Together = true
+	newGroup(manifest)
+	newGroup(manifest)
 	owner := func(live ...uint32) uint32 {
 		t.Helper()
-		assign(root, live, nil)
-		owners := checkpoint.Owners(root)
+		assign(manifest, live, nil)
+		owners := checkpoint.Owners(manifest)
 		if len(owners) != 1 || !slices.Contains(live, owners[0]) {
 			t.Fatalf("with the groups %v, the owners are %v", live, owners)
 		}

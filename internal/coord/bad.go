@@ -15,22 +15,22 @@ import (
 const minRecords = 1000
 
 // tooManyBad returns an error if a report raises the share of bad records of a source or operator
-// above the limit. root contains the counts of the whole run, including those of the report.
-func (m *Machine) tooManyBad(root *pb.Root, r *pb.Report) error {
+// above the limit. manifest contains the counts of the whole run, including those of the report.
+func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 	if m.set.MaxBad <= 0 {
 		return nil
 	}
 	for _, o := range r.Operators {
-		if ends := ended(root, o.Name) && !ended(m.root, o.Name); o.Dead == 0 && !ends {
+		if ends := ended(manifest, o.Name) && !ended(m.manifest, o.Name); o.Dead == 0 && !ends {
 			continue // the report changes nothing about the share
 		}
 		// The rows that a sink refuses are already committed, so every restart would stop here again.
-		if slices.ContainsFunc(root.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == o.Name }) {
+		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == o.Name }) {
 			continue
 		}
-		bad, all, what := badOf(root, o.Name)
+		bad, all, what := badOf(manifest, o.Name)
 		share := float64(bad) / float64(max(1, all))
-		if all < minRecords && !(bad == all && ended(root, o.Name)) || share <= m.set.MaxBad {
+		if all < minRecords && !(bad == all && ended(manifest, o.Name)) || share <= m.set.MaxBad {
 			continue
 		}
 		var b strings.Builder
@@ -42,7 +42,7 @@ func (m *Machine) tooManyBad(root *pb.Root, r *pb.Report) error {
 		}
 		if o.Remedy != "" {
 			fmt.Fprintf(&b, "\nTo accept such %s, %s.", strings.Fields(what)[0], o.Remedy)
-			if checkpoint.Begun(m.root) {
+			if checkpoint.Begun(m.manifest) {
 				b.WriteString(" A run keeps the columns that it started with, so a change of type needs --fresh.")
 			}
 		}
@@ -56,14 +56,14 @@ func (m *Machine) tooManyBad(root *pb.Root, r *pb.Report) error {
 
 // badOf returns the number of bad records of a source, or of bad rows of an operator, since the run
 // began, and their total number.
-func badOf(root *pb.Root, name string) (bad, all int64, what string) {
-	if src := checkpoint.SourceOf(root, name); src != nil {
+func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
+	if src := checkpoint.SourceOf(manifest, name); src != nil {
 		for _, s := range src.Splits {
 			bad, all = bad+s.Dead, all+s.Rows
 		}
 		return bad, all, "records of source"
 	}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		if o.Name == name {
 			return o.Dead, o.RowsIn, "rows of operator"
 		}
@@ -71,8 +71,8 @@ func badOf(root *pb.Root, name string) (bad, all int64, what string) {
 	return 0, 0, ""
 }
 
-// ended reports whether the root has a source of this name, all of whose splits have ended.
-func ended(root *pb.Root, source string) bool {
-	src := checkpoint.SourceOf(root, source)
+// ended reports whether the manifest has a source of this name, all of whose splits have ended.
+func ended(manifest *pb.Manifest, source string) bool {
+	src := checkpoint.SourceOf(manifest, source)
 	return src != nil && !slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended })
 }

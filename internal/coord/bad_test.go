@@ -8,7 +8,7 @@ import (
 )
 
 func TestTooManyBad(t *testing.T) {
-	root := &pb.Root{
+	manifest := &pb.Manifest{
 		Sources: []*pb.Source{
 			{Name: "in", Splits: []*pb.Split{{Rows: 900, Dead: 200}, {Rows: 600}}},
 			{Name: "hopeless", Splits: []*pb.Split{{Rows: 3, Dead: 3, Ended: true}, {Ended: true}}},
@@ -39,7 +39,7 @@ func TestTooManyBad(t *testing.T) {
 		{"odd", 0.1, `600 of 1300 rows of operator "odd"`},
 		{"odd", 1, ""},
 	} {
-		m := &Machine{set: Settings{MaxBad: c.limit}, root: root}
+		m := &Machine{set: Settings{MaxBad: c.limit}, manifest: manifest}
 		report := func(dead int64) *pb.Report {
 			return &pb.Report{Operators: []*pb.OperatorCounts{{
 				Name:   c.operator,
@@ -48,7 +48,7 @@ func TestTooManyBad(t *testing.T) {
 				Remedy: "change a setting",
 			}}}
 		}
-		err := m.tooManyBad(root, report(1))
+		err := m.tooManyBad(manifest, report(1))
 		if c.want == "" {
 			if err != nil {
 				t.Errorf("%s with limit %v: %v", c.operator, c.limit, err)
@@ -60,7 +60,7 @@ func TestTooManyBad(t *testing.T) {
 				t.Errorf("%s with limit %v: %v, want %q in it", c.operator, c.limit, err, part)
 			}
 		}
-		if err := m.tooManyBad(root, report(0)); err != nil {
+		if err := m.tooManyBad(manifest, report(0)); err != nil {
 			t.Errorf("%s without new bad records: %v", c.operator, err)
 		}
 	}

@@ -9,20 +9,20 @@ import (
 )
 
 // takenOver returns a machine after a takeover of a job with two groups, which own splits a and b
-// and have last committed cuts 3 and 4.
+// and have last committed snapshots 3 and 4.
 func takenOver(t *testing.T) *rig {
 	now := time.Unix(1000, 0)
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: now, Fingerprint: "fp",
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: now, Fingerprint: "fp",
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a"}, {Id: "b", Group: 1}}}}})
-	root.Epoch = 4
-	root.Groups = []*pb.Group{
-		{Id: 0, Generation: 7, Previous: -1, Cut: 3, CutId: "c3"},
-		{Id: 1, Generation: 2, Previous: -1, Cut: 4, CutId: "c4"},
+	manifest.Epoch = 4
+	manifest.Groups = []*pb.Group{
+		{Id: 0, Generation: 7, Previous: -1, Snapshot: 3, SnapshotId: "c3"},
+		{Id: 1, Generation: 2, Previous: -1, Snapshot: 4, SnapshotId: "c4"},
 	}
-	m := NewMachine(checkpoint.TakeOver(root), Settings{
-		Interval:   time.Second,
-		CutTimeout: time.Minute,
-		Settle:     time.Second,
+	m := NewMachine(checkpoint.TakeOver(manifest), Settings{
+		Interval:        time.Second,
+		SnapshotTimeout: time.Minute,
+		Settle:          time.Second,
 	}, now)
 	return &rig{t: t, m: m, now: now}
 }
@@ -39,8 +39,8 @@ func (r *rig) come(id WorkerID, c *pb.Claim) (goesOn bool) {
 	return goesOn
 }
 
-func claimOf(group uint32, generation, cut uint64, id string) *pb.Claim {
-	return &pb.Claim{Run: "run", Group: group, Generation: generation, Cut: cut, CutId: id, Asked: cut}
+func claimOf(group uint32, generation, snapshot uint64, id string) *pb.Claim {
+	return &pb.Claim{Run: "run", Group: group, Generation: generation, Snapshot: snapshot, SnapshotId: id, Asked: snapshot}
 }
 
 func TestMachineAcceptsClaims(t *testing.T) {
@@ -58,8 +58,8 @@ func TestMachineAcceptsClaims(t *testing.T) {
 		Run:        "run",
 		Group:      1,
 		Generation: 2,
-		Cut:        9,
-		CutId:      "c9",
+		Snapshot:   9,
+		SnapshotId: "c9",
 		Base:       4,
 		BaseId:     "c4",
 		Asked:      12,
@@ -92,17 +92,17 @@ func TestMachineWaitsForClaims(t *testing.T) {
 	}
 }
 
-// A cut that is filed again contains only rows that were read before it was first taken. Another
-// cut must follow for the rows read since, even if no more arrive.
-func TestMachineCutsAgainAfterRefiledCut(t *testing.T) {
+// A snapshot that is filed again contains only rows that were read before it was first taken. Another
+// snapshot must follow for the rows read since, even if no more arrive.
+func TestMachineSnapshotsAgainAfterRefiledSnapshot(t *testing.T) {
 	r := takenOver(t)
 	r.come("w1", claimOf(1, 2, 4, "c4"))
 	if !r.come("w", &pb.Claim{
 		Run:        "run",
 		Group:      0,
 		Generation: 7,
-		Cut:        5,
-		CutId:      "c5",
+		Snapshot:   5,
+		SnapshotId: "c5",
 		Base:       3,
 		BaseId:     "c3",
 		Asked:      5,
@@ -119,8 +119,8 @@ func TestMachineCutsAgainAfterRefiledCut(t *testing.T) {
 	again := r.fit(w.open.n, 4)
 	r.report(again)
 	r.wait(time.Second)
-	if g := r.m.group(0); g.CutId != again.CutId {
-		t.Fatalf("group 0 is %v, want cut %d", g, again.Cut)
+	if g := r.m.group(0); g.SnapshotId != again.SnapshotId {
+		t.Fatalf("group 0 is %v, want cut %d", g, again.Snapshot)
 	}
 	r.progress(&pb.Progress{Rows: 6})
 	r.wait(time.Second)

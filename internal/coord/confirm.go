@@ -41,16 +41,16 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 }
 
 // leads returns an error of kind Fenced if another process leads the job. If the bucket does not answer, or
-// has no usable root, leads returns nil: that must not hide the error with which the job ends.
+// has no usable manifest, leads returns nil: that must not hide the error with which the job ends.
 func (l *loop) leads(ctx context.Context) error {
 	for began := l.opt.Clock.Now(); ; {
-		root, _, err := l.store.Read(ctx)
-		switch mine := l.Root().Term; {
-		case err == nil && root.Term == mine:
+		manifest, _, err := l.store.Read(ctx)
+		switch mine := l.Manifest().Term; {
+		case err == nil && manifest.Term == mine:
 			return nil
 		case err == nil:
 			return base.WithKind(base.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+
-				"and this process at term %d", root.Term, mine))
+				"and this process at term %d", manifest.Term, mine))
 		case errors.Is(err, objstore.ErrNotFound), !objstore.MayPass(err),
 			l.opt.Clock.Now().Sub(began) >= confirmPatience:
 			l.opt.Log.Warn("cannot confirm that this process still leads the job", "error", err)

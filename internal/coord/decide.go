@@ -14,23 +14,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// maxRefusals is the number of consecutive refused cuts of a worker after which the job stops.
+// maxRefusals is the number of consecutive refused snapshots of a worker after which the job stops.
 const maxRefusals = 5
 
-// advance takes the next step that is due: a commit, the end of the job, or new cuts. Everything
+// advance takes the next step that is due: a commit, the end of the job, or new snapshots. Everything
 // waits while a commit is in flight.
 func (m *Machine) advance(now time.Time) {
 	if m.end != nil {
 		return
 	}
 	if m.draining && !m.extended && !now.Before(m.stopBy) {
-		m.stopBy, m.extended = m.stopBy.Add(publishTime(m.root)), true
+		m.stopBy, m.extended = m.stopBy.Add(publishTime(m.manifest)), true
 	}
 	if m.stopping && !now.Before(m.stopBy) {
 		m.stopTimedOut()
 		return
 	}
-	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneCut() || m.atRest()) {
+	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.atRest()) {
 		m.log(false, "the present input has been read")
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
 		return
@@ -42,21 +42,21 @@ func (m *Machine) advance(now time.Time) {
 	if m.commit != nil || !m.commitDue(now) {
 		return
 	}
-	if body, c := m.nextRoot(now); body != nil {
+	if body, c := m.nextManifest(now); body != nil {
 		m.begin(body, c, now)
 		return
 	}
 	if m.end == nil {
-		m.cuts(now)
+		m.snapshots(now)
 	}
 }
 
-// publishTime returns the extra time that a drain gets for the outputs of root. A sink rolls back an
+// publishTime returns the extra time that a drain gets for the outputs of manifest. A sink rolls back an
 // output that is interrupted, so with a fixed timeout no drain could ever publish a large one.
-func publishTime(root *pb.Root) time.Duration {
+func publishTime(manifest *pb.Manifest) time.Duration {
 	const rowsPerSecond, bytesPerSecond = 2000, 1 << 20 // of a slow destination
 	var rows, bytes int64
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		for _, s := range o.Sections {
 			rows, bytes = rows+s.Rows, bytes+s.Length
 		}
@@ -70,7 +70,7 @@ func publishTime(root *pb.Root) time.Duration {
 // stopTimedOut ends a stop that has reached its deadline.
 func (m *Machine) stopTimedOut() {
 	late := slices.ContainsFunc(m.members, func(w *member) bool {
-		return w.open != nil || w.lastCut < m.stopFrom && m.hasChanges(w)
+		return w.open != nil || w.lastSnapshot < m.stopFrom && m.hasChanges(w)
 	})
 	switch {
 	case m.draining:
@@ -86,7 +86,7 @@ func (m *Machine) stopTimedOut() {
 	}
 }
 
-// commitDue reports whether the next root may be built now. Reports wait a little for those of
+// commitDue reports whether the next manifest may be built now. Reports wait a little for those of
 // other groups, so that one commit serves all of them.
 func (m *Machine) commitDue(now time.Time) bool {
 	if len(m.reports) == 0 && len(m.restarts) == 0 && len(m.listings) == 0 && !m.reassignDue(now) && !m.pinsDue() {
@@ -99,20 +99,20 @@ func (m *Machine) commitDue(now time.Time) bool {
 		!now.Before(m.firstCame.Add(m.hold()))
 }
 
-// anyOthersOpen reports whether a group without a report has an open cut.
+// anyOthersOpen reports whether a group without a report has an open snapshot.
 func (m *Machine) anyOthersOpen() bool {
 	return slices.ContainsFunc(m.members, func(w *member) bool {
 		return w.open != nil && !slices.ContainsFunc(m.reports, func(r *pb.Report) bool { return r.Group == w.group })
 	})
 }
 
-// nextRoot returns the next root to commit, or nil if nothing changes.
-func (m *Machine) nextRoot(now time.Time) (*pb.Root, commitInFlight) {
+// nextManifest returns the next manifest to commit, or nil if nothing changes.
+func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	c := commitInFlight{assign: map[uint32]bool{}}
-	var body *pb.Root
+	var body *pb.Manifest
 	begun := func() {
 		if body == nil {
-			body = proto.Clone(m.root).(*pb.Root)
+			body = proto.Clone(m.manifest).(*pb.Manifest)
 			body.Nonce = ""
 		}
 	}
@@ -122,13 +122,13 @@ func (m *Machine) nextRoot(now time.Time) (*pb.Root, commitInFlight) {
 		r := m.reports[0]
 		m.reports = m.reports[1:]
 		begun()
-		if m.relaid && body.Layout == m.root.Layout {
+		if m.relaid && body.Layout == m.manifest.Layout {
 			body.Layout++
 		}
 		if m.take(body, r) {
-			c.folded = true
+			c.applied = true
 			if t := m.timesOf(r); t != nil {
-				c.cuts = append(c.cuts, t)
+				c.snapshots = append(c.snapshots, t)
 			}
 		}
 	}
@@ -147,9 +147,9 @@ func (m *Machine) nextRoot(now time.Time) (*pb.Root, commitInFlight) {
 		listed = m.discover(body, c.assign, now)
 	}
 	// A reassignment starts from the folded state. A change of the number of partitions waits for
-	// another root if a report was folded: it may have brought rows that are still on their way
+	// another manifest if a report was folded: it may have brought rows that are still on their way
 	// between stages.
-	if m.end == nil && m.reassignDue(now) && !(c.folded && m.rescale != 0) {
+	if m.end == nil && m.reassignDue(now) && !(c.applied && m.rescale != 0) {
 		begun()
 		for id := range m.redistribute(body) {
 			c.assign[id] = true
@@ -158,16 +158,16 @@ func (m *Machine) nextRoot(now time.Time) (*pb.Root, commitInFlight) {
 	if body != nil {
 		m.record(body, &c, now)
 	}
-	// Pins come after all other changes, because they list the objects that the root finally names.
+	// Pins come after all other changes, because they list the objects that the manifest finally names.
 	pinned := false
 	if m.end == nil && (body != nil || m.pinsDue()) {
 		begun()
 		pinned = m.pin(body, &c, now)
 	}
-	if !c.folded && len(c.assign) == 0 && !pinned && !listed {
+	if !c.applied && len(c.assign) == 0 && !pinned && !listed {
 		return nil, c
 	}
-	// Open cuts and compactions hold back the floor: their objects must not be deleted.
+	// Open snapshots and compactions hold back the floor: their objects must not be deleted.
 	body.Floor = checkpoint.Floor(body, m.next, m.openNumbers()...)
 	if !m.pinsOpen(body) {
 		checkpoint.Finish(body, now)
@@ -175,15 +175,15 @@ func (m *Machine) nextRoot(now time.Time) (*pb.Root, commitInFlight) {
 	return body, c
 }
 
-// begin starts the commit of a root.
-func (m *Machine) begin(body *pb.Root, c commitInFlight, now time.Time) {
+// begin starts the commit of a manifest.
+func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	c.body, c.since = body, now
-	m.relaid = m.relaid && body.Layout == m.root.Layout
+	m.relaid = m.relaid && body.Layout == m.manifest.Layout
 	m.commit = &c
 	m.ready.Commit = body
 }
 
-// openNumbers returns the numbers of the open cuts, the running compactions and the new archives.
+// openNumbers returns the numbers of the open snapshots, the running compactions and the new archives.
 func (m *Machine) openNumbers() (ns []uint64) {
 	for _, w := range m.members {
 		if w.open != nil {
@@ -202,23 +202,23 @@ func (m *Machine) openNumbers() (ns []uint64) {
 }
 
 // take folds a report into body and reports whether it did. Otherwise it answers the worker.
-func (m *Machine) take(body *pb.Root, r *pb.Report) bool {
-	out := checkpoint.FoldOutcome{Reason: checkpoint.BadContent, Detail: "this cut was not requested"}
-	if r.Cut < m.next {
-		out = m.fold(body, r)
+func (m *Machine) take(body *pb.Manifest, r *pb.Report) bool {
+	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this cut was not requested"}
+	if r.Snapshot < m.next {
+		out = m.apply(body, r)
 	}
 	w := m.holder(r)
 	switch out.Reason {
-	case checkpoint.Folded:
+	case checkpoint.Applied:
 		// Nothing is committed in this case, so that a corrected job reads these records again.
 		if err := m.tooManyBad(body, r); err != nil {
 			m.finish(&End{Err: err}, "too many bad records")
 			return false
 		}
-		maps.DeleteFunc(m.unfolded, func(n uint64, group uint32) bool { return group == r.Group && n <= r.Cut })
+		maps.DeleteFunc(m.unfolded, func(n uint64, group uint32) bool { return group == r.Group && n <= r.Snapshot })
 		if w != nil {
 			w.refusals = 0
-			if w.open != nil && w.open.n <= r.Cut {
+			if w.open != nil && w.open.n <= r.Snapshot {
 				w.open = nil
 			}
 		}
@@ -229,32 +229,32 @@ func (m *Machine) take(body *pb.Root, r *pb.Report) bool {
 		return true
 	case checkpoint.Duplicate:
 		if w != nil {
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Root: m.rootFor(w)}}})
+			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
 		}
 		return false
 	}
-	m.log(true, "report refused", "group", r.Group, "cut", r.Cut, "reason", out.String())
+	m.log(true, "report refused", "group", r.Group, "cut", r.Snapshot, "reason", out.String())
 	// The objects of a refused report become garbage. Collectable still protects those that the
-	// root names or that may be folded later.
+	// manifest names or that may be folded later.
 	for _, o := range r.Objects {
-		m.garbage[o.Key] = true // once collectable, which no object is that the root names or that may still be folded
+		m.garbage[o.Key] = true // once collectable, which no object is that the manifest names or that may still be folded
 	}
 	if w == nil {
 		return false
 	}
 	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Refused{Refused: &pb.Refused{
-		Cut:    r.Cut,
-		CutId:  r.CutId,
-		Reason: out.String(),
-		Root:   m.rootFor(w),
+		Snapshot:   r.Snapshot,
+		SnapshotId: r.SnapshotId,
+		Reason:     out.String(),
+		Manifest:   m.manifestFor(w),
 	}}})
 	m.relaid = true
-	// The worker restarts its group from the root in the answer.
-	if w.open != nil && r.Cut == w.open.n && r.Generation == m.group(w.group).Generation {
+	// The worker restarts its group from the manifest in the answer.
+	if w.open != nil && r.Snapshot == w.open.n && r.Generation == m.group(w.group).Generation {
 		m.reset(w)
 		if w.refusals++; w.refusals > maxRefusals {
 			err := fmt.Errorf("the worker's reports cannot be committed: cut %d was refused like the %d before it: %s",
-				r.Cut, maxRefusals, out)
+				r.Snapshot, maxRefusals, out)
 			m.finish(&End{Err: base.WithKind(base.Internal, err)}, "reports are refused")
 		}
 	}
@@ -280,7 +280,7 @@ func (m *Machine) tasksDone(r *pb.Report) {
 		}
 		kept := m.tasks[:0]
 		for _, t := range m.tasks {
-			if t.n != k.Cut || t.at.stage != k.Stage || t.inputs[0] != idOf(k.Inputs[0], r.Objects) {
+			if t.n != k.Snapshot || t.at.stage != k.Stage || t.inputs[0] != idOf(k.Inputs[0], r.Objects) {
 				kept = append(kept, t)
 			} else if k.Failed {
 				t.failed = true
@@ -296,27 +296,27 @@ func (m *Machine) compacting() bool {
 	return slices.ContainsFunc(m.tasks, func(t task) bool { return !t.failed })
 }
 
-// rootFor returns the part of the committed root that a worker needs. A worker in this process gets
-// the root itself, which costs nothing.
-func (m *Machine) rootFor(w *member) *pb.Root {
+// manifestFor returns the part of the committed manifest that a worker needs. A worker in this process gets
+// the manifest itself, which costs nothing.
+func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	if m.set.Settle == 0 {
-		return m.root
+		return m.manifest
 	}
-	return checkpoint.ShareOf(m.root, w.group)
+	return checkpoint.ShareOf(m.manifest, w.group)
 }
 
-// CommitDone must be called when the root from Ready has been committed.
+// CommitDone must be called when the manifest from Ready has been committed.
 func (m *Machine) CommitDone(now time.Time) {
 	c := m.commit
 	if c == nil || m.end != nil {
 		return
 	}
-	old := m.root
-	m.root, m.commit, m.lastCommit, m.commitTook = c.body, nil, now, now.Sub(c.since)
-	m.ready.Committed = c.cuts
+	old := m.manifest
+	m.manifest, m.commit, m.lastCommit, m.commitTook = c.body, nil, now, now.Sub(c.since)
+	m.ready.Committed = c.snapshots
 	m.collect(old)
 	m.copies(c.pins)
-	if m.root.FinishedUs != 0 {
+	if m.manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 		return
 	}
@@ -326,17 +326,17 @@ func (m *Machine) CommitDone(now time.Time) {
 		case c.assign[w.group] && !w.leaving:
 			m.start(w)
 		case w.assigned:
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Root: m.rootFor(w)}}})
+			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
 		}
 	}
-	if c.folded {
+	if c.applied {
 		m.schedule(now)
 	}
 	m.advance(now)
 }
 
-// CommitFailed must be called when the commit of the root from Ready has failed or its effect is
-// unknown. It ends the term: committing another root could conflict with a request that still takes
+// CommitFailed must be called when the commit of the manifest from Ready has failed or its effect is
+// unknown. It ends the term: committing another manifest could conflict with a request that still takes
 // effect.
 func (m *Machine) CommitFailed(err error) {
 	if m.end == nil {
@@ -344,10 +344,10 @@ func (m *Machine) CommitFailed(err error) {
 	}
 }
 
-// collect adds the objects that the new root no longer names to the garbage, and requests the
+// collect adds the objects that the new manifest no longer names to the garbage, and requests the
 // deletion of everything that is collectable by now.
-func (m *Machine) collect(old *pb.Root) {
-	for _, k := range checkpoint.Garbage(old, m.root) {
+func (m *Machine) collect(old *pb.Manifest) {
+	for _, k := range checkpoint.Garbage(old, m.manifest) {
 		m.garbage[k] = true
 	}
 	keys := make([]string, 0, len(m.garbage))
@@ -360,13 +360,13 @@ func (m *Machine) collect(old *pb.Root) {
 
 // release returns the collectable keys in order, and removes them from the garbage.
 func (m *Machine) release(keys []string) []string {
-	keys = checkpoint.Collectable(m.root, keys)
+	keys = checkpoint.Collectable(m.manifest, keys)
 	slices.Sort(keys)
 	for _, k := range keys {
 		delete(m.garbage, k)
 	}
 	named := map[string]bool{}
-	for _, o := range m.root.Objects {
+	for _, o := range m.manifest.Objects {
 		named[o.Key] = true
 	}
 	for k := range m.garbage {
@@ -377,13 +377,13 @@ func (m *Machine) release(keys []string) []string {
 	return keys
 }
 
-// schedule starts compactions. They carry the number of the next cut, so the floor cannot rise
+// schedule starts compactions. They carry the number of the next snapshot, so the floor cannot rise
 // above it, and their objects are not deleted, until they are done.
 func (m *Machine) schedule(now time.Time) {
-	if m.stopping || m.root.Ended || m.reassign != nil || m.set.Policy.Off {
+	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off {
 		return
 	}
-	use := m.set.Policy.usage(m.root)
+	use := m.set.Policy.usage(m.manifest)
 	for _, w := range m.members {
 		if !w.assigned || m.restarts[w.group] || w.progress != nil && w.progress.Ended {
 			continue
@@ -394,7 +394,7 @@ func (m *Machine) schedule(now time.Time) {
 				busy = append(busy, t)
 			}
 		}
-		for _, t := range m.set.Policy.tasks(m.root, use, w.group, m.next, busy) {
+		for _, t := range m.set.Policy.tasks(m.manifest, use, w.group, m.next, busy) {
 			m.tasks = append(m.tasks, task{
 				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes, inputs: inputsOf(t.Compaction, t.Objects),
 			})

@@ -32,13 +32,13 @@ var errDeposed = errors.New("another process leads the job")
 // deleter deletes garbage in the background. It retries failed deletes with the next batch. The
 // sweep of the next coordinator finds the objects that are left when the process ends.
 type deleter struct {
-	store *checkpoint.Store
-	clock clock.Clock
-	log   *slog.Logger
-	root  func() *pb.Root // returns the committed root
-	wake  chan struct{}   // holds a token when something is queued
-	last  chan struct{}   // closed when nothing more will be queued
-	done  chan struct{}   // closed when run has returned
+	store    *checkpoint.Store
+	clock    clock.Clock
+	log      *slog.Logger
+	manifest func() *pb.Manifest // returns the committed manifest
+	wake     chan struct{}       // holds a token when something is queued
+	last     chan struct{}       // closed when nothing more will be queued
+	done     chan struct{}       // closed when run has returned
 
 	mu     sync.Mutex
 	keys   []string
@@ -46,16 +46,16 @@ type deleter struct {
 	queued time.Time // when this process last knew that it leads the job
 }
 
-func newDeleter(store *checkpoint.Store, c clock.Clock, log *slog.Logger, root func() *pb.Root) *deleter {
+func newDeleter(store *checkpoint.Store, c clock.Clock, log *slog.Logger, manifest func() *pb.Manifest) *deleter {
 	return &deleter{
-		store:  store,
-		clock:  c,
-		log:    log,
-		root:   root,
-		wake:   make(chan struct{}, 1),
-		last:   make(chan struct{}),
-		done:   make(chan struct{}),
-		queued: c.Now(),
+		store:    store,
+		clock:    c,
+		log:      log,
+		manifest: manifest,
+		wake:     make(chan struct{}, 1),
+		last:     make(chan struct{}),
+		done:     make(chan struct{}),
+		queued:   c.Now(),
 	}
 }
 
@@ -145,8 +145,8 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 		if err := b.leads(ctx); err != nil {
 			return b.keys, err
 		}
-		gone, err := checkpoint.Sweep(ctx, b.store.Bucket, b.root())
-		copies, err2 := b.store.SweepCopies(ctx, b.root)
+		gone, err := checkpoint.Sweep(ctx, b.store.Bucket, b.manifest())
+		copies, err2 := b.store.SweepCopies(ctx, b.manifest)
 		if len(gone)+copies > 0 {
 			b.log.Info("deleted objects that earlier processes left behind", "objects", len(gone), "copies", copies)
 		}
@@ -188,12 +188,12 @@ func (b *batch) leads(ctx context.Context) error {
 	if gap < maxPause && gap > -maxPause {
 		return nil
 	}
-	root, _, err := b.store.Read(ctx)
+	manifest, _, err := b.store.Read(ctx)
 	if err != nil {
 		return fmt.Errorf("check the leader before deleting objects, after a pause of %v: %w", gap, err)
 	}
-	if mine := b.root().Term; root.Term != mine {
-		return fmt.Errorf("%w: CURRENT has term %d, this process has term %d", errDeposed, root.Term, mine)
+	if mine := b.manifest().Term; manifest.Term != mine {
+		return fmt.Errorf("%w: CURRENT has term %d, this process has term %d", errDeposed, manifest.Term, mine)
 	}
 	return nil
 }

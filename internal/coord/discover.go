@@ -22,16 +22,16 @@ type Discovery struct {
 	Every  time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
-	// List returns the splits that exist now. It is given the committed root, which it must not
+	// List returns the splits that exist now. It is given the committed manifest, which it must not
 	// change.
-	List func(ctx context.Context, root *pb.Root) (checkpoint.Listing, error)
+	List func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error)
 }
 
 const (
 	// defaultEvery is the interval between discoveries if the source sets none.
 	defaultEvery = 30 * time.Second
 	// missingPatience is how long a split that has not been read to its end may be missing before
-	// its rows count as lost. Its reader may have reached the end in a cut that is still to be
+	// its rows count as lost. Its reader may have reached the end in a snapshot that is still to be
 	// committed.
 	missingPatience = 5 * time.Second
 	// firstRelist and lastRelist are the shortest and longest pause after a failed discovery.
@@ -39,7 +39,7 @@ const (
 	lastRelist  = 30 * time.Second
 )
 
-// discover lists the splits of a source until ctx ends, and passes them on. The root with which
+// discover lists the splits of a source until ctx ends, and passes them on. The manifest with which
 // the driver begins is up to date.
 func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
@@ -49,11 +49,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 		if !d.untilListing(ctx, x.Source, wait, more) {
 			return
 		}
-		root := d.Root()
-		if sourceOf(root, x.Source) == nil {
+		manifest := d.Manifest()
+		if sourceOf(manifest, x.Source) == nil {
 			return
 		}
-		l, err := x.List(ctx, root)
+		l, err := x.List(ctx, manifest)
 		if d.giveUp(ctx, x.Source, err, &fatalSince) {
 			return
 		}
@@ -71,9 +71,9 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 		if l.More {
 			more = len(l.Now) / 2
 		}
-		if checkpoint.ArchiveDue(root, l) {
-			if l.Archive = d.archive(ctx, root, l); l.Archive == nil {
-				l.Gone = nil // they may be too many for the root, and the next look finds them again
+		if checkpoint.ArchiveDue(manifest, l) {
+			if l.Archive = d.archive(ctx, manifest, l); l.Archive == nil {
+				l.Gone = nil // they may be too many for the manifest, and the next look finds them again
 			}
 		}
 		select {
@@ -117,7 +117,7 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 		if err := d.opt.Clock.Sleep(ctx, min(left, firstRelist)); err != nil {
 			return false
 		}
-		src, unread := sourceOf(d.Root(), source), 0
+		src, unread := sourceOf(d.Manifest(), source), 0
 		for _, s := range src.GetSplits() {
 			if !s.Ended {
 				unread++
@@ -131,15 +131,15 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 	}
 }
 
-// archive writes a new archive for a listing that was made from root. It returns nil if that fails, or
-// if the previous one is not committed yet. The root then goes on listing the splits that have been
+// archive writes a new archive for a listing that was made from manifest. It returns nil if that fails, or
+// if the previous one is not committed yet. The manifest then goes on listing the splits that have been
 // read, until the next look.
-func (d *Driver) archive(ctx context.Context, root *pb.Root, l checkpoint.Listing) *checkpoint.NewArchive {
+func (d *Driver) archive(ctx context.Context, manifest *pb.Manifest, l checkpoint.Listing) *checkpoint.NewArchive {
 	var n uint64
 	if d.Do(ctx, func(m *Machine, _ time.Time) { n = m.reserve(l.Source) }) != nil || n == 0 {
 		return nil
 	}
-	a, err := d.store.WriteArchive(ctx, root, l, n)
+	a, err := d.store.WriteArchive(ctx, manifest, l, n)
 	if err != nil {
 		d.opt.Log.Warn("cannot archive the splits that have been read; trying again later", "source", l.Source, "error", err)
 		_ = d.Do(ctx, func(m *Machine, _ time.Time) { delete(m.archives, l.Source) }) // fails only if the machine has ended
@@ -148,8 +148,8 @@ func (d *Driver) archive(ctx context.Context, root *pb.Root, l checkpoint.Listin
 	return a
 }
 
-// reserve returns a number for the archive of a source, or 0 if the root does not name the previous
-// one yet. Until a root names the archive, the number holds the floor back, so that the archive is not
+// reserve returns a number for the archive of a source, or 0 if the manifest does not name the previous
+// one yet. Until a manifest names the archive, the number holds the floor back, so that the archive is not
 // deleted.
 func (m *Machine) reserve(source string) uint64 {
 	if _, writing := m.archives[source]; writing {
@@ -159,8 +159,8 @@ func (m *Machine) reserve(source string) uint64 {
 	return m.next
 }
 
-func sourceOf(root *pb.Root, name string) *pb.Source {
-	for _, s := range root.GetSources() {
+func sourceOf(manifest *pb.Manifest, name string) *pb.Source {
+	for _, s := range manifest.GetSources() {
 		if s.Name == name {
 			return s
 		}
@@ -170,13 +170,13 @@ func sourceOf(root *pb.Root, name string) *pb.Source {
 
 // Discovered handles the result of a discovery.
 func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
-	src := sourceOf(m.root, l.Source)
+	src := sourceOf(m.manifest, l.Source)
 	if m.end != nil || m.stopping || src == nil {
 		m.settle(l)
 		return
 	}
 	m.settle(m.listings[l.Source])
-	trial := &pb.Root{Sources: []*pb.Source{proto.Clone(src).(*pb.Source)}, Objects: slices.Clip(m.root.Objects)}
+	trial := &pb.Manifest{Sources: []*pb.Source{proto.Clone(src).(*pb.Source)}, Objects: slices.Clip(m.manifest.Objects)}
 	f := checkpoint.Discovered(trial, l, func() uint32 { return 0 })
 	if m.lose(src, f.Missing, now); m.end != nil {
 		return
@@ -189,8 +189,8 @@ func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
 	m.advance(now)
 }
 
-// settle is called when a listing is part of the next root, or will never be. Its archive is garbage
-// then, unless the root names it.
+// settle is called when a listing is part of the next manifest, or will never be. Its archive is garbage
+// then, unless the manifest names it.
 func (m *Machine) settle(l checkpoint.Listing) {
 	if l.Archive != nil {
 		m.garbage[l.Archive.Key()] = true
@@ -233,7 +233,7 @@ func (m *Machine) lose(src *pb.Source, missing []*pb.Split, now time.Time) {
 
 // discover brings the splits of body up to date. It reports whether that changes anything, and adds
 // the groups that must restart to restart.
-func (m *Machine) discover(body *pb.Root, restart map[uint32]bool, now time.Time) (changed bool) {
+func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.Time) (changed bool) {
 	for _, k := range m.abandoned {
 		if group, ok := checkpoint.Abandon(body, k.source, k.id); ok {
 			m.log(true, "a split no longer exists; its remaining rows are lost", "source", k.source, "split", k.id)
@@ -259,7 +259,7 @@ func (m *Machine) discover(body *pb.Root, restart map[uint32]bool, now time.Time
 // host returns the group for a new split: of the groups that have a worker, the one with the fewest
 // open splits. If there are keyed stages, a group that owns nothing yet gets its share by a
 // reassignment, because rows may then have to pass between the stages in another way.
-func (m *Machine) host(body *pb.Root, now time.Time) uint32 {
+func (m *Machine) host(body *pb.Manifest, now time.Time) uint32 {
 	owners := checkpoint.Owners(body)
 	open := map[uint32]int{}
 	for _, src := range body.Sources {

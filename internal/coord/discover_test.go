@@ -17,7 +17,7 @@ import (
 
 // discover passes the splits that exist now to the machine.
 func (r *rig) discover(ids ...string) {
-	l := checkpoint.ListingOf(r.m.root, proto.Clone(r.m.root.Sources[0]).(*pb.Source))
+	l := checkpoint.ListingOf(r.m.manifest, proto.Clone(r.m.manifest.Sources[0]).(*pb.Source))
 	for _, id := range ids {
 		l.Now = append(l.Now, &pb.Split{Id: id, Bounded: true})
 	}
@@ -27,7 +27,7 @@ func (r *rig) discover(ids ...string) {
 
 func newLiveRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.m.root.Sources[0].Live = true
+	r.m.manifest.Sources[0].Live = true
 	r.register()
 	r.want("assign gen=1")
 	return r
@@ -40,15 +40,15 @@ func TestMachineDiscovery(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.want("cut 1 gen=1 final=false")
-	// The worker learns of the new split after it has been asked for the cut, and goes on.
+	// The worker learns of the new split after it has been asked for the snapshot, and goes on.
 	r.discover("a", "b")
 	r.want("commit epoch=0 floor=1 gen=1", "committed epoch=0")
 	r.report(r.fit(1, 10))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
-	if b := r.m.root.Sources[0].Splits[1]; b.Id != "b" || b.Group != 0 || b.Ended {
+	if b := r.m.manifest.Sources[0].Splits[1]; b.Id != "b" || b.Group != 0 || b.Ended {
 		t.Errorf("the new split is %v", b)
 	}
-	// The rows of a split that has left the root still count as committed.
+	// The rows of a split that has left the manifest still count as committed.
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(time.Second)
 	x := r.fit(2, 12)
@@ -86,28 +86,28 @@ func TestMachineMissingSplit(t *testing.T) {
 	r.wait(missingPatience)
 	r.discover("b")
 	r.want("commit epoch=0 floor=1 gen=2", "assign gen=2")
-	if all := r.m.root.Sources[0].Splits; len(all) != 1 || all[0].Id != "b" {
+	if all := r.m.manifest.Sources[0].Splits; len(all) != 1 || all[0].Id != "b" {
 		t.Errorf("the root lists %v, want b alone", all)
 	}
 }
 
-// An archive is kept until a root names it, however many cuts are committed in between. One that comes
+// An archive is kept until a manifest names it, however many snapshots are committed in between. One that comes
 // too late, because another has taken its place, is deleted.
 func TestMachineArchive(t *testing.T) {
 	r := newLiveRig(t)
 	store := &checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("job"), Clock: clock.Real()}
 	archive := func(n uint64) checkpoint.Listing {
 		t.Helper()
-		src := r.m.root.Sources[0]
-		l := checkpoint.ListingOf(r.m.root, src)
+		src := r.m.manifest.Sources[0]
+		l := checkpoint.ListingOf(r.m.manifest, src)
 		l.Archives, l.Now = true, src.Splits
 		var err error
-		if l.Archive, err = store.WriteArchive(t.Context(), r.m.root, l, n); err != nil {
+		if l.Archive, err = store.WriteArchive(t.Context(), r.m.manifest, l, n); err != nil {
 			t.Fatal(err)
 		}
 		return l
 	}
-	cut := func(n uint64, ended bool) {
+	snapshot := func(n uint64, ended bool) {
 		t.Helper()
 		r.progress(&pb.Progress{Rows: int64(n)})
 		r.wait(time.Second)
@@ -116,28 +116,28 @@ func TestMachineArchive(t *testing.T) {
 		r.report(x)
 		r.log = nil
 	}
-	cut(1, true)
+	snapshot(1, true)
 	n := r.m.reserve("src")
 	first, second := archive(n), archive(n)
 	if again := r.m.reserve("src"); again != 0 {
 		t.Errorf("the number %d is given out while no root names the archive of the last one", again)
 	}
-	cut(2, true)
-	cut(3, true)
-	if r.m.root.Floor != 2 {
-		t.Errorf("the floor is %d, want 2 while an archive of that number is on its way", r.m.root.Floor)
+	snapshot(2, true)
+	snapshot(3, true)
+	if r.m.manifest.Floor != 2 {
+		t.Errorf("the floor is %d, want 2 while an archive of that number is on its way", r.m.manifest.Floor)
 	}
 	r.m.Discovered(first, r.now)
 	r.act(true)
 	r.want("commit epoch=3 floor=4 gen=1", "committed epoch=3")
-	if src := r.m.root.Sources[0]; len(src.Splits) != 0 || src.PastRows != 3 || src.Archive.GetIds().GetRows() != 1 {
+	if src := r.m.manifest.Sources[0]; len(src.Splits) != 0 || src.PastRows != 3 || src.Archive.GetIds().GetRows() != 1 {
 		t.Errorf("the source is %v, want its split in the archive", src)
 	}
 	late := second.Archive.Key()
 	r.m.Discovered(second, r.now)
 	r.act(true)
 	r.discover("b")
-	if !slices.Contains(r.log, "delete "+late[strings.LastIndexByte(late, '-')+1:]) || len(r.m.root.Objects) != 1 {
+	if !slices.Contains(r.log, "delete "+late[strings.LastIndexByte(late, '-')+1:]) || len(r.m.manifest.Objects) != 1 {
 		t.Errorf("the late archive %s is not deleted: %q", late, r.log)
 	}
 }

@@ -22,11 +22,11 @@ func opened(t *testing.T) *rig {
 	return r
 }
 
-// cutAsked returns the last cut that was requested.
-func (r *rig) cutAsked() *pb.Cut {
+// snapshotAsked returns the last snapshot that was requested.
+func (r *rig) snapshotAsked() *pb.Snapshot {
 	r.t.Helper()
 	for _, m := range r.m.Ready().Messages {
-		if c := m.Body.GetCut(); c != nil {
+		if c := m.Body.GetSnapshot(); c != nil {
 			return c
 		}
 	}
@@ -40,7 +40,7 @@ func TestMachineDrains(t *testing.T) {
 	r := opened(t)
 	r.progress(&pb.Progress{Rows: 10})
 	r.m.RequestDrain(r.now, r.now.Add(time.Minute))
-	if c := r.cutAsked(); !c.Hold || !c.Close || c.Final || c.Cut != 2 {
+	if c := r.snapshotAsked(); !c.Hold || !c.Close || c.Final || c.Snapshot != 2 {
 		t.Fatalf("the cut does not close the output: %v", c)
 	}
 	x := r.fit(2, 10)
@@ -82,9 +82,9 @@ func TestMachineStopIsNoDrain(t *testing.T) {
 // Exchanges are read before a stop ends, unless there is no worker to read them.
 func TestMachineStopReadsExchanges(t *testing.T) {
 	r := opened(t)
-	r.m.root.Stages = []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}
-	r.m.root.Objects = []*pb.Object{{Key: "job/packs/x", Size: 1}}
-	r.m.root.Exchanges = []*pb.Exchange{{Stage: 1, Cut: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
+	r.m.manifest.Stages = []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}
+	r.m.manifest.Objects = []*pb.Object{{Key: "job/packs/x", Size: 1}}
+	r.m.manifest.Exchanges = []*pb.Exchange{{Stage: 1, Snapshot: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
 	r.m.RequestStop(r.now, r.now.Add(time.Minute))
 	r.act(true)
 	r.want()
@@ -104,7 +104,7 @@ func TestMachineStopReadsExchanges(t *testing.T) {
 	}
 
 	r = newRig(t)
-	r.m.root.Exchanges = []*pb.Exchange{{Stage: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
+	r.m.manifest.Exchanges = []*pb.Exchange{{Stage: 1, Blocks: []*pb.Block{{Hi: 1, Length: 1, Rows: 1}}}}
 	r.m.RequestStop(r.now, r.now.Add(time.Minute))
 	r.act(true)
 	r.want("end finished=false")
@@ -119,7 +119,7 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	objects := []*pb.Object{{Key: "old"}}
 	r.m.tasks = []task{{at: place{table: "t"}, n: 1, since: r.now, inputs: []refID{idOf(in, objects)}}}
 	caughtUp := func(p *pb.Progress) {
-		p.Rows, p.CaughtUp = 10, checkpoint.Discoveries(r.m.root)+1
+		p.Rows, p.CaughtUp = 10, checkpoint.Discoveries(r.m.manifest)+1
 		r.progress(p)
 	}
 	caughtUp(&pb.Progress{})
@@ -129,7 +129,7 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	caughtUp(&pb.Progress{Pending: true})
 	r.wait(time.Second)
 	x := r.fit(2, 10)
-	x.Objects, x.Compactions = objects, []*pb.Compaction{{Cut: 1, Hi: 9, Inputs: []*pb.Reference{in}, Failed: true}}
+	x.Objects, x.Compactions = objects, []*pb.Compaction{{Snapshot: 1, Hi: 9, Inputs: []*pb.Reference{in}, Failed: true}}
 	r.report(x)
 	caughtUp(&pb.Progress{})
 	r.want("cut 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
@@ -146,7 +146,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.m.tasks = []task{{at: place{table: "t"}, n: 1, since: r.now}, {at: place{table: "u"}, n: 1, since: r.now}}
 	progress := func(compacted uint32) {
-		r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.root) + 1, Pending: true, Compacted: compacted})
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1, Pending: true, Compacted: compacted})
 	}
 	progress(1)
 	r.want()
@@ -155,7 +155,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 }
 
 // Progress that comes with the load of a worker is as urgent as any other.
-func TestUrgentCutWithLoad(t *testing.T) {
+func TestUrgentSnapshotWithLoad(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.progress(&pb.Progress{Rows: 10})
@@ -166,20 +166,20 @@ func TestUrgentCutWithLoad(t *testing.T) {
 	r.want("cut 2 gen=1 final=false")
 }
 
-// A short run that catches up while a cut is in flight takes another cut, if the first one may lack
+// A short run that catches up while a snapshot is in flight takes another snapshot, if the first one may lack
 // the end of a split or a watermark.
-func TestShortRunCatchesUpDuringCut(t *testing.T) {
+func TestShortRunCatchesUpDuringSnapshot(t *testing.T) {
 	for _, pending := range []bool{true, false} {
 		r := newRig(t)
 		r.m.set.UntilIdle = time.Hour
-		r.m.root.Stages = []*pb.Stage{checkpoint.NewStage(1, 1, 1)}
+		r.m.manifest.Stages = []*pb.Stage{checkpoint.NewStage(1, 1, 1)}
 		if !pending { // a stage without feeding sources should be at the end of time
 			r.m.set.Flow = checkpoint.Flow{1: {{}}}
 		}
 		r.register()
 		r.progress(&pb.Progress{Rows: 10})
 		r.wait(time.Second)
-		r.progress(&pb.Progress{Rows: 10, Pending: pending, CaughtUp: checkpoint.Discoveries(r.m.root) + 1})
+		r.progress(&pb.Progress{Rows: 10, Pending: pending, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1})
 		x := r.fit(1, 10)
 		x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
 		r.report(x)

@@ -18,11 +18,11 @@ import (
 
 // Options configures a coordinator. For a duration of 0, the default in brackets applies.
 type Options struct {
-	// Committed is called after a commit with the cuts that it contains. It must not block. May be nil.
-	Committed func(root *pb.Root, cuts []*pb.CutTimes, at time.Time)
+	// Committed is called after a commit with the snapshots that it contains. It must not block. May be nil.
+	Committed func(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time)
 	// Between the starts of checkpoints [1 s]; at least the minimum that the bucket allows.
 	Interval          time.Duration
-	CutTimeout        time.Duration // a group whose cut is open for longer is restarted [5 min]
+	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted [5 min]
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up [5 min]
 	StopTimeout       time.Duration // maximum time from RequestStop to the end of Run [2 min]
 	// Settle is how long the coordinator of a cluster waits, after a worker has joined or asked to
@@ -54,7 +54,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.Interval = cmp.Or(o.Interval, time.Second)
-	o.CutTimeout = cmp.Or(o.CutTimeout, 5*time.Minute)
+	o.SnapshotTimeout = cmp.Or(o.SnapshotTimeout, 5*time.Minute)
 	o.CompactionTimeout = cmp.Or(o.CompactionTimeout, 5*time.Minute)
 	o.StopTimeout = cmp.Or(o.StopTimeout, 2*time.Minute)
 	o.Retain = cmp.Or(o.Retain, 3)
@@ -70,19 +70,19 @@ func (o Options) withDefaults() Options {
 
 // Driver runs one term of a coordinator: a Machine and the I/O around it.
 type Driver struct {
-	store   *checkpoint.Store
-	opt     Options
-	version objstore.Version // of CURRENT after the last commit; used by one commit at a time
-	root    atomic.Pointer[pb.Root]
-	stop    chan struct{}
-	drain   atomic.Bool // drain the job before it stops
-	claimed bool        // this process has committed its term; used by one commit at a time
-	list    bool        // the bucket must be listed for garbage after the next commit
-	sweep   func()      // lists the bucket for garbage, in the background
-	once    sync.Once
-	arrived chan connection
-	calls   chan func(*Machine, time.Time)
-	done    chan struct{} // closed when Run returns
+	store    *checkpoint.Store
+	opt      Options
+	version  objstore.Version // of CURRENT after the last commit; used by one commit at a time
+	manifest atomic.Pointer[pb.Manifest]
+	stop     chan struct{}
+	drain    atomic.Bool // drain the job before it stops
+	claimed  bool        // this process has committed its term; used by one commit at a time
+	list     bool        // the bucket must be listed for garbage after the next commit
+	sweep    func()      // lists the bucket for garbage, in the background
+	once     sync.Once
+	arrived  chan connection
+	calls    chan func(*Machine, time.Time)
+	done     chan struct{} // closed when Run returns
 }
 
 // connection is a worker that has connected.
@@ -140,14 +140,14 @@ func (d *Driver) Do(ctx context.Context, f func(m *Machine, now time.Time)) erro
 	}
 }
 
-// Root returns the committed root, or nil before the first commit. The root must not be modified.
-// Root is safe for concurrent use.
-func (d *Driver) Root() *pb.Root { return d.root.Load() }
+// Manifest returns the committed manifest, or nil before the first commit. The manifest must not be modified.
+// Manifest is safe for concurrent use.
+func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
 
 // StopTimeout returns the maximum duration of a stop.
 func (d *Driver) StopTimeout() time.Duration { return d.opt.StopTimeout }
 
-// RequestStop asks Run to commit a last cut, if there is anything new, and to return. It may be
+// RequestStop asks Run to commit a last snapshot, if there is anything new, and to return. It may be
 // called repeatedly, from any goroutine, and before Run.
 func (d *Driver) RequestStop() { d.once.Do(func() { close(d.stop) }) }
 
@@ -158,15 +158,15 @@ func (d *Driver) RequestDrain() {
 	d.RequestStop()
 }
 
-// Run commits body, the result of checkpoint.FreshRoot or checkpoint.TakeOver, on top of the
+// Run commits body, the result of checkpoint.FreshManifest or checkpoint.TakeOver, on top of the
 // expected version of CURRENT. It then coordinates the job until the job has finished, RequestStop
-// was called, ctx is done, or the job cannot continue. It returns the last committed root, or nil
+// was called, ctx is done, or the job cannot continue. It returns the last committed manifest, or nil
 // if there is none; FinishedUs is set if the job is finished. If the error is Fenced, another
 // process leads the job.
 //
 // Run must be called only once. When it returns, all of its goroutines have ended, and the workers
 // have been told to stop unless ctx was done. The caller must not modify body afterwards.
-func (d *Driver) Run(ctx context.Context, body *pb.Root, expected objstore.Version) (*pb.Root, error) {
+func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.Version) (*pb.Manifest, error) {
 	defer close(d.done)
 	m, err := d.begin(ctx, body, expected)
 	if err != nil {
@@ -175,7 +175,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Root, expected objstore.Versi
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var goroutines sync.WaitGroup
-	del := newDeleter(d.store, d.opt.Clock, d.opt.Log, d.root.Load)
+	del := newDeleter(d.store, d.opt.Clock, d.opt.Log, d.manifest.Load)
 	goroutines.Go(func() { del.run(inner) })
 	d.sweep = del.sweep
 	if d.claimed {
@@ -193,12 +193,12 @@ func (d *Driver) Run(ctx context.Context, body *pb.Root, expected objstore.Versi
 		found:   make(chan checkpoint.Listing),
 		conns:   map[WorkerID]Conn{},
 	}
-	l.begin = func(root *pb.Root) {
-		goroutines.Go(func() { l.commits <- d.commit(inner, root) })
+	l.begin = func(manifest *pb.Manifest) {
+		goroutines.Go(func() { l.commits <- d.commit(inner, manifest) })
 	}
 	l.copy = func(c Copy) {
 		goroutines.Go(func() {
-			err := d.store.WriteCopy(inner, c.Root, c.Pin)
+			err := d.store.WriteCopy(inner, c.Manifest, c.Pin)
 			select {
 			case l.copied <- copied{c.Pin.Id, err}:
 			case <-inner.Done():
@@ -216,11 +216,11 @@ func (d *Driver) Run(ctx context.Context, body *pb.Root, expected objstore.Versi
 	}
 	cancel()
 	goroutines.Wait()
-	return d.Root(), err
+	return d.Manifest(), err
 }
 
 // begin makes the first commit and returns a machine that continues from it.
-func (d *Driver) begin(ctx context.Context, body *pb.Root, expected objstore.Version) (*Machine, error) {
+func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore.Version) (*Machine, error) {
 	gap := d.store.Bucket.Limits().CASInterval
 	if d.opt.Interval < gap {
 		d.opt.Log.Warn("the bucket does not allow checkpoints as often as requested",
@@ -232,7 +232,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Root, expected objstore.Ver
 	d.list = body.Term > 1 && !(d.opt.Turn && now.Sub(time.UnixMicro(body.ListedUs)) < listEvery)
 	d.version = expected
 	if d.opt.Turn && !ends {
-		d.root.Store(body)
+		d.manifest.Store(body)
 	} else if err := d.commit(ctx, body); err != nil {
 		return nil, fmt.Errorf("start job %s: %w", body.Job, err)
 	}
@@ -250,7 +250,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Root, expected objstore.Ver
 		SkipLost:          skip,
 		Interval:          max(d.opt.Interval, gap),
 		CommitGap:         gap,
-		CutTimeout:        d.opt.CutTimeout,
+		SnapshotTimeout:   d.opt.SnapshotTimeout,
 		CompactionTimeout: d.opt.CompactionTimeout,
 		Settle:            d.opt.Settle,
 		Silence:           d.opt.Silence,
@@ -265,7 +265,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Root, expected objstore.Ver
 const listEvery = time.Hour
 
 // commit commits body on top of the previous commit.
-func (d *Driver) commit(ctx context.Context, body *pb.Root) error {
+func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 	if d.list {
 		body.ListedUs = d.opt.Clock.Now().UnixMicro()
 	}
@@ -274,7 +274,7 @@ func (d *Driver) commit(ctx context.Context, body *pb.Root) error {
 		return err
 	}
 	d.version, d.claimed = v, true
-	d.root.Store(body)
+	d.manifest.Store(body)
 	if d.sweep != nil {
 		d.sweepOnce()
 	}
@@ -308,7 +308,7 @@ type loop struct {
 	copied  chan copied
 	found   chan checkpoint.Listing
 	conns   map[WorkerID]Conn
-	begin   func(*pb.Root)
+	begin   func(*pb.Manifest)
 	copy    func(Copy)
 	listen  func(connection)
 }
@@ -416,7 +416,7 @@ func (l *loop) act(ctx context.Context, r Ready) *End {
 		}
 	}
 	if len(r.Committed) > 0 && l.opt.Committed != nil {
-		l.opt.Committed(l.root.Load(), r.Committed, l.opt.Clock.Now())
+		l.opt.Committed(l.manifest.Load(), r.Committed, l.opt.Clock.Now())
 	}
 	if len(r.Garbage) > 0 {
 		l.del.add(r.Garbage)

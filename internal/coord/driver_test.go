@@ -75,20 +75,20 @@ func (b *recording) List(ctx context.Context, prefix string) iter.Seq2[objstore.
 
 // hand is a worker that the test controls.
 type hand struct {
-	t      *testing.T
-	ctx    context.Context
-	conn   WorkerConn
-	bucket *recording
-	paths  checkpoint.Paths
-	root   *pb.Root
-	done   chan struct{}
-	last   *pb.Root
-	err    error
-	driver *Driver
+	t        *testing.T
+	ctx      context.Context
+	conn     WorkerConn
+	bucket   *recording
+	paths    checkpoint.Paths
+	manifest *pb.Manifest
+	done     chan struct{}
+	last     *pb.Manifest
+	err      error
+	driver   *Driver
 }
 
 // begin starts a driver on the bucket and registers a worker.
-func begin(t *testing.T, b *recording, body *pb.Root, v objstore.Version) *hand {
+func begin(t *testing.T, b *recording, body *pb.Manifest, v objstore.Version) *hand {
 	ctx, cancel := context.WithTimeout(context.Background(), tier.Timeout)
 	t.Cleanup(cancel)
 	there, here := NewPipe()
@@ -119,9 +119,9 @@ func (h *hand) recv() *pb.ToWorker {
 	}
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
-		h.root = m.Assignment.Root
+		h.manifest = m.Assignment.Manifest
 	case *pb.ToWorker_Committed:
-		h.root = m.Committed.Root
+		h.manifest = m.Committed.Manifest
 	}
 	return m
 }
@@ -129,21 +129,21 @@ func (h *hand) recv() *pb.ToWorker {
 func (h *hand) progress(rows int64, ended bool) {
 	h.t.Helper()
 	h.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: h.root.Groups[0].Generation,
+		Generation: h.manifest.Groups[0].Generation,
 		Rows:       rows,
 		Ended:      ended,
 	}}})
 }
 
-// cut answers a cut with one row of state. With expire, it drops the existing state.
-func (h *hand) cut(rows int64, ended, expire bool) {
+// snapshot answers a snapshot with one row of state. With expire, it drops the existing state.
+func (h *hand) snapshot(rows int64, ended, expire bool) {
 	h.t.Helper()
-	c := h.recv().GetCut()
+	c := h.recv().GetSnapshot()
 	if c == nil {
 		h.t.Fatal("no cut was requested")
 	}
-	g := h.root.Groups[0]
-	o := &pb.Object{Key: h.paths.Pack(c.Term, c.Cut, fmt.Sprintf("%016d", c.Cut)), Size: 1}
+	g := h.manifest.Groups[0]
+	o := &pb.Object{Key: h.paths.Pack(c.Term, c.Snapshot, fmt.Sprintf("%016d", c.Snapshot)), Size: 1}
 	if err := h.bucket.Put(h.ctx, o.Key, []byte("x")); err != nil {
 		h.t.Fatal(err)
 	}
@@ -156,11 +156,11 @@ func (h *hand) cut(rows int64, ended, expire bool) {
 	h.send(&pb.FromWorker{Message: &pb.FromWorker_Report{Report: &pb.Report{
 		Term:       c.Term,
 		Generation: c.Generation,
-		Run:        h.root.Run,
-		Cut:        c.Cut,
-		CutId:      fmt.Sprint("id", c.Cut),
-		Base:       g.Cut,
-		BaseId:     g.CutId,
+		Run:        h.manifest.Run,
+		Snapshot:   c.Snapshot,
+		SnapshotId: fmt.Sprint("id", c.Snapshot),
+		Base:       g.Snapshot,
+		BaseId:     g.SnapshotId,
 		Objects:    []*pb.Object{o},
 		Ended:      ended,
 		Splits:     []*pb.ReportSplit{{Source: "src", Id: "a", Rows: rows, Ended: ended}},
@@ -189,7 +189,7 @@ func (h *hand) pins(f func(*Machine, time.Time) error) {
 func (h *hand) savepoint(id string) {
 	h.t.Helper()
 	h.pins(func(m *Machine, now time.Time) error { return m.Savepoint(id, id, now) })
-	for p := checkpoint.PinOf(h.root, id); p == nil || !p.Written; p = checkpoint.PinOf(h.root, id) {
+	for p := checkpoint.PinOf(h.manifest, id); p == nil || !p.Written; p = checkpoint.PinOf(h.manifest, id) {
 		h.committed()
 	}
 }
@@ -209,23 +209,23 @@ func wantRequests(t *testing.T, what string, b *recording, want ...string) {
 	}
 }
 
-func firstRoot() *pb.Root {
-	return checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1, 0),
+func firstManifest() *pb.Manifest {
+	return checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1, 0),
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a", Bounded: true}}}},
 		Stages:  []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}})
 }
 
-// TestRequests lists every request in the life of a job: at the start, for a cut, while idle, at a
+// TestRequests lists every request in the life of a job: at the start, for a snapshot, while idle, at a
 // stop and at a restart.
 func TestRequests(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	const pack1, pack2 = "job/packs/0000000000000001-0000000000000001", "job/packs/0000000000000001-0000000000000002"
 	b := &recording{Bucket: mem.New()}
-	h := begin(t, b, firstRoot(), objstore.Absent)
+	h := begin(t, b, firstManifest(), objstore.Absent)
 	h.recv()
 	wantRequests(t, "first start", b, "PUT-IF job/CURRENT")
 	h.progress(5, false)
-	h.cut(5, false, false)
+	h.snapshot(5, false, false)
 	h.committed()
 	wantRequests(t, "steady cut", b, "PUT "+pack1, "PUT-IF job/CURRENT")
 	for range 50 {
@@ -238,11 +238,11 @@ func TestRequests(t *testing.T) {
 		t, "savepoint", b, "PUT job/copies/0000000000000001-0000000000000001-s1", "PUT-IF job/CURRENT",
 		"PUT-IF job/CURRENT")
 	h.pins(func(m *Machine, now time.Time) error { return m.RemovePin("s1", now) })
-	for checkpoint.PinOf(h.root, "s1") != nil {
+	for checkpoint.PinOf(h.manifest, "s1") != nil {
 		h.committed()
 	}
 	h.progress(6, false)
-	h.cut(6, false, true)
+	h.snapshot(6, false, true)
 	h.committed()
 	h.driver.RequestStop()
 	if h.recv().GetStop() == nil {
@@ -255,14 +255,14 @@ func TestRequests(t *testing.T) {
 		"PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
 
 	store := checkpoint.Store{Bucket: b, Paths: h.paths, Clock: clock.Real()}
-	root, v, err := store.Read(context.Background())
+	manifest, v, err := store.Read(context.Background())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h = begin(t, b, checkpoint.TakeOver(root), v)
+	h = begin(t, b, checkpoint.TakeOver(manifest), v)
 	h.recv()
 	h.progress(0, true)
-	h.cut(6, true, false)
+	h.snapshot(6, true, false)
 	if h.recv().GetStop() == nil {
 		t.Error("the worker was not told to stop")
 	}
@@ -282,18 +282,18 @@ func TestRequests(t *testing.T) {
 func TestDriverFenced(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	b := &recording{Bucket: mem.New()}
-	h := begin(t, b, firstRoot(), objstore.Absent)
+	h := begin(t, b, firstManifest(), objstore.Absent)
 	h.recv()
 	store := checkpoint.Store{Bucket: b, Paths: h.paths, Clock: clock.Real()}
-	root, v, err := store.Read(h.ctx)
+	manifest, v, err := store.Read(h.ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := store.Commit(h.ctx, checkpoint.TakeOver(root), v); err != nil {
+	if _, err := store.Commit(h.ctx, checkpoint.TakeOver(manifest), v); err != nil {
 		t.Fatal(err)
 	}
 	h.progress(5, false)
-	h.cut(5, false, false)
+	h.snapshot(5, false, false)
 	if h.recv().GetStop() == nil {
 		t.Error("the worker was not told to stop")
 	}
@@ -301,7 +301,7 @@ func TestDriverFenced(t *testing.T) {
 	if base.KindOf(h.err) != base.Fenced {
 		t.Errorf("error %v, want a Fenced one", h.err)
 	}
-	second := begin(t, b, firstRoot(), objstore.Absent)
+	second := begin(t, b, firstManifest(), objstore.Absent)
 	if <-second.done; base.KindOf(second.err) != base.Fenced || second.last != nil {
 		t.Errorf("a start on an outdated version: root %v, error %v", second.last, second.err)
 	}
@@ -315,7 +315,7 @@ func TestDriverStopsWithContext(t *testing.T) {
 	d := NewDriver(Options{}, store)
 	done := make(chan error)
 	go func() {
-		_, err := d.Run(ctx, firstRoot(), objstore.Absent)
+		_, err := d.Run(ctx, firstManifest(), objstore.Absent)
 		done <- err
 	}()
 	cancel(cause)
@@ -347,17 +347,17 @@ func TestDeleterChecksLeaderAfterPause(t *testing.T) {
 		b := &recording{Bucket: mem.New()}
 		clk := &jumping{Clock: clock.Real()}
 		store := &checkpoint.Store{Bucket: b, Paths: checkpoint.NewPaths("job"), Clock: clk}
-		root := firstRoot()
-		v, err := store.Commit(ctx, root, objstore.Absent)
+		manifest := firstManifest()
+		v, err := store.Commit(ctx, manifest, objstore.Absent)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if deposed {
-			if _, err := store.Commit(ctx, checkpoint.TakeOver(root), v); err != nil {
+			if _, err := store.Commit(ctx, checkpoint.TakeOver(manifest), v); err != nil {
 				t.Fatal(err)
 			}
 		}
-		d := newDeleter(store, clk, NewDriver(Options{}, store).opt.Log, func() *pb.Root { return root })
+		d := newDeleter(store, clk, NewDriver(Options{}, store).opt.Log, func() *pb.Manifest { return manifest })
 		x := batch{deleter: d, keys: []string{"job/packs/a"}, alive: clk.Now()}
 		b.requests()
 		clk.armed = true
@@ -411,8 +411,8 @@ func TestPipeKeepsTheLastProgress(t *testing.T) {
 func TestFormerLeaderReportsNoFailure(t *testing.T) {
 	lose := func(h *hand) {
 		err := h.driver.Do(h.ctx, func(m *Machine, now time.Time) {
-			m.root.Sources[0].Live = true
-			gone := checkpoint.Listing{Source: "src", Known: m.root.Sources[0].Splits}
+			m.manifest.Sources[0].Live = true
+			gone := checkpoint.Listing{Source: "src", Known: m.manifest.Sources[0].Splits}
 			m.Discovered(gone, now)
 			m.Discovered(gone, now.Add(missingPatience))
 		})
@@ -428,15 +428,15 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/deposed %v", name, deposed), func(t *testing.T) {
 				defer goleak.VerifyNone(t)
 				b := &recording{Bucket: mem.New()}
-				h := begin(t, b, firstRoot(), objstore.Absent)
+				h := begin(t, b, firstManifest(), objstore.Absent)
 				h.recv()
 				want := base.Invalid
 				if deposed {
 					want = base.Fenced
 					store := checkpoint.Store{Bucket: b, Paths: h.paths, Clock: clock.Real()}
-					root, v, err := store.Read(h.ctx)
+					manifest, v, err := store.Read(h.ctx)
 					if err == nil {
-						_, err = store.Commit(h.ctx, checkpoint.TakeOver(root), v)
+						_, err = store.Commit(h.ctx, checkpoint.TakeOver(manifest), v)
 					}
 					if err != nil {
 						t.Fatal(err)

@@ -11,9 +11,9 @@ import (
 
 // Settings configures a Machine. See Options for the defaults.
 type Settings struct {
-	Interval          time.Duration // between the starts of cuts
+	Interval          time.Duration // between the starts of snapshots
 	CommitGap         time.Duration // minimum time between commits
-	CutTimeout        time.Duration // a group whose cut is open for longer is restarted
+	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up
 	// How long to wait for further workers to join or leave before reassigning splits and
 	// partitions; 0: there is a single worker, in this process.
@@ -36,7 +36,7 @@ type Settings struct {
 	Listed func(lanes int) int
 }
 
-// maxHold bounds how long a report waits for the cuts of other groups, to be committed together
+// maxHold bounds how long a report waits for the snapshots of other groups, to be committed together
 // with them.
 const maxHold = 250 * time.Millisecond
 
@@ -47,34 +47,34 @@ const maxHold = 250 * time.Millisecond
 // sends the messages in order and starts the commit, whose result it passes to CommitDone or
 // CommitFailed. Next returns when to call Tick if nothing else happens.
 type Machine struct {
-	set  Settings
-	fold func(*pb.Root, *pb.Report) checkpoint.FoldOutcome
+	set   Settings
+	apply func(*pb.Manifest, *pb.Report) checkpoint.ApplyOutcome
 
-	root       *pb.Root          // the committed root
-	known      facts             // derived from root
-	next       uint64            // the lowest number that no cut has yet
-	unfolded   map[uint64]uint32 // by number: the groups of the requested cuts that no root contains yet
-	lastCut    time.Time
-	lastCommit time.Time
-	commitTook time.Duration // duration of the last commit
+	manifest     *pb.Manifest      // the committed manifest
+	known        facts             // derived from manifest
+	next         uint64            // the lowest number that no snapshot has yet
+	unfolded     map[uint64]uint32 // by number: the groups of the requested snapshots that no manifest contains yet
+	lastSnapshot time.Time
+	lastCommit   time.Time
+	commitTook   time.Duration // duration of the last commit
 
 	claimBy  time.Time       // until then, workers may claim the groups that they ran under the previous coordinator
 	members  []*member       // connected workers, in the order in which they joined
 	reassign *reassignment   // a pending reassignment of splits and partitions; nil: none
 	rescale  int             // the number of partitions that the next reassignment introduces; 0: no change
-	restarts map[uint32]bool // groups that must restart from the next root, under a new generation
+	restarts map[uint32]bool // groups that must restart from the next manifest, under a new generation
 	relaid   bool            // a refused group has restarted, so its outputs belong to a new layout
 
-	listings map[string]checkpoint.Listing // by source: splits that the next root brings up to date
-	archives map[string]uint64             // by source: number of an archive that no root names yet
+	listings map[string]checkpoint.Listing // by source: splits that the next manifest brings up to date
+	archives map[string]uint64             // by source: number of an archive that no manifest names yet
 	// Splits that no longer exist, but have not ended, and since when.
 	missing   map[splitKey]time.Time
-	abandoned []splitKey // of these, the ones whose rows the next root gives up
+	abandoned []splitKey // of these, the ones whose rows the next manifest gives up
 
 	reports   []*pb.Report // received, but not folded yet
 	firstCame time.Time    // when the first of reports arrived
 	tasks     []task
-	garbage   map[string]bool // objects that the root does not name, but that cannot be deleted yet
+	garbage   map[string]bool // objects that the manifest does not name, but that cannot be deleted yet
 	pins      pinning
 	commit    *commitInFlight
 
@@ -82,30 +82,30 @@ type Machine struct {
 	draining bool // stop only when all outputs are published, so that a job with another plan can follow
 	stopBy   time.Time
 	extended bool   // stopBy includes publishTime
-	stopFrom uint64 // number of the first cut after the request to stop
+	stopFrom uint64 // number of the first snapshot after the request to stop
 
 	ready Ready
 	end   *End
 }
 
-// facts holds sums over a root. They are cached because messages are far more frequent than
-// commits, and a root may have thousands of splits.
+// facts holds sums over a manifest. They are cached because messages are far more frequent than
+// commits, and a manifest may have thousands of splits.
 type facts struct {
-	root   *pb.Root
-	owners []uint32         // groups that own a split or partition
-	rows   map[uint32]int64 // by group: rows read from its splits
+	manifest *pb.Manifest
+	owners   []uint32         // groups that own a split or partition
+	rows     map[uint32]int64 // by group: rows read from its splits
 }
 
-// facts returns the sums over the committed root.
+// facts returns the sums over the committed manifest.
 func (m *Machine) facts() *facts {
-	if m.known.root != m.root {
-		m.known = facts{m.root, checkpoint.Owners(m.root), checkpoint.RowsOf(m.root)}
+	if m.known.manifest != m.manifest {
+		m.known = facts{m.manifest, checkpoint.Owners(m.manifest), checkpoint.RowsOf(m.manifest)}
 	}
 	return &m.known
 }
 
-// openCut is a cut that has been requested and not been reported yet.
-type openCut struct {
+// openSnapshot is a snapshot that has been requested and not been reported yet.
+type openSnapshot struct {
 	n  uint64
 	at time.Time
 }
@@ -121,25 +121,25 @@ type task struct {
 	failed bool    // no result will follow
 }
 
-// commitInFlight is a root that is being committed, and the actions that follow its commit.
+// commitInFlight is a manifest that is being committed, and the actions that follow its commit.
 type commitInFlight struct {
-	body   *pb.Root
-	assign map[uint32]bool // groups whose workers must then start from body
-	folded bool            // body contains new reports
-	since  time.Time
-	pins   []string       // new pins, whose copies must then be written
-	cuts   []*pb.CutTimes // the cuts that body contains, as far as their times are known
+	body      *pb.Manifest
+	assign    map[uint32]bool // groups whose workers must then start from body
+	applied   bool            // body contains new reports
+	since     time.Time
+	pins      []string            // new pins, whose copies must then be written
+	snapshots []*pb.SnapshotTimes // the snapshots that body contains, as far as their times are known
 }
 
 // Ready lists the actions to carry out after an input.
 type Ready struct {
-	Messages []Message // to send, in order
-	Commit   *pb.Root  // to commit on top of the previous one; nil: none
-	Garbage  []string  // to delete
-	Copies   []Copy    // to write; report each result with CopyDone
+	Messages []Message    // to send, in order
+	Commit   *pb.Manifest // to commit on top of the previous one; nil: none
+	Garbage  []string     // to delete
+	Copies   []Copy       // to write; report each result with CopyDone
 	Logs     []Log
-	// The cuts of the commit that was just reported, for observers.
-	Committed []*pb.CutTimes
+	// The snapshots of the commit that was just reported, for observers.
+	Committed []*pb.SnapshotTimes
 	End       *End // the coordinator is done; no further input is needed
 }
 
@@ -162,38 +162,40 @@ type End struct {
 	Err      error // the job cannot continue; nil after a requested stop
 }
 
-// NewMachine returns a machine that continues from a committed root.
-func NewMachine(root *pb.Root, set Settings, now time.Time) *Machine {
+// NewMachine returns a machine that continues from a committed manifest.
+func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 	set.Policy = set.Policy.withDefaults()
 	if set.Listed == nil {
 		set.Listed = checkpoint.Listed
 	}
 	m := &Machine{
-		set:        set,
-		fold:       checkpoint.Fold,
-		root:       root,
-		next:       max(root.Epoch+1, root.Floor),
-		garbage:    map[string]bool{},
-		restarts:   map[uint32]bool{},
-		unfolded:   map[uint64]uint32{},
-		listings:   map[string]checkpoint.Listing{},
-		archives:   map[string]uint64{},
-		lastCut:    now,
-		lastCommit: now,
-		pins:       pinning{copying: map[string]bool{}, retained: lastRetained(root, now)},
+		set:          set,
+		apply:        checkpoint.Apply,
+		manifest:     manifest,
+		next:         max(manifest.Epoch+1, manifest.Floor),
+		garbage:      map[string]bool{},
+		restarts:     map[uint32]bool{},
+		unfolded:     map[uint64]uint32{},
+		listings:     map[string]checkpoint.Listing{},
+		archives:     map[string]uint64{},
+		lastSnapshot: now,
+		lastCommit:   now,
+		pins:         pinning{copying: map[string]bool{}, retained: lastRetained(manifest, now)},
 	}
-	if set.Settle > 0 && slices.ContainsFunc(root.Groups, func(g *pb.Group) bool { return g.Previous >= 0 }) {
+	if set.Settle > 0 && slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool { return g.Previous >= 0 }) {
 		m.claimBy = now.Add(claimWindow)
 	}
-	if root.FinishedUs != 0 {
+	if manifest.FinishedUs != 0 {
 		m.finish(&End{Finished: true}, "the job has finished")
 	}
 	return m
 }
 
-// FoldWith replaces checkpoint.Fold. The simulation uses it to show which failures each rule
+// ApplyWith replaces checkpoint.Apply. The simulation uses it to show which failures each rule
 // prevents.
-func (m *Machine) FoldWith(fold func(*pb.Root, *pb.Report) checkpoint.FoldOutcome) { m.fold = fold }
+func (m *Machine) ApplyWith(apply func(*pb.Manifest, *pb.Report) checkpoint.ApplyOutcome) {
+	m.apply = apply
+}
 
 // Ready returns the pending actions and clears them.
 func (m *Machine) Ready() Ready {
@@ -234,9 +236,9 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 }
 
 // updateProgress records the progress of a worker. Only some of these messages carry a load. It is
-// stored separately, because it affects no decision about cuts.
+// stored separately, because it affects no decision about snapshots.
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
-	// A cut that keeps spilling is slow, not stuck. A restart would only repeat the same work.
+	// A snapshot that keeps spilling is slow, not stuck. A restart would only repeat the same work.
 	if w.open != nil && p.Spills > w.progress.GetSpills() {
 		w.open.at = now
 	}
@@ -253,11 +255,11 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 			Compacted:  p.Compacted,
 			Spills:     p.Spills,
 		}
-		w.observed = w.observed.next(p.Load, m.root, w.group, now)
+		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
 	}
 }
 
-// receiveReport queues a report until the next root is built.
+// receiveReport queues a report until the next manifest is built.
 func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 	if len(m.reports) == 0 {
 		m.firstCame = now
@@ -265,15 +267,15 @@ func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 	m.reports = append(m.reports, r)
 	// This progress may be older than the report, which then contains everything that was pending.
 	// It may also describe changes after the barrier, such as the end of a split. A short run must commit
-	// those: it waits for the worker's next progress or, if it is already stopping, takes its last cut.
+	// those: it waits for the worker's next progress or, if it is already stopping, takes its last snapshot.
 	if w != nil && w.progress != nil && w.progress.Pending {
 		p := w.progress
 		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
-		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Cut < m.stopFrom
+		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Snapshot < m.stopFrom
 	}
 }
 
-// Tick handles the passing of time: silent workers, and cuts and compactions that take too long.
+// Tick handles the passing of time: silent workers, and snapshots and compactions that take too long.
 func (m *Machine) Tick(now time.Time) {
 	if m.end != nil {
 		return
@@ -288,7 +290,7 @@ func (m *Machine) Tick(now time.Time) {
 			}}})
 			continue
 		}
-		if o := w.open; o != nil && now.Sub(o.at) >= m.set.CutTimeout {
+		if o := w.open; o != nil && now.Sub(o.at) >= m.set.SnapshotTimeout {
 			m.log(true, "cut open for too long, starting the group again",
 				"cut", o.n, "worker", w.name, "after", now.Sub(o.at))
 			m.restart(w)
@@ -311,7 +313,7 @@ func (m *Machine) RequestDrain(now, deadline time.Time) {
 	m.RequestStop(now, deadline)
 }
 
-// RequestStop ends the job after one last cut, if there is anything new. Further cuts follow until
+// RequestStop ends the job after one last snapshot, if there is anything new. Further snapshots follow until
 // all exchanges between the groups have been read. After the first one the sources produce no more
 // rows. At the deadline the machine ends in any case.
 func (m *Machine) RequestStop(now, deadline time.Time) {
@@ -336,7 +338,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 	}
 	for _, w := range m.members {
 		if w.open != nil {
-			until(w.open.at.Add(m.set.CutTimeout))
+			until(w.open.at.Add(m.set.SnapshotTimeout))
 		}
 		if m.set.Silence > 0 {
 			until(w.seen.Add(m.set.Silence))
@@ -367,8 +369,8 @@ func (m *Machine) Next(now time.Time) time.Time {
 		until(t)
 	}
 	for _, w := range m.members {
-		if m.wantsCut(w) {
-			until(m.cutDue(w, now))
+		if m.wantsSnapshot(w) {
+			until(m.snapshotDue(w, now))
 		}
 	}
 	return at
@@ -384,7 +386,7 @@ func later(a, b time.Time) time.Time {
 // hold returns how long a report waits for those of other groups.
 func (m *Machine) hold() time.Duration { return min(m.set.Interval/4, maxHold) }
 
-func (m *Machine) group(id uint32) *pb.Group { return checkpoint.GroupOf(m.root, id) }
+func (m *Machine) group(id uint32) *pb.Group { return checkpoint.GroupOf(m.manifest, id) }
 
 func (m *Machine) anyOpen() bool {
 	return slices.ContainsFunc(m.members, func(w *member) bool { return w.open != nil })

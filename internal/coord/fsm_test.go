@@ -23,9 +23,9 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	now := time.Unix(1000, 0)
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: now, Fingerprint: "fp",
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: now, Fingerprint: "fp",
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a", Bounded: true}}}}})
-	m := NewMachine(root, Settings{Interval: time.Second, CutTimeout: time.Minute, CompactionTimeout: time.Minute}, now)
+	m := NewMachine(manifest, Settings{Interval: time.Second, SnapshotTimeout: time.Minute, CompactionTimeout: time.Minute}, now)
 	return &rig{t: t, m: m, now: now}
 }
 
@@ -36,13 +36,13 @@ func (r *rig) act(commit bool) {
 		for _, m := range x.Messages {
 			switch m := m.Body.Message.(type) {
 			case *pb.ToWorker_Assignment:
-				r.note("assign gen=%d", m.Assignment.Root.Groups[0].Generation)
-			case *pb.ToWorker_Cut:
-				r.note("cut %d gen=%d final=%v", m.Cut.Cut, m.Cut.Generation, m.Cut.Final)
+				r.note("assign gen=%d", m.Assignment.Manifest.Groups[0].Generation)
+			case *pb.ToWorker_Snapshot:
+				r.note("cut %d gen=%d final=%v", m.Snapshot.Snapshot, m.Snapshot.Generation, m.Snapshot.Final)
 			case *pb.ToWorker_Committed:
-				r.note("committed epoch=%d", m.Committed.Root.Epoch)
+				r.note("committed epoch=%d", m.Committed.Manifest.Epoch)
 			case *pb.ToWorker_Refused:
-				r.note("refused %d", m.Refused.Cut)
+				r.note("refused %d", m.Refused.Snapshot)
 			case *pb.ToWorker_Stop:
 				r.note("stop")
 			}
@@ -77,17 +77,17 @@ func (r *rig) progress(p *pb.Progress) {
 }
 func (r *rig) wait(d time.Duration) { r.now = r.now.Add(d); r.m.Tick(r.now); r.act(true) }
 
-// fit returns a report of a cut that can be folded into the committed root.
-func (r *rig) fit(cut uint64, rows int64) *pb.Report {
+// fit returns a report of a snapshot that can be folded into the committed manifest.
+func (r *rig) fit(snapshot uint64, rows int64) *pb.Report {
 	g := r.m.group(0)
 	return &pb.Report{
-		Term:       r.m.root.Term,
+		Term:       r.m.manifest.Term,
 		Generation: g.Generation,
 		Run:        "run",
-		Cut:        cut,
-		CutId:      fmt.Sprint("c", cut, g.Generation),
-		Base:       g.Cut,
-		BaseId:     g.CutId,
+		Snapshot:   snapshot,
+		SnapshotId: fmt.Sprint("c", snapshot, g.Generation),
+		Base:       g.Snapshot,
+		BaseId:     g.SnapshotId,
 		Splits:     []*pb.ReportSplit{{Source: "src", Id: "a", Rows: rows}},
 	}
 }
@@ -101,7 +101,7 @@ func (r *rig) want(lines ...string) {
 	r.log = nil
 }
 
-func TestMachineSteadyCuts(t *testing.T) {
+func TestMachineSteadySnapshots(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.want("assign gen=1")
@@ -114,7 +114,7 @@ func TestMachineSteadyCuts(t *testing.T) {
 	r.want("cut 1 gen=1 final=false")
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(5 * time.Second)
-	r.want() // a cut is already open
+	r.want() // a snapshot is already open
 	r.report(r.fit(1, 11))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "cut 2 gen=1 final=false")
 	r.report(r.fit(2, 12))
@@ -184,7 +184,7 @@ func TestMachineContinuesAfterRefusal(t *testing.T) {
 	r.wait(time.Second)
 	r.want("cut 2 gen=1 final=false")
 	r.report(r.fit(7, 10))
-	r.want("refused 7") // this cut was not requested
+	r.want("refused 7") // this snapshot was not requested
 	good := r.fit(2, 10)
 	r.report(good)
 	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
@@ -196,7 +196,7 @@ func TestMachineGivesUpOnRefusals(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	for n := uint64(1); r.end == nil && n < 20; n++ {
-		r.progress(&pb.Progress{Rows: 10, Ended: true}) // requests a cut at once
+		r.progress(&pb.Progress{Rows: 10, Ended: true}) // requests a snapshot at once
 		bad := r.fit(n, 10)
 		bad.Splits = nil
 		r.report(bad)
@@ -302,7 +302,7 @@ func TestMachinePacesCommits(t *testing.T) {
 func TestDrainWaitsForLargeOutput(t *testing.T) {
 	r := newRig(t)
 	r.register()
-	r.m.root.Outputs = []*pb.Output{{Closed: true, Sections: []*pb.Section{{Rows: 20_000}}}}
+	r.m.manifest.Outputs = []*pb.Output{{Closed: true, Sections: []*pb.Section{{Rows: 20_000}}}}
 	r.m.RequestDrain(r.now, r.now.Add(time.Second))
 	if r.wait(5 * time.Second); r.m.end != nil {
 		t.Fatalf("the drain has ended early: %v", r.m.end.Err)

@@ -16,15 +16,15 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 	if !r.come("silent", claimOf(1, 2, 4, "c4")) {
 		t.Fatal("the claims of the groups are refused")
 	}
-	const cuts = 50
+	const snapshots = 50
 	var deleted int
-	var open []*pb.Cut
+	var open []*pb.Snapshot
 	act := func() {
 		for {
 			x := r.m.Ready()
 			deleted += len(x.Garbage)
 			for _, msg := range x.Messages {
-				if c := msg.Body.GetCut(); c != nil && msg.To == "w0" {
+				if c := msg.Body.GetSnapshot(); c != nil && msg.To == "w0" {
 					open = append(open, c)
 				}
 			}
@@ -35,7 +35,7 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 		}
 	}
 	var published []*pb.OutputKey
-	for i := range cuts {
+	for i := range snapshots {
 		r.now = r.now.Add(2 * time.Second)
 		generation := r.m.group(0).Generation
 		r.m.Step(
@@ -47,9 +47,9 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 		if len(open) != i+1 {
 			t.Fatalf("%d cuts were requested, want %d", len(open), i+1)
 		}
-		x := r.fit(open[i].Cut, int64(i+1))
-		x.Objects = []*pb.Object{{Key: checkpoint.NewPaths("job").Pack(x.Term, x.Cut, fmt.Sprint("x", i)), Size: 10}}
-		key := &pb.OutputKey{Sink: "s", Range: "s000", Number: x.Cut}
+		x := r.fit(open[i].Snapshot, int64(i+1))
+		x.Objects = []*pb.Object{{Key: checkpoint.NewPaths("job").Pack(x.Term, x.Snapshot, fmt.Sprint("x", i)), Size: 10}}
+		key := &pb.OutputKey{Sink: "s", Range: "s000", Number: x.Snapshot}
 		x.Outputs = []*pb.ReportOutput{{
 			Key:      key,
 			Schema:   []byte("x"),
@@ -60,7 +60,7 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 		r.m.Step("w0", &pb.FromWorker{Message: &pb.FromWorker_Report{Report: x}}, r.now)
 		act()
 	}
-	if deleted < cuts-2 {
-		t.Errorf("%d objects are deleted after %d cuts, and %d kept", deleted, cuts, len(r.m.garbage))
+	if deleted < snapshots-2 {
+		t.Errorf("%d objects are deleted after %d cuts, and %d kept", deleted, snapshots, len(r.m.garbage))
 	}
 }

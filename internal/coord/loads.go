@@ -33,7 +33,7 @@ func (m *Machine) loads() loads {
 		}
 		for _, l := range w.observed.load.Lanes {
 			var own []laneKey
-			for st, p := range checkpoint.PartitionsOf(m.root, w.group) {
+			for st, p := range checkpoint.PartitionsOf(m.manifest, w.group) {
 				if st.Id == l.Stage && p.Lo >= l.Lo && p.Hi <= l.Hi {
 					own = append(own, laneKey{st.Id, p.Lo})
 				}

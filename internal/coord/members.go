@@ -21,31 +21,31 @@ type member struct {
 	lanes    int    // lanes for each stage
 	group    uint32
 	has      bool // it has a group
-	assigned bool // it has received the root from which the current generation of its group starts
-	leaving  bool // it takes a last cut and then leaves
+	assigned bool // it has received the manifest from which the current generation of its group starts
+	leaving  bool // it takes a last snapshot and then leaves
 	seen     time.Time
 
-	progress  *pb.Progress
-	observed  observation
-	base      int64 // rows of its splits in the root from which it started
-	cutRows   int64 // rows read when the last cut was requested; -1: that cut contains fewer rows
-	again     bool  // the next cut repeats its last one and contains nothing that was read since
-	finalCuts int   // cuts requested since it reported the end of its input
-	open      *openCut
-	lastCut   uint64 // number of the last cut requested
-	refusals  int    // requested cuts that were refused since the last one that was folded
+	progress       *pb.Progress
+	observed       observation
+	base           int64 // rows of its splits in the manifest from which it started
+	snapshotRows   int64 // rows read when the last snapshot was requested; -1: that snapshot contains fewer rows
+	again          bool  // the next snapshot repeats its last one and contains nothing that was read since
+	finalSnapshots int   // snapshots requested since it reported the end of its input
+	open           *openSnapshot
+	lastSnapshot   uint64 // number of the last snapshot requested
+	refusals       int    // requested snapshots that were refused since the last one that was folded
 }
 
 // reassignment is a pending change of the owners of splits and partitions.
 type reassignment struct {
 	at      time.Time // not before this time
-	planned bool      // no worker was lost: all groups take a last cut first, so that little input is read twice
-	from    uint64    // number of the first of these cuts; 0: not requested yet
+	planned bool      // no worker was lost: all groups take a last snapshot first, so that little input is read twice
+	from    uint64    // number of the first of these snapshots; 0: not requested yet
 	until   time.Time // when to stop waiting for them
 }
 
-// lastCutTimeout bounds how long a planned reassignment waits for the last cuts of the groups.
-const lastCutTimeout = 10 * time.Second
+// lastSnapshotTimeout bounds how long a planned reassignment waits for the last snapshots of the groups.
+const lastSnapshotTimeout = 10 * time.Second
 
 // due returns when the reassignment must be considered again.
 func (d *reassignment) due(now time.Time) time.Time {
@@ -67,7 +67,7 @@ func (m *Machine) member(id WorkerID) *member {
 
 // register handles a worker that has connected, or that has lost the state of its group.
 func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time) {
-	if have := m.root.Fingerprint; have != "" && r.Fingerprint != "" && have != r.Fingerprint {
+	if have := m.manifest.Fingerprint; have != "" && r.Fingerprint != "" && have != r.Fingerprint {
 		err := base.WithKind(base.Invalid, fmt.Errorf(
 			"worker %q runs another job than the one committed (its plan has fingerprint %s, the job has %s): "+
 				"start it with the job's own program",
@@ -94,27 +94,27 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 // coordinator.
 func (m *Machine) mayContinue(c *pb.Claim) bool {
 	taken := slices.ContainsFunc(m.members, func(w *member) bool { return w.has && w.group == c.Group })
-	return !taken && !m.restarts[c.Group] && checkpoint.MayGoOn(m.root, c) && c.Asked < m.next+maxAhead
+	return !taken && !m.restarts[c.Group] && checkpoint.MayGoOn(m.manifest, c) && c.Asked < m.next+maxAhead
 }
 
-// maxAhead bounds how far the cuts of an earlier coordinator can be above the committed ones. A
+// maxAhead bounds how far the snapshots of an earlier coordinator can be above the committed ones. A
 // higher number in a claim cannot be genuine, and would use up the numbers.
 const maxAhead = 1 << 32
 
-// continueGroup lets a worker keep its group. The next cuts have higher numbers than any that it
+// continueGroup lets a worker keep its group. The next snapshots have higher numbers than any that it
 // was asked for, because a worker ignores numbers that it has seen before.
 func (m *Machine) continueGroup(w *member, c *pb.Claim) {
 	m.log(false, "worker continues with its group", "worker", w.name, "group", c.Group)
 	w.has, w.group, w.assigned = true, c.Group, true
 	m.next = max(m.next, c.Asked+1)
 	g := m.group(c.Group)
-	again := g.Cut != c.Cut || g.CutId != c.CutId
+	again := g.Snapshot != c.Snapshot || g.SnapshotId != c.SnapshotId
 	m.reset(w)
 	w.base, w.again = c.Rows, again
 	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
-		Root:  m.rootFor(w),
-		Group: w.group,
-		GoOn:  true,
+		Manifest: m.manifestFor(w),
+		Group:    w.group,
+		GoOn:     true,
 	}}})
 }
 
@@ -186,10 +186,10 @@ func (m *Machine) change(now time.Time, planned bool) {
 	if !planned && m.set.Settle > 0 {
 		at = now
 	}
-	m.reassign = &reassignment{at: at, planned: planned, until: at.Add(lastCutTimeout)}
+	m.reassign = &reassignment{at: at, planned: planned, until: at.Add(lastSnapshotTimeout)}
 }
 
-// reassignDue reports whether the root that is built now may reassign splits and partitions.
+// reassignDue reports whether the manifest that is built now may reassign splits and partitions.
 func (m *Machine) reassignDue(now time.Time) bool {
 	d := m.reassign
 	staying := slices.ContainsFunc(m.members, func(w *member) bool { return !w.leaving })
@@ -203,13 +203,13 @@ func (m *Machine) reassignDue(now time.Time) bool {
 }
 
 // drained reports whether no rows are on their way between stages, as a change of the number of
-// partitions requires. Otherwise it has the groups take further cuts: they read the remaining
+// partitions requires. Otherwise it has the groups take further snapshots: they read the remaining
 // exchanges while the sources are held.
 func (m *Machine) drained(now time.Time) bool {
 	if len(m.reports) > 0 {
 		return false // these reports may contain exchanges
 	}
-	if checkpoint.Quiet(m.root) {
+	if checkpoint.Quiet(m.manifest) {
 		return true
 	}
 	m.reassign.from = m.next
@@ -217,25 +217,25 @@ func (m *Machine) drained(now time.Time) bool {
 }
 
 // Rescale changes the number of partitions of the keyed stages, after a short pause of the sources.
-// It returns before that has happened. The outcome is logged and visible in the root.
+// It returns before that has happened. The outcome is logged and visible in the manifest.
 func (m *Machine) Rescale(n int, now time.Time) error {
 	running := slices.ContainsFunc(m.members, func(w *member) bool { return w.assigned })
 	switch {
 	case n < 1 || n > checkpoint.MaxPartitions:
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"invalid number of partitions %d: it must be between 1 and %d", n, checkpoint.MaxPartitions))
-	case len(m.root.Stages) == 0:
-		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no keyed stage, and so no partitions", m.root.Job))
-	case m.root.Ended || m.end != nil || m.stopping:
-		return base.WithKind(base.Invalid, fmt.Errorf("job %s is about to end", m.root.Job))
+	case len(m.manifest.Stages) == 0:
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no keyed stage, and so no partitions", m.manifest.Job))
+	case m.manifest.Ended || m.end != nil || m.stopping:
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s is about to end", m.manifest.Job))
 	case m.reassign != nil && m.rescale == 0 || !running:
 		return base.WithKind(base.Retry, fmt.Errorf(
-			"the splits and partitions of job %s are being reassigned; try again in a few seconds", m.root.Job))
+			"the splits and partitions of job %s are being reassigned; try again in a few seconds", m.manifest.Job))
 	case m.rescale != 0:
 		return base.WithKind(base.Retry, fmt.Errorf(
-			"job %s is already being rescaled to %d partitions; try again when that is done", m.root.Job, m.rescale))
+			"job %s is already being rescaled to %d partitions; try again when that is done", m.manifest.Job, m.rescale))
 	}
-	if checkpoint.CountOf(m.root.Stages[0]) == n {
+	if checkpoint.CountOf(m.manifest.Stages[0]) == n {
 		return nil
 	}
 	m.rescale = n
@@ -265,7 +265,7 @@ func (m *Machine) listed() int {
 // quiet. Otherwise it adapts the number of entries to the lanes of the workers. If it changes
 // anything, it returns all groups that owned something, which must restart from body. They also
 // restart if a rescale is given up, because their sources are held.
-func (m *Machine) repartition(body *pb.Root) (starts []uint32) {
+func (m *Machine) repartition(body *pb.Manifest) (starts []uint32) {
 	n, before := m.rescale, checkpoint.Owners(body)
 	m.rescale = 0
 	if n == 0 {
@@ -284,8 +284,8 @@ func (m *Machine) repartition(body *pb.Root) (starts []uint32) {
 	return before
 }
 
-// settled reports whether the last cuts before a planned reassignment have been folded, or are
-// about to be folded into the next root.
+// settled reports whether the last snapshots before a planned reassignment have been folded, or are
+// about to be folded into the next manifest.
 func (m *Machine) settled() bool {
 	d := m.reassign
 	if d.from == 0 {
@@ -293,19 +293,19 @@ func (m *Machine) settled() bool {
 	}
 	for _, w := range m.members {
 		open := w.open != nil && !slices.ContainsFunc(m.reports, func(r *pb.Report) bool {
-			return r.Group == w.group && r.Cut == w.open.n
+			return r.Group == w.group && r.Snapshot == w.open.n
 		})
-		if open || m.wantsLastCut(w) {
+		if open || m.wantsLastSnapshot(w) {
 			return false
 		}
 	}
 	return true
 }
 
-// wantsLastCut reports whether a worker still has to take its last cut before a planned
+// wantsLastSnapshot reports whether a worker still has to take its last snapshot before a planned
 // reassignment.
-func (m *Machine) wantsLastCut(w *member) bool {
-	return w.assigned && w.open == nil && w.lastCut < m.reassign.from && m.hasChanges(w)
+func (m *Machine) wantsLastSnapshot(w *member) bool {
+	return w.assigned && w.open == nil && w.lastSnapshot < m.reassign.from && m.hasChanges(w)
 }
 
 // dismiss stops the workers that want to leave, as soon as their splits and partitions have moved
@@ -326,27 +326,27 @@ func (m *Machine) dismiss(now time.Time) {
 	}
 }
 
-// startSingle starts a single worker, as in a local run, from the committed root, if one group owns
+// startSingle starts a single worker, as in a local run, from the committed manifest, if one group owns
 // everything. That saves a commit, because nothing has to be reassigned. It does not apply if the
-// root has too few entries for the worker's lanes.
+// manifest has too few entries for the worker's lanes.
 func (m *Machine) startSingle(now time.Time) {
 	if m.reassign == nil || m.commit != nil || now.Before(m.reassign.at) || now.Before(m.claimBy) {
 		return
 	}
 	owners := m.facts().owners
-	if len(m.members) != 1 || m.members[0].has || len(owners) > 1 || len(m.root.Groups) == 0 {
+	if len(m.members) != 1 || m.members[0].has || len(owners) > 1 || len(m.manifest.Groups) == 0 {
 		return
 	}
-	if !checkpoint.Fits(m.root, m.listed()) {
+	if !checkpoint.Fits(m.manifest, m.listed()) {
 		return
 	}
-	group := m.root.Groups[0].Id
+	group := m.manifest.Groups[0].Id
 	if len(owners) == 1 {
 		group = owners[0]
 	}
 	// A group that has lost its partitions may still have rows to publish. Only assign moves them.
-	if slices.ContainsFunc(m.root.Outputs, func(o *pb.Output) bool { return o.Group != group }) ||
-		slices.ContainsFunc(m.root.DeadSections, func(d *pb.DeadSection) bool { return d.Group != group }) {
+	if slices.ContainsFunc(m.manifest.Outputs, func(o *pb.Output) bool { return o.Group != group }) ||
+		slices.ContainsFunc(m.manifest.DeadSections, func(d *pb.DeadSection) bool { return d.Group != group }) {
 		return
 	}
 	w := m.members[0]
@@ -360,7 +360,7 @@ func (m *Machine) startSingle(now time.Time) {
 
 // redistribute gives each worker a group and its share of the splits and partitions in body. It
 // returns the groups whose workers must start from body.
-func (m *Machine) redistribute(body *pb.Root) map[uint32]bool {
+func (m *Machine) redistribute(body *pb.Manifest) map[uint32]bool {
 	held := map[uint32]bool{}
 	var live []uint32
 	for _, w := range m.members {
@@ -408,7 +408,7 @@ func (m *Machine) redistribute(body *pb.Root) map[uint32]bool {
 
 // freeGroup returns a group without a worker. It prefers groups that own something, and creates one
 // if there is none.
-func (m *Machine) freeGroup(body *pb.Root, held map[uint32]bool, owners []uint32) uint32 {
+func (m *Machine) freeGroup(body *pb.Manifest, held map[uint32]bool, owners []uint32) uint32 {
 	for _, id := range owners {
 		if !held[id] {
 			return id
@@ -422,7 +422,7 @@ func (m *Machine) freeGroup(body *pb.Root, held map[uint32]bool, owners []uint32
 	return newGroup(body)
 }
 
-// restart makes the next root raise the generation of a worker's group, from which the worker then
+// restart makes the next manifest raise the generation of a worker's group, from which the worker then
 // starts again.
 func (m *Machine) restart(w *member) {
 	m.restarts[w.group] = true
@@ -430,20 +430,20 @@ func (m *Machine) restart(w *member) {
 	m.forgetTasks(w.group)
 }
 
-// start sends a worker the committed root, from which its group starts.
+// start sends a worker the committed manifest, from which its group starts.
 func (m *Machine) start(w *member) {
 	w.assigned = true
 	m.reset(w)
 	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
-		Root:  m.rootFor(w),
-		Group: w.group,
+		Manifest: m.manifestFor(w),
+		Group:    w.group,
 	}}})
 }
 
-// reset clears the progress of a worker's group, because it starts from the committed root.
+// reset clears the progress of a worker's group, because it starts from the committed manifest.
 func (m *Machine) reset(w *member) {
 	w.progress, w.open, w.observed = nil, nil, observation{}
-	w.base, w.cutRows, w.again, w.finalCuts = m.facts().rows[w.group], 0, false, 0
+	w.base, w.snapshotRows, w.again, w.finalSnapshots = m.facts().rows[w.group], 0, false, 0
 	m.forgetTasks(w.group)
 }
 

@@ -32,8 +32,8 @@ type mark struct {
 }
 
 // next returns the observation after a group has reported a load. Splits that the load leaves out
-// are taken from the root.
-func (t observation) next(l *pb.Load, root *pb.Root, group uint32, now time.Time) observation {
+// are taken from the manifest.
+func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now time.Time) observation {
 	n := observation{load: l, at: now, splits: map[splitKey]*pb.SplitLoad{}, marks: map[any]mark{}}
 	for _, s := range l.Splits {
 		n.splits[splitKey{s.Source, s.Id}] = s
@@ -45,7 +45,7 @@ func (t observation) next(l *pb.Load, root *pb.Root, group uint32, now time.Time
 		}
 		n.marks[k] = m
 	}
-	for src, s := range checkpoint.SplitsOf(root, group) {
+	for src, s := range checkpoint.SplitsOf(manifest, group) {
 		if s.Ended {
 			continue
 		}
@@ -88,7 +88,7 @@ func (m *Machine) splits(now time.Time) []SplitStatus {
 		}
 	}
 	var all []SplitStatus
-	for src, s := range checkpoint.Splits(m.root) {
+	for src, s := range checkpoint.Splits(m.manifest) {
 		all = append(all, splitStatus(src.Name, s, by[s.Group], now))
 	}
 	return all

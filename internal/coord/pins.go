@@ -10,12 +10,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// pinning holds pending changes to the pins of the root.
+// pinning holds pending changes to the pins of the manifest.
 type pinning struct {
 	wanted   []pinRequest
 	unwanted []string        // ids of pins to remove
 	copying  map[string]bool // pins whose copies are being written
-	written  []string        // pins whose copies exist, but are not marked as written in a root yet
+	written  []string        // pins whose copies exist, but are not marked as written in a manifest yet
 	retained time.Time       // when a checkpoint was last retained
 	epoch    uint64          // of the checkpoint that was last retained in this term
 }
@@ -25,17 +25,17 @@ type pinRequest struct {
 	kind     pb.PinKind
 	id, name string
 	of       string // clones only: the pin from which the clone starts
-	last     bool   // pin the last root of the job, after a stop
+	last     bool   // pin the last manifest of the job, after a stop
 }
 
-// Copy is a copy of a committed root that must be written for one of its pins.
+// Copy is a copy of a committed manifest that must be written for one of its pins.
 type Copy struct {
-	Root *pb.Root
-	Pin  *pb.Pin
+	Manifest *pb.Manifest
+	Pin      *pb.Pin
 }
 
-// Savepoint creates a savepoint of the next committed root, which includes all reports received
-// until then. The savepoint can be used once the root marks it as written. Repeating a request with
+// Savepoint creates a savepoint of the next committed manifest, which includes all reports received
+// until then. The savepoint can be used once the manifest marks it as written. Repeating a request with
 // the same id has no effect.
 func (m *Machine) Savepoint(id, name string, now time.Time) error {
 	return m.requestPin(pinRequest{kind: pb.PinKind_SAVEPOINT, id: id, name: name}, now)
@@ -44,14 +44,14 @@ func (m *Machine) Savepoint(id, name string, now time.Time) error {
 // PinClone creates a pin that keeps the objects of an existing one for the clone of the given name.
 // Repeating a request with the same id has no effect.
 func (m *Machine) PinClone(of, id, job string, now time.Time) error {
-	if checkpoint.PinOf(m.root, of) == nil {
-		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, of))
+	if checkpoint.PinOf(m.manifest, of) == nil {
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.manifest.Job, of))
 	}
 	return m.requestPin(pinRequest{kind: pb.PinKind_CLONE, id: id, name: job, of: of}, now)
 }
 
 // StopWithSavepoint stops the job like RequestStop, or RequestDrain, and creates a savepoint of its
-// last root.
+// last manifest.
 func (m *Machine) StopWithSavepoint(id, name string, drain bool, now, deadline time.Time) error {
 	if err := m.requestPin(pinRequest{kind: pb.PinKind_SAVEPOINT, id: id, name: name, last: true}, now); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (m *Machine) StopWithSavepoint(id, name string, drain bool, now, deadline t
 	return nil
 }
 
-// requestPin validates a request and queues it for the next root.
+// requestPin validates a request and queues it for the next manifest.
 func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 	if err := checkpoint.CheckPinID(r.id); err != nil {
 		return err
@@ -69,20 +69,20 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 	if err := checkpoint.CheckPinName(r.name); err != nil {
 		return err
 	}
-	if checkpoint.PinOf(m.root, r.id) != nil ||
+	if checkpoint.PinOf(m.manifest, r.id) != nil ||
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.id == r.id }) {
 		return nil
 	}
-	taken := slices.ContainsFunc(m.root.Pins, func(p *pb.Pin) bool { return p.Kind == r.kind && p.Name == r.name }) ||
+	taken := slices.ContainsFunc(m.manifest.Pins, func(p *pb.Pin) bool { return p.Kind == r.kind && p.Name == r.name }) ||
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.kind == r.kind && x.name == r.name })
 	switch {
 	case taken:
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s already has a %s %q; choose another name or remove it",
-			m.root.Job, checkpoint.KindName(r.kind), r.name))
+			m.manifest.Job, checkpoint.KindName(r.kind), r.name))
 	case m.end != nil || m.stopping:
 		return base.WithKind(base.Retry, fmt.Errorf(
-			"job %s is about to end; try again when it has stopped", m.root.Job))
+			"job %s is about to end; try again when it has stopped", m.manifest.Job))
 	}
 	m.pins.wanted = append(m.pins.wanted, r)
 	m.advance(now)
@@ -92,10 +92,10 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 // RemovePin removes a pin. The objects that only this pin keeps are deleted.
 func (m *Machine) RemovePin(id string, now time.Time) error {
 	switch {
-	case checkpoint.PinOf(m.root, id) == nil:
-		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.root.Job, id))
+	case checkpoint.PinOf(m.manifest, id) == nil:
+		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no savepoint with id %s", m.manifest.Job, id))
 	case m.end != nil:
-		return base.WithKind(base.Retry, fmt.Errorf("job %s has just ended; try again", m.root.Job))
+		return base.WithKind(base.Retry, fmt.Errorf("job %s has just ended; try again", m.manifest.Job))
 	}
 	m.pins.unwanted = append(m.pins.unwanted, id)
 	m.advance(now)
@@ -119,20 +119,20 @@ func (m *Machine) CopyDone(id string, err error, now time.Time) {
 }
 
 // pinsDue reports whether changes to pins require a commit. That the copy of a retained checkpoint
-// has been written can wait for the next cut.
+// has been written can wait for the next snapshot.
 func (m *Machine) pinsDue() bool {
 	if len(m.pins.unwanted) > 0 || slices.ContainsFunc(m.pins.wanted, func(r pinRequest) bool { return !r.last }) {
 		return true
 	}
 	return slices.ContainsFunc(m.pins.written, func(id string) bool {
-		p := checkpoint.PinOf(m.root, id)
+		p := checkpoint.PinOf(m.manifest, id)
 		return p != nil && (p.Kind == pb.PinKind_SAVEPOINT || m.stopping)
 	})
 }
 
 // pin applies the pending changes of pins to body and reports whether there were any. It adds the
 // new pins to c, so that their copies are written after the commit.
-func (m *Machine) pin(body *pb.Root, c *commitInFlight, now time.Time) (changed bool) {
+func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (changed bool) {
 	for _, id := range m.pins.written {
 		changed = checkpoint.MarkWritten(body, id) || changed
 	}
@@ -158,15 +158,15 @@ func (m *Machine) pin(body *pb.Root, c *commitInFlight, now time.Time) (changed 
 		}
 	}
 	m.pins.wanted = later
-	if c.folded {
+	if c.applied {
 		changed = m.retain(body, c, now) || changed
 	}
 	return changed
 }
 
-// addPin adds a pin to body. It records which cuts were requested, but are not part of body: their
+// addPin adds a pin to body. It records which snapshots were requested, but are not part of body: their
 // outputs may be published later under lower numbers than the epoch.
-func (m *Machine) addPin(body *pb.Root, r pinRequest, now time.Time) (*pb.Pin, error) {
+func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pin, error) {
 	if r.kind == pb.PinKind_CLONE {
 		return checkpoint.AddClone(body, r.of, r.id, r.name, now)
 	}
@@ -187,9 +187,9 @@ func (m *Machine) addPin(body *pb.Root, r pinRequest, now time.Time) (*pb.Pin, e
 }
 
 // retain adds a pin for body if enough time has passed, and removes the oldest retained checkpoint.
-// Each epoch is retained only once: a cut with a lower number may be folded later and leave the
+// Each epoch is retained only once: a snapshot with a lower number may be folded later and leave the
 // epoch unchanged, and the copy would then need the same name.
-func (m *Machine) retain(body *pb.Root, c *commitInFlight, now time.Time) (changed bool) {
+func (m *Machine) retain(body *pb.Manifest, c *commitInFlight, now time.Time) (changed bool) {
 	if m.set.Retain <= 0 || now.Sub(m.pins.retained) < m.set.RetainEvery || body.Epoch == m.pins.epoch {
 		return false
 	}
@@ -207,10 +207,10 @@ func (m *Machine) retain(body *pb.Root, c *commitInFlight, now time.Time) (chang
 	return true
 }
 
-// lastRetained returns when root says that a checkpoint was last retained, or now if there is none.
-func lastRetained(root *pb.Root, now time.Time) time.Time {
+// lastRetained returns when manifest says that a checkpoint was last retained, or now if there is none.
+func lastRetained(manifest *pb.Manifest, now time.Time) time.Time {
 	at := time.Time{}
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		if t := time.UnixMicro(p.CreatedUs); p.Kind == pb.PinKind_RETAINED && t.After(at) && !t.After(now) {
 			at = t
 		}
@@ -223,18 +223,18 @@ func lastRetained(root *pb.Root, now time.Time) time.Time {
 
 // pinsOpen reports whether a requested savepoint is missing from body or not marked as written. The
 // job cannot finish before that.
-func (m *Machine) pinsOpen(body *pb.Root) bool {
+func (m *Machine) pinsOpen(body *pb.Manifest) bool {
 	return len(m.pins.wanted) > 0 || slices.ContainsFunc(body.Pins, func(p *pb.Pin) bool {
 		return p.Kind == pb.PinKind_SAVEPOINT && !p.Written
 	})
 }
 
-// copies requests the copies of the committed root for its new pins.
+// copies requests the copies of the committed manifest for its new pins.
 func (m *Machine) copies(ids []string) {
 	for _, id := range ids {
-		if p := checkpoint.PinOf(m.root, id); p != nil {
+		if p := checkpoint.PinOf(m.manifest, id); p != nil {
 			m.pins.copying[id] = true
-			m.ready.Copies = append(m.ready.Copies, Copy{m.root, p})
+			m.ready.Copies = append(m.ready.Copies, Copy{m.manifest, p})
 		}
 	}
 }

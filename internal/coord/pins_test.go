@@ -25,7 +25,7 @@ func (r *rig) copied(ids ...string) {
 func (r *rig) wantPins(want ...string) {
 	r.t.Helper()
 	var got []string
-	for _, p := range r.m.root.Pins {
+	for _, p := range r.m.manifest.Pins {
 		s := p.Id
 		if !p.Written {
 			s += " unwritten"
@@ -119,7 +119,7 @@ func TestMachineStopsWithSavepoint(t *testing.T) {
 	r.want("cut 1 gen=1 final=false")
 	r.report(r.fit(1, 10))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
-	if p := checkpoint.PinOf(r.m.root, "s1"); p == nil || p.Epoch != 1 {
+	if p := checkpoint.PinOf(r.m.manifest, "s1"); p == nil || p.Epoch != 1 {
 		t.Fatalf("pin %v, want one of the last checkpoint", p)
 	}
 	r.copied("s1")
@@ -138,10 +138,10 @@ func TestMachineFinishesAfterItsSavepoint(t *testing.T) {
 	x := r.fit(1, 10)
 	x.Ended = true
 	r.report(x)
-	if r.end != nil || !r.m.root.Ended {
+	if r.end != nil || !r.m.manifest.Ended {
 		t.Fatalf(
 			"end %v, root %v: want the input ended, but the job running until the savepoint is written",
-			r.end, r.m.root)
+			r.end, r.m.manifest)
 	}
 	r.copied("s1")
 	if r.end == nil || !r.end.Finished {
@@ -150,40 +150,40 @@ func TestMachineFinishesAfterItsSavepoint(t *testing.T) {
 	r.wantPins("s1")
 }
 
-func TestMachineRetainsRoots(t *testing.T) {
+func TestMachineRetainsManifests(t *testing.T) {
 	r := newRig(t)
 	r.m.set.Retain, r.m.set.RetainEvery = 2, time.Minute
 	r.register()
-	cut := func(n uint64, after time.Duration) {
+	snapshot := func(n uint64, after time.Duration) {
 		t.Helper()
 		r.wait(after)
 		r.progress(&pb.Progress{Rows: int64(n)})
 		r.report(r.fit(n, int64(n)))
 	}
-	cut(1, 30*time.Second)
+	snapshot(1, 30*time.Second)
 	r.wantPins()
-	cut(2, 30*time.Second)
+	snapshot(2, 30*time.Second)
 	r.wantPins("t1e2 unwritten")
 	r.log = nil
 	r.copied("t1e2")
-	r.want() // the copy is noted along with the next cut
-	cut(3, 30*time.Second)
+	r.want() // the copy is noted along with the next snapshot
+	snapshot(3, 30*time.Second)
 	r.wantPins("t1e2")
-	cut(4, 30*time.Second)
+	snapshot(4, 30*time.Second)
 	r.copied("t1e4")
-	cut(5, time.Minute)
+	snapshot(5, time.Minute)
 	r.wantPins("t1e4", "t1e5 unwritten") // the copy of the second one is being written
-	if at := lastRetained(r.m.root, r.now); !at.Equal(r.now) {
+	if at := lastRetained(r.m.manifest, r.now); !at.Equal(r.now) {
 		t.Errorf("retained last at %v, want %v", at, r.now)
 	}
 }
 
-// Groups commit independently: a cut with a lower number may be folded later and leaves the epoch
+// Groups commit independently: a snapshot with a lower number may be folded later and leaves the epoch
 // as it is.
 func TestMachineRetainsAnEpochOnce(t *testing.T) {
 	r := newRig(t)
 	r.m.set.Retain, r.m.set.RetainEvery = 2, time.Minute
-	body := &pb.Root{Job: "job", Term: 1, Epoch: 4}
+	body := &pb.Manifest{Job: "job", Term: 1, Epoch: 4}
 	var c commitInFlight
 	at := r.now.Add(time.Hour)
 	if !r.m.retain(body, &c, at) || len(body.Pins) != 1 {

@@ -27,7 +27,7 @@ type WorkerConn interface {
 }
 
 // NewPipe returns the two ends of a connection within one process. It is reliable and keeps the
-// order of messages. Of several consecutive progress messages, or committed roots, that have not
+// order of messages. Of several consecutive progress messages, or committed manifests, that have not
 // been received yet, it keeps only the last one, so a slow receiver does not fill the memory. It
 // need not be closed.
 func NewPipe() (Conn, WorkerConn) {

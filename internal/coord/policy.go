@@ -71,22 +71,22 @@ func (a place) meets(b place) bool {
 		(a.periodLo == b.periodLo && a.periodHi == b.periodHi || a.periodLo < b.periodHi && b.periodLo < a.periodHi)
 }
 
-// usage returns how much of each object of root is live, and which objects should be rewritten.
-func (p Policy) usage(root *pb.Root) usage {
-	u := measure(root)
-	u.markSparse(root, p.Slack, p.SmallBytes)
+// usage returns how much of each object of manifest is live, and which objects should be rewritten.
+func (p Policy) usage(manifest *pb.Manifest) usage {
+	u := measure(manifest)
+	u.markSparse(manifest, p.Slack, p.SmallBytes)
 	return u
 }
 
 // tasks returns the next compactions for a group, the most urgent first. n becomes their number,
-// and u is the usage of root.
+// and u is the usage of manifest.
 //
 // busy lists the running compactions of the group. Where one of them works, only newer references
 // than its inputs may be merged. Until a compaction has been committed, both its inputs and its
 // outputs are stored. Concurrent compactions may therefore merge at most 1/Share of the state,
 // unless a single one is larger. Short and long ones have a budget each, and workers run one of
 // each kind at a time, so that small references do not wait for large ones.
-func (p Policy) tasks(root *pb.Root, u usage, group uint32, n uint64, busy []task) []planned {
+func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, busy []task) []planned {
 	room := p.Tasks - len(busy)
 	if p.Off || room <= 0 {
 		return nil
@@ -101,7 +101,7 @@ func (p Policy) tasks(root *pb.Root, u usage, group uint32, n uint64, busy []tas
 	}
 	var tasks []planned
 	taken := map[place]bool{}
-	for _, c := range p.candidates(root, group, u, busy) {
+	for _, c := range p.candidates(manifest, group, u, busy) {
 		kind := quick(c.bytes)
 		if full[kind] || taken[c.at] || len(tasks) == room {
 			continue
@@ -113,7 +113,7 @@ func (p Policy) tasks(root *pb.Root, u usage, group uint32, n uint64, busy []tas
 		budget[kind] -= c.bytes
 		begun[kind]++
 		taken[c.at] = true
-		tasks = append(tasks, planned{c.task(root, n), c.at, c.bytes})
+		tasks = append(tasks, planned{c.task(manifest, n), c.at, c.bytes})
 	}
 	return tasks
 }
@@ -123,10 +123,10 @@ func quick(bytes int64) bool { return bytes < checkpoint.LongMerge }
 
 // candidates returns possible compactions, the most urgent first. There is at most one for each
 // place, or a short one in addition to a long one.
-func (p Policy) candidates(root *pb.Root, group uint32, u usage, busy []task) (found []candidate) {
-	for st, part := range checkpoint.PartitionsOf(root, group) {
+func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []task) (found []candidate) {
+	for st, part := range checkpoint.PartitionsOf(manifest, group) {
 		for _, cl := range clusters(st.Id, part) {
-			cl.exclude(part.Refs, root.Objects, busy)
+			cl.exclude(part.Refs, manifest.Objects, busy)
 			c, ok := p.best(part, cl, u)
 			if ok {
 				found = append(found, c)
@@ -201,8 +201,8 @@ type candidate struct {
 }
 
 // task returns the message that asks a worker for the compaction.
-func (c candidate) task(root *pb.Root, n uint64) *pb.CompactionTask {
-	k := &pb.Compaction{Term: root.Term, Cut: n, Stage: c.at.stage, Lo: c.at.lo, Hi: c.at.hi}
+func (c candidate) task(manifest *pb.Manifest, n uint64) *pb.CompactionTask {
+	k := &pb.Compaction{Term: manifest.Term, Snapshot: n, Stage: c.at.stage, Lo: c.at.lo, Hi: c.at.hi}
 	t := &pb.CompactionTask{Compaction: k}
 	index := map[uint32]uint32{}
 	for _, at := range c.run {
@@ -211,7 +211,7 @@ func (c candidate) task(root *pb.Root, n uint64) *pb.CompactionTask {
 		if !ok {
 			i = uint32(len(t.Objects))
 			index[r.Object] = i
-			t.Objects = append(t.Objects, root.Objects[r.Object])
+			t.Objects = append(t.Objects, manifest.Objects[r.Object])
 		}
 		in := checkpoint.CopyReference(r)
 		in.Object = i

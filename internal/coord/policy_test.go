@@ -13,15 +13,15 @@ import (
 )
 
 // plan returns the compactions for a group.
-func (p Policy) plan(root *pb.Root, group uint32, n uint64, busy []task) []planned {
-	return p.tasks(root, p.usage(root), group, n, busy)
+func (p Policy) plan(manifest *pb.Manifest, group uint32, n uint64, busy []task) []planned {
+	return p.tasks(manifest, p.usage(manifest), group, n, busy)
 }
 
-// sized returns a root with one partition whose references have the given sizes, oldest first. Each
+// sized returns a manifest with one partition whose references have the given sizes, oldest first. Each
 // is in an object of its own.
-func sized(sizes ...int64) *pb.Root {
+func sized(sizes ...int64) *pb.Manifest {
 	p := &pb.Partition{Hi: checkpoint.HashSpace}
-	root := &pb.Root{
+	manifest := &pb.Manifest{
 		Format: checkpoint.Format,
 		Job:    "job",
 		Run:    "r",
@@ -30,10 +30,10 @@ func sized(sizes ...int64) *pb.Root {
 		Stages: []*pb.Stage{{Id: 1, Partitions: []*pb.Partition{p}}},
 	}
 	for i, s := range sizes {
-		root.Objects = append(root.Objects, &pb.Object{Key: fmt.Sprint("o", i), Size: s})
+		manifest.Objects = append(manifest.Objects, &pb.Object{Key: fmt.Sprint("o", i), Size: s})
 		p.Refs = append(p.Refs, &pb.Reference{Table: "t", Object: uint32(i), Length: s, Hi: checkpoint.HashSpace})
 	}
-	return root
+	return manifest
 }
 
 func repeat(n int, size int64) []int64 {
@@ -46,13 +46,13 @@ func repeat(n int, size int64) []int64 {
 
 // If periods overlap, references are not merged past an older one that may hold the same keys.
 func TestPolicyMergesNothingAcrossOverlaps(t *testing.T) {
-	root := sized(repeat(14, 1<<10)...)
-	refs := root.Stages[0].Partitions[0].Refs
+	manifest := sized(repeat(14, 1<<10)...)
+	refs := manifest.Stages[0].Partitions[0].Refs
 	for _, r := range refs {
 		r.PeriodLo, r.PeriodHi = 0, 10
 	}
 	refs[4].PeriodHi = 40
-	tasks := Policy{FanIn: 40}.withDefaults().plan(root, 0, 7, nil) // lookups read far fewer references
+	tasks := Policy{FanIn: 40}.withDefaults().plan(manifest, 0, 7, nil) // lookups read far fewer references
 	if len(tasks) != 1 {
 		t.Fatalf("%d tasks, want 1", len(tasks))
 	}
@@ -63,7 +63,7 @@ func TestPolicyMergesNothingAcrossOverlaps(t *testing.T) {
 			n, first, k.Bottom)
 	}
 	refs[4].Table = "other"
-	tasks = Policy{}.withDefaults().plan(root, 0, 7, nil)
+	tasks = Policy{}.withDefaults().plan(manifest, 0, 7, nil)
 	if len(tasks) != 1 || len(tasks[0].Compaction.Inputs) != 13 || !tasks[0].Compaction.Bottom {
 		t.Errorf("plans %v, want a task of 13 at the bottom", tasks)
 	}
@@ -72,12 +72,12 @@ func TestPolicyMergesNothingAcrossOverlaps(t *testing.T) {
 // While the bucket does not answer reads, compactions fail and references pile up. The coordinator plans after
 // each commit and must stay responsive.
 func TestPolicyAfterManyFailures(t *testing.T) {
-	root := sized(repeat(1000, 1<<10)...)
-	for i, r := range root.Stages[0].Partitions[0].Refs {
+	manifest := sized(repeat(1000, 1<<10)...)
+	for i, r := range manifest.Stages[0].Partitions[0].Refs {
 		r.Table = []string{"t", "other"}[i%2]
 	}
 	began := time.Now()
-	if tasks := (Policy{}).withDefaults().plan(root, 0, 7, nil); len(tasks) == 0 {
+	if tasks := (Policy{}).withDefaults().plan(manifest, 0, 7, nil); len(tasks) == 0 {
 		t.Error("nothing is compacted")
 	}
 	if took := time.Since(began); tier.IsFull() && took > time.Second {
@@ -105,8 +105,8 @@ func TestPolicyChooses(t *testing.T) {
 		{"bottom too large to rewrite", []int64{2400 * mb, 800 * mb}, 0, 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			root := sized(c.sizes...)
-			tasks := Policy{}.withDefaults().plan(root, 0, 7, nil)
+			manifest := sized(c.sizes...)
+			tasks := Policy{}.withDefaults().plan(manifest, 0, 7, nil)
 			if c.from == c.to {
 				if len(tasks) > 0 {
 					t.Fatalf("compacts %v", tasks)
@@ -128,10 +128,10 @@ func TestPolicyChooses(t *testing.T) {
 				}
 				n++
 			}
-			if from != c.from || from+n != c.to || k.Bottom != c.bottom || k.Term != 1 || k.Cut != 7 {
+			if from != c.from || from+n != c.to || k.Bottom != c.bottom || k.Term != 1 || k.Snapshot != 7 {
 				t.Errorf(
 					"references %d-%d, bottom %v, term %d, cut %d; want %d-%d, bottom %v",
-					from, from+n, k.Bottom, k.Term, k.Cut, c.from, c.to, c.bottom)
+					from, from+n, k.Bottom, k.Term, k.Snapshot, c.from, c.to, c.bottom)
 			}
 		})
 	}
@@ -139,55 +139,55 @@ func TestPolicyChooses(t *testing.T) {
 
 func TestPolicyLeavesAlone(t *testing.T) {
 	p := Policy{}.withDefaults()
-	root := sized(repeat(8, 100)...)
-	part := root.Stages[0].Partitions[0]
+	manifest := sized(repeat(8, 100)...)
+	part := manifest.Stages[0].Partitions[0]
 	at := place{stage: 1, hi: checkpoint.HashSpace, table: "t"}
-	under := task{at: at, inputs: []refID{idOf(part.Refs[0], root.Objects), idOf(part.Refs[1], root.Objects)}}
-	if tasks := p.plan(root, 0, 1, []task{under}); len(tasks) > 0 {
+	under := task{at: at, inputs: []refID{idOf(part.Refs[0], manifest.Objects), idOf(part.Refs[1], manifest.Objects)}}
+	if tasks := p.plan(manifest, 0, 1, []task{under}); len(tasks) > 0 {
 		t.Error("plans to merge the inputs of a running compaction")
 	}
 	for i := range 3 { // now 9 references are newer than the running compaction
-		root.Objects = append(root.Objects, &pb.Object{Key: fmt.Sprint("newer", i), Size: 100})
+		manifest.Objects = append(manifest.Objects, &pb.Object{Key: fmt.Sprint("newer", i), Size: 100})
 		part.Refs = append(part.Refs, &pb.Reference{
 			Table:  "t",
-			Object: uint32(len(root.Objects) - 1),
+			Object: uint32(len(manifest.Objects) - 1),
 			Length: 100,
 			Hi:     checkpoint.HashSpace,
 		})
 	}
-	if tasks := p.plan(root, 0, 1, []task{under}); len(tasks) != 1 || len(tasks[0].Compaction.Inputs) != 9 ||
+	if tasks := p.plan(manifest, 0, 1, []task{under}); len(tasks) != 1 || len(tasks[0].Compaction.Inputs) != 9 ||
 		tasks[0].Compaction.Bottom {
 		t.Errorf("plans %v, want the references newer than the running compaction", tasks)
 	}
-	if tasks := p.plan(root, 1, 1, nil); len(tasks) > 0 {
+	if tasks := p.plan(manifest, 1, 1, nil); len(tasks) > 0 {
 		t.Error("plans compactions for another group's partitions")
 	}
-	if tasks := p.plan(root, 0, 1, make([]task, p.Tasks)); len(tasks) > 0 {
+	if tasks := p.plan(manifest, 0, 1, make([]task, p.Tasks)); len(tasks) > 0 {
 		t.Error("plans more compactions than allowed")
 	}
 }
 
-// A period that the watermark has passed is still in use as long as the root lists it: its
+// A period that the watermark has passed is still in use as long as the manifest lists it: its
 // windows accept late rows, or its timers use the other clock. It is compacted like any other.
 func TestPolicyCompactsBehindTheWatermark(t *testing.T) {
-	root := sized(repeat(8, 100)...)
-	part := root.Stages[0].Partitions[0]
+	manifest := sized(repeat(8, 100)...)
+	part := manifest.Stages[0].Partitions[0]
 	for _, r := range part.Refs {
 		r.PeriodLo, r.PeriodHi = 10, 20
 	}
 	part.HasWatermark, part.WatermarkUs = true, 20
-	if tasks := (Policy{}).withDefaults().plan(root, 0, 1, nil); len(tasks) != 1 {
+	if tasks := (Policy{}).withDefaults().plan(manifest, 0, 1, nil); len(tasks) != 1 {
 		t.Errorf("%d tasks, want 1", len(tasks))
 	}
 }
 
 func TestPolicySharesSegments(t *testing.T) { // a quarter of a segment counts for each of four partitions
-	root := sized(1 << 20)
-	part := root.Stages[0].Partitions[0]
+	manifest := sized(1 << 20)
+	part := manifest.Stages[0].Partitions[0]
 	for range 3 {
 		part.Refs = append(part.Refs, part.Refs[0])
 	}
-	if got := measure(root).share(part.Refs[0]); got != 1<<18 {
+	if got := measure(manifest).share(part.Refs[0]); got != 1<<18 {
 		t.Errorf("share %d, want %d", got, 1<<18)
 	}
 }
@@ -211,12 +211,12 @@ func TestPolicyEmptiesSparseObjects(t *testing.T) {
 		{"little in all", []int64{1000, 100}, []int64{0, 1000}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			root := sized(c.sizes...)
+			manifest := sized(c.sizes...)
 			for i, d := range c.dead {
-				root.Objects[i].Size += d
+				manifest.Objects[i].Size += d
 			}
 			var got []string
-			for _, x := range p.plan(root, 0, 1, nil) {
+			for _, x := range p.plan(manifest, 0, 1, nil) {
 				for _, in := range x.Compaction.Inputs {
 					got = append(got, x.Objects[in.Object].Key)
 				}
@@ -226,15 +226,15 @@ func TestPolicyEmptiesSparseObjects(t *testing.T) {
 			}
 		})
 	}
-	root := sized(100*mb, mb)
-	root.Objects[1].Size += 20 * mb
-	root.Pins = []*pb.Pin{{Id: "p", Objects: []uint32{1}}}
-	if len(p.plan(root, 0, 1, nil)) > 0 {
+	manifest := sized(100*mb, mb)
+	manifest.Objects[1].Size += 20 * mb
+	manifest.Pins = []*pb.Pin{{Id: "p", Objects: []uint32{1}}}
+	if len(p.plan(manifest, 0, 1, nil)) > 0 {
 		t.Error("rewrites an object that a pin keeps")
 	}
-	root.Pins = nil
-	root.Exchanges = []*pb.Exchange{{Object: 1, Offset: mb, Blocks: []*pb.Block{{Length: 10}}}}
-	if len(p.plan(root, 0, 1, nil)) > 0 {
+	manifest.Pins = nil
+	manifest.Exchanges = []*pb.Exchange{{Object: 1, Offset: mb, Blocks: []*pb.Block{{Length: 10}}}}
+	if len(p.plan(manifest, 0, 1, nil)) > 0 {
 		t.Error("rewrites an object that contains an exchange")
 	}
 }
@@ -242,16 +242,16 @@ func TestPolicyEmptiesSparseObjects(t *testing.T) {
 // The outputs of one compaction, which have ascending hash ranges, count as a single reference.
 func TestPolicyTakesTilesTogether(t *testing.T) {
 	const mb = int64(1 << 20)
-	root := sized(60*mb, 60*mb, 60*mb, 60*mb, 30*mb, 30*mb, 20*mb)
-	refs := root.Stages[0].Partitions[0].Refs
+	manifest := sized(60*mb, 60*mb, 60*mb, 60*mb, 30*mb, 30*mb, 20*mb)
+	refs := manifest.Stages[0].Partitions[0].Refs
 	for i, r := range refs[:4] {
 		r.Lo, r.Hi = uint64(i)<<30, uint64(i+1)<<30
 	}
 	p := Policy{}.withDefaults()
-	if n := len(sortedRuns(refs, []int{0, 1, 2, 3, 4, 5, 6}, measure(root))); n != 4 {
+	if n := len(sortedRuns(refs, []int{0, 1, 2, 3, 4, 5, 6}, measure(manifest))); n != 4 {
 		t.Errorf("%d sorted runs, want 4", n)
 	}
-	tasks := p.plan(root, 0, 1, nil)
+	tasks := p.plan(manifest, 0, 1, nil)
 	if len(tasks) != 1 || len(tasks[0].Compaction.Inputs) != 7 || !tasks[0].Compaction.Bottom {
 		t.Errorf(
 			"plans %v, want a full merge, because the newer references have a third of the oldest one's size", tasks)
@@ -262,19 +262,19 @@ func TestPolicyTakesTilesTogether(t *testing.T) {
 // both stored meanwhile. Short ones do not wait for long ones.
 func TestPolicySharesTheState(t *testing.T) {
 	const mb = int64(1 << 20)
-	root := sized()
-	root.Stages[0].Partitions = checkpoint.EvenPartitions(8)
-	for i, part := range root.Stages[0].Partitions {
+	manifest := sized()
+	manifest.Stages[0].Partitions = checkpoint.EvenPartitions(8)
+	for i, part := range manifest.Stages[0].Partitions {
 		// A full merge is due, or else one of the small references.
 		sizes := append([]int64{100 * mb, 40 * mb}, repeat(8, 1000)...)
 		if i < 2 {
 			sizes = append([]int64{130 * mb}, repeat(8, 1000)...)
 		}
 		for j, n := range sizes {
-			root.Objects = append(root.Objects, &pb.Object{Key: fmt.Sprintf("o%d.%d", i, j), Size: n})
+			manifest.Objects = append(manifest.Objects, &pb.Object{Key: fmt.Sprintf("o%d.%d", i, j), Size: n})
 			part.Refs = append(part.Refs, &pb.Reference{
 				Table:  "t",
-				Object: uint32(len(root.Objects) - 1),
+				Object: uint32(len(manifest.Objects) - 1),
 				Length: n,
 				Lo:     part.Lo,
 				Hi:     part.Hi,
@@ -284,7 +284,7 @@ func TestPolicySharesTheState(t *testing.T) {
 	p := Policy{}.withDefaults()
 	var long, short int
 	var busy []task
-	for _, x := range p.plan(root, 0, 1, nil) {
+	for _, x := range p.plan(manifest, 0, 1, nil) {
 		busy = append(busy, task{at: x.at, bytes: x.bytes, inputs: inputsOf(x.Compaction, x.Objects)})
 		if quick(x.bytes) {
 			short++
@@ -295,7 +295,7 @@ func TestPolicySharesTheState(t *testing.T) {
 	if long != 1 || short != 2+5 {
 		t.Errorf("%d long tasks and %d short ones, want 1 and 7, even if a long one has to wait", long, short)
 	}
-	if again := p.plan(root, 0, 1, busy); len(again) > 0 {
+	if again := p.plan(manifest, 0, 1, busy); len(again) > 0 {
 		t.Errorf("%d more tasks while the long one is running", len(again))
 	}
 }
@@ -303,19 +303,19 @@ func TestPolicySharesTheState(t *testing.T) {
 // Overlapping periods are merged into the widest one if a lookup reads too many references in
 // all of them together.
 func TestPolicyMergesOverlappingBuckets(t *testing.T) {
-	root := sized(repeat(17, 1<<10)...)
-	for i, r := range root.Stages[0].Partitions[0].Refs {
+	manifest := sized(repeat(17, 1<<10)...)
+	for i, r := range manifest.Stages[0].Partitions[0].Refs {
 		if r.PeriodLo, r.PeriodHi = 0, 80; i > 2 {
 			r.PeriodLo = int64(i%2) * 40
 			r.PeriodHi = r.PeriodLo + 40
 		}
 	}
 	p := Policy{Level0: 20}.withDefaults() // nothing else is due
-	if tasks := p.plan(root, 0, 1, nil); len(tasks) > 0 {
+	if tasks := p.plan(manifest, 0, 1, nil); len(tasks) > 0 {
 		t.Errorf("plans %v, although a lookup reads only 10 references", tasks)
 	}
 	p.FanIn = 14
-	tasks := p.plan(root, 0, 1, nil)
+	tasks := p.plan(manifest, 0, 1, nil)
 	if len(tasks) != 1 || len(tasks[0].Compaction.Inputs) != 17 || !tasks[0].Compaction.Bottom {
 		t.Errorf("plans %v, want one task with all references", tasks)
 	}
@@ -367,14 +367,14 @@ func TestLevelOfHugeSizes(t *testing.T) {
 }
 
 func BenchmarkPlan(b *testing.B) { // the cost for each commit if nothing is due
-	root := sized()
-	root.Stages[0].Partitions = checkpoint.EvenPartitions(256)
-	for i, p := range root.Stages[0].Partitions {
+	manifest := sized()
+	manifest.Stages[0].Partitions = checkpoint.EvenPartitions(256)
+	for i, p := range manifest.Stages[0].Partitions {
 		for j := range 6 {
-			root.Objects = append(root.Objects, &pb.Object{Key: fmt.Sprint(i, j), Size: 100})
+			manifest.Objects = append(manifest.Objects, &pb.Object{Key: fmt.Sprint(i, j), Size: 100})
 			p.Refs = append(p.Refs, &pb.Reference{
 				Table:  "t",
-				Object: uint32(len(root.Objects) - 1),
+				Object: uint32(len(manifest.Objects) - 1),
 				Length: 100,
 				Lo:     p.Lo,
 				Hi:     p.Hi,
@@ -383,7 +383,7 @@ func BenchmarkPlan(b *testing.B) { // the cost for each commit if nothing is due
 	}
 	p := Policy{}.withDefaults()
 	for b.Loop() {
-		if len(p.plan(root, 0, 1, nil)) > 0 {
+		if len(p.plan(manifest, 0, 1, nil)) > 0 {
 			b.Fatal("something was due")
 		}
 	}

@@ -11,13 +11,13 @@ import (
 
 // record adds the reports that body contains to its history. Nothing depends on the history: it shows
 // people the job's past, even if no process runs any more.
-func (m *Machine) record(body *pb.Root, c *commitInFlight, now time.Time) {
-	if !c.folded {
+func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
+	if !c.applied {
 		return
 	}
 	o := checkpoint.Observed{LagRows: -1, Lag: -1, Busy: -1, Commit: m.commitTook}
-	for _, t := range c.cuts {
-		o.Slowest = checkpoint.SlowerCut(o.Slowest, t)
+	for _, t := range c.snapshots {
+		o.Slowest = checkpoint.SlowerSnapshot(o.Slowest, t)
 	}
 	for _, l := range LagOf(m.splits(now)) {
 		o.LagRows, o.Lag = plusKnown(o.LagRows, l.Rows), max(o.Lag, l.Since)
@@ -31,16 +31,16 @@ func (m *Machine) record(body *pb.Root, c *commitInFlight, now time.Time) {
 			o.Busy = max(o.Busy, l.Busy)
 		}
 	}
-	checkpoint.Record(body, m.root, o, m.lastCommit, now)
+	checkpoint.Record(body, m.manifest, o, m.lastCommit, now)
 }
 
-// timesOf returns the durations of a cut with the name of its worker, or nil if the report has none.
-func (m *Machine) timesOf(r *pb.Report) *pb.CutTimes {
+// timesOf returns the durations of a snapshot with the name of its worker, or nil if the report has none.
+func (m *Machine) timesOf(r *pb.Report) *pb.SnapshotTimes {
 	if r.Times == nil {
 		return nil
 	}
-	t := proto.Clone(r.Times).(*pb.CutTimes)
-	t.Cut = r.Cut
+	t := proto.Clone(r.Times).(*pb.SnapshotTimes)
+	t.Snapshot = r.Snapshot
 	if w := m.holder(r); w != nil {
 		t.Worker = w.name
 	}

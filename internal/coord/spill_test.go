@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A cut may stay open beyond its timeout, but only as long as it keeps spilling.
-func TestSpillsExtendACut(t *testing.T) {
+// A snapshot may stay open beyond its timeout, but only as long as it keeps spilling.
+func TestSpillsExtendASnapshot(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.progress(&pb.Progress{Rows: 10, Urgent: true})

@@ -12,7 +12,7 @@ import (
 
 // Status describes the state of a coordinator for people. It must not be modified.
 type Status struct {
-	Root      *pb.Root // the committed root
+	Manifest  *pb.Manifest // the committed manifest
 	Workers   []WorkerStatus
 	Splits    []SplitStatus
 	CommitFor time.Duration // duration of the commit in flight; 0: none
@@ -40,13 +40,13 @@ type WorkerStatus struct {
 	Load      *pb.Load      // nil: none since its group started
 	LoadAge   time.Duration
 	LaneStill []time.Duration // for each lane of Load: how long its watermark has not risen; 0: unknown
-	Open      uint64          // number of the open cut; 0: none
+	Open      uint64          // number of the open snapshot; 0: none
 	OpenFor   time.Duration
 }
 
 // Status returns the state of the machine.
 func (m *Machine) Status(now time.Time) Status {
-	s := Status{Root: m.root, Splits: m.splits(now)}
+	s := Status{Manifest: m.manifest, Splits: m.splits(now)}
 	held := map[uint32]bool{}
 	for _, w := range m.members {
 		s.Workers = append(s.Workers, w.status(now))
@@ -54,7 +54,7 @@ func (m *Machine) Status(now time.Time) Status {
 		s.Moving = s.Moving || !w.assigned
 	}
 	s.Moving = s.Moving || m.reassign != nil || len(m.restarts) > 0 || m.commit != nil && len(m.commit.assign) > 0 ||
-		slices.ContainsFunc(checkpoint.Owners(m.root), func(g uint32) bool { return !held[g] })
+		slices.ContainsFunc(checkpoint.Owners(m.manifest), func(g uint32) bool { return !held[g] })
 	if d := m.reassign; d != nil {
 		s.Reassign, s.ReassignFor, s.ReassignIn = "a change of workers", now.Sub(d.at), d.until.Sub(now)
 		if m.rescale != 0 {
@@ -106,7 +106,7 @@ func (d *Driver) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Drain makes a worker leave after a last cut. The worker is given by its id or name. Drain returns
+// Drain makes a worker leave after a last snapshot. The worker is given by its id or name. Drain returns
 // the number of workers that match; if there are several, none of them leaves.
 func (m *Machine) Drain(worker string, now time.Time) int {
 	var found []*member

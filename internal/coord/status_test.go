@@ -12,7 +12,7 @@ import (
 
 // sendLoad sends the progress of worker w with a load.
 func (r *rig) sendLoad(w WorkerID, l *pb.Load) {
-	gen := r.m.root.Groups[0].Generation
+	gen := r.m.manifest.Groups[0].Generation
 	r.m.Step(
 		w, &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{Generation: gen, Rows: 1, Load: l}}},
 		r.now)
@@ -66,7 +66,7 @@ func TestStatusLoads(t *testing.T) {
 		t.Errorf("worker status %+v", w)
 	}
 	r.m.Step("w", &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
-		Generation: r.m.root.Groups[0].Generation,
+		Generation: r.m.manifest.Groups[0].Generation,
 		Rows:       8,
 	}}}, r.now)
 	if w := r.m.Status(r.now).Workers[0]; w.Load == nil || w.Progress.Rows != 8 {

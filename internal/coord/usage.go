@@ -23,9 +23,9 @@ type segmentAt struct {
 	offset int64
 }
 
-// measure returns the usage of the objects of root.
-func measure(root *pb.Root) usage {
-	n := len(root.Objects)
+// measure returns the usage of the objects of manifest.
+func measure(manifest *pb.Manifest) usage {
+	n := len(manifest.Objects)
 	u := usage{sharers: map[segmentAt]int64{}, live: make([]int64, n), stays: make([]bool, n), sparse: make([]bool, n)}
 	add := func(object uint32, offset, length int64) {
 		at := segmentAt{object, offset}
@@ -34,7 +34,7 @@ func measure(root *pb.Root) usage {
 		}
 		u.sharers[at]++
 	}
-	for _, r := range checkpoint.References(root) {
+	for _, r := range checkpoint.References(manifest) {
 		add(r.Object, r.Offset, r.Length)
 	}
 	u.state = sum(u.live)
@@ -42,15 +42,15 @@ func measure(root *pb.Root) usage {
 		add(object, offset, length)
 		u.stays[object] = true
 	}
-	for s := range checkpoint.Sections(root) {
+	for s := range checkpoint.Sections(manifest) {
 		section(s.Object, s.Offset, s.Length)
 	}
-	for _, e := range root.Exchanges {
+	for _, e := range manifest.Exchanges {
 		section(e.Object, e.Offset, checkpoint.BytesOf(e))
 	}
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		for _, o := range p.Objects {
-			u.live[o], u.stays[o] = root.Objects[o].Size, true
+			u.live[o], u.stays[o] = manifest.Objects[o].Size, true
 		}
 	}
 	return u
@@ -64,10 +64,10 @@ func (u usage) share(r *pb.Reference) int64 {
 // markSparse chooses objects to be rewritten. It does so only if the dead bytes exceed both 1/slack
 // of the state and least. It then takes the objects with the smallest live share, until half of
 // that limit would remain. Rewriting an object copies its live bytes and frees all of it.
-func (u usage) markSparse(root *pb.Root, slack, least int64) {
+func (u usage) markSparse(manifest *pb.Manifest, slack, least int64) {
 	var dead int64
 	var order []int
-	for i, o := range root.Objects {
+	for i, o := range manifest.Objects {
 		if d := o.Size - u.live[i]; d > 0 && !u.stays[i] {
 			dead += d
 			order = append(order, i)
@@ -77,14 +77,14 @@ func (u usage) markSparse(root *pb.Root, slack, least int64) {
 	if dead <= may {
 		return
 	}
-	share := func(i int) float64 { return float64(u.live[i]) / float64(root.Objects[i].Size) }
+	share := func(i int) float64 { return float64(u.live[i]) / float64(manifest.Objects[i].Size) }
 	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(share(a), share(b)), cmp.Compare(a, b)) })
 	for _, i := range order {
 		if dead <= may/2 {
 			return
 		}
 		u.sparse[i] = true
-		dead -= root.Objects[i].Size - u.live[i]
+		dead -= manifest.Objects[i].Size - u.live[i]
 	}
 }
 

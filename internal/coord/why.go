@@ -12,13 +12,13 @@ import (
 
 // Thresholds above which something is reported.
 const (
-	slowCommit  = 5 * time.Second
-	slowCut     = 10 * time.Second
-	slowTrouble = 2 * time.Second
-	slowAnswer  = 3 * time.Second
-	stuckAfter  = 10 * time.Second // a watermark that does not rise
-	fullQueue   = 0.9
-	mostly      = 0.5 // share of the time
+	slowCommit   = 5 * time.Second
+	slowSnapshot = 10 * time.Second
+	slowTrouble  = 2 * time.Second
+	slowAnswer   = 3 * time.Second
+	stuckAfter   = 10 * time.Second // a watermark that does not rise
+	fullQueue    = 0.9
+	mostly       = 0.5 // share of the time
 	// maxSimilar is the number of similar findings that are listed; the others are only counted.
 	maxSimilar = 3
 )
@@ -31,7 +31,7 @@ type Why struct {
 
 // Why explains a status. The result depends on nothing else.
 func (s Status) Why() Why {
-	if s.Root.FinishedUs != 0 {
+	if s.Manifest.FinishedUs != 0 {
 		return Why{}
 	}
 	e := explanation{Status: s, owner: map[uint32]string{}, fails: map[string]bool{}}
@@ -43,8 +43,8 @@ func (s Status) Why() Why {
 	e.workers()
 	e.bucket()
 	e.connectors()
-	e.cuts()
-	if !s.Root.Ended {
+	e.snapshots()
+	if !s.Manifest.Ended {
 		e.splits()
 		if len(e.why.Stuck) == 0 { // otherwise the watermarks of partitions wait for that
 			e.partitions()
@@ -112,12 +112,12 @@ func (e *explanation) workers() {
 		return
 	}
 	var waits, silent []string
-	for _, id := range checkpoint.Owners(e.Root) {
+	for _, id := range checkpoint.Owners(e.Manifest) {
 		if _, ok := e.owner[id]; ok {
 			continue
 		}
 		last := ""
-		if g := checkpoint.GroupOf(e.Root, id); g != nil && g.Worker != "" {
+		if g := checkpoint.GroupOf(e.Manifest, id); g != nil && g.Worker != "" {
 			last = fmt.Sprintf(" (last run by %s)", g.Worker)
 		}
 		waits = append(waits, fmt.Sprintf("the splits and partitions of group %d%s wait for a worker", id, last))
@@ -174,28 +174,28 @@ func (e *explanation) connectors() {
 	addFindings(&e.why.Stuck, found)
 }
 
-// cutWaits explains each phase of a cut, as named by package worker.
-var cutWaits = map[string]string{
+// snapshotWaits explains each phase of a snapshot, as named by package worker.
+var snapshotWaits = map[string]string{
 	"align":  "the barrier has not reached every lane",
 	"encode": "its state is being encoded",
 	"upload": "it is being written to the bucket",
 	"":       "the worker has not started it, or waits for its commit",
 }
 
-// cuts finds checkpoints that are open for too long. If one is being uploaded while the worker's
+// snapshots finds checkpoints that are open for too long. If one is being uploaded while the worker's
 // bucket fails, bucket has already reported the cause.
-func (e *explanation) cuts() {
+func (e *explanation) snapshots() {
 	var found []string
 	for _, w := range e.Workers {
-		if w.Open == 0 || w.OpenFor < slowCut {
+		if w.Open == 0 || w.OpenFor < slowSnapshot {
 			continue
 		}
-		phase := w.Load.GetCutPhase()
+		phase := w.Load.GetSnapshotPhase()
 		if phase == "upload" && w.bucketFails() {
 			continue
 		}
 		text := fmt.Sprintf(
-			"checkpoint %d has been open at %s for %s: %s", w.Open, w.Name, seconds(w.OpenFor), cutWaits[phase])
+			"checkpoint %d has been open at %s for %s: %s", w.Open, w.Name, seconds(w.OpenFor), snapshotWaits[phase])
 		if phase != "" {
 			text += fmt.Sprintf(" (phase %s)", phase)
 		}
@@ -280,8 +280,8 @@ func (e *explanation) partitions() {
 			low = min(low, s.WatermarkUs)
 		}
 	}
-	if low == math.MaxInt64 { // no split has rows at present, so the watermark has stopped where the root says
-		now, idle := checkpoint.SourceWatermark(e.Root.Sources...)
+	if low == math.MaxInt64 { // no split has rows at present, so the watermark has stopped where the manifest says
+		now, idle := checkpoint.SourceWatermark(e.Manifest.Sources...)
 		if idle {
 			return
 		}
@@ -302,7 +302,7 @@ func (e *explanation) partitions() {
 
 // partitionsOf returns the numbers of a lane's partitions as text.
 func (e *explanation) partitionsOf(l *pb.LaneLoad) string {
-	st := checkpoint.StageOf(e.Root, l.Stage)
+	st := checkpoint.StageOf(e.Manifest, l.Stage)
 	i := slices.IndexFunc(st.GetPartitions(), func(p *pb.Partition) bool { return p.Lo >= l.Lo })
 	k := slices.IndexFunc(st.GetPartitions(), func(p *pb.Partition) bool { return p.Hi >= l.Hi })
 	if i < 0 || k < 0 { // the stage has been repartitioned since

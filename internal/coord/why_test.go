@@ -14,14 +14,14 @@ import (
 // healthyStatus returns the status of a job with two workers, two splits and four partitions that
 // has no problems.
 func healthyStatus() Status {
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1000, 0),
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1000, 0),
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a", Rows: 5}, {Id: "b", Rows: 5}}}},
 		Stages:  []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(4)}}})
-	root.Groups = []*pb.Group{{Id: 0, Worker: "w0"}, {Id: 1, Worker: "w1"}}
-	root.Sources[0].Splits[1].Group = 1
-	s := Status{Root: root}
+	manifest.Groups = []*pb.Group{{Id: 0, Worker: "w0"}, {Id: 1, Worker: "w1"}}
+	manifest.Sources[0].Splits[1].Group = 1
+	s := Status{Manifest: manifest}
 	for i := range uint32(2) {
-		parts := root.Stages[0].Partitions[2*i : 2*i+2]
+		parts := manifest.Stages[0].Partitions[2*i : 2*i+2]
 		for _, p := range parts {
 			p.Group = i
 		}
@@ -97,7 +97,7 @@ func TestWhy(t *testing.T) {
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
 		}, []string{`source "src", as w1 sees it: connection refused, for 15s`}, nil},
 		"a live source has been read": {change: func(s *Status) {
-			src := s.Root.Sources[0]
+			src := s.Manifest.Sources[0]
 			src.Live, src.WatermarkUs, src.HasWatermark = true, 50e6, true
 			for i, x := range src.Splits {
 				x.Ended, x.Bounded = true, true
@@ -108,17 +108,17 @@ func TestWhy(t *testing.T) {
 			s.Workers[1].Load.Troubles = []*pb.Trouble{{Name: "out", Sink: true, Error: "connection refused", Us: 1e6}}
 		}},
 		"a cut is open in a phase": {func(s *Status) {
-			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.CutPhase = 7, 12*sec, "upload"
+			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "upload"
 		},
 			[]string{"checkpoint 7 has been open at w1 for 12s: it is being written to the bucket (phase " +
 				"upload)"}, nil},
 		"a cut waits for a failing bucket": {func(s *Status) {
 			w := &s.Workers[1]
-			w.Open, w.OpenFor, w.Load.CutPhase, w.Load.Trouble, w.Load.TroubleUs, w.LaneStill[1] =
+			w.Open, w.OpenFor, w.Load.SnapshotPhase, w.Load.Trouble, w.Load.TroubleUs, w.LaneStill[1] =
 				7, 12*sec, "upload", "put of k is not answered", 12e6, 11*sec
 		}, []string{"bucket, as w1 sees it: put of k is not answered, for 12s"}, nil},
 		"a cut is not aligned": {func(s *Status) {
-			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.CutPhase = 7, 12*sec, "align"
+			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "align"
 		},
 			[]string{"checkpoint 7 has been open at w1 for 12s: the barrier has not reached every lane (phase " +
 				"align)"}, nil},
@@ -169,7 +169,7 @@ func TestWhy(t *testing.T) {
 		}, nil, []string{"the queue of stage 1 at w1 is full: the lane of partitions 2 to 3 is busy for 99 % of " +
 			"the time"}},
 		"a queue of many partitions is full": {func(s *Status) {
-			s.Root.Stages[0].Count = 4096
+			s.Manifest.Stages[0].Count = 4096
 			s.Workers[1].Load.Lanes[1].Full, s.Workers[1].Load.Lanes[1].Busy = 1, 0.99
 		}, nil, []string{"the queue of stage 1 at w1 is full: the lane of partitions 2048 to 4095 is busy for 99 " +
 			"% of the time"}},
@@ -186,9 +186,9 @@ func TestWhy(t *testing.T) {
 			s.Workers[0].Load.Lanes[0].Busy, s.Workers[0].Load.Lanes[0].Throttled = 1, 0.97
 		}, nil, []string{"the sources at w0 are held to --rate for 97 % of the time"}},
 		"all input is read": {change: func(s *Status) {
-			s.Root.Ended, s.Splits[1].Still, s.Workers[0].Load.Lanes[0].Blocked = true, 15*sec, 1
+			s.Manifest.Ended, s.Splits[1].Still, s.Workers[0].Load.Lanes[0].Blocked = true, 15*sec, 1
 		}},
-		"the job has finished": {change: func(s *Status) { s.Workers, s.Root.FinishedUs = nil, 1 }},
+		"the job has finished": {change: func(s *Status) { s.Workers, s.Manifest.FinishedUs = nil, 1 }},
 	} {
 		s := healthyStatus()
 		c.change(&s)

@@ -7,7 +7,7 @@
 // Barriers are aligned: once the consumer has taken a barrier from one queue, it takes nothing more
 // from that queue until the barriers of all other producers have arrived. The rows that the
 // consumer has seen at its barrier are therefore exactly the rows that the producers had sent
-// before theirs, and a cut through all lanes is consistent.
+// before theirs, and a snapshot through all lanes is consistent.
 //
 // Watermarks are combined: the inbox returns the minimum over the producers of an input whenever it
 // rises.

@@ -12,14 +12,14 @@ import (
 // ErrStopped is returned to a producer that is still waiting when the group stops.
 var ErrStopped = errors.New("exchange stopped")
 
-// Cut is the number of a barrier.
-type Cut uint64
+// Snapshot is the number of a barrier.
+type Snapshot uint64
 
 // Message is sent by a producer. It carries rows, a watermark, or both; or a barrier.
 type Message struct {
 	Batch     *batch.Batch // may be nil; the receiver takes over one reference
 	Watermark base.Time    // the producer's watermark after the rows; never falls
-	Barrier   Cut          // if not 0, the cut that ends here; Batch is then nil
+	Barrier   Snapshot     // if not 0, the snapshot that ends here; Batch is then nil
 }
 
 // Event is received by the consumer. If it has both rows and a watermark, the rows come first.
@@ -28,7 +28,7 @@ type Event struct {
 	Batch     *batch.Batch // may be nil; the consumer takes over one reference
 	Watermark base.Time    // the minimum over all producers of the input; valid if Rose
 	Rose      bool
-	Barrier   Cut // if not 0, the barriers of all producers have arrived
+	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
 }
 
 // Inbox is the input of one lane, with a bounded queue for each producer. Each producer and the

@@ -109,17 +109,17 @@ func TestFullQueueMakesItsProducerWait(t *testing.T) {
 
 // In every interleaving, the consumer sees the rows of each producer in order and without loss, and
 // at each barrier exactly the rows sent before it.
-func TestCutsAreConsistentUnderConcurrency(t *testing.T) {
-	const producers, cuts = 4, 20
+func TestSnapshotsAreConsistentUnderConcurrency(t *testing.T) {
+	const producers, snapshots = 4, 20
 	in := NewInbox([]int{producers}, 3, 1<<20)
 	sent := make([][]int64, producers) // rows sent before each barrier
 	var wg sync.WaitGroup
 	for p := range producers {
-		sent[p] = make([]int64, cuts)
+		sent[p] = make([]int64, snapshots)
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(1, uint64(p)))
 			n := int64(0)
-			for c := range cuts {
+			for c := range snapshots {
 				for range r.IntN(20) {
 					m := Message{Batch: rows(int64(p)<<32 | n), Watermark: base.Time(n)}
 					if err := in.Put(nil, p, m); err != nil {
@@ -128,14 +128,14 @@ func TestCutsAreConsistentUnderConcurrency(t *testing.T) {
 					n++
 				}
 				sent[p][c] = n
-				if err := in.Put(nil, p, Message{Watermark: base.Time(n), Barrier: Cut(c + 1)}); err != nil {
+				if err := in.Put(nil, p, Message{Watermark: base.Time(n), Barrier: Snapshot(c + 1)}); err != nil {
 					t.Error(err)
 				}
 			}
 		})
 	}
 	got := make([]int64, producers)
-	for c := Cut(1); c <= cuts; {
+	for c := Snapshot(1); c <= snapshots; {
 		ev, ok := in.Take()
 		if !ok {
 			<-in.Ready()

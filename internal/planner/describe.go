@@ -13,7 +13,7 @@ import (
 func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
 
 // Matches reports whether the graph is that of a committed root.
-func (g *Graph) Matches(root *pb.Root) bool {
+func (g *Graph) Matches(root *pb.Manifest) bool {
 	return g.Plan.Matches(root.Fingerprint, root.Plan, g.columns())
 }
 

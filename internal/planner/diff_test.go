@@ -219,7 +219,7 @@ func TestDurationInStoredPlan(t *testing.T) {
 // and its fingerprint, which still matches, whatever the types are called now.
 func TestRenamedGoTypes(t *testing.T) {
 	_, graph := baseline().plan(t)
-	root := &pb.Root{
+	root := &pb.Manifest{
 		Fingerprint: "38b4ad1ac8144a95ac0d3a44c53b2591",
 		Plan:        []byte(`{"nodes":[{"name":"p","process":{"In":"bind.order","Out":"bind.order","state":[]}}]}`),
 	}

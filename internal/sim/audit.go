@@ -9,15 +9,15 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// audit checks a committed root. State, exchanges and outputs must contain exactly the rows that
-// the committed positions cover, and nothing may go back compared with the root before.
-func (j *job) audit(old, root *pb.Root) {
-	j.linear(old, root)
+// audit checks a committed manifest. State, exchanges and outputs must contain exactly the rows that
+// the committed positions cover, and nothing may go back compared with the manifest before.
+func (j *job) audit(old, manifest *pb.Manifest) {
+	j.linear(old, manifest)
 	if j.bad != "" {
 		return
 	}
-	a := auditor{j: j, root: root}
-	read := j.covered(root)
+	a := auditor{j: j, manifest: manifest}
+	read := j.covered(manifest)
 	// Each row that was read is either in an exchange before a stage or in the state of that stage.
 	// Rows still before stage 1 cannot have reached stage 2.
 	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(read)))
@@ -36,40 +36,40 @@ func (j *job) audit(old, root *pb.Root) {
 }
 
 // linear checks that terms, generations, positions and watermarks do not go back.
-func (j *job) linear(old, root *pb.Root) {
+func (j *job) linear(old, manifest *pb.Manifest) {
 	if old == nil {
 		return
 	}
-	if root.Term < old.Term || root.Epoch < old.Epoch || root.Floor < old.Floor {
-		j.fail("the root went back: term %d, epoch %d, floor %d after %d, %d, %d", root.Term, root.Epoch, root.Floor,
+	if manifest.Term < old.Term || manifest.Epoch < old.Epoch || manifest.Floor < old.Floor {
+		j.fail("the root went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch, manifest.Floor,
 			old.Term, old.Epoch, old.Floor)
 	}
 	for _, g := range old.Groups {
-		if now := checkpoint.GroupOf(root, g.Id); now != nil && now.Generation < g.Generation {
+		if now := checkpoint.GroupOf(manifest, g.Id); now != nil && now.Generation < g.Generation {
 			j.fail("generation of group %d went back from %d to %d", g.Id, g.Generation, now.Generation)
 		}
 	}
-	if root.Run != old.Run || begins(root) {
+	if manifest.Run != old.Run || begins(manifest) {
 		return
 	}
 	was := readOf(old)
-	for s, n := range readOf(root) {
+	for s, n := range readOf(manifest) {
 		if n < was[s] {
 			j.fail("split %d went back from row %d to %d", s, was[s], n)
 		}
 	}
 	for _, stage := range []uint32{1, 2} {
-		if least(stageParts(root, stage)) < least(stageParts(old, stage)) {
+		if least(stageParts(manifest, stage)) < least(stageParts(old, stage)) {
 			j.fail("the watermark of stage %d falls", stage)
 		}
 	}
 }
 
-// begins reports whether every group of root starts from it, after a fresh start or a restore.
-func begins(root *pb.Root) bool {
-	return !slices.ContainsFunc(root.Groups, func(g *pb.Group) bool {
-		return g.CutId != "" || g.Since != root.Epoch ||
-			g.Cut != root.Epoch
+// begins reports whether every group of manifest starts from it, after a fresh start or a restore.
+func begins(manifest *pb.Manifest) bool {
+	return !slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool {
+		return g.SnapshotId != "" || g.Since != manifest.Epoch ||
+			g.Snapshot != manifest.Epoch
 	})
 }
 
@@ -82,13 +82,13 @@ func least(parts []*pb.Partition) int64 {
 }
 
 type auditor struct {
-	j    *job
-	root *pb.Root
+	j        *job
+	manifest *pb.Manifest
 }
 
-// rows reads a range of rows of an object that the root names.
+// rows reads a range of rows of an object that the manifest names.
 func (a auditor) rows(object uint32, off, n int64) []row {
-	key := a.root.Objects[object].Key
+	key := a.manifest.Objects[object].Key
 	b, err := a.j.bucket.GetRange(context.Background(), key, off, n)
 	if err != nil {
 		a.j.fail("dangling: CURRENT names %s: %v", key, err)
@@ -100,14 +100,14 @@ func (a auditor) rows(object uint32, off, n int64) []row {
 // inFlight returns the rows in exchanges that the partitions of a stage have not read yet.
 func (a auditor) inFlight(stage uint32) map[row]bool {
 	out := map[row]bool{}
-	for _, e := range a.root.Exchanges {
+	for _, e := range a.manifest.Exchanges {
 		if e.Stage != stage {
 			continue
 		}
 		off := e.Offset
 		for _, b := range e.Blocks {
 			for _, r := range a.rows(e.Object, off, b.Length) {
-				for _, p := range stageParts(a.root, stage) {
+				for _, p := range stageParts(a.manifest, stage) {
 					if within(r.hash(stage), p.Lo, p.Hi) && !checkpoint.HasRead(p, e) {
 						if out[r] {
 							a.j.fail("row %d is in two exchanges for stage %d", r, stage)
@@ -124,7 +124,7 @@ func (a auditor) inFlight(stage uint32) map[row]bool {
 
 // stage compares the tables of a stage's partitions with the rows that have reached the stage.
 func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
-	for _, p := range stageParts(a.root, stage) {
+	for _, p := range stageParts(a.manifest, stage) {
 		for r := range inFlight {
 			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= markOf(p) && !a.j.mayBeLate(r) {
 				a.j.fail("time runs backwards: row %d of time %d is in an exchange for stage %d, whose watermark is %d",
@@ -200,10 +200,10 @@ func (a auditor) compare(stage uint32, table string, got, want []row) {
 	}
 }
 
-// emitted returns the rows of a sink, both published and listed in the root.
+// emitted returns the rows of a sink, both published and listed in the manifest.
 func (a auditor) emitted(sink string) []row {
-	rows := a.j.published(a.root)[sink]
-	for _, o := range a.root.Outputs {
+	rows := a.j.published(a.manifest)[sink]
+	for _, o := range a.manifest.Outputs {
 		for _, s := range o.Sections {
 			if o.Sink == sink {
 				rows = append(rows, a.rows(s.Object, s.Offset, s.Length)...)
@@ -230,7 +230,7 @@ func (a auditor) windows(out []row, came map[row]bool) (rows []row) {
 			a.j.fail("window %x fires twice", r)
 		}
 	}
-	for _, p := range stageParts(a.root, 2) {
+	for _, p := range stageParts(a.manifest, 2) {
 		for r := range came {
 			if w := r.window(); within(w.hash, p.Lo, p.Hi) {
 				switch n := fired[w.fired()]; {
@@ -248,10 +248,10 @@ func (a auditor) windows(out []row, came map[row]bool) (rows []row) {
 // pins checks that all pinned objects exist, and that the copies of pins are readable and complete.
 func (a auditor) pins() {
 	s := checkpoint.Store{Bucket: a.j.bucket, Paths: a.j.paths}
-	for _, p := range a.root.Pins {
+	for _, p := range a.manifest.Pins {
 		for _, i := range p.Objects {
-			if _, _, err := a.j.bucket.Get(context.Background(), a.root.Objects[i].Key); err != nil {
-				a.j.fail("dangling: pin %s names %s: %v", p.Id, a.root.Objects[i].Key, err)
+			if _, _, err := a.j.bucket.Get(context.Background(), a.manifest.Objects[i].Key); err != nil {
+				a.j.fail("dangling: pin %s names %s: %v", p.Id, a.manifest.Objects[i].Key, err)
 			}
 		}
 		if !p.Written || p.Kind == pb.PinKind_CLONE {
@@ -264,7 +264,7 @@ func (a auditor) pins() {
 		}
 		held := map[string]bool{}
 		for _, i := range p.Objects {
-			held[a.root.Objects[i].Key] = true
+			held[a.manifest.Objects[i].Key] = true
 		}
 		used := map[uint32]bool{}
 		for _, r := range checkpoint.References(c) {
@@ -290,7 +290,7 @@ func (j *job) final() {
 	if left := j.leftovers(); len(left) > 0 {
 		j.fail("outputs of earlier runs are left: %q", left)
 	}
-	a := auditor{j: j, root: j.current}
+	a := auditor{j: j, manifest: j.current}
 	came := j.covered(j.current)
 	j.complete(came)
 	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(came)))
@@ -299,7 +299,7 @@ func (j *job) final() {
 		j.fail("sweep: %v", err)
 	}
 	s := checkpoint.Store{Bucket: faulty{j.bucket, j}, Paths: j.paths}
-	if _, err := s.SweepCopies(context.Background(), func() *pb.Root { return j.current }); err != nil {
+	if _, err := s.SweepCopies(context.Background(), func() *pb.Manifest { return j.current }); err != nil {
 		j.fail("sweep: %v", err)
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {

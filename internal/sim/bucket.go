@@ -103,7 +103,7 @@ func (b faulty) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 }
 
 // del deletes an object. The history fails if the object belongs to another job, or if a committed
-// root needs it.
+// manifest needs it.
 func (j *job) del(key string) {
 	if !strings.HasPrefix(key, j.paths.Prefix()) {
 		j.fail("job %s deleted %s, which is not its own", j.id, key)
@@ -127,32 +127,32 @@ func (j *job) del(key string) {
 	j.stats["deletes"]++
 }
 
-// apply performs a conditional write. If it commits a root, the root is checked.
+// apply performs a conditional write. If it commits a manifest, the manifest is checked.
 func (j *job) apply(key string, body []byte, expected objstore.Version) (objstore.Version, error) {
 	v, err := j.bucket.PutIf(context.Background(), key, body, j.sameContent(key, expected))
 	if err != nil || key != j.paths.Current() {
 		return v, err
 	}
-	root, err := checkpoint.DecodeRoot(body)
+	manifest, err := checkpoint.DecodeManifest(body)
 	if err != nil {
 		j.fail("committed root: %v", err)
 		return v, nil
 	}
 	old := j.current
-	j.current = root
-	if root.Ended && !(old != nil && old.Ended && old.Run == root.Run) {
+	j.current = manifest
+	if manifest.Ended && !(old != nil && old.Ended && old.Run == manifest.Run) {
 		j.endedAt = j.step
 	}
 	j.stats["commits"]++
 	j.note("committed %s: term %d, epoch %d, floor %d, run %s; %d exchanges, %d outputs, %d pins, ended %v, "+
-		"finished %v", j.id, root.Term, root.Epoch, root.Floor, root.Run, len(root.Exchanges), len(root.Outputs),
-		len(root.Pins), root.Ended, root.FinishedUs != 0)
-	j.history(old, root)
-	j.audit(old, root)
+		"finished %v", j.id, manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run, len(manifest.Exchanges), len(manifest.Outputs),
+		len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
+	j.history(old, manifest)
+	j.audit(old, manifest)
 	return v, nil
 }
 
-// orphans returns the job's packs and copies that the committed root does not name.
+// orphans returns the job's packs and copies that the committed manifest does not name.
 func (j *job) orphans() (keys []string) {
 	named := map[string]bool{}
 	for _, o := range j.current.Objects {

@@ -10,11 +10,11 @@ import (
 )
 
 // cloning is the creation of a clone that is under way. The source job must commit a pin before the
-// clone's root is committed.
+// clone's manifest is committed.
 type cloning struct {
 	of   snap
 	pin  string
-	body *pb.Root
+	body *pb.Manifest
 }
 
 // clone starts to clone the job from a pin.
@@ -50,7 +50,7 @@ func (p *person) clone() {
 	}
 }
 
-// cloned commits the clone's root once its pin is committed. While the pin is missing it gives up
+// cloned commits the clone's manifest once its pin is committed. While the pin is missing it gives up
 // at random, because the coordinator that was asked may have died.
 func (p *person) cloned() {
 	j, c := p.j, p.cloning

@@ -63,7 +63,7 @@ func commitScenarios() []scenario {
 			only := func(k *worker) func(*worker) bool { return func(x *worker) bool { return x == k } }
 			number := uint64(0)
 			s.reports(lost, func(r *pb.Report) bool {
-				number = r.Cut
+				number = r.Snapshot
 				return r.Group == a.g.id
 			})
 			s.plan.rows = only(a)
@@ -72,7 +72,7 @@ func commitScenarios() []scenario {
 			a.frozen, s.pace = forGood, 4 // the other group commits before the frozen one is declared dead
 			s.plan.rows = only(b)
 			s.until("the other group has committed a cut",
-				func() bool { return checkpoint.GroupOf(s.current, b.g.id).Cut >= number })
+				func() bool { return checkpoint.GroupOf(s.current, b.g.id).Snapshot >= number })
 			s.must("the cut has the number of the lost cut", s.current.Epoch == number)
 			a.frozen, s.plan.rows = 0, nil
 			s.sees("cuts renumbered")
@@ -95,7 +95,7 @@ func commitScenarios() []scenario {
 			s.commitsOf(c, answerLost)
 			s.sees("answers lost")
 			s.commits(2)
-			s.must("the coordinator still leads", !c.over() && s.current.Term == c.root.Term)
+			s.must("the coordinator still leads", !c.over() && s.current.Term == c.manifest.Term)
 		}},
 		{"CAS applied late, after a timeout", 3, func(s *script) {
 			s.shared()
@@ -114,7 +114,7 @@ func commitScenarios() []scenario {
 			s.until("the first request takes effect late, and the second one is refused",
 				func() bool { return s.stats["applied late"] == 1 && s.stats["412"] == 1 })
 			s.commits(2)
-			s.must("the coordinator still leads", !c.over() && s.current.Term == c.root.Term)
+			s.must("the coordinator still leads", !c.over() && s.current.Term == c.manifest.Term)
 		}},
 		{"CAS applied late, after a takeover", 3, func(s *script) {
 			s.shared()
@@ -143,7 +143,7 @@ func commitScenarios() []scenario {
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
 			leaders := 0
 			for _, x := range s.coords {
-				if x.root.Term > term {
+				if x.manifest.Term > term {
 					leaders++
 				}
 			}
@@ -195,7 +195,7 @@ func commitScenarios() []scenario {
 		}},
 		{"identical bodies", 2, func(s *script) {
 			c, request := s.savepointOfStillJob()
-			before := proto.Clone(s.current).(*pb.Root)
+			before := proto.Clone(s.current).(*pb.Manifest)
 			s.until("the savepoint is written", func() bool {
 				return len(s.current.Pins) > len(before.Pins) && s.current.Pins[len(s.current.Pins)-1].Written
 			})
@@ -203,7 +203,7 @@ func commitScenarios() []scenario {
 				c.m.RemovePin(s.current.Pins[len(s.current.Pins)-1].Id, c.now()) == nil)
 			c.act()
 			s.until("the removal is committed", func() bool { return len(s.current.Pins) == len(before.Pins) })
-			s.must("the root is unchanged except for its nonce", equalRoots(before, s.current))
+			s.must("the root is unchanged except for its nonce", equalManifests(before, s.current))
 			s.must("the first request is still delayed", len(s.late) == 1)
 			request()
 			s.never("a delayed request takes effect after later ones", s.stats["applied late"] > 0)
@@ -250,9 +250,9 @@ func (s *script) removeSavepoint(c *coordinator) {
 	s.until("the savepoint is removed", func() bool { return len(s.current.Pins) == n })
 }
 
-// equalRoots reports whether two roots are equal except for nonce and time.
-func equalRoots(a, b *pb.Root) bool {
-	a, b = proto.Clone(a).(*pb.Root), proto.Clone(b).(*pb.Root)
+// equalManifests reports whether two manifests are equal except for nonce and time.
+func equalManifests(a, b *pb.Manifest) bool {
+	a, b = proto.Clone(a).(*pb.Manifest), proto.Clone(b).(*pb.Manifest)
 	a.Nonce, a.CommittedUs, b.Nonce, b.CommittedUs = "", 0, "", 0
 	return proto.Equal(a, b)
 }

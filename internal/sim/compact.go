@@ -22,7 +22,7 @@ func (g *group) compact() {
 	if k.Term != term {
 		return
 	}
-	c := &pb.Compaction{Term: k.Term, Cut: k.Cut, Stage: k.Stage, Lo: k.Lo, Hi: k.Hi, Bottom: k.Bottom}
+	c := &pb.Compaction{Term: k.Term, Snapshot: k.Snapshot, Stage: k.Stage, Lo: k.Lo, Hi: k.Hi, Bottom: k.Bottom}
 	var rows []row
 	var table string
 	for _, r := range k.Inputs {
@@ -69,7 +69,7 @@ func (g *group) writeOutputs(done *pb.CompactionTask, table string, rows []row) 
 	for _, r := range c.Inputs {
 		lo, hi = min(lo, r.Lo), max(hi, r.Hi)
 	}
-	key := g.j.paths.Pack(c.Term, c.Cut, g.random())
+	key := g.j.paths.Pack(c.Term, c.Snapshot, g.random())
 	var body []byte
 	add := func(from, to uint64, all bool) {
 		var in []row
@@ -90,11 +90,11 @@ func (g *group) writeOutputs(done *pb.CompactionTask, table string, rows []row) 
 		})
 		body = append(body, b...)
 	}
-	at := lo + (hi-lo)/4*(1+c.Cut/2%3)
+	at := lo + (hi-lo)/4*(1+c.Snapshot/2%3)
 	below := slices.ContainsFunc(rows, func(r row) bool { return uint64(r.hash(c.Stage)) < at })
 	above := slices.ContainsFunc(rows, func(r row) bool { return uint64(r.hash(c.Stage)) >= at })
 	switch {
-	case !below || !above || c.Cut%2 == 0:
+	case !below || !above || c.Snapshot%2 == 0:
 		add(lo, hi, true)
 	case g.j.rules[TornOutputs]:
 		add(lo, at, false)

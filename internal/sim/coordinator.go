@@ -18,26 +18,26 @@ import (
 
 // coordinator is a coordinator process. It may have been deposed without knowing it.
 type coordinator struct {
-	j       *job
-	store   checkpoint.Store
-	m       *coord.Machine
-	root    *pb.Root         // root that it committed last
-	version objstore.Version // version of CURRENT with that root
-	want    *pb.Root         // root to commit; nil: none
-	conns   []*conn
-	copies  []coord.Copy // copies of roots to write
-	deletes []string     // objects to delete
-	garbage garbage
-	found   *checkpoint.Listing // splits of the source, not yet passed to the Machine; nil: none
-	delayed []delayedMessage    // delayed reports
-	busy    bool                // waiting for a call to return
-	frozen  int                 // step until which the process is frozen
-	ahead   time.Duration       // how far its clock is ahead
-	dead    bool                // the process was killed
-	ended   bool                // the Machine has ended
-	skips   bool                // it goes on without rows that are lost
-	until   int                 // Turns: the step at which it stops
-	claimed bool                // it has committed the term that it leads
+	j        *job
+	store    checkpoint.Store
+	m        *coord.Machine
+	manifest *pb.Manifest     // manifest that it committed last
+	version  objstore.Version // version of CURRENT with that manifest
+	want     *pb.Manifest     // manifest to commit; nil: none
+	conns    []*conn
+	copies   []coord.Copy // copies of manifests to write
+	deletes  []string     // objects to delete
+	garbage  garbage
+	found    *checkpoint.Listing // splits of the source, not yet passed to the Machine; nil: none
+	delayed  []delayedMessage    // delayed reports
+	busy     bool                // waiting for a call to return
+	frozen   int                 // step until which the process is frozen
+	ahead    time.Duration       // how far its clock is ahead
+	dead     bool                // the process was killed
+	ended    bool                // the Machine has ended
+	skips    bool                // it goes on without rows that are lost
+	until    int                 // Turns: the step at which it stops
+	claimed  bool                // it has committed the term that it leads
 }
 
 // delayedMessage is a message from a worker that arrives late.
@@ -69,15 +69,15 @@ func (j *job) startCoordinator() {
 	c := &coordinator{j: j, store: newStore(j), busy: true, skips: j.gone.accepts}
 	defer func() { c.busy = false }()
 	old, version, err := c.store.Read(context.Background())
-	var body *pb.Root
+	var body *pb.Manifest
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-		body = checkpoint.FreshRoot(nil, j.freshStart(3))
+		body = checkpoint.FreshManifest(nil, j.freshStart(3))
 	case err != nil:
 		return
 	case j.person.wantsFresh:
 		j.person.wantsFresh = false
-		body = checkpoint.FreshRoot(old, j.freshStart(2+j.intn(3)))
+		body = checkpoint.FreshManifest(old, j.freshStart(2+j.intn(3)))
 		j.stats["fresh"]++
 	case old.FinishedUs != 0:
 		return
@@ -102,10 +102,10 @@ func (j *job) startCoordinator() {
 	} else {
 		c.version = version
 	}
-	c.root = body
+	c.manifest = body
 	settings := coord.Settings{
 		Interval:          300 * time.Millisecond,
-		CutTimeout:        openFor,
+		SnapshotTimeout:   openFor,
 		CompactionTimeout: openFor,
 		Settle:            300 * time.Millisecond,
 		Silence:           20 * time.Second,
@@ -120,7 +120,7 @@ func (j *job) startCoordinator() {
 		j.takeTurn(c)
 	}
 	c.m = coord.NewMachine(body, settings, j.now)
-	c.m.FoldWith(c.fold)
+	c.m.ApplyWith(c.apply)
 	j.coords = append(j.coords, c)
 	j.note("a coordinator leads term %d", body.Term)
 	if body.Term > 1 && c.maySweep() {
@@ -146,7 +146,7 @@ func (j *job) takeTurn(c *coordinator) {
 // lead the job.
 func (c *coordinator) maySweep() bool { return c.claimed || c.j.rules[EarlySweep] }
 
-// unites reports whether the history stores neighbouring partitions as one entry of the root, and
+// unites reports whether the history stores neighbouring partitions as one entry of the manifest, and
 // splits entries when workers join. Scenarios count entries, so each of their partitions has its
 // own.
 func (w *world) unites() bool { return !w.calm && w.mild > 1 }
@@ -185,7 +185,7 @@ func (c *coordinator) act() {
 		c.j.note("the coordinator ends: finished %v, %v", r.End.Finished, r.End.Err)
 		switch k := base.KindOf(r.End.Err); {
 		case r.End.Err == nil, k == base.Fenced, k == base.Retry:
-		case c.j.current.Term != c.root.Term: // the Driver reads CURRENT, and does not report the error
+		case c.j.current.Term != c.manifest.Term: // the Driver reads CURRENT, and does not report the error
 			c.j.stats["false conclusions of former leaders"]++
 		case !c.lossOf(r.End):
 			c.j.fail("the coordinator ends with an unexpected error: %v", r.End.Err)
@@ -202,9 +202,9 @@ func (c *coordinator) sweep() {
 		}
 	}
 	if c.j.rules[SweepAll] {
-		keys = checkpoint.Garbage(&pb.Root{Job: c.j.id, Objects: objectsOf(keys)}, c.root)
+		keys = checkpoint.Garbage(&pb.Manifest{Job: c.j.id, Objects: objectsOf(keys)}, c.manifest)
 	} else {
-		keys = checkpoint.Collectable(c.root, keys)
+		keys = checkpoint.Collectable(c.manifest, keys)
 	}
 	c.j.stats["swept"] += len(keys)
 	c.deletes = append(c.deletes, keys...)
@@ -244,10 +244,10 @@ func (c *coordinator) turn() {
 	case j.fault(1500):
 		c.ahead += time.Hour
 		j.stats["clocks that jump"]++
-		j.note("the clock of the coordinator of term %d jumps", c.root.Term)
+		j.note("the clock of the coordinator of term %d jumps", c.manifest.Term)
 	case j.fault(120):
 		c.frozen = j.step + j.intn(24000/j.pace)
-		j.note("the coordinator of term %d freezes", c.root.Term)
+		j.note("the coordinator of term %d freezes", c.manifest.Term)
 		return
 	}
 	if j.comings != nil && j.intn(6) == 5 {
@@ -268,7 +268,7 @@ func (c *coordinator) turn() {
 		c.act()
 	case x == 10:
 		c.writeCopy()
-	case j.turns && (j.step > c.until || j.quiet && c.root.Term < j.current.Term):
+	case j.turns && (j.step > c.until || j.quiet && c.manifest.Term < j.current.Term):
 		c.until = math.MaxInt
 		if j.intn(2) == 0 {
 			c.m.RequestDrain(c.now(), c.now().Add(2*time.Second))
@@ -276,7 +276,7 @@ func (c *coordinator) turn() {
 			c.m.RequestStop(c.now(), c.now().Add(2*time.Second))
 		}
 		c.act()
-	case !j.turns && c.root.Term < j.current.Term && (j.quiet || j.intn(3) == 2): // it has lost its lease
+	case !j.turns && c.manifest.Term < j.current.Term && (j.quiet || j.intn(3) == 2): // it has lost its lease
 		c.dead = true
 		c.hangUp()
 		j.stats["coordinators that lost their lease"]++
@@ -289,7 +289,7 @@ func (c *coordinator) die() {
 	c.dead = true
 	c.hangUp()
 	c.j.stats["coordinators killed"]++
-	c.j.note("the coordinator of term %d dies", c.root.Term)
+	c.j.note("the coordinator of term %d dies", c.manifest.Term)
 }
 
 func (c *coordinator) hangUp() {
@@ -349,7 +349,7 @@ func (c *coordinator) deliverDelayed() {
 	c.act()
 }
 
-// doCommit commits the root that the Machine wants to commit.
+// doCommit commits the manifest that the Machine wants to commit.
 func (c *coordinator) doCommit() {
 	if c.want == nil {
 		return
@@ -373,17 +373,17 @@ func (c *coordinator) doCommit() {
 		c.m.CommitFailed(err)
 	} else {
 		if c.j.rules[ForeignDeletes] {
-			c.deletes = append(c.deletes, c.foreign(c.root, body)...)
+			c.deletes = append(c.deletes, c.foreign(c.manifest, body)...)
 		}
 		if c.j.rules[NoPins] {
 			c.deletes = append(c.deletes, pinnedOnly(body)...)
 		}
-		for _, k := range checkpoint.Garbage(c.root, body) {
+		for _, k := range checkpoint.Garbage(c.manifest, body) {
 			if strings.HasPrefix(k, c.j.paths.Prefix()) { // a clone never deletes objects of its source job
 				c.garbage.add(k, c.now())
 			}
 		}
-		c.version, c.root = v, body
+		c.version, c.manifest = v, body
 		if !c.claimed {
 			c.claimed = true
 			c.j.stats["takeovers that were not committed"]++
@@ -406,7 +406,7 @@ func (c *coordinator) writeCopy() {
 	x := c.copies[0]
 	c.copies = c.copies[1:]
 	c.busy = true
-	err := c.store.WriteCopy(context.Background(), x.Root, x.Pin)
+	err := c.store.WriteCopy(context.Background(), x.Manifest, x.Pin)
 	c.busy = false
 	c.m.CopyDone(x.Pin.Id, err, c.now())
 	c.act()

@@ -2,7 +2,7 @@
 // garbage collector and a user who makes savepoints take turns, one atomic step at a time, over a
 // bucket that loses and delays requests and answers.
 //
-// All decisions are made by the production code: coord.Machine, and Fold, Store, Ledger, Reading,
+// All decisions are made by the production code: coord.Machine, and Apply, Store, Ledger, Reading,
 // Garbage, Collectable, Sweep, TakeOver, Restored, Cloned and Repartition of package checkpoint.
 // Source lanes and checkpoints both get their watermarks from timers.Source.
 // Only the work of the operators is simulated. State, exchanges and outputs hold row numbers and
@@ -35,12 +35,12 @@
 //   - The run in a report and in a claim. A fresh start has a new term, and its groups have no
 //     predecessors, so the rules for terms and claims refuse the report or claim first. The run in
 //     the names of outputs is needed: histories fail without it.
-//   - The rule that a cut must be above the epoch at which its generation began, and the generation
-//     in a request for a cut. Messages of one connection arrive in order, so a restarted group
+//   - The rule that a snapshot must be above the epoch at which its generation began, and the generation
+//     in a request for a snapshot. Messages of one connection arrive in order, so a restarted group
 //     never receives a request for its previous generation.
-//   - The random id of a cut in a base. Terms, and numbers above all that a claim names, already
-//     ensure that no two cuts of a group that could be a base have the same number. The id still
-//     shows which cut an answer is for, and distinguishes the base of a fresh start from any cut.
+//   - The random id of a snapshot in a base. Terms, and numbers above all that a claim names, already
+//     ensure that no two snapshots of a group that could be a base have the same number. The id still
+//     shows which snapshot an answer is for, and distinguishes the base of a fresh start from any snapshot.
 //   - The comparison of clips when a compaction is folded. Only a change of partitions narrows
 //     clips, and then every group restarts and forgets its compactions.
 //   - The term or the generation of a report alone. A takeover raises both, so each covers the
@@ -51,9 +51,9 @@
 //	bit flips, short reads             objstore/fault TestReadsAreWrong, checkpoint TestFsck,
 //	                                   objstate TestDamagedSegments, test TestDamagedState
 //	a missing object                   internal/worker TestMissingObjects
-//	CURRENT truncated or damaged       checkpoint TestDecodeRootRefusesDamage, test TestBadRoot
-//	CURRENT missing                    checkpoint TestCommitOfVanishedRoot
-//	CURRENT of a newer format          checkpoint TestDecodeRootOfNewerFormat,
+//	CURRENT truncated or damaged       checkpoint TestDecodeManifestRefusesDamage, test TestBadManifest
+//	CURRENT missing                    checkpoint TestCommitOfVanishedManifest
+//	CURRENT of a newer format          checkpoint TestDecodeManifestOfNewerFormat,
 //	                                   cmd/sabot TestNewerFormat
 //	two processes on one file bucket   objstore/file TestProcessesRace and TestLead,
 //	                                   test TestTwoProcesses (one of them is stopped)

@@ -7,18 +7,18 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// openFor is how long a coordinator waits for a cut or a compaction before it gives up.
+// openFor is how long a coordinator waits for a snapshot or a compaction before it gives up.
 const openFor = 8 * time.Second
 
-// garbage checks that a coordinator deletes the objects that its roots no longer name.
+// garbage checks that a coordinator deletes the objects that its manifests no longer name.
 //
-// It may keep such an object while a cut or compaction is open that began before the object became
+// It may keep such an object while a snapshot or compaction is open that began before the object became
 // garbage, because a late report may name the object again. A tick gives up those that have been
-// open for too long. The next root must then release all objects that had become garbage by that
+// open for too long. The next manifest must then release all objects that had become garbage by that
 // time.
 type garbage struct {
-	since map[string]time.Time // time at which a root stopped naming the object
-	due   []string             // objects that the next root must release
+	since map[string]time.Time // time at which a manifest stopped naming the object
+	due   []string             // objects that the next manifest must release
 }
 
 func (g *garbage) add(key string, now time.Time) {
@@ -44,12 +44,12 @@ func (g *garbage) ticked(now time.Time) {
 	}
 }
 
-// kept returns an object that the coordinator should have released with root, its last commit, or
+// kept returns an object that the coordinator should have released with manifest, its last commit, or
 // "" if there is none.
-func (g *garbage) kept(root *pb.Root) string {
+func (g *garbage) kept(manifest *pb.Manifest) string {
 	due := g.due
 	g.due = nil
-	for _, o := range root.Objects {
+	for _, o := range manifest.Objects {
 		delete(g.since, o.Key) // named again by a late report
 	}
 	for _, k := range slices.Sorted(slices.Values(due)) {

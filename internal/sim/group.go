@@ -7,20 +7,20 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// group is the share of the job that a worker runs, started from a committed root.
+// group is the share of the job that a worker runs, started from a committed manifest.
 type group struct {
-	k      *worker
-	j      *job
-	id     uint32
-	root   *pb.Root // newest committed root that the group has received
-	start  int64    // rows that the group had read in the root from which it started
-	rows   int64    // rows that it has read since
-	shared bool     // other groups own partitions, so rows go through the bucket
-	ledger *checkpoint.Ledger
-	lanes  [2]sourceLane
+	k        *worker
+	j        *job
+	id       uint32
+	manifest *pb.Manifest // newest committed manifest that the group has received
+	start    int64        // rows that the group had read in the manifest from which it started
+	rows     int64        // rows that it has read since
+	shared   bool         // other groups own partitions, so rows go through the bucket
+	ledger   *checkpoint.Ledger
+	lanes    [2]sourceLane
 
 	pos    map[int]int                    // next row of each split
-	splits map[int]*pb.Split              // each split in the newest root that lists it
+	splits map[int]*pb.Split              // each split in the newest manifest that lists it
 	silent map[int]silence                // silence of each split without rows
 	parts  map[uint32][]*part             // partitions by stage
 	read   map[uint32]*checkpoint.Reading // progress of reading exchanges, by stage
@@ -29,13 +29,13 @@ type group struct {
 
 	stale            bool              // an object was missing; see behind
 	hold             bool              // the coordinator has asked sources to pause
-	pending          *pendingCut       // cut in progress; nil: none
-	lastReport       *pb.Report        // report of the last cut
+	pending          *pendingSnapshot  // snapshot in progress; nil: none
+	lastReport       *pb.Report        // report of the last snapshot
 	raw              [2][]row          // rows of each source lane that go to the sink in the source stage
 	open             map[place]uint64  // numbers of the open outputs
 	written          map[section][]row // output rows that this group wrote, kept in memory until they are published
 	done             map[string]bool   // publications and removals already done
-	published        []*pb.OutputKey   // publications to report with the next cut
+	published        []*pb.OutputKey   // publications to report with the next snapshot
 	swept, sweptLast bool
 	tasks            []*pb.CompactionTask
 	results          []*pb.CompactionTask // finished compactions; their outputs are in the last object
@@ -52,37 +52,37 @@ type part struct {
 	windows map[window]bool // windows that have rows and have not fired
 }
 
-func newGroup(k *worker, root *pb.Root, id uint32) *group {
+func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 	g := &group{
-		k:       k,
-		j:       k.j,
-		id:      id,
-		root:    root,
-		shared:  checkpoint.Shared(root),
-		ledger:  checkpoint.NewLedger(root, id),
-		pos:     map[int]int{},
-		splits:  map[int]*pb.Split{},
-		silent:  map[int]silence{},
-		parts:   map[uint32][]*part{},
-		read:    map[uint32]*checkpoint.Reading{},
-		sent:    map[uint32][]row{},
-		open:    map[place]uint64{},
-		written: map[section][]row{},
-		done:    map[string]bool{},
+		k:        k,
+		j:        k.j,
+		id:       id,
+		manifest: manifest,
+		shared:   checkpoint.Shared(manifest),
+		ledger:   checkpoint.NewLedger(manifest, id),
+		pos:      map[int]int{},
+		splits:   map[int]*pb.Split{},
+		silent:   map[int]silence{},
+		parts:    map[uint32][]*part{},
+		read:     map[uint32]*checkpoint.Reading{},
+		sent:     map[uint32][]row{},
+		open:     map[place]uint64{},
+		written:  map[section][]row{},
+		done:     map[string]bool{},
 	}
-	g.start = checkpoint.RowsOf(root)[id]
+	g.start = checkpoint.RowsOf(manifest)[id]
 	for i := range g.lanes {
-		g.lanes[i].found = checkpoint.Discoveries(root)
+		g.lanes[i].found = checkpoint.Discoveries(manifest)
 	}
 	g.join()
 	for _, stage := range []uint32{1, 2} {
-		g.read[stage] = checkpoint.NewReading(root, stage, id)
+		g.read[stage] = checkpoint.NewReading(manifest, stage, id)
 		if g.j.rules[ForgetsRead] {
 			for _, p := range g.read[stage].Parts {
 				clear(p.Read)
 			}
 		}
-		for _, p := range g.own(root, stage) {
+		for _, p := range g.own(manifest, stage) {
 			g.parts[stage] = append(g.parts[stage], &part{
 				stage:   stage,
 				lo:      p.Lo,
@@ -94,7 +94,7 @@ func newGroup(k *worker, root *pb.Root, id uint32) *group {
 		}
 	}
 	// The group continues the open outputs of its predecessor.
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if !o.Closed && o.Group == id {
 			g.open[place{o.Sink, o.Range}] = o.Number
 		}
@@ -120,9 +120,9 @@ func newGroup(k *worker, root *pb.Root, id uint32) *group {
 	return g
 }
 
-// own returns the group's partitions of a stage in root.
-func (g *group) own(root *pb.Root, stage uint32) (parts []*pb.Partition) {
-	for _, p := range stageParts(root, stage) {
+// own returns the group's partitions of a stage in manifest.
+func (g *group) own(manifest *pb.Manifest, stage uint32) (parts []*pb.Partition) {
+	for _, p := range stageParts(manifest, stage) {
 		if p.Group == g.id {
 			parts = append(parts, p)
 		}
@@ -130,10 +130,10 @@ func (g *group) own(root *pb.Root, stage uint32) (parts []*pb.Partition) {
 	return parts
 }
 
-// fetch reads rows of an object that the root names. If the object is missing, the group's root is
+// fetch reads rows of an object that the manifest names. If the object is missing, the group's manifest is
 // outdated, and the group restarts.
 func (g *group) fetch(object uint32, off, n int64) []row {
-	b, err := g.j.bucket.GetRange(g.j.ctx(), g.root.Objects[object].Key, off, n)
+	b, err := g.j.bucket.GetRange(g.j.ctx(), g.manifest.Objects[object].Key, off, n)
 	if err != nil {
 		g.behind()
 		return nil
@@ -141,7 +141,7 @@ func (g *group) fetch(object uint32, off, n int64) []row {
 	return decode(b)
 }
 
-// behind stops the group because its root names an object that has been deleted.
+// behind stops the group because its manifest names an object that has been deleted.
 func (g *group) behind() {
 	g.stale = true
 	g.j.stats["stale reads"]++
@@ -149,11 +149,11 @@ func (g *group) behind() {
 	g.k.lost()
 }
 
-// owns reports whether the group owns the same splits and partitions in another root.
-func (g *group) owns(root *pb.Root) bool {
+// owns reports whether the group owns the same splits and partitions in another manifest.
+func (g *group) owns(manifest *pb.Manifest) bool {
 	n := 0
 	for _, stage := range []uint32{1, 2} {
-		for _, p := range stageParts(root, stage) {
+		for _, p := range stageParts(manifest, stage) {
 			if p.Group == g.id {
 				n++
 				if !slices.ContainsFunc(g.parts[stage], func(x *part) bool { return x.lo == p.Lo && x.hi == p.Hi }) {
@@ -163,7 +163,7 @@ func (g *group) owns(root *pb.Root) bool {
 		}
 	}
 	own := 0
-	for _, s := range checkpoint.SplitsOf(root, g.id) {
+	for _, s := range checkpoint.SplitsOf(manifest, g.id) {
 		if _, mine := g.pos[splitNumber(s)]; !mine {
 			return false
 		}
@@ -172,11 +172,11 @@ func (g *group) owns(root *pb.Root) bool {
 	return own == len(g.pos) && n == len(g.parts[1])+len(g.parts[2])
 }
 
-// join brings the group's splits up to date with its root. Only those that have been read to their
+// join brings the group's splits up to date with its manifest. Only those that have been read to their
 // end are removed: if the rows of a split are lost, the group restarts.
 func (g *group) join() {
 	listed := map[int]bool{}
-	for _, sp := range checkpoint.SplitsOf(g.root, g.id) {
+	for _, sp := range checkpoint.SplitsOf(g.manifest, g.id) {
 		s := splitNumber(sp)
 		if _, known := g.pos[s]; !known {
 			g.pos[s] = int(sp.Rows)
@@ -184,7 +184,7 @@ func (g *group) join() {
 		g.splits[s], listed[s] = sp, true
 	}
 	for s, at := range g.pos {
-		if !listed[s] && at == splitRows && g.root.Sources[0].Live {
+		if !listed[s] && at == splitRows && g.manifest.Sources[0].Live {
 			delete(g.pos, s)
 			delete(g.splits, s)
 		}
@@ -199,12 +199,12 @@ func (g *group) low(s int) int64 {
 	return max(g.splits[s].WatermarkUs, origin(s)+int64(g.pos[s]))
 }
 
-// committed handles a newly committed root.
-func (g *group) committed(root *pb.Root) {
-	if root.Epoch < g.root.Epoch && root.Term <= g.root.Term {
+// committed handles a newly committed manifest.
+func (g *group) committed(manifest *pb.Manifest) {
+	if manifest.Epoch < g.manifest.Epoch && manifest.Term <= g.manifest.Term {
 		return
 	}
-	g.root = root
+	g.manifest = manifest
 	g.join()
 	g.adopt()
 	g.publish()
@@ -307,13 +307,13 @@ func (g *group) take(stage uint32, r row) {
 // readExchange reads the next exchange for a stage. It returns false if there is none.
 func (g *group) readExchange(stage uint32) bool {
 	rd := g.read[stage]
-	e := rd.Next(g.root)
+	e := rd.Next(g.manifest)
 	if e == nil {
 		return false
 	}
 	from, to, off, n := rd.Span(e)
 	if from < to {
-		body, err := g.j.bucket.GetRange(g.j.ctx(), g.root.Objects[e.Object].Key, off, n)
+		body, err := g.j.bucket.GetRange(g.j.ctx(), g.manifest.Objects[e.Object].Key, off, n)
 		if err != nil {
 			g.behind()
 			return false
@@ -331,7 +331,7 @@ func (g *group) readExchange(stage uint32) bool {
 			}
 		}
 	}
-	rd.Done(e.Group, e.Cut)
+	rd.Done(e.Group, e.Snapshot)
 	g.news = true
 	return true
 }

@@ -14,38 +14,38 @@ type job struct {
 	*world
 	id      string
 	paths   checkpoint.Paths
-	current *pb.Root // committed root; nil: none yet
+	current *pb.Manifest // committed manifest; nil: none yet
 	coords  []*coordinator
 	workers []*worker
 	person  *person
 
 	outside map[string][]row // published rows by name of the output
 	wrote   map[string]int   // step of each publication
-	endedAt int              // step at which a root recorded the end of the input
+	endedAt int              // step at which a manifest recorded the end of the input
 	snaps   map[string]snap  // state at the creation of each pin
 	void    []voided         // outputs that were published before a restore and will be published again
 	origin  *snap            // pin from which a clone was made; nil: the job is not a clone
-	run     string           // run of the clone's first root
+	run     string           // run of the clone's first manifest
 
 	gone     departures
 	rest     [allSplits]int              // step until which a split delivers no rows
 	contents map[objstore.Version]string // bodies by version; see sameContent
 }
 
-// snap is the root that created a pin.
+// snap is the manifest that created a pin.
 type snap struct {
-	root *pb.Root
-	out  map[string][]row // rows published by then, by sink
-	gone map[int]int      // rows of the splits that had left the root
+	manifest *pb.Manifest
+	out      map[string][]row // rows published by then, by sink
+	gone     map[int]int      // rows of the splits that had left the manifest
 }
 
 // voided describes the outputs that a restore has announced as repeated; see checkpoint.Repeated.
 type voided struct {
-	run    string
-	above  uint64
-	cuts   []uint64
-	upTo   uint64
-	listed map[string]bool // names of the outputs that were open in the restored root
+	run       string
+	above     uint64
+	snapshots []uint64
+	upTo      uint64
+	listed    map[string]bool // names of the outputs that were open in the restored manifest
 }
 
 // newJob adds a job with a number of workers. In Turns, each process brings its own.
@@ -73,7 +73,7 @@ func (w *world) newJob(name string, workers int) *job {
 // turn lets one of the job's processes, or its user, do one step.
 func (j *job) turn() {
 	if j.origin != nil && j.current == nil {
-		return // the clone has no root yet
+		return // the clone has no manifest yet
 	}
 	leads := slices.ContainsFunc(j.coords, func(c *coordinator) bool { return !c.over() && c.frozen <= j.step })
 	if j.current != nil && j.current.FinishedUs != 0 {

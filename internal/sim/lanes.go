@@ -18,7 +18,7 @@ type sourceLane struct {
 func (g *group) laneWatermark() int64 {
 	want, _ := checkpoint.SourceWatermark(g.reading())
 	for adopts := range g.lanes {
-		g.lanes[adopts].found = checkpoint.Discoveries(g.root)
+		g.lanes[adopts].found = checkpoint.Discoveries(g.manifest)
 		peers := []timers.Source{g.summary(0), g.summary(1)}
 		for i, own := range peers {
 			w := own.Watermark(peers...)
@@ -37,7 +37,7 @@ func (g *group) laneWatermark() int64 {
 
 // summary summarizes the splits that a lane has adopted.
 func (g *group) summary(lane int) timers.Source {
-	src, found := g.root.Sources[0], g.lanes[lane].found
+	src, found := g.manifest.Sources[0], g.lanes[lane].found
 	sum := timers.NewSource(src.Live, checkpoint.WatermarkOf(src))
 	if !g.j.rules[StalePeers] {
 		sum.Version = found

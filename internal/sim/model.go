@@ -91,8 +91,8 @@ func decode(b []byte) (rows []row) {
 
 func within(h uint32, lo, hi uint64) bool { return uint64(h) >= lo && uint64(h) < hi }
 
-func stageParts(root *pb.Root, stage uint32) []*pb.Partition {
-	return checkpoint.StageOf(root, stage).GetPartitions()
+func stageParts(manifest *pb.Manifest, stage uint32) []*pb.Partition {
+	return checkpoint.StageOf(manifest, stage).GetPartitions()
 }
 
 func splitName(s int) string { return fmt.Sprint("s", s) }

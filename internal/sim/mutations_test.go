@@ -94,7 +94,7 @@ func TestMutations(t *testing.T) {
 // TestRulesThatOthersCover switches off all rules for which no failing history is known; see the
 // package documentation. If one of them begins to matter, this test fails.
 func TestRulesThatOthersCover(t *testing.T) {
-	rules, n := without(NoSince, NoAskedUnder, NoCutID, NoRun), int64(300)
+	rules, n := without(NoSince, NoAskedUnder, NoSnapshotID, NoRun), int64(300)
 	if !tier.IsFull() {
 		n = 30
 	}

@@ -26,7 +26,7 @@ type section struct {
 	offset int64
 }
 
-// emitted holds the rows that a lane has written to a sink since the last cut.
+// emitted holds the rows that a lane has written to a sink since the last snapshot.
 type emitted struct {
 	place
 	rows *[]row
@@ -55,8 +55,8 @@ func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
 		ro := &pb.ReportOutput{Key: &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: number}}
 		if len(rows) > 0 {
 			if !open {
-				ro.Key.Number, ro.Schema = r.Cut, []byte("s")
-				g.open[e.place], open = r.Cut, true
+				ro.Key.Number, ro.Schema = r.Snapshot, []byte("s")
+				g.open[e.place], open = r.Snapshot, true
 			}
 			b := encode(rows)
 			g.written[section{x.object.Key, int64(len(x.body))}] = rows
@@ -66,7 +66,7 @@ func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
 		}
 		ro.Close = open && (r.Ended || g.j.intn(3) == 2)
 		if g.j.rules[EarlyPublish] && ro.Close && ro.Schema != nil {
-			g.j.publish(g.root.Run, ro.Key, rows)
+			g.j.publish(g.manifest.Run, ro.Key, rows)
 		}
 		if ro.Close {
 			delete(g.open, e.place)
@@ -96,21 +96,21 @@ func (g *group) renumber(r *pb.Report) {
 	}
 }
 
-// publish publishes the closed outputs that the committed root lists for this group, and removes
+// publish publishes the closed outputs that the committed manifest lists for this group, and removes
 // the outputs of earlier runs when that is due.
 func (g *group) publish() {
 	if g.j.plan.publish != nil && !g.j.plan.publish(g.k) {
 		return
 	}
-	for _, o := range g.root.Outputs {
+	for _, o := range g.manifest.Outputs {
 		key := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number}
-		id := g.j.outputName(g.root.Run, key)
+		id := g.j.outputName(g.manifest.Run, key)
 		if !o.Closed || o.Group != g.id || g.done[id] || g.j.intn(3) == 2 {
 			continue
 		}
 		var rows []row
 		for _, s := range o.Sections {
-			key := g.root.Objects[s.Object].Key
+			key := g.manifest.Objects[s.Object].Key
 			if kept, ok := g.written[section{key, s.Offset}]; ok {
 				rows = append(rows, kept...)
 				continue
@@ -122,15 +122,15 @@ func (g *group) publish() {
 			rows = append(rows, decode(b)...)
 		}
 		g.done[id] = true
-		g.j.publish(g.root.Run, key, rows)
+		g.j.publish(g.manifest.Run, key, rows)
 		g.published = append(g.published, key)
 	}
-	last := g.root.Ended && !g.j.rules[SweepOnce]
+	last := g.manifest.Ended && !g.j.rules[SweepOnce]
 	sweep := fmt.Sprint("sweep/", last)
-	if owners := checkpoint.Owners(g.root); checkpoint.SweepDue(g.root) && len(owners) > 0 && owners[0] == g.id &&
+	if owners := checkpoint.Owners(g.manifest); checkpoint.SweepDue(g.manifest) && len(owners) > 0 && owners[0] == g.id &&
 		!g.done[sweep] {
 		g.done[sweep] = true
-		g.j.removeRuns(g.root.OldRuns)
+		g.j.removeRuns(g.manifest.OldRuns)
 		g.j.stats["sweeps"]++
 		g.swept, g.sweptLast = true, last || g.j.rules[SweepOnce]
 	}

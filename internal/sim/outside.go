@@ -44,37 +44,37 @@ func (j *job) valid(run string) map[string][]row {
 
 func (j *job) voided(run string, number uint64, name string) bool {
 	return slices.ContainsFunc(j.void, func(v voided) bool {
-		return v.run == run && (number > v.above && number < v.upTo || slices.Contains(v.cuts, number) ||
+		return v.run == run && (number > v.above && number < v.upTo || slices.Contains(v.snapshots, number) ||
 			v.listed[name])
 	})
 }
 
-// history records the roots that create pins. If root restores one of them, it also records which
+// history records the manifests that create pins. If manifest restores one of them, it also records which
 // published outputs will be repeated.
-func (j *job) history(old, root *pb.Root) {
+func (j *job) history(old, manifest *pb.Manifest) {
 	// A restore starts all groups again in the next term, above the old epoch.
-	restores := old != nil && begins(root) && root.Epoch > old.Epoch && root.Term == old.Term+1
+	restores := old != nil && begins(manifest) && manifest.Epoch > old.Epoch && manifest.Term == old.Term+1
 	if !restores {
-		j.depart(old, root)
+		j.depart(old, manifest)
 	}
-	for _, p := range root.Pins {
-		if j.snaps[p.Id].root == nil && !p.Written {
-			j.snaps[p.Id] = snap{root, j.published(root), maps.Clone(j.gone.rows)}
+	for _, p := range manifest.Pins {
+		if j.snaps[p.Id].manifest == nil && !p.Written {
+			j.snaps[p.Id] = snap{manifest, j.published(manifest), maps.Clone(j.gone.rows)}
 		}
 	}
 	if !restores {
 		return
 	}
-	// Find the pin whose state the root has.
+	// Find the pin whose state the manifest has.
 	for _, id := range slices.Sorted(maps.Keys(j.snaps)) {
-		snap := j.snaps[id].root
+		snap := j.snaps[id].manifest
 		if pin := checkpoint.PinOf(old, id); pin == nil || pin.Abandoned {
 			continue
 		}
-		if !slices.EqualFunc(snap.Sources, root.Sources, func(a, b *pb.Source) bool { return proto.Equal(a, b) }) ||
-			!slices.EqualFunc(snap.Stages, root.Stages,
-				func(a, b *pb.Stage) bool { return sameStage(snap, root, a, b) }) ||
-			!slices.EqualFunc(snap.Outputs, root.Outputs, func(a, b *pb.Output) bool {
+		if !slices.EqualFunc(snap.Sources, manifest.Sources, func(a, b *pb.Source) bool { return proto.Equal(a, b) }) ||
+			!slices.EqualFunc(snap.Stages, manifest.Stages,
+				func(a, b *pb.Stage) bool { return sameStage(snap, manifest, a, b) }) ||
+			!slices.EqualFunc(snap.Outputs, manifest.Outputs, func(a, b *pb.Output) bool {
 				return a.Sink == b.Sink && a.Range == b.Range && a.Closed == b.Closed &&
 					len(a.Sections) == len(b.Sections) && (!a.Closed || a.Number == b.Number)
 			}) {
@@ -90,24 +90,24 @@ func (j *job) history(old, root *pb.Root) {
 		j.note("restored pin %s of epoch %d", id, snap.Epoch)
 		return
 	}
-	j.fail("a root of term %d starts from a state that no pin has kept", root.Term)
+	j.fail("a root of term %d starts from a state that no pin has kept", manifest.Term)
 }
 
-// published returns the rows by sink of outputs that are published and that root no longer lists.
-func (j *job) published(root *pb.Root) map[string][]row {
+// published returns the rows by sink of outputs that are published and that manifest no longer lists.
+func (j *job) published(manifest *pb.Manifest) map[string][]row {
 	rows := map[string][]row{}
 	listed := map[string]bool{}
-	for _, o := range root.Outputs {
-		listed[j.outputName(root.Run, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})] = true
+	for _, o := range manifest.Outputs {
+		listed[j.outputName(manifest.Run, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})] = true
 	}
-	valid := j.valid(root.Run)
+	valid := j.valid(manifest.Run)
 	for _, name := range slices.Sorted(maps.Keys(valid)) {
 		if !listed[name] {
 			sink := strings.Split(name, "/")[1]
 			rows[sink] = append(rows[sink], valid[name]...)
 		}
 	}
-	if j.origin != nil && root.Run == j.run {
+	if j.origin != nil && manifest.Run == j.run {
 		for sink, earlier := range j.origin.out {
 			rows[sink] = append(rows[sink], earlier...)
 		}
@@ -115,7 +115,7 @@ func (j *job) published(root *pb.Root) map[string][]row {
 	return rows
 }
 
-func sameStage(ra, rb *pb.Root, a, b *pb.Stage) bool {
+func sameStage(ra, rb *pb.Manifest, a, b *pb.Stage) bool {
 	return slices.EqualFunc(a.Partitions, b.Partitions, func(x, y *pb.Partition) bool {
 		return x.Lo == y.Lo && checkpoint.SameWatermarks(x, y) && slices.EqualFunc(x.Refs, y.Refs,
 			func(p, q *pb.Reference) bool {
@@ -126,8 +126,8 @@ func sameStage(ra, rb *pb.Root, a, b *pb.Stage) bool {
 }
 
 // wentBack records the outputs that a restore has announced as repeated.
-func (j *job) wentBack(old *pb.Root, rep checkpoint.Repeated) {
-	v := voided{run: rep.Run, above: rep.Above, cuts: rep.Cuts, upTo: old.Epoch + 1, listed: map[string]bool{}}
+func (j *job) wentBack(old *pb.Manifest, rep checkpoint.Repeated) {
+	v := voided{run: rep.Run, above: rep.Above, snapshots: rep.Snapshots, upTo: old.Epoch + 1, listed: map[string]bool{}}
 	for _, o := range rep.Open {
 		v.listed[j.outputName(rep.Run, o)] = true
 	}
@@ -146,7 +146,7 @@ func (j *job) where() string {
 		s += fmt.Sprintf(" %d", sp.Rows)
 	}
 	for _, g := range j.current.Groups {
-		s += fmt.Sprintf("; group %d gen %d cut %d ended %v", g.Id, g.Generation, g.Cut, g.Ended)
+		s += fmt.Sprintf("; group %d gen %d cut %d ended %v", g.Id, g.Generation, g.Snapshot, g.Ended)
 	}
 	for _, k := range j.workers {
 		s += fmt.Sprintf("; %s connected %v", k.name, k.conn != nil)
@@ -156,13 +156,13 @@ func (j *job) where() string {
 		}
 		if k.g != nil {
 			_, generation := k.g.ledger.Fence()
-			s += fmt.Sprintf(" group %d gen %d %v cutting %v hold %v", k.g.id, generation, k.g.pos, k.g.cutting(),
+			s += fmt.Sprintf(" group %d gen %d %v cutting %v hold %v", k.g.id, generation, k.g.pos, k.g.snapshotting(),
 				k.g.hold)
 		}
 	}
 	for _, c := range j.coords {
 		if !c.over() {
-			s += fmt.Sprintf("; coordinator of term %d", c.m.Status(j.now).Root.Term)
+			s += fmt.Sprintf("; coordinator of term %d", c.m.Status(j.now).Manifest.Term)
 			for _, x := range c.m.Status(j.now).Workers {
 				s += fmt.Sprintf(" %s as %s has %v group %d open %d leaving %v progress %v", x.Name, x.ID, x.Has,
 					x.Group, x.Open, x.Leaving, x.Progress)

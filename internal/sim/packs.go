@@ -23,7 +23,7 @@ func (g *group) newPack(n uint64) *pack {
 	return &pack{object: &pb.Object{Key: g.ledger.Pack(n, g.random())}, refs: map[*part][]*pb.Reference{}}
 }
 
-// pack adds all rows that no pack contains yet to packs of cut n.
+// pack adds all rows that no pack contains yet to packs of snapshot n.
 func (g *group) pack(n uint64) []*pack {
 	x := g.newPack(n)
 	packs := []*pack{x}
@@ -58,7 +58,7 @@ func (g *group) packPart(x *pack, p *part, n uint64) {
 			Lo:       p.lo,
 			Hi:       p.hi,
 			Rows:     int64(len(rows)),
-			Cut:      n,
+			Snapshot: n,
 		})
 		x.body = append(x.body, b...)
 	}
@@ -92,7 +92,7 @@ func (g *group) put(key string, body []byte) bool {
 	return (faulty{g.j.bucket, g.j}).Put(g.j.ctx(), key, body) == nil
 }
 
-// tooLarge adds objects to a cut until it exceeds the size that a Ledger keeps.
+// tooLarge adds objects to a snapshot until it exceeds the size that a Ledger keeps.
 func tooLarge(bodies map[string]objstore.Pieces) map[string]objstore.Pieces {
 	more, nothing := maps.Clone(bodies), objstore.Pieces{make([]byte, 1<<20)}
 	for i := range 257 {

@@ -15,14 +15,14 @@ import (
 // changes the number of partitions, and starts the job with --fresh.
 type person struct {
 	j          *job
-	busy       bool     // inside a call
-	wantsFresh bool     // the next coordinator starts the job with --fresh
-	started    bool     // the job was started with --fresh; that happens once at most
-	restores   int      // number of restores
-	copied     *pb.Root // copy that was written before its pin, if the rule PinAfterCopy is switched off
-	names      int      // number of savepoints
-	cloning    *cloning // clone being created; nil: none
-	twin       *job     // the finished clone; nil: none
+	busy       bool         // inside a call
+	wantsFresh bool         // the next coordinator starts the job with --fresh
+	started    bool         // the job was started with --fresh; that happens once at most
+	restores   int          // number of restores
+	copied     *pb.Manifest // copy that was written before its pin, if the rule PinAfterCopy is switched off
+	names      int          // number of savepoints
+	cloning    *cloning     // clone being created; nil: none
+	twin       *job         // the finished clone; nil: none
 }
 
 // turn occasionally does one thing.
@@ -90,21 +90,21 @@ func (p *person) remove() {
 			}
 			j.stats["pins of clones removed"]++
 		}
-		_ = c.m.RemovePin(pin.Id, c.now()) // fails if the coordinator's root has no such pin
+		_ = c.m.RemovePin(pin.Id, c.now()) // fails if the coordinator's manifest has no such pin
 		c.act()
 		j.stats["pins removed"]++
 	}
 }
 
-// restore lets the job resume from a pin of the committed root. Like the command, it leads the job
+// restore lets the job resume from a pin of the committed manifest. Like the command, it leads the job
 // for a moment.
 func (p *person) restore() {
 	j, s := p.j, newStore(p.j)
-	root, version, err := s.Read(context.Background())
-	if err != nil || root.FinishedUs != 0 {
+	manifest, version, err := s.Read(context.Background())
+	if err != nil || manifest.FinishedUs != 0 {
 		return
 	}
-	for _, pin := range root.Pins {
+	for _, pin := range manifest.Pins {
 		if !pin.Written || pin.Kind == pb.PinKind_CLONE {
 			continue
 		}
@@ -113,11 +113,11 @@ func (p *person) restore() {
 		if err != nil {
 			return
 		}
-		body, _, err := checkpoint.Restored(root, copied, pin)
+		body, _, err := checkpoint.Restored(manifest, copied, pin)
 		if err != nil {
 			continue // the pin belongs to an earlier run
 		}
-		if _, err := checkpoint.EncodeRoot(body); err != nil {
+		if _, err := checkpoint.EncodeManifest(body); err != nil {
 			j.fail("the root that restores pin %s is invalid: %v", pin.Id, err)
 			return
 		}
@@ -127,8 +127,8 @@ func (p *person) restore() {
 	}
 }
 
-// unrestored changes a restored root as if the rules that are switched off did not exist.
-func (j *job) unrestored(body, copied *pb.Root) {
+// unrestored changes a restored manifest as if the rules that are switched off did not exist.
+func (j *job) unrestored(body, copied *pb.Manifest) {
 	if j.rules[KeepNumbers] {
 		for i, o := range body.Outputs {
 			o.Number = copied.Outputs[i].Number
@@ -137,7 +137,7 @@ func (j *job) unrestored(body, copied *pb.Root) {
 	if j.rules[KeepGeneration] {
 		for _, g := range body.Groups {
 			if was := checkpoint.GroupOf(copied, g.Id); was != nil {
-				g.Generation, g.Cut, g.CutId, g.Since = was.Generation, was.Cut, was.CutId, was.Since
+				g.Generation, g.Snapshot, g.SnapshotId, g.Since = was.Generation, was.Snapshot, was.SnapshotId, was.Since
 			}
 		}
 		body.Term--
@@ -149,21 +149,21 @@ func (j *job) unrestored(body, copied *pb.Root) {
 func (p *person) pinAfterCopy() {
 	j, s := p.j, newStore(p.j)
 	if p.copied == nil {
-		c := proto.Clone(j.current).(*pb.Root)
+		c := proto.Clone(j.current).(*pb.Manifest)
 		if _, err := checkpoint.AddPin(c, pb.PinKind_SAVEPOINT, j.name(), "late", j.now); err != nil {
 			return
 		}
-		b, err := checkpoint.EncodeRoot(c)
+		b, err := checkpoint.EncodeManifest(c)
 		if err == nil && j.bucket.Put(context.Background(), j.paths.Copy(c.Pins[len(c.Pins)-1]), b) == nil {
 			p.copied = c
 		}
 		return
 	}
-	root, version, err := s.Read(context.Background())
+	manifest, version, err := s.Read(context.Background())
 	if err != nil {
 		return
 	}
-	body := checkpoint.TakeOver(root)
+	body := checkpoint.TakeOver(manifest)
 	pin := proto.Clone(p.copied.Pins[len(p.copied.Pins)-1]).(*pb.Pin)
 	held := map[string]bool{}
 	for _, i := range pin.Objects {

@@ -66,7 +66,7 @@ func pinScenarios() []scenario {
 				k.frozen = 0
 			}
 			s.until("the clone has been taken over and commits",
-				func() bool { return twin.current.Term > 1 && twin.current.Epoch > twin.origin.root.Epoch+2 })
+				func() bool { return twin.current.Term > 1 && twin.current.Epoch > twin.origin.manifest.Epoch+2 })
 		}},
 		{"clone drops objects of the source job without deleting them", 3, func(s *script) {
 			s.slow()
@@ -96,9 +96,9 @@ func pinScenarios() []scenario {
 			s.shared()
 			s.plan.publish = func(*worker) bool { return false }
 			k := s.worker("an output waits for publication", func(k *worker) bool {
-				return slices.ContainsFunc(k.g.root.Outputs, func(o *pb.Output) bool {
+				return slices.ContainsFunc(k.g.manifest.Outputs, func(o *pb.Output) bool {
 					return o.Closed && o.Group == k.g.id &&
-						k.g.written[section{k.g.root.Objects[o.Sections[0].Object].Key, o.Sections[0].Offset}] != nil
+						k.g.written[section{k.g.manifest.Objects[o.Sections[0].Object].Key, o.Sections[0].Offset}] != nil
 				})
 			})
 			k.frozen = forGood
@@ -137,7 +137,7 @@ func (s *script) savepoint() string {
 	return pin().Id
 }
 
-// clone clones the job from its savepoint, and waits until the clone has a root.
+// clone clones the job from its savepoint, and waits until the clone has a manifest.
 func (s *script) clone() *job {
 	s.person.clone()
 	s.until("the clone's pin is committed", func() bool {
@@ -156,7 +156,7 @@ func (s *script) fresh() {
 		len(s.current.OldRuns) == 1)
 }
 
-// frozenReport freezes a worker that has written the objects of a cut, and returns the report that
+// frozenReport freezes a worker that has written the objects of a snapshot, and returns the report that
 // it has not sent yet.
 func (s *script) frozenReport() *pb.Report {
 	k := s.worker("a worker has written a cut",
@@ -175,11 +175,11 @@ func (s *script) comesToNext(r *pb.Report, stat string) {
 
 // keptBy returns the packs that only the given pin keeps.
 func (s *script) keptBy(pin string) []string {
-	root, err := checkpoint.DecodeRoot(s.body())
-	if err != nil || !checkpoint.DropPins(root, func(p *pb.Pin) bool { return p.Id == pin }) {
+	manifest, err := checkpoint.DecodeManifest(s.body())
+	if err != nil || !checkpoint.DropPins(manifest, func(p *pb.Pin) bool { return p.Id == pin }) {
 		return nil
 	}
-	return slices.DeleteFunc(checkpoint.Garbage(s.current, root),
+	return slices.DeleteFunc(checkpoint.Garbage(s.current, manifest),
 		func(key string) bool { return !strings.HasPrefix(key, s.paths.Packs()) })
 }
 

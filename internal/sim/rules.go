@@ -11,21 +11,21 @@ const (
 	NoBase = "base cut"
 	// NoGeneration: a report is folded whatever its generation.
 	NoGeneration = "generation"
-	// NoSince: a cut may be numbered below the epoch at which its generation began.
+	// NoSince: a snapshot may be numbered below the epoch at which its generation began.
 	NoSince = "cut above the generation's start"
-	// NoAskedUnder: a group takes cuts requested from its previous generation.
+	// NoAskedUnder: a group takes snapshots requested from its previous generation.
 	NoAskedUnder = "generation of a request"
-	// NoCutID: a base is identified by its number alone.
-	NoCutID = "identity of a cut"
+	// NoSnapshotID: a base is identified by its number alone.
+	NoSnapshotID = "identity of a cut"
 	// NoRun: reports of earlier runs are folded.
 	NoRun = "run"
 	// HalfReport: some reports are folded in part.
 	HalfReport = "whole report"
 	// NoTerm: a report is folded whatever its term and those of its objects.
 	NoTerm = "term"
-	// NoFloor: cuts, compactions and objects below the floor are accepted.
+	// NoFloor: snapshots, compactions and objects below the floor are accepted.
 	NoFloor = "floor"
-	// SilentHolds: a group with nothing new holds the floor at its last cut.
+	// SilentHolds: a group with nothing new holds the floor at its last snapshot.
 	SilentHolds = "floor above silent groups"
 	// GoesOn: a group that was refused or declared dead continues without a restart.
 	GoesOn = "restart of refused groups"
@@ -55,9 +55,9 @@ const (
 	OtherBytes = "same bytes"
 	// OwnNonce: a coordinator does not recognize its own commit.
 	OwnNonce = "own nonce"
-	// RebaseOn412: after a 412, a commit is applied on top of the newer root.
+	// RebaseOn412: after a 412, a commit is applied on top of the newer manifest.
 	RebaseOn412 = "412 deposes the coordinator"
-	// SweepAll: a sweep deletes every object that the root does not name.
+	// SweepAll: a sweep deletes every object that the manifest does not name.
 	SweepAll = "term and floor of garbage"
 	// EarlySweep: a process deletes objects before it has committed its takeover.
 	EarlySweep = "no deletes before the first commit"
@@ -79,11 +79,11 @@ const (
 	DropEarly = "outputs kept until published"
 	// FinishEarly: a job finishes with unpublished outputs.
 	FinishEarly = "finished when published"
-	// ReuseNames: all packs of a cut have the same name.
+	// ReuseNames: all packs of a snapshot have the same name.
 	ReuseNames = "new names"
 	// KeepNumbers: after a restore, open outputs keep their numbers.
 	KeepNumbers = "new output numbers after a restore"
-	// OldNumbers: a cut that gets a new number opens outputs under the old one.
+	// OldNumbers: a snapshot that gets a new number opens outputs under the old one.
 	OldNumbers = "new output numbers of a renumbered cut"
 	// KeepGeneration: after a restore, groups have the generations of the copy.
 	KeepGeneration = "new generations after a restore"
@@ -95,7 +95,7 @@ const (
 	LowestInput = "restart at the operator's own watermark"
 	// StalePeers: a lane without rows follows lanes that have not adopted the same splits.
 	StalePeers = "peers with the same splits"
-	// NoNonce: equal roots have equal bytes, and therefore one version.
+	// NoNonce: equal manifests have equal bytes, and therefore one version.
 	NoNonce = "nonce"
 	// HoldsOn: sources that a coordinator has held stay held after a takeover.
 	HoldsOn = "hold of one coordinator"
@@ -106,12 +106,12 @@ const (
 	StagesForward = "last stage first"
 	// EagerWatermark: a watermark is passed on before the rows that precede it.
 	EagerWatermark = "watermark after earlier rows"
-	// ListsAgain: a source lists splits again that have left the root.
+	// ListsAgain: a source lists splits again that have left the manifest.
 	ListsAgain = "splits listed once"
 	// EarlySuccessors: a split is read before the one that it continues has ended.
 	EarlySuccessors = "successors after their predecessors"
 	// Unsettled: an ended split does not hold the watermark until its successors are known.
 	Unsettled = "watermark until successors are known"
-	// SilentLoss: a split that has disappeared unread leaves the root like one that has ended.
+	// SilentLoss: a split that has disappeared unread leaves the manifest like one that has ended.
 	SilentLoss = "loss of rows reported"
 )

@@ -14,17 +14,17 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// fold is checkpoint.Fold without the rules that are switched off. To bypass a rule, it changes a
-// copy of the report, or restores the fields of the root that it has changed afterwards.
-func (c *coordinator) fold(root *pb.Root, r *pb.Report) checkpoint.FoldOutcome {
-	off, g := c.j.rules, checkpoint.GroupOf(root, r.Group)
+// apply is checkpoint.Apply without the rules that are switched off. To bypass a rule, it changes a
+// copy of the report, or restores the fields of the manifest that it has changed afterwards.
+func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.ApplyOutcome {
+	off, g := c.j.rules, checkpoint.GroupOf(manifest, r.Group)
 	if g == nil {
-		return checkpoint.Fold(root, r)
+		return checkpoint.Apply(manifest, r)
 	}
 	x := proto.Clone(r).(*pb.Report)
-	term, floor, since := root.Term, root.Floor, g.Since
-	if off[NoBase] && x.Cut > g.Cut {
-		x.Base, x.BaseId = g.Cut, g.CutId
+	term, floor, since := manifest.Term, manifest.Floor, g.Since
+	if off[NoBase] && x.Snapshot > g.Snapshot {
+		x.Base, x.BaseId = g.Snapshot, g.SnapshotId
 	}
 	if off[NoGeneration] {
 		x.Generation = g.Generation
@@ -32,11 +32,11 @@ func (c *coordinator) fold(root *pb.Root, r *pb.Report) checkpoint.FoldOutcome {
 	if off[NoSince] {
 		g.Since = 0
 	}
-	if off[NoCutID] && x.Base == g.Cut {
-		x.BaseId = g.CutId
+	if off[NoSnapshotID] && x.Base == g.Snapshot {
+		x.BaseId = g.SnapshotId
 	}
 	if off[NoRun] {
-		x.Run = root.Run
+		x.Run = manifest.Run
 	}
 	if off[HalfReport] && c.j.intn(4) == 3 {
 		for _, p := range x.Partitions {
@@ -44,31 +44,31 @@ func (c *coordinator) fold(root *pb.Root, r *pb.Report) checkpoint.FoldOutcome {
 		}
 	}
 	if off[NoTerm] {
-		root.Term = x.Term
+		manifest.Term = x.Term
 	}
 	if off[NoFloor] {
-		root.Floor = 0
+		manifest.Floor = 0
 	}
-	// Fold compares the report with the fields changed above. They are restored below, also if the
+	// Apply compares the report with the fields changed above. They are restored below, also if the
 	// report is refused.
-	c.compactions(root, x)
-	before, epoch := len(root.Objects), root.Epoch
-	fold := checkpoint.Fold
+	c.compactions(manifest, x)
+	before, epoch := len(manifest.Objects), manifest.Epoch
+	apply := checkpoint.Apply
 	if off[OldNumbers] {
-		fold = foldNumbers
+		apply = applyNumbers
 	}
-	out := fold(root, x)
-	root.Term, root.Floor = term, floor
-	if out.Reason != checkpoint.Folded {
+	out := apply(manifest, x)
+	manifest.Term, manifest.Floor = term, floor
+	if out.Reason != checkpoint.Applied {
 		g.Since = since
 		c.j.stats["refused"]++
 		c.j.stats["refused: "+out.Reason.String()]++
-		c.j.note("refused cut %d of group %d: %s", r.Cut, r.Group, out)
+		c.j.note("refused cut %d of group %d: %s", r.Snapshot, r.Group, out)
 		return out
 	}
 	g.Since = since
-	c.j.note("folded cut %d of group %d", r.Cut, r.Group)
-	if len(r.Compactions) > 0 && len(root.Objects) != before {
+	c.j.note("folded cut %d of group %d", r.Snapshot, r.Group)
+	if len(r.Compactions) > 0 && len(manifest.Objects) != before {
 		c.j.stats["compactions folded"]++
 	}
 	for _, k := range r.Compactions {
@@ -76,35 +76,35 @@ func (c *coordinator) fold(root *pb.Root, r *pb.Report) checkpoint.FoldOutcome {
 			c.j.stats["compactions too late"]++
 		}
 	}
-	if r.Cut < epoch {
+	if r.Snapshot < epoch {
 		c.j.stats["folded below the epoch"]++
 	}
 	if off[DropEarly] {
-		c.dropOutputs(root)
+		c.dropOutputs(manifest)
 	}
 	return out
 }
 
-// foldNumbers is checkpoint.Fold for outputs that are opened under the number of another cut.
-func foldNumbers(root *pb.Root, x *pb.Report) checkpoint.FoldOutcome {
+// applyNumbers is checkpoint.Apply for outputs that are opened under the number of another snapshot.
+func applyNumbers(manifest *pb.Manifest, x *pb.Report) checkpoint.ApplyOutcome {
 	numbers := map[place]uint64{}
 	for _, o := range x.Outputs {
 		if len(o.Schema) > 0 {
 			numbers[place{o.Key.Sink, o.Key.Range}] = o.Key.Number
-			o.Key.Number = x.Cut
+			o.Key.Number = x.Snapshot
 		}
 	}
-	out := checkpoint.Fold(root, x)
-	for _, o := range root.Outputs {
-		if n, ok := numbers[place{o.Sink, o.Range}]; ok && o.Number == x.Cut && out.Reason == checkpoint.Folded {
+	out := checkpoint.Apply(manifest, x)
+	for _, o := range manifest.Outputs {
+		if n, ok := numbers[place{o.Sink, o.Range}]; ok && o.Number == x.Snapshot && out.Reason == checkpoint.Applied {
 			o.Number = n
 		}
 	}
 	return out
 }
 
-// compactions applies compactions that Fold would reject, and removes them from the report.
-func (c *coordinator) compactions(root *pb.Root, x *pb.Report) {
+// compactions applies compactions that Apply would reject, and removes them from the report.
+func (c *coordinator) compactions(manifest *pb.Manifest, x *pb.Report) {
 	off := c.j.rules
 	if !off[AppendCompact] && !off[NoInputCheck] {
 		return
@@ -121,7 +121,7 @@ func (c *coordinator) compactions(root *pb.Root, x *pb.Report) {
 			kept = append(kept, k)
 			continue
 		}
-		gone := dropInputs(root, x, k)
+		gone := dropInputs(manifest, x, k)
 		if gone == 0 || off[AppendCompact] && gone < len(k.Inputs) {
 			continue
 		}
@@ -133,9 +133,9 @@ func (c *coordinator) compactions(root *pb.Root, x *pb.Report) {
 	x.Compactions = kept
 }
 
-// dropInputs removes the remaining inputs of a compaction from root, and returns their number.
-func dropInputs(root *pb.Root, x *pb.Report, k *pb.Compaction) (gone int) {
-	for _, p := range stageParts(root, k.Stage) {
+// dropInputs removes the remaining inputs of a compaction from manifest, and returns their number.
+func dropInputs(manifest *pb.Manifest, x *pb.Report, k *pb.Compaction) (gone int) {
+	for _, p := range stageParts(manifest, k.Stage) {
 		if p.Lo != k.Lo || p.Hi != k.Hi {
 			continue
 		}
@@ -143,7 +143,7 @@ func dropInputs(root *pb.Root, x *pb.Report, k *pb.Compaction) (gone int) {
 		for _, r := range p.Refs {
 			match := false
 			for _, in := range k.Inputs {
-				match = match || root.Objects[r.Object].Key == x.Objects[in.Object].Key && r.Offset == in.Offset &&
+				match = match || manifest.Objects[r.Object].Key == x.Objects[in.Object].Key && r.Offset == in.Offset &&
 					r.Length == in.Length && r.Table == in.Table
 			}
 			if match {
@@ -158,25 +158,25 @@ func dropInputs(root *pb.Root, x *pb.Report, k *pb.Compaction) (gone int) {
 }
 
 // dropOutputs drops some outputs as soon as they are closed.
-func (c *coordinator) dropOutputs(root *pb.Root) {
+func (c *coordinator) dropOutputs(manifest *pb.Manifest) {
 	var kept []*pb.Output
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if !o.Closed || c.j.intn(3) > 0 {
 			kept = append(kept, o)
 		}
 	}
-	root.Outputs = kept
+	manifest.Outputs = kept
 }
 
-// finishEarly marks a root as finished when its input has ended, although outputs may still wait.
-func (c *coordinator) finishEarly(body *pb.Root) {
+// finishEarly marks a manifest as finished when its input has ended, although outputs may still wait.
+func (c *coordinator) finishEarly(body *pb.Manifest) {
 	if c.j.rules[FinishEarly] && body.Ended && body.FinishedUs == 0 {
 		body.FinishedUs = max(1, c.j.now.UnixMicro())
 	}
 }
 
 // commit is Store.Commit without the rules that are switched off.
-func (c *coordinator) commit(body *pb.Root, expected objstore.Version) (objstore.Version, error) {
+func (c *coordinator) commit(body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	ctx, off := context.Background(), c.j.rules
 	switch {
 	case off[OtherBytes] || off[OwnNonce]:
@@ -185,7 +185,7 @@ func (c *coordinator) commit(body *pb.Root, expected objstore.Version) (objstore
 		return c.store.Commit(ctx, body, expected)
 	}
 	body.Nonce = c.j.name()
-	b, err := checkpoint.EncodeRoot(body)
+	b, err := checkpoint.EncodeManifest(body)
 	if err != nil {
 		return "", err
 	}
@@ -208,15 +208,15 @@ func (c *coordinator) commit(body *pb.Root, expected objstore.Version) (objstore
 	return "", objstore.ErrAmbiguous
 }
 
-// commitAgain reads back the root like Store.Commit. Depending on the rule that is switched off, it
-// sends other bytes when it retries, or does not recognize its own root.
-func (c *coordinator) commitAgain(body *pb.Root, expected objstore.Version) (objstore.Version, error) {
+// commitAgain reads back the manifest like Store.Commit. Depending on the rule that is switched off, it
+// sends other bytes when it retries, or does not recognize its own manifest.
+func (c *coordinator) commitAgain(body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	ctx, off := context.Background(), c.j.rules
 	for range 50 {
 		if body.Nonce == "" || off[OtherBytes] {
 			body.Nonce = c.j.name()
 		}
-		b, err := checkpoint.EncodeRoot(body)
+		b, err := checkpoint.EncodeManifest(body)
 		if err != nil {
 			return "", err
 		}
@@ -236,19 +236,19 @@ func (c *coordinator) commitAgain(body *pb.Root, expected objstore.Version) (obj
 	return "", base.WithKind(base.Retry, objstore.ErrAmbiguous)
 }
 
-// heldBack lowers the floor of a root to the last cut of each group that owns a share.
-func (c *coordinator) heldBack(body *pb.Root) {
+// heldBack lowers the floor of a manifest to the last snapshot of each group that owns a share.
+func (c *coordinator) heldBack(body *pb.Manifest) {
 	if !c.j.rules[SilentHolds] {
 		return
 	}
 	for _, id := range checkpoint.Owners(body) {
-		body.Floor = max(c.root.Floor, min(body.Floor, checkpoint.GroupOf(body, id).Cut+1))
+		body.Floor = max(c.manifest.Floor, min(body.Floor, checkpoint.GroupOf(body, id).Snapshot+1))
 	}
 }
 
 // widened widens all clips to the range of their partition if the number of partitions has changed.
-func (c *coordinator) widened(body *pb.Root) {
-	if !c.j.rules[WideClips] || len(stageParts(body, 1)) == len(stageParts(c.root, 1)) {
+func (c *coordinator) widened(body *pb.Manifest) {
+	if !c.j.rules[WideClips] || len(stageParts(body, 1)) == len(stageParts(c.manifest, 1)) {
 		return
 	}
 	for p, r := range checkpoint.References(body) {
@@ -256,9 +256,9 @@ func (c *coordinator) widened(body *pb.Root) {
 	}
 }
 
-// foreign returns the objects of other jobs that old names and root does not.
-func (c *coordinator) foreign(old, root *pb.Root) (keys []string) {
-	for _, k := range checkpoint.Garbage(old, root) {
+// foreign returns the objects of other jobs that old names and manifest does not.
+func (c *coordinator) foreign(old, manifest *pb.Manifest) (keys []string) {
+	for _, k := range checkpoint.Garbage(old, manifest) {
 		if !strings.HasPrefix(k, c.j.paths.Prefix()) {
 			keys = append(keys, k)
 		}
@@ -267,14 +267,14 @@ func (c *coordinator) foreign(old, root *pb.Root) (keys []string) {
 }
 
 // pinnedOnly returns the objects that only pins name.
-func pinnedOnly(root *pb.Root) []string {
-	c := proto.Clone(root).(*pb.Root)
+func pinnedOnly(manifest *pb.Manifest) []string {
+	c := proto.Clone(manifest).(*pb.Manifest)
 	checkpoint.DropPins(c, func(*pb.Pin) bool { return true })
-	return checkpoint.Collectable(c, checkpoint.Garbage(root, c))
+	return checkpoint.Collectable(c, checkpoint.Garbage(manifest, c))
 }
 
 // sameContent returns the version that a conditional write must expect. If the rule NoNonce is
-// switched off, roots with equal content have equal versions, as in a store that derives versions
+// switched off, manifests with equal content have equal versions, as in a store that derives versions
 // from the content.
 func (j *job) sameContent(key string, expected objstore.Version) objstore.Version {
 	if !j.rules[NoNonce] || key != j.paths.Current() {
@@ -284,12 +284,12 @@ func (j *job) sameContent(key string, expected objstore.Version) objstore.Versio
 	if err != nil {
 		return expected
 	}
-	root, err := checkpoint.DecodeRoot(b)
+	manifest, err := checkpoint.DecodeManifest(b)
 	if err != nil {
 		return expected
 	}
-	root.Nonce, root.CommittedUs = "", 0
-	if b, err = proto.Marshal(root); err != nil {
+	manifest.Nonce, manifest.CommittedUs = "", 0
+	if b, err = proto.Marshal(manifest); err != nil {
 		return expected
 	}
 	if j.contents == nil {
@@ -302,9 +302,9 @@ func (j *job) sameContent(key string, expected objstore.Version) objstore.Versio
 	return expected
 }
 
-// undiscovered changes a root that is about to be committed as if the rules that are switched off
+// undiscovered changes a manifest that is about to be committed as if the rules that are switched off
 // did not exist.
-func (c *coordinator) undiscovered(body *pb.Root) {
+func (c *coordinator) undiscovered(body *pb.Manifest) {
 	off := c.j.rules
 	for _, sp := range slices.Clone(body.Sources[0].Splits) {
 		if off[EarlySuccessors] {

@@ -121,12 +121,12 @@ func (s *script) worker(goal string, holds func(k *worker) bool) (found *worker)
 func (s *script) leads(goal string, holds func(c *coordinator) bool) (found *coordinator) {
 	s.until(goal, func() bool {
 		found = s.leader()
-		return found != nil && found.root.Term == s.current.Term && holds(found)
+		return found != nil && found.manifest.Term == s.current.Term && holds(found)
 	})
 	return found
 }
 
-// shared runs the job until all workers have a share and a cut is committed.
+// shared runs the job until all workers have a share and a snapshot is committed.
 func (s *script) shared() {
 	s.until("all workers have a share of the job", func() bool {
 		ready := s.current != nil && s.current.Epoch > 0 && len(checkpoint.Owners(s.current)) == len(s.workers)
@@ -180,8 +180,8 @@ func (s *script) reports(f fate, holds func(r *pb.Report) bool) {
 // commitsOf sets the fates of the next commits of a coordinator.
 func (s *script) commitsOf(c *coordinator, fates ...fate) {
 	s.plan.commit = func(j *job, body []byte) fate {
-		root, err := checkpoint.DecodeRoot(body)
-		if err != nil || root.Term != c.root.Term || len(fates) == 0 {
+		manifest, err := checkpoint.DecodeManifest(body)
+		if err != nil || manifest.Term != c.manifest.Term || len(fates) == 0 {
 			return passes
 		}
 		f := fates[0]

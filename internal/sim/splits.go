@@ -48,7 +48,7 @@ func (w *world) vanished(split int) bool {
 	return w.comings != nil && split == fleeting && !w.comings.until.IsZero() && !w.now.Before(w.comings.until)
 }
 
-// departures records the splits that have left the committed root.
+// departures records the splits that have left the committed manifest.
 type departures struct {
 	rows    map[int]int  // by split: rows that had been read
 	expired map[int]bool // splits that disappear as soon as their end is committed
@@ -60,8 +60,8 @@ func newDepartures() departures {
 	return departures{rows: map[int]int{}, expired: map[int]bool{}, warned: map[int]bool{}}
 }
 
-// list returns the splits that the source lists if it is shown those of root.
-func (j *job) list(root *pb.Root) (now []*pb.Split) {
+// list returns the splits that the source lists if it is shown those of manifest.
+func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
 	if j.comings == nil {
 		for s := range splits {
 			now = append(now, &pb.Split{Id: splitName(s), Bounded: true})
@@ -69,7 +69,7 @@ func (j *job) list(root *pb.Root) (now []*pb.Split) {
 		return now
 	}
 	known := map[int]*pb.Split{}
-	for _, sp := range checkpoint.Splits(root) {
+	for _, sp := range checkpoint.Splits(manifest) {
 		known[splitNumber(sp)] = sp
 	}
 	for s := range allSplits {
@@ -81,7 +81,7 @@ func (j *job) list(root *pb.Root) (now []*pb.Split) {
 		switch {
 		case j.vanished(s), sp != nil && sp.Ended && j.gone.expired[s]:
 			continue
-		case sp == nil && root != nil && left && !j.rules[ListsAgain]:
+		case sp == nil && manifest != nil && left && !j.rules[ListsAgain]:
 			continue
 		case sp == nil && !j.quiet && j.now.Before(j.comings.from[s]) && !(continues(s) && j.past(known, predecessor(s))):
 			continue
@@ -106,7 +106,7 @@ func (j *job) past(known map[int]*pb.Split, split int) bool {
 // discover lists the splits of the source, or passes the last list on to the Machine.
 func (c *coordinator) discover() {
 	if c.found == nil {
-		c.found = &checkpoint.Listing{Source: "src", Now: c.j.list(c.root), Known: c.root.Sources[0].Splits}
+		c.found = &checkpoint.Listing{Source: "src", Now: c.j.list(c.manifest), Known: c.manifest.Sources[0].Splits}
 		return
 	}
 	l := *c.found
@@ -115,9 +115,9 @@ func (c *coordinator) discover() {
 	c.act()
 }
 
-// resume brings the splits of a root up to date with which a coordinator takes over. Once every
-// split has been read and has left the root, the source is no longer live, and the job can finish.
-func (j *job) resume(body *pb.Root) {
+// resume brings the splits of a manifest up to date with which a coordinator takes over. Once every
+// split has been read and has left the manifest, the source is no longer live, and the job can finish.
+func (j *job) resume(body *pb.Manifest) {
 	if j.comings == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func (j *job) resume(body *pb.Root) {
 	checkpoint.Discovered(body, l, func() uint32 { return owners[0] })
 }
 
-// exhausted reports whether all splits have left the committed root of a live history.
+// exhausted reports whether all splits have left the committed manifest of a live history.
 func (j *job) exhausted() bool {
 	if j.comings == nil || !j.quiet || j.current == nil || len(j.current.Sources[0].Splits) > 0 {
 		return false
@@ -151,7 +151,7 @@ func (c *coordinator) lossOf(end *coord.End) bool {
 		return false
 	}
 	if c.j.covered(c.j.current)[rowOf(fleeting, splitRows-1)] {
-		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end", c.root.Term)
+		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end", c.manifest.Term)
 	}
 	c.j.stats["jobs that end because rows are lost"]++
 	c.j.gone.accepts = true
@@ -167,17 +167,17 @@ func (c *coordinator) warns(l coord.Log) {
 	}
 }
 
-// depart records the splits that are in old, but no longer in root. They must have been read to
+// depart records the splits that are in old, but no longer in manifest. They must have been read to
 // their end, unless the coordinator has reported that their rows are lost.
-func (j *job) depart(old, root *pb.Root) {
+func (j *job) depart(old, manifest *pb.Manifest) {
 	if j.comings == nil || old == nil {
 		return
 	}
-	if old.Run != root.Run {
+	if old.Run != manifest.Run {
 		j.gone.rows = map[int]int{}
 		return
 	}
-	listed, src := readOf(root), root.Sources[0]
+	listed, src := readOf(manifest), manifest.Sources[0]
 	lost := -1
 	for s := range readOf(old) {
 		if _, ok := listed[s]; ok {
@@ -214,19 +214,19 @@ func (j *job) depart(old, root *pb.Root) {
 	}
 }
 
-// readOf returns the number of rows read from each split that a root lists.
-func readOf(root *pb.Root) map[int]int {
+// readOf returns the number of rows read from each split that a manifest lists.
+func readOf(manifest *pb.Manifest) map[int]int {
 	rows := map[int]int{}
-	for _, sp := range root.Sources[0].Splits {
+	for _, sp := range manifest.Sources[0].Splits {
 		rows[splitNumber(sp)] = int(sp.Rows)
 	}
 	return rows
 }
 
 // covered returns the rows that the committed positions cover.
-func (j *job) covered(root *pb.Root) map[row]bool {
+func (j *job) covered(manifest *pb.Manifest) map[row]bool {
 	read := map[row]bool{}
-	for _, rows := range []map[int]int{j.gone.rows, readOf(root)} {
+	for _, rows := range []map[int]int{j.gone.rows, readOf(manifest)} {
 		for s, n := range rows {
 			for i := range n {
 				read[rowOf(s, i)] = true

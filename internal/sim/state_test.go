@@ -15,7 +15,7 @@ func stateScenarios() []scenario {
 	all := []scenario{
 		{"compaction ends after its inputs changed", 2, func(s *script) {
 			s.slow()
-			// Wait until a worker knows that the period has expired, and the root does not.
+			// Wait until a worker knows that the period has expired, and the manifest does not.
 			s.plan.compact = func(k *worker, t *pb.CompactionTask) bool {
 				in := t.Compaction.Inputs[0]
 				return in.Table != "open" || slices.ContainsFunc(k.g.parts[2],
@@ -66,7 +66,7 @@ func stateScenarios() []scenario {
 			s.slow()
 			var done *pb.Compaction
 			s.plan.compact = func(_ *worker, t *pb.CompactionTask) bool {
-				if s.current.Epoch <= t.Compaction.Cut {
+				if s.current.Epoch <= t.Compaction.Snapshot {
 					return false
 				}
 				done = t.Compaction
@@ -114,7 +114,7 @@ func stateScenarios() []scenario {
 				if given == nil && t.Compaction.Inputs[0].Table == "all" {
 					given = t
 				}
-				return t == given && s.current.Floor > t.Compaction.Cut
+				return t == given && s.current.Floor > t.Compaction.Snapshot
 			}
 			s.worker("the compaction is done, with a number below the floor",
 				func(k *worker) bool { return len(k.g.results) > 0 })
@@ -192,14 +192,14 @@ func (s *script) giveAllToOneGroup() {
 	store := newStore(s.job)
 	old, version, err := store.Read(s.ctx())
 	s.must("the root is readable", err == nil)
-	root := checkpoint.TakeOver(old)
-	for _, split := range checkpoint.Splits(root) {
+	manifest := checkpoint.TakeOver(old)
+	for _, split := range checkpoint.Splits(manifest) {
 		split.Group = 0
 	}
-	for _, p := range checkpoint.Partitions(root) {
+	for _, p := range checkpoint.Partitions(manifest) {
 		p.Group = 0
 	}
-	_, err = store.Commit(s.ctx(), root, version)
+	_, err = store.Commit(s.ctx(), manifest, version)
 	s.must("the assignment is committed", err == nil)
 }
 
@@ -271,11 +271,11 @@ func (s *script) aboveOlder() *pb.CompactionTask {
 				continue
 			}
 			t := &pb.CompactionTask{Compaction: &pb.Compaction{
-				Term:  s.current.Term,
-				Cut:   s.current.Epoch + 50,
-				Stage: 1,
-				Lo:    p.Lo,
-				Hi:    p.Hi,
+				Term:     s.current.Term,
+				Snapshot: s.current.Epoch + 50,
+				Stage:    1,
+				Lo:       p.Lo,
+				Hi:       p.Hi,
 			}}
 			for i, r := range refs[n:] {
 				in := proto.Clone(r).(*pb.Reference)

@@ -26,9 +26,9 @@ func markOf(p *pb.Partition) int64 { return max(0, int64(checkpoint.InputWaterma
 // openWindows loads the windows of a partition that have rows and have not fired.
 func (g *group) openWindows(p *part) {
 	if g.j.rules[MixLanes] { // all partitions share one watermark
-		p.lane = least(g.own(g.root, 2))
+		p.lane = least(g.own(g.manifest, 2))
 	}
-	for _, own := range g.own(g.root, 2) {
+	for _, own := range g.own(g.manifest, 2) {
 		if own.Lo != p.lo {
 			continue
 		}
@@ -67,19 +67,19 @@ func (g *group) adopt() {
 		raise(2, low)
 		return
 	}
-	low, known := g.sourceMark(g.root.Sources[0]) // with the splits of other groups
-	if known && (g.read[1].Next(g.root) == nil || g.j.rules[EagerWatermark]) {
+	low, known := g.sourceMark(g.manifest.Sources[0]) // with the splits of other groups
+	if known && (g.read[1].Next(g.manifest) == nil || g.j.rules[EagerWatermark]) {
 		raise(1, low)
 	}
-	if g.read[2].Next(g.root) == nil || g.j.rules[EagerWatermark] {
-		low, _ := checkpoint.Feed{Stage: 1, Inputs: []uint32{rowInput}}.Watermark(g.root)
+	if g.read[2].Next(g.manifest) == nil || g.j.rules[EagerWatermark] {
+		low, _ := checkpoint.Feed{Stage: 1, Inputs: []uint32{rowInput}}.Watermark(g.manifest)
 		raise(2, int64(low))
 	}
 }
 
 // reading returns the source with the present positions of its splits, all of which the group reads.
 func (g *group) reading() *pb.Source {
-	src := g.root.Sources[0]
+	src := g.manifest.Sources[0]
 	now := &pb.Source{Live: src.Live, WatermarkUs: src.WatermarkUs, HasWatermark: src.HasWatermark}
 	for s, at := range g.pos {
 		now.Splits = append(now.Splits, &pb.Split{

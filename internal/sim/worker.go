@@ -98,8 +98,8 @@ func (k *worker) drop() { k.g = nil }
 // connect connects to a coordinator, and claims the group that the worker still runs.
 func (k *worker) connect() {
 	j := k.j
-	if k.g != nil && k.g.cutting() && j.intn(4) > 0 {
-		k.g.alone() // usually it finishes the cut in progress first
+	if k.g != nil && k.g.snapshotting() && j.intn(4) > 0 {
+		k.g.alone() // usually it finishes the snapshot in progress first
 		return
 	}
 	var up []*coordinator
@@ -115,12 +115,12 @@ func (k *worker) connect() {
 	if err != nil {
 		return
 	}
-	root, err := checkpoint.DecodeRoot(b)
+	manifest, err := checkpoint.DecodeManifest(b)
 	if err != nil {
 		j.fail("committed root: %v", err)
 		return
 	}
-	if k.g != nil && k.g.root.Run != root.Run && !j.rules[NoRun] {
+	if k.g != nil && k.g.manifest.Run != manifest.Run && !j.rules[NoRun] {
 		k.drop()
 	}
 	c := up[j.intn(len(up))]
@@ -133,7 +133,7 @@ func (k *worker) connect() {
 func (k *worker) register() {
 	r := &pb.Register{Worker: k.name, Lanes: 1}
 	k.claims = false
-	if k.g != nil && !k.g.cutting() {
+	if k.g != nil && !k.g.snapshotting() {
 		r.Claim, k.claims = k.g.ledger.Claim(k.g.start), true
 	}
 	k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}})
@@ -147,43 +147,43 @@ func (k *worker) handle(m *pb.ToWorker) {
 		a := m.Assignment
 		k.claims = false
 		if !a.GoOn {
-			if j.rules[GoesOn] && g != nil && g.id == a.Group && g.owns(a.Root) {
-				g.ledger = checkpoint.NewLedger(a.Root, g.id)
-				g.committed(a.Root)
+			if j.rules[GoesOn] && g != nil && g.id == a.Group && g.owns(a.Manifest) {
+				g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
+				g.committed(a.Manifest)
 				return
 			}
-			k.begin(a.Root, a.Group)
+			k.begin(a.Manifest, a.Group)
 			return
 		}
-		if g == nil || g.id != a.Group || !g.ledger.GoOn(a.Root, g.start) && !j.rules[AnyClaim] {
+		if g == nil || g.id != a.Group || !g.ledger.GoOn(a.Manifest, g.start) && !j.rules[AnyClaim] {
 			k.register()
 			return
 		}
-		if j.rules[AnyClaim] && g.owns(a.Root) {
-			g.ledger = checkpoint.NewLedger(a.Root, g.id)
+		if j.rules[AnyClaim] && g.owns(a.Manifest) {
+			g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
 		}
 		j.stats["groups that continue"]++
 		j.note("%s goes on with group %d", k.name, g.id)
 		g.hold = g.hold && j.rules[HoldsOn]
-		g.committed(a.Root)
+		g.committed(a.Manifest)
 	case *pb.ToWorker_Refused:
-		if g == nil || !g.ledger.Last(m.Refused.CutId) {
+		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return
 		}
 		if j.rules[GoesOn] {
-			g.ledger = checkpoint.NewLedger(m.Refused.Root, g.id)
-			g.committed(m.Refused.Root)
+			g.ledger = checkpoint.NewLedger(m.Refused.Manifest, g.id)
+			g.committed(m.Refused.Manifest)
 			return
 		}
-		k.begin(m.Refused.Root, g.id)
-	case *pb.ToWorker_Cut:
+		k.begin(m.Refused.Manifest, g.id)
+	case *pb.ToWorker_Snapshot:
 		if g != nil {
-			g.cut(m.Cut)
+			g.snapshot(m.Snapshot)
 		}
 	case *pb.ToWorker_Committed:
 		if g != nil {
-			g.ledger.Committed(m.Committed.Root)
-			g.committed(m.Committed.Root)
+			g.ledger.Committed(m.Committed.Manifest)
+			g.committed(m.Committed.Manifest)
 		}
 	case *pb.ToWorker_Compaction:
 		if g != nil {
@@ -199,15 +199,15 @@ func (k *worker) handle(m *pb.ToWorker) {
 	}
 }
 
-// begin starts a group from a root.
-func (k *worker) begin(root *pb.Root, id uint32) {
-	if checkpoint.GroupOf(root, id) == nil {
+// begin starts a group from a manifest.
+func (k *worker) begin(manifest *pb.Manifest, id uint32) {
+	if checkpoint.GroupOf(manifest, id) == nil {
 		k.j.fail("the coordinator assigned a group that the root does not list")
 		return
 	}
-	if k.g != nil && len(k.g.tasks)+len(k.g.results) > 0 && len(stageParts(root, 1)) != len(stageParts(k.g.root, 1)) {
+	if k.g != nil && len(k.g.tasks)+len(k.g.results) > 0 && len(stageParts(manifest, 1)) != len(stageParts(k.g.manifest, 1)) {
 		k.j.stats["compactions over a change of partitions"]++
 	}
-	k.g = newGroup(k, root, id)
+	k.g = newGroup(k, manifest, id)
 	k.j.stats["groups started"]++
 }

@@ -52,7 +52,7 @@ func workerScenarios() []scenario {
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
-			s.until("a later cut is committed before it", func() bool { return s.current.Epoch > r.Cut })
+			s.until("a later cut is committed before it", func() bool { return s.current.Epoch > r.Snapshot })
 			s.after(c.deliverDelayed, "folded below the epoch")
 		}},
 		{"report late by several roots", 3, func(s *script) {
@@ -69,10 +69,10 @@ func workerScenarios() []scenario {
 				s.commits(1)
 			}
 			s.must("the group has committed nothing since the report's base",
-				checkpoint.GroupOf(s.current, r.Group).Cut == r.Base)
+				checkpoint.GroupOf(s.current, r.Group).Snapshot == r.Base)
 			c.deliverDelayed()
 			s.until("the delayed report is committed",
-				func() bool { return checkpoint.GroupOf(s.current, r.Group).CutId == r.CutId })
+				func() bool { return checkpoint.GroupOf(s.current, r.Group).SnapshotId == r.SnapshotId })
 		}},
 		{"a report whose base was refused", 3, func(s *script) {
 			s.slow()
@@ -83,7 +83,7 @@ func workerScenarios() []scenario {
 			r := c.delayed[0].msg.GetReport()
 			s.sees("cut open for too long, starting the group again")
 			s.until("the group has committed another cut on the same base",
-				func() bool { return checkpoint.GroupOf(s.current, r.Group).Cut > r.Cut })
+				func() bool { return checkpoint.GroupOf(s.current, r.Group).Snapshot > r.Snapshot })
 			s.after(c.deliverDelayed, "refused: another generation")
 		}},
 		{"a report is repeated after the next one", 3, func(s *script) {
@@ -99,7 +99,7 @@ func workerScenarios() []scenario {
 			}
 			s.until("the next cut is committed", func() bool {
 				return again.msg != nil && checkpoint.GroupOf(s.current,
-					again.msg.GetReport().Group).Cut > again.msg.GetReport().Cut
+					again.msg.GetReport().Group).Snapshot > again.msg.GetReport().Snapshot
 			})
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.delayed = append(c.delayed, again)
@@ -148,11 +148,11 @@ func workerScenarios() []scenario {
 			stale, lo := a.g, a.g.parts[1][0].lo
 			a.frozen = forGood
 			s.until("B owns all partitions",
-				func() bool { return b.g != nil && !b.g.shared && b.g.root.Epoch > stale.root.Epoch })
+				func() bool { return b.g != nil && !b.g.shared && b.g.manifest.Epoch > stale.manifest.Epoch })
 			s.commits(2)
 			a.frozen, b.frozen = 0, forGood
 			s.until("A owns the partition again, as committed by B", func() bool {
-				return a.g != nil && a.g.root.Epoch > stale.root.Epoch && slices.ContainsFunc(a.g.parts[1],
+				return a.g != nil && a.g.manifest.Epoch > stale.manifest.Epoch && slices.ContainsFunc(a.g.parts[1],
 					func(p *part) bool { return p.lo == lo })
 			})
 			b.frozen = 0
@@ -161,7 +161,7 @@ func workerScenarios() []scenario {
 			s.slow()
 			s.shared()
 			k := s.worker("a worker has an exchange to read", func(k *worker) bool {
-				e := k.g.read[1].Next(k.g.root)
+				e := k.g.read[1].Next(k.g.manifest)
 				if e == nil {
 					return false
 				}
@@ -170,7 +170,7 @@ func workerScenarios() []scenario {
 			})
 			k.frozen = forGood
 			g := k.g
-			key := g.root.Objects[g.read[1].Next(g.root).Object].Key
+			key := g.manifest.Objects[g.read[1].Next(g.manifest).Object].Key
 			s.until("the exchange's object is deleted",
 				func() bool { _, _, err := s.bucket.Get(s.ctx(), key); return err != nil })
 			was := s.stats["stale reads"]
@@ -205,7 +205,7 @@ func workerScenarios() []scenario {
 				k := s.worker("the output's owner is running",
 					func(k *worker) bool {
 						return k.g.id == waits().Group &&
-							checkpoint.GroupOf(k.g.root, k.g.id) != nil
+							checkpoint.GroupOf(k.g.manifest, k.g.id) != nil
 					})
 				started := s.stats["groups started"]
 				k.crash()

@@ -14,7 +14,7 @@ import (
 
 // State is a process's view of its job.
 type State struct {
-	Root        *pb.Root      // newest committed root that the process knows; nil: none
+	Manifest    *pb.Manifest  // newest committed manifest that the process knows; nil: none
 	Coordinator *Coordinator  // nil: this process does not lead the job
 	Worker      *Worker       // nil: the process runs no worker
 	Trouble     time.Duration // time for which the bucket has been failing; 0: it works
@@ -70,8 +70,8 @@ func (c *jobCollector) Collect(out chan<- prometheus.Metric) {
 	if s.Worker != nil {
 		g.worker(s.Worker)
 	}
-	if s.Root != nil {
-		g.root(s.Root)
+	if s.Manifest != nil {
+		g.manifest(s.Manifest)
 	}
 }
 
@@ -199,8 +199,8 @@ func (g scrape) load(l *pb.Load) {
 	}
 }
 
-func (g scrape) root(root *pb.Root) {
-	sum := checkpoint.Summarize(root)
+func (g scrape) manifest(manifest *pb.Manifest) {
+	sum := checkpoint.Summarize(manifest)
 	g.emit(counter, "rows_read_total", "Committed rows read from sources.", float64(sum.RowsRead))
 	g.emit(counter, "rows_late_total", "Committed rows that arrived too late for an operator.",
 		float64(sum.RowsLate))
@@ -208,20 +208,20 @@ func (g scrape) root(root *pb.Root) {
 		float64(sum.RowsDead))
 	g.emit(counter, "rows_lost_total", "Rows that no longer existed when they were to be read, as far as known.",
 		float64(sum.RowsLost))
-	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(root.Epoch))
-	g.emit(gauge, "term", "Term of the coordinator.", float64(root.Term))
+	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(manifest.Epoch))
+	g.emit(gauge, "term", "Term of the coordinator.", float64(manifest.Term))
 	g.emit(gauge, "commit_age_seconds", "Time since the last commit.",
-		g.now.Sub(time.UnixMicro(root.CommittedUs)).Seconds())
+		g.now.Sub(time.UnixMicro(manifest.CommittedUs)).Seconds())
 	g.emit(gauge, "state_bytes", "Bytes in the bucket that the last checkpoint uses.", float64(sum.Bytes))
 	g.emit(gauge, "references", "References of the last checkpoint to segments of state.", float64(sum.References))
 	g.emit(gauge, "outputs_waiting", "Committed outputs that are not published yet.", float64(sum.OutputsWaiting))
 	unread := int64(0)
-	for _, e := range root.Exchanges {
+	for _, e := range manifest.Exchanges {
 		unread += checkpoint.BytesOf(e)
 	}
 	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
 		float64(unread))
-	if low, _ := checkpoint.SourceWatermark(root.Sources...); low != base.NoTime && low != base.EndOfTime {
+	if low, _ := checkpoint.SourceWatermark(manifest.Sources...); low != base.NoTime && low != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
 			g.now.Sub(low.UTC()).Seconds())
 	}

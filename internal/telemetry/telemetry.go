@@ -35,15 +35,15 @@ import (
 
 // Process holds the metrics of one process. Its methods are safe for concurrent use.
 type Process struct {
-	registry *prometheus.Registry
-	ops      *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
-	bytes    *prometheus.CounterVec
-	cuts     *prometheus.HistogramVec
-	state    func() State
-	ready    func() error
-	clock    clock.Clock
-	labels   prometheus.Labels // labels of all metrics
+	registry  *prometheus.Registry
+	ops       *prometheus.CounterVec
+	seconds   *prometheus.HistogramVec
+	bytes     *prometheus.CounterVec
+	snapshots *prometheus.HistogramVec
+	state     func() State
+	ready     func() error
+	clock     clock.Clock
+	labels    prometheus.Labels // labels of all metrics
 }
 
 // New returns the telemetry of a process that runs part of a job. It calls state at each scrape,
@@ -61,13 +61,13 @@ func New(job string, c clock.Clock, state func() State, ready func() error) *Pro
 	}, []string{"op"})
 	p.bytes = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "sabot_storage_bytes_total",
 		Help: "Bytes sent to and received from the bucket.", ConstLabels: labels}, []string{"op"})
-	p.cuts = prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	p.snapshots = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:        "sabot_cut_seconds",
 		Help:        "Duration of the phases of this worker's checkpoints.",
 		ConstLabels: labels,
 		Buckets:     prometheus.ExponentialBuckets(0.0005, 2, 16),
 	}, []string{"phase"})
-	p.registry.MustRegister(p.ops, p.seconds, p.bytes, p.cuts, collectors.NewGoCollector(),
+	p.registry.MustRegister(p.ops, p.seconds, p.bytes, p.snapshots, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		&jobCollector{state: state, clock: c, labels: labels})
 	// Create these series now, so that their rates are defined before the first failure.
@@ -84,9 +84,9 @@ func (p *Process) Observe(c metered.Call) {
 	p.bytes.WithLabelValues(string(c.Op)).Add(float64(c.Bytes))
 }
 
-// Cut records the duration of one phase of a cut.
-func (p *Process) Cut(phase string, took time.Duration) {
-	p.cuts.WithLabelValues(phase).Observe(took.Seconds())
+// Snapshot records the duration of one phase of a snapshot.
+func (p *Process) Snapshot(phase string, took time.Duration) {
+	p.snapshots.WithLabelValues(phase).Observe(took.Seconds())
 }
 
 // Handler serves all endpoints, and those in more, by pattern.

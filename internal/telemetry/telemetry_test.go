@@ -29,7 +29,7 @@ func get(t *testing.T, p *Process, path string, withPprof bool) (status int, bod
 
 // Alerts and dashboards depend on the names of metrics.
 func TestNamesStay(t *testing.T) {
-	root := checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1, 0),
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1, 0),
 		Sources: []*pb.Source{{Name: "s", Splits: []*pb.Split{{Id: "a", HasWatermark: true, WatermarkUs: 1}}}}})
 	load := &pb.Load{Splits: []*pb.SplitLoad{{Source: "s", Id: "a", LagRows: 3, LagBytes: 4, LagUs: 5},
 		{Source: "s", Id: "b", LagRows: -1, LagBytes: -1, LagUs: -1}},
@@ -38,13 +38,13 @@ func TestNamesStay(t *testing.T) {
 	coordinator := &Coordinator{Workers: 2, Wanted: 3, Lag: map[string]Lag{"s": {1, 2, time.Second}}}
 	worker := &Worker{In: map[string]Flow{"s": {1, 2}}, Out: map[string]Flow{"out": {1, 2}}, Load: load}
 	seen := map[string]bool{}
-	for name, state := range map[string]State{"coordinator": {Root: root, Coordinator: coordinator},
-		"worker": {Root: root, Worker: worker},
-		"both":   {Root: root, Coordinator: coordinator, Worker: worker}, "neither": {}} {
+	for name, state := range map[string]State{"coordinator": {Manifest: manifest, Coordinator: coordinator},
+		"worker": {Manifest: manifest, Worker: worker},
+		"both":   {Manifest: manifest, Coordinator: coordinator, Worker: worker}, "neither": {}} {
 		p := New("job", clock.Real(), func() State { return state }, func() error { return nil })
 		p.Observe(metered.Call{Op: metered.PutIf, Outcome: metered.Precondition, Took: time.Millisecond, Bytes: 10})
 		for _, phase := range []string{"align", "freeze", "encode", "upload"} {
-			p.Cut(phase, time.Millisecond)
+			p.Snapshot(phase, time.Millisecond)
 		}
 		code, body := get(t, p, "/metrics", false)
 		if code != 200 {
@@ -114,7 +114,7 @@ func TestNamesStay(t *testing.T) {
 // The number of time series must not grow with the number of splits and lanes.
 func TestFewSeries(t *testing.T) {
 	series := func(n int) int {
-		root := checkpoint.FreshRoot(nil, checkpoint.Start{
+		manifest := checkpoint.FreshManifest(nil, checkpoint.Start{
 			Job:     "job",
 			Run:     "run",
 			Now:     time.Unix(1, 0),
@@ -123,12 +123,12 @@ func TestFewSeries(t *testing.T) {
 		})
 		load := &pb.Load{}
 		for i := range n {
-			root.Sources[0].Splits = append(root.Sources[0].Splits, &pb.Split{Id: strconv.Itoa(i)})
+			manifest.Sources[0].Splits = append(manifest.Sources[0].Splits, &pb.Split{Id: strconv.Itoa(i)})
 			load.Splits = append(load.Splits, &pb.SplitLoad{Source: "s", Id: strconv.Itoa(i), LagRows: 1})
 			load.Lanes = append(load.Lanes, &pb.LaneLoad{Stage: 1, Lane: uint32(i), Lo: uint64(i), Hi: uint64(i + 1)})
 		}
 		p := New("job", clock.Real(), func() State {
-			return State{Root: root, Coordinator: &Coordinator{Lag: map[string]Lag{"s": {}}},
+			return State{Manifest: manifest, Coordinator: &Coordinator{Lag: map[string]Lag{"s": {}}},
 				Worker: &Worker{Load: load}}
 		}, nil)
 		_, body := get(t, p, "/metrics", false)

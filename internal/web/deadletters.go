@@ -51,11 +51,11 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	files, err := s.deadFiles(ctx, j.root)
+	files, err := s.deadFiles(ctx, j.manifest)
 	if err != nil {
 		return nil, err
 	}
-	out := &DeadLetters{Total: j.root.Dead, Groups: []DeadGroup{}}
+	out := &DeadLetters{Total: j.manifest.Dead, Groups: []DeadGroup{}}
 	var bytes int64
 	for _, f := range files {
 		if bytes += f.Size; bytes > maxDeadBytes && out.Read > 0 {
@@ -78,8 +78,8 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 }
 
 // deadFiles returns the newest files of dead letters of the job's run, the newest first.
-func (s *Server) deadFiles(ctx context.Context, root *pb.Root) (files []objstore.Object, err error) {
-	for o, err := range s.opt.Bucket.List(ctx, checkpoint.NewPaths(root.Job).DeadOf(root.Run)) {
+func (s *Server) deadFiles(ctx context.Context, manifest *pb.Manifest) (files []objstore.Object, err error) {
+	for o, err := range s.opt.Bucket.List(ctx, checkpoint.NewPaths(manifest.Job).DeadOf(manifest.Run)) {
 		if err != nil {
 			return nil, err
 		}

@@ -15,20 +15,20 @@ import (
 // planOf returns the plan of a job. Coordinators leave it out of their replies, so it is read from the bucket
 // once.
 func (s *Server) planOf(ctx context.Context, j *reading) (*plan.Plan, error) {
-	of := j.root.Run + " " + j.root.Fingerprint
+	of := j.manifest.Run + " " + j.manifest.Fingerprint
 	s.mu.Lock()
 	known := s.plans[j.name]
 	s.mu.Unlock()
 	if known.of == of {
 		return known.plan, nil
 	}
-	text := j.root.Plan
+	text := j.manifest.Plan
 	if len(text) == 0 {
-		root, _, err := s.store(j.name).Read(ctx)
+		manifest, _, err := s.store(j.name).Read(ctx)
 		if err != nil {
 			return nil, err
 		}
-		text = root.Plan
+		text = manifest.Plan
 	}
 	p := &plan.Plan{}
 	if err := json.Unmarshal(text, p); err != nil {
@@ -45,10 +45,10 @@ func (s *Server) planOf(ctx context.Context, j *reading) (*plan.Plan, error) {
 // graphOf returns the operators of a job in the order of its plan, in which inputs come first.
 func graphOf(j *reading, p *plan.Plan) []Node {
 	described := map[string]*pb.Described{}
-	for _, d := range j.root.Described {
+	for _, d := range j.manifest.Described {
 		described[d.Name] = d
 	}
-	counts, sizes, loads := countsOf(j.root), checkpoint.TableSizes(j.root), loadsOf(j.status)
+	counts, sizes, loads := countsOf(j.manifest), checkpoint.TableSizes(j.manifest), loadsOf(j.status)
 	flows := map[string][]int64{}
 	for name, c := range counts {
 		flows[name] = []int64{c.RowsIn, c.RowsOut}
@@ -79,7 +79,7 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 			x.Inputs = append(x.Inputs, p.Nodes[in].Name)
 		}
 		x.RowsIn, x.RowsOut = flows[n.Name][0], flows[n.Name][1]
-		for _, t := range j.root.Tables {
+		for _, t := range j.manifest.Tables {
 			if t.Operator == n.Name {
 				x.Tables = append(x.Tables, t.Name)
 				x.StateBytes += sizes[t.Name].Bytes

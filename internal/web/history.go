@@ -16,10 +16,10 @@ func known(n int64, unit float64) *float64 {
 	return &x
 }
 
-// historyOf returns the samples of the root's history.
-func historyOf(root *pb.Root, p *plan.Plan) []Sample {
+// historyOf returns the samples of the manifest's history.
+func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 	out := []Sample{}
-	for _, x := range root.History.GetSamples() {
+	for _, x := range manifest.History.GetSamples() {
 		s := Sample{
 			At:          float64(x.ToUs) * microseconds,
 			Seconds:     float64(x.ToUs-x.FromUs) * microseconds,
@@ -40,8 +40,8 @@ func historyOf(root *pb.Root, p *plan.Plan) []Sample {
 			s.LagRows = &x.LagRows
 		}
 		if c := x.Slowest; c != nil {
-			s.Slowest = &Cut{
-				Checkpoint: c.Cut,
+			s.Slowest = &Snapshot{
+				Checkpoint: c.Snapshot,
 				Worker:     c.Worker,
 				Align:      float64(c.AlignUs) * microseconds,
 				Freeze:     float64(c.FreezeUs) * microseconds,
@@ -51,8 +51,8 @@ func historyOf(root *pb.Root, p *plan.Plan) []Sample {
 				Bytes:      c.Bytes,
 			}
 		}
-		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(root.Operators)) {
-			s.Operators[root.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
+		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(manifest.Operators)) {
+			s.Operators[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}
 		pass(p, s.Operators)
 		out = append(out, s)

@@ -19,7 +19,7 @@ func (s *Server) stateOf(ctx context.Context, j *reading) State {
 	switch {
 	case j.past:
 		return Past
-	case j.root.FinishedUs != 0:
+	case j.manifest.FinishedUs != 0:
 		return Finished
 	case len(j.status.Stuck) > 0:
 		return Stuck
@@ -29,7 +29,7 @@ func (s *Server) stateOf(ctx context.Context, j *reading) State {
 		return Running
 	}
 	l, err := s.leader(ctx, j.name)
-	age := s.opt.Clock.Now().Sub(time.UnixMicro(j.root.CommittedUs))
+	age := s.opt.Clock.Now().Sub(time.UnixMicro(j.manifest.CommittedUs))
 	switch {
 	case err != nil:
 		return Unknown
@@ -65,10 +65,10 @@ func (s *Server) job(r *http.Request) (any, error) {
 		Controls: j.live && s.opt.Act.Set(),
 		Now:      checkpoint.Instant(s.opt.Clock.Now().UnixMicro()),
 		Status:   j.status,
-		Summary:  summaryOf(j.root),
+		Summary:  summaryOf(j.manifest),
 		Graph:    graphOf(j, plan),
-		History:  historyOf(j.root, plan),
-		Pins:     pinsOf(j.root),
+		History:  historyOf(j.manifest, plan),
+		Pins:     pinsOf(j.manifest),
 	}
 	// The page asks for these apart, because there may be thousands.
 	short := *j.status
@@ -85,13 +85,13 @@ func (s *Server) shares(r *http.Request) (any, error) {
 	return Shares{j.status.Splits, j.status.Partitions}, nil
 }
 
-func summaryOf(root *pb.Root) Summary {
-	sum := checkpoint.Summarize(root)
+func summaryOf(manifest *pb.Manifest) Summary {
+	sum := checkpoint.Summarize(manifest)
 	out := Summary{
 		StartedAt:      sum.StartedAt,
 		CommittedAt:    sum.CommittedAt,
 		FinishedAt:     sum.FinishedAt,
-		StateBytes:     checkpoint.StateBytes(root),
+		StateBytes:     checkpoint.StateBytes(manifest),
 		StoredBytes:    sum.Bytes,
 		Objects:        sum.Objects,
 		Partitions:     sum.Partitions,
@@ -102,8 +102,8 @@ func summaryOf(root *pb.Root) Summary {
 	for _, u := range sum.UnknownFields {
 		out.UnknownFields = append(out.UnknownFields, UnknownField(u))
 	}
-	rows := countsOf(root)
-	for _, d := range root.Described {
+	rows := countsOf(manifest)
+	for _, d := range manifest.Described {
 		if d.Publishes {
 			out.RowsPublished += rows[d.Name].GetRowsIn()
 		}
@@ -112,17 +112,17 @@ func summaryOf(root *pb.Root) Summary {
 }
 
 // countsOf returns the rows of each operator by name.
-func countsOf(root *pb.Root) map[string]*pb.OperatorCounts {
+func countsOf(manifest *pb.Manifest) map[string]*pb.OperatorCounts {
 	out := map[string]*pb.OperatorCounts{}
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		out[o.Name] = o
 	}
 	return out
 }
 
-func pinsOf(root *pb.Root) []Checkpoint {
+func pinsOf(manifest *pb.Manifest) []Checkpoint {
 	out := []Checkpoint{}
-	for _, p := range root.Pins {
+	for _, p := range manifest.Pins {
 		out = append(out, Checkpoint{
 			ID:         p.Id,
 			Name:       p.Name,

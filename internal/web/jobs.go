@@ -48,8 +48,8 @@ func (s *Server) jobs(r *http.Request) (any, error) {
 			row.Error = err.Error()
 		} else {
 			row.State = s.stateOf(r.Context(), j)
-			row.Checkpoint, row.CommittedAt = j.root.Epoch, checkpoint.Instant(j.root.CommittedUs)
-			row.RowsRead, row.StateBytes = j.status.RowsRead, checkpoint.StateBytes(j.root)
+			row.Checkpoint, row.CommittedAt = j.manifest.Epoch, checkpoint.Instant(j.manifest.CommittedUs)
+			row.RowsRead, row.StateBytes = j.status.RowsRead, checkpoint.StateBytes(j.manifest)
 		}
 		out.Jobs = append(out.Jobs, row)
 	}
@@ -72,11 +72,11 @@ func version() string {
 
 // reading is a job at one checkpoint.
 type reading struct {
-	name   string
-	root   *pb.Root
-	status *status.Job
-	live   bool // the coordinator has answered
-	past   bool // an earlier checkpoint than the newest
+	name     string
+	manifest *pb.Manifest
+	status   *status.Job
+	live     bool // the coordinator has answered
+	past     bool // an earlier checkpoint than the newest
 }
 
 // read returns the present state of a job, from its coordinator if there is one, or that of an earlier
@@ -88,16 +88,16 @@ func (s *Server) read(ctx context.Context, job, at string) (*reading, error) {
 			reply, err := c.Status(ctx, &controlpb.StatusRequest{})
 			cancel()
 			if err == nil {
-				return &reading{name: job, root: reply.Root, status: status.Of(reply), live: true}, nil
+				return &reading{name: job, manifest: reply.Manifest, status: status.Of(reply), live: true}, nil
 			}
 		}
 	}
-	var root *pb.Root
+	var manifest *pb.Manifest
 	var err error
 	if at == "" {
-		root, _, err = s.store(job).Read(ctx)
+		manifest, _, err = s.store(job).Read(ctx)
 	} else {
-		root, _, err = s.store(job).ReadKept(ctx, at)
+		manifest, _, err = s.store(job).ReadKept(ctx, at)
 	}
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, notFound("there is no job %q in bucket %s", job, s.opt.URL)
@@ -105,7 +105,7 @@ func (s *Server) read(ctx context.Context, job, at string) (*reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reading{name: job, root: root, status: status.Committed(root, s.opt.Clock.Now()), past: at != ""}, nil
+	return &reading{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()), past: at != ""}, nil
 }
 
 // patience bounds how long a reply waits for the coordinator. After that, the bucket must do.

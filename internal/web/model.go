@@ -118,12 +118,12 @@ type Sample struct {
 	Delay       *float64           `json:"watermark_delay_seconds"`
 	Busy        *float64           `json:"busy"`
 	Workers     int                `json:"workers"`
-	Slowest     *Cut               `json:"slowest"`   // slowest checkpoint of the interval
+	Slowest     *Snapshot          `json:"slowest"`   // slowest checkpoint of the interval
 	Operators   map[string][]int64 `json:"operators"` // rows into and out of each operator
 }
 
-// Cut has the durations of a checkpoint's phases in seconds, for its slowest worker.
-type Cut struct {
+// Snapshot has the durations of a checkpoint's phases in seconds, for its slowest worker.
+type Snapshot struct {
 	Checkpoint uint64  `json:"checkpoint"`
 	Worker     string  `json:"worker"`
 	Align      float64 `json:"align"`  // until the barrier had reached every lane

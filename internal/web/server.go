@@ -70,7 +70,7 @@ func (v *openView) close() {
 	}
 }
 
-// planKey is a plan with the fingerprint of the root that had it.
+// planKey is a plan with the fingerprint of the manifest that had it.
 type planKey struct {
 	of   string
 	plan *plan.Plan

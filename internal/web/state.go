@@ -61,7 +61,7 @@ func (s *Server) tables(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sizes := checkpoint.TableSizes(v.Root())
+	sizes := checkpoint.TableSizes(v.Manifest())
 	out := Tables{Checkpoint: v.Epoch(), Tables: []Table{}}
 	for _, t := range v.Tables() {
 		out.Tables = append(out.Tables, Table{

@@ -22,7 +22,7 @@ import (
 // wait for them.
 type compactor struct {
 	ledger      *checkpoint.Ledger
-	root        func() *pb.Root // the latest committed one
+	manifest    func() *pb.Manifest // the latest committed one
 	storage     *storage
 	clock       clock.Clock
 	log         *slog.Logger
@@ -76,7 +76,7 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 	}
 }
 
-// gather returns first and the tasks in the queue, in batches with the same term and cut. Both are
+// gather returns first and the tasks in the queue, in batches with the same term and snapshot. Both are
 // part of the names of the objects that a batch writes.
 func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.CompactionTask {
 	batches := [][]*pb.CompactionTask{{first}}
@@ -84,7 +84,7 @@ func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.C
 		select {
 		case t := <-tasks:
 			last := &batches[len(batches)-1]
-			if k := (*last)[0].Compaction; k.Term == t.Compaction.Term && k.Cut == t.Compaction.Cut {
+			if k := (*last)[0].Compaction; k.Term == t.Compaction.Term && k.Snapshot == t.Compaction.Snapshot {
 				*last = append(*last, t)
 			} else {
 				batches = append(batches, []*pb.CompactionTask{t})
@@ -95,7 +95,7 @@ func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.C
 	}
 }
 
-// run runs a batch of tasks. Tasks whose inputs the current root no longer names are dropped before
+// run runs a batch of tasks. Tasks whose inputs the current manifest no longer names are dropped before
 // they read anything.
 func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 	x := compaction.Runner{
@@ -114,16 +114,16 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 	if c.memory != nil {
 		x.Limit = max(3*x.Output, c.memory.Limit()/3)
 	}
-	c.add(x.Run(ctx, c.root(), batch)...)
+	c.add(x.Run(ctx, c.manifest(), batch)...)
 }
 
-// failed logs why a task has failed. A missing input is normal if the latest root does not name it either: it has
+// failed logs why a task has failed. A missing input is normal if the latest manifest does not name it either: it has
 // expired or been replaced while the task was running.
 func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error) {
 	c.storage.forget(err, compaction.Inputs(t))
 	var gone *missingError
 	if errors.As(err, &gone) {
-		err = c.storage.checkMissing(ctx, c.root(), gone, base.WithKind(base.Corrupt, err))
+		err = c.storage.checkMissing(ctx, c.manifest(), gone, base.WithKind(base.Corrupt, err))
 		if k := base.KindOf(err); k == base.Retry || k == base.Fenced {
 			return
 		}

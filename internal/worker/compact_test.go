@@ -8,12 +8,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Tasks that write under one name run together and in order. Tasks of another cut or term do not
+// Tasks that write under one name run together and in order. Tasks of another snapshot or term do not
 // join them.
 func TestGather(t *testing.T) {
 	c := &compactor{quick: make(chan *pb.CompactionTask, maxTasks)}
-	task := func(term, cut, lo uint64) *pb.CompactionTask {
-		return &pb.CompactionTask{Compaction: &pb.Compaction{Term: term, Cut: cut, Lo: lo}}
+	task := func(term, snapshot, lo uint64) *pb.CompactionTask {
+		return &pb.CompactionTask{Compaction: &pb.Compaction{Term: term, Snapshot: snapshot, Lo: lo}}
 	}
 	for _, x := range []*pb.CompactionTask{task(1, 5, 2), task(1, 5, 3), task(1, 6, 1), task(1, 6, 2), task(2, 6, 1)} {
 		c.offer(x)
@@ -22,7 +22,7 @@ func TestGather(t *testing.T) {
 	for _, batch := range gather(task(1, 5, 1), c.quick) {
 		s := ""
 		for _, x := range batch {
-			s += fmt.Sprintf("%d/%d/%d ", x.Compaction.Term, x.Compaction.Cut, x.Compaction.Lo)
+			s += fmt.Sprintf("%d/%d/%d ", x.Compaction.Term, x.Compaction.Snapshot, x.Compaction.Lo)
 		}
 		got = append(got, s)
 	}

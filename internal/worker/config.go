@@ -44,14 +44,14 @@ type Config struct {
 
 	// OnState receives the statistics of each store when a group stops. May be nil.
 	OnState func(StateStats)
-	// Hold makes the sources wait until a cut releases them.
+	// Hold makes the sources wait until a snapshot releases them.
 	Hold bool
-	// Observe receives the duration of each phase of a cut. It is called from any goroutine. May be
+	// Observe receives the duration of each phase of a snapshot. It is called from any goroutine. May be
 	// nil.
-	Observe func(CutPhase, time.Duration)
+	Observe func(SnapshotPhase, time.Duration)
 	// Trouble returns the current problem with the bucket and its duration, or "". May be nil.
 	Trouble func(now time.Time) (what string, lasts time.Duration)
-	// Drain is closed to make the worker take a last cut, hand back its splits and partitions, and
+	// Drain is closed to make the worker take a last snapshot, hand back its splits and partitions, and
 	// stop. May be nil.
 	Drain <-chan struct{}
 }
@@ -75,7 +75,7 @@ func newResources(cfg Config) *resources {
 		cfg.OnState = func(StateStats) {}
 	}
 	if cfg.Observe == nil {
-		cfg.Observe = func(CutPhase, time.Duration) {}
+		cfg.Observe = func(SnapshotPhase, time.Duration) {}
 	}
 	r := &resources{
 		cfg:   cfg,
@@ -122,7 +122,7 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 		Flows:     r.in,
 		Nudge:     r.nudge,
 		Guard:     r.cfg.Guard,
-		Upload: func(ctx context.Context, n exchange.Cut, body objstore.Pieces) (string, error) {
+		Upload: func(ctx context.Context, n exchange.Snapshot, body objstore.Pieces) (string, error) {
 			key := ledger.Pack(uint64(n), r.cfg.Clock.Random(8))
 			return key, r.storage.putPieces(ctx, key, body)
 		},

@@ -18,24 +18,24 @@ const deadSink = "dead-letters"
 
 // deadKey identifies a section of dead letters within a run.
 type deadKey struct {
-	cut   uint64
-	index uint32
+	snapshot uint64
+	index    uint32
 }
 
 // nextDead starts to write the dead letters that may be written now. An ordered sink remembers only
-// the number of the last output, so those of a range follow one another. The root lists them in the
-// order of their cuts. The caller holds the lock.
+// the number of the last output, so those of a range follow one another. The manifest lists them in the
+// order of their snapshots. The caller holds the lock.
 func (p *publisher) nextDead(ctx context.Context) {
-	root := p.root
+	manifest := p.manifest
 	_, ordered := p.dead.(connectors.Ordered)
 	listed, busy := map[deadKey]bool{}, map[string]bool{}
-	for _, d := range root.DeadSections {
+	for _, d := range manifest.DeadSections {
 		if d.Group != p.group {
 			continue
 		}
-		key := deadKey{d.Cut, d.Index}
+		key := deadKey{d.Snapshot, d.Index}
 		listed[key] = true
-		id := p.deadID(root, d, ordered)
+		id := p.deadID(manifest, d, ordered)
 		written, begun := p.letters[key]
 		if written || ordered && busy[id.Range] {
 			continue
@@ -44,9 +44,9 @@ func (p *publisher) nextDead(ctx context.Context) {
 			continue
 		}
 		p.letters[key] = false
-		p.work(ctx, false, func() error { return p.writeDead(ctx, root, d, id) }, func() {
+		p.work(ctx, false, func() error { return p.writeDead(ctx, manifest, d, id) }, func() {
 			p.letters[key] = true
-			p.written = append(p.written, &pb.DeadKey{Cut: d.Cut, Index: d.Index})
+			p.written = append(p.written, &pb.DeadKey{Snapshot: d.Snapshot, Index: d.Index})
 			if ordered {
 				p.nextDead(ctx)
 			}
@@ -56,21 +56,21 @@ func (p *publisher) nextDead(ctx context.Context) {
 }
 
 // deadID returns the id under which a sink gets the dead letters of a section.
-func (p *publisher) deadID(root *pb.Root, d *pb.DeadSection, ordered bool) connectors.OutputID {
-	id := connectors.OutputID{Job: root.Job, Run: p.run, Sink: deadSink, Range: fmt.Sprint(d.Index), Number: d.Cut}
+func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered bool) connectors.OutputID {
+	id := connectors.OutputID{Job: manifest.Job, Run: p.run, Sink: deadSink, Range: fmt.Sprint(d.Index), Number: d.Snapshot}
 	if ordered {
 		id.Range = cmp.Or(d.Range, id.Range) // earlier versions recorded no range
 	}
 	return id
 }
 
-// writeDead writes the dead letters of a cut.
-func (p *publisher) writeDead(ctx context.Context, root *pb.Root, d *pb.DeadSection, id connectors.OutputID) error {
-	lines, err := p.storage.section(ctx, root, d.Section)
+// writeDead writes the dead letters of a snapshot.
+func (p *publisher) writeDead(ctx context.Context, manifest *pb.Manifest, d *pb.DeadSection, id connectors.OutputID) error {
+	lines, err := p.storage.section(ctx, manifest, d.Section)
 	if err != nil {
 		return err
 	}
-	return p.writeLetters(ctx, id, p.storage.paths.Dead(p.run, d.Cut, d.Index), lines)
+	return p.writeLetters(ctx, id, p.storage.paths.Dead(p.run, d.Snapshot, d.Index), lines)
 }
 
 // writeLetters writes dead letters to their sink or, if there is none, to a file in the bucket. The

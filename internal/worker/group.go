@@ -23,35 +23,35 @@ type group struct {
 	id        uint32
 	ledger    *checkpoint.Ledger
 	finished  bool  // the job had read all input before this group started: only publishing is left
-	startRows int64 // rows that the job had read in the root that the group started from
-	ownRows   int64 // rows of the group's splits in that root
+	startRows int64 // rows that the job had read in the manifest that the group started from
+	ownRows   int64 // rows of the group's splits in that manifest
 
-	res        *resources
-	root       atomic.Pointer[pb.Root] // the latest committed root
-	lanes      *lane.Set
-	loads      *lane.Loads
-	phases     phases
-	reporter   *reporter
-	outputs    *outputs
-	publisher  *publisher
-	compactor  *compactor
-	closing    atomic.Bool   // whether the requested cut closes all outputs
-	cutting    atomic.Bool   // whether a cut is requested whose report has not been filed
-	roots      chan *pb.Root // the latest committed root, for the publisher and user code; capacity 1
-	again      chan uint64   // number of a cut that files the uncommitted one again; capacity 1
-	failed     chan error    // the first failure; capacity 1
-	cancel     context.CancelFunc
-	goroutines sync.WaitGroup
+	res          *resources
+	manifest     atomic.Pointer[pb.Manifest] // the latest committed manifest
+	lanes        *lane.Set
+	loads        *lane.Loads
+	phases       phases
+	reporter     *reporter
+	outputs      *outputs
+	publisher    *publisher
+	compactor    *compactor
+	closing      atomic.Bool       // whether the requested snapshot closes all outputs
+	snapshotting atomic.Bool       // whether a snapshot is requested whose report has not been filed
+	manifests    chan *pb.Manifest // the latest committed manifest, for the publisher and user code; capacity 1
+	again        chan uint64       // number of a snapshot that files the uncommitted one again; capacity 1
+	failed       chan error        // the first failure; capacity 1
+	cancel       context.CancelFunc
+	goroutines   sync.WaitGroup
 }
 
-// startGroup builds a group from a root and starts its goroutines. They run until stop.
-func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (*group, error) {
-	if checkpoint.GroupOf(root, id) == nil {
+// startGroup builds a group from a manifest and starts its goroutines. They run until stop.
+func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id uint32) (*group, error) {
+	if checkpoint.GroupOf(manifest, id) == nil {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("the root has no group %d", id))
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	ledger := checkpoint.NewLedger(root, id)
-	lanes, err := lane.New(ctx, res.lanes(ledger), root, id)
+	ledger := checkpoint.NewLedger(manifest, id)
+	lanes, err := lane.New(ctx, res.lanes(ledger), manifest, id)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -60,41 +60,41 @@ func startGroup(ctx context.Context, res *resources, root *pb.Root, id uint32) (
 	g := &group{
 		id:        id,
 		ledger:    ledger,
-		finished:  root.Ended,
-		startRows: checkpoint.RowsRead(root),
-		ownRows:   checkpoint.RowsOf(root)[id],
+		finished:  manifest.Ended,
+		startRows: checkpoint.RowsRead(manifest),
+		ownRows:   checkpoint.RowsOf(manifest)[id],
 		res:       res,
 		lanes:     lanes,
 		loads:     lane.NewLoads(lanes, clock.Now()),
 		phases:    phases{clock: clock, observe: res.cfg.Observe},
-		roots:     make(chan *pb.Root, 1),
+		manifests: make(chan *pb.Manifest, 1),
 		again:     make(chan uint64, 1),
 		failed:    make(chan error, 1),
 		cancel:    cancel,
 	}
-	g.root.Store(root)
-	g.report(root)
+	g.manifest.Store(manifest)
+	g.report(manifest)
 	lanes.Start(ctx, g.fail)
-	g.goroutines.Go(func() { g.serveCuts(ctx) })
-	g.goroutines.Go(func() { g.serveRoots(ctx) })
+	g.goroutines.Go(func() { g.serveSnapshots(ctx) })
+	g.goroutines.Go(func() { g.serveManifests(ctx) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.long) })
 	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
-	g.committed(root)
+	g.committed(manifest)
 	return g, nil
 }
 
 // report creates everything that contributes to the group's reports.
-func (g *group) report(root *pb.Root) {
+func (g *group) report(manifest *pb.Manifest) {
 	cfg, storage, memory := &g.res.cfg, g.res.storage, g.res.memory
 	kept, largest := int64(sectionBudget), int64(0)
 	if memory != nil {
 		kept, largest = min(kept, memory.Limit()/4), memory.Limit()/2
 	}
 	cache := newSectionCache(kept)
-	g.outputs = newOutputs(root, g.id, g.res.sinks, cache, largest)
+	g.outputs = newOutputs(manifest, g.id, g.res.sinks, cache, largest)
 	g.publisher = &publisher{
-		run:     root.Run,
+		run:     manifest.Run,
 		group:   g.id,
 		sinks:   g.res.sinks,
 		dead:    cfg.DeadLetters,
@@ -114,16 +114,16 @@ func (g *group) report(root *pb.Root) {
 		ordered: orderedOf(g.res.sinks),
 	}
 	g.compactor = &compactor{
-		ledger:  g.ledger,
-		root:    g.root.Load,
-		storage: storage,
-		clock:   cfg.Clock,
-		log:     cfg.Log,
-		memory:  memory,
-		ttls:    g.lanes.TTLs,
-		nudge:   g.res.nudge,
-		quick:   make(chan *pb.CompactionTask, maxTasks),
-		long:    make(chan *pb.CompactionTask, maxTasks),
+		ledger:   g.ledger,
+		manifest: g.manifest.Load,
+		storage:  storage,
+		clock:    cfg.Clock,
+		log:      cfg.Log,
+		memory:   memory,
+		ttls:     g.lanes.TTLs,
+		nudge:    g.res.nudge,
+		quick:    make(chan *pb.CompactionTask, maxTasks),
+		long:     make(chan *pb.CompactionTask, maxTasks),
 	}
 	g.reporter = &reporter{
 		clock:     cfg.Clock,
@@ -170,15 +170,15 @@ func (g *group) fail(err error) {
 	}
 }
 
-// serveCuts writes one cut after the other until the context ends or a cut fails.
-func (g *group) serveCuts(ctx context.Context) {
+// serveSnapshots writes one snapshot after the other until the context ends or a snapshot fails.
+func (g *group) serveSnapshots(ctx context.Context) {
 	for {
 		var err error
 		select {
-		case c := <-g.lanes.Cuts():
-			var finished *pb.Root
+		case c := <-g.lanes.Snapshots():
+			var finished *pb.Manifest
 			if g.finished {
-				finished = g.root.Load()
+				finished = g.manifest.Load()
 			}
 			err = g.reporter.write(ctx, c, finished, g.closing.Load())
 			g.lanes.Written(c)
@@ -187,7 +187,7 @@ func (g *group) serveCuts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		g.cutting.Store(false)
+		g.snapshotting.Store(false)
 		if err != nil && ctx.Err() == nil {
 			g.fail(err)
 			return
@@ -195,65 +195,65 @@ func (g *group) serveCuts(ctx context.Context) {
 	}
 }
 
-// cut handles a request for a cut. After a takeover, the first cut may instead file again the one
+// snapshot handles a request for a snapshot. After a takeover, the first snapshot may instead file again the one
 // that the previous coordinator did not commit.
-func (g *group) cut(c *pb.Cut) {
+func (g *group) snapshot(c *pb.Snapshot) {
 	take, again := g.ledger.Asked(c)
 	if !take {
 		return
 	}
-	g.cutting.Store(true)
+	g.snapshotting.Store(true)
 	if again {
-		g.again <- c.Cut
+		g.again <- c.Snapshot
 		return
 	}
 	g.phases.next(Align)
 	g.closing.Store(c.Close)
-	g.lanes.Ask(exchange.Cut(c.Cut), c.Hold)
+	g.lanes.Ask(exchange.Snapshot(c.Snapshot), c.Hold)
 }
 
-// serveRoots passes committed roots to user code, beside the worker's loop, which must not wait for
+// serveManifests passes committed manifests to user code, beside the worker's loop, which must not wait for
 // it.
-func (g *group) serveRoots(ctx context.Context) {
+func (g *group) serveManifests(ctx context.Context) {
 	for {
 		select {
-		case root := <-g.roots:
-			g.publisher.start(ctx, root)
-			g.lanes.NotifyReaders(root)
+		case manifest := <-g.manifests:
+			g.publisher.start(ctx, manifest)
+			g.lanes.NotifyReaders(manifest)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// committed adopts a newly committed root.
-func (g *group) committed(root *pb.Root) {
-	g.ledger.Committed(root)
-	g.root.Store(root)
-	g.outputs.layout.Store(root.Layout)
+// committed adopts a newly committed manifest.
+func (g *group) committed(manifest *pb.Manifest) {
+	g.ledger.Committed(manifest)
+	g.manifest.Store(manifest)
+	g.outputs.layout.Store(manifest.Layout)
 	select {
-	case <-g.roots: // an older root that has not been taken
+	case <-g.manifests: // an older manifest that has not been taken
 	default:
 	}
-	g.roots <- root
-	g.lanes.Adopt(root)
+	g.manifests <- manifest
+	g.lanes.Adopt(manifest)
 }
 
-// resume continues the group under a new coordinator, with the term and generation of root. It
+// resume continues the group under a new coordinator, with the term and generation of manifest. It
 // reports whether that is possible.
-func (g *group) resume(root *pb.Root) bool {
-	if !g.ledger.GoOn(root, g.ownRows) {
+func (g *group) resume(manifest *pb.Manifest) bool {
+	if !g.ledger.GoOn(manifest, g.ownRows) {
 		return false
 	}
-	g.committed(root)
+	g.committed(manifest)
 	g.lanes.Attach()
 	return true
 }
 
 // claim returns the claim to the group for a new coordinator. It returns nil if the group has
-// failed, or if the cut requested last has not been filed.
+// failed, or if the snapshot requested last has not been filed.
 func (g *group) claim() *pb.Claim {
-	if g.cutting.Load() || len(g.failed) > 0 {
+	if g.snapshotting.Load() || len(g.failed) > 0 {
 		return nil
 	}
 	return g.ledger.Claim(g.ownRows)
@@ -263,7 +263,7 @@ func (g *group) claim() *pb.Claim {
 func (g *group) progress(now time.Time) *pb.Progress {
 	_, generation := g.ledger.Fence()
 	caughtUp := g.lanes.CaughtUp() // before the changes: a run may end once it has caught up and has none
-	urgent := g.lanes.WantsCut()
+	urgent := g.lanes.WantsSnapshot()
 	return &pb.Progress{
 		Generation: generation,
 		Rows:       g.lanes.Rows(),
@@ -277,7 +277,7 @@ func (g *group) progress(now time.Time) *pb.Progress {
 	}
 }
 
-// pending reports whether a cut would commit anything besides rows.
+// pending reports whether a snapshot would commit anything besides rows.
 func (g *group) pending(now time.Time) bool {
 	return g.lanes.Touched() || g.publisher.pending() || g.compactor.finished() > 0 || g.outputs.anyDue(now) ||
 		g.ledger.Waits()
@@ -292,7 +292,7 @@ func (g *group) load(now time.Time) *pb.Load {
 		return nil
 	}
 	l := g.loads.Measure(now)
-	l.CutPhase = g.phases.under()
+	l.SnapshotPhase = g.phases.under()
 	l.Trouble, l.TroubleUs = g.res.trouble(now)
 	l.Troubles = append(l.Troubles, g.res.troubles.sinks(now)...)
 	return l
@@ -300,27 +300,27 @@ func (g *group) load(now time.Time) *pb.Load {
 
 // stats returns the state of the job for status displays.
 func (g *group) stats() Stats {
-	root := g.root.Load()
+	manifest := g.manifest.Load()
 	st := Stats{
-		Root:      root,
+		Manifest:  manifest,
 		RowsHere:  g.lanes.Rows(),
 		Unsent:    g.lanes.Unsent(),
 		RowsIn:    g.startRows + g.lanes.Rows(),
-		Late:      root.Late,
-		Dead:      root.Dead,
-		Epoch:     root.Epoch,
-		Committed: time.UnixMicro(root.CommittedUs),
+		Late:      manifest.Late,
+		Dead:      manifest.Dead,
+		Epoch:     manifest.Epoch,
+		Committed: time.UnixMicro(manifest.CommittedUs),
 		Ended:     g.lanes.Ended(),
 		ResumedAt: g.startRows,
-		Done:      checkpoint.InputRead(root),
+		Done:      checkpoint.InputRead(manifest),
 	}
-	st.Watermark, _ = checkpoint.SourceWatermark(root.Sources...)
-	for _, o := range root.Operators {
+	st.Watermark, _ = checkpoint.SourceWatermark(manifest.Sources...)
+	for _, o := range manifest.Operators {
 		if g.res.sinks[o.Name] != nil {
 			st.RowsOut += o.RowsIn
 		}
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		if o.Closed {
 			st.Waiting++
 		}

@@ -16,41 +16,41 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// committedRoot returns a bucket with a root that names one object, which does not exist.
-func committedRoot(t *testing.T) (s *storage, root *pb.Root, named string) {
+// committedManifest returns a bucket with a manifest that names one object, which does not exist.
+func committedManifest(t *testing.T) (s *storage, manifest *pb.Manifest, named string) {
 	bucket, paths := mem.New(), checkpoint.NewPaths("job")
 	named = paths.Pack(1, 2, "0123456789abcdef")
-	root = checkpoint.FreshRoot(nil, checkpoint.Start{Job: "job", Run: "0badcafe", Now: clock.Real().Now()})
-	root.Term, root.Epoch = 1, 5
-	root.Objects = []*pb.Object{{Key: named, Size: 10}}
-	root.Stages = []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}
-	root.Stages[0].Partitions[0].Refs = []*pb.Reference{{
-		Table:  "t",
-		Length: 10,
-		Hi:     checkpoint.HashSpace,
-		Rows:   1,
-		Cut:    2,
+	manifest = checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "0badcafe", Now: clock.Real().Now()})
+	manifest.Term, manifest.Epoch = 1, 5
+	manifest.Objects = []*pb.Object{{Key: named, Size: 10}}
+	manifest.Stages = []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}
+	manifest.Stages[0].Partitions[0].Refs = []*pb.Reference{{
+		Table:    "t",
+		Length:   10,
+		Hi:       checkpoint.HashSpace,
+		Rows:     1,
+		Snapshot: 2,
 	}}
 	if _, err := (checkpoint.Store{
 		Bucket: bucket,
 		Paths:  paths,
 		Clock:  clock.Real(),
 		Log:    slog.New(slog.DiscardHandler),
-	}).Commit(t.Context(), root, objstore.Absent); err != nil {
+	}).Commit(t.Context(), manifest, objstore.Absent); err != nil {
 		t.Fatal(err)
 	}
-	return &storage{bucket: bucket, paths: paths, clock: clock.Real()}, root, named
+	return &storage{bucket: bucket, paths: paths, clock: clock.Real()}, manifest, named
 }
 
-// An object that only an earlier root names may be gone, even if the worker has received the latest
-// root in the meantime. The group then restarts from that root. Objects that the latest root names
+// An object that only an earlier manifest names may be gone, even if the worker has received the latest
+// manifest in the meantime. The group then restarts from that manifest. Objects that the latest manifest names
 // must exist.
 func TestMissingObjects(t *testing.T) {
-	s, last, kept := committedRoot(t)
-	earlier := &pb.Root{Term: 0, Epoch: 4}
+	s, last, kept := committedManifest(t)
+	earlier := &pb.Manifest{Term: 0, Epoch: 4}
 	for _, c := range []struct {
 		name, key string
-		known     *pb.Root
+		known     *pb.Manifest
 		want      base.Kind
 	}{
 		{"dropped, and the worker has the latest root", s.paths.Pack(1, 1, "0123456789abcdef"), last, base.Retry},
@@ -70,15 +70,15 @@ func TestMissingObjects(t *testing.T) {
 }
 
 // A merge whose input has been replaced and deleted meanwhile is not reported as a failure, even if the worker does
-// not know the latest root yet.
+// not know the latest manifest yet.
 func TestOutdatedCompactionsAreNoFailures(t *testing.T) {
-	s, root, named := committedRoot(t)
+	s, manifest, named := committedManifest(t)
 	for key, warnings := range map[string]int{named: 1, s.paths.Pack(1, 1, "0123456789abcdef"): 0} {
 		var log bytes.Buffer
 		c := &compactor{
-			root:    func() *pb.Root { return root },
-			storage: s,
-			log:     slog.New(slog.NewTextHandler(&log, nil)),
+			manifest: func() *pb.Manifest { return manifest },
+			storage:  s,
+			log:      slog.New(slog.NewTextHandler(&log, nil)),
 		}
 		_, err := s.GetRange(t.Context(), key, 0, 10)
 		c.failed(t.Context(), &pb.CompactionTask{

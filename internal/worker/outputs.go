@@ -21,7 +21,7 @@ const (
 // minPart is the least size of a part of an output; see connectors.PartSink.
 const minPart = 1 << 20
 
-// outputs tracks the open outputs of a group. Only the goroutine that writes cuts uses it, except
+// outputs tracks the open outputs of a group. Only the goroutine that writes snapshots uses it, except
 // for anyDue.
 type outputs struct {
 	open  map[lane.Place]*openOutput
@@ -31,10 +31,10 @@ type outputs struct {
 	part  int64 // size at which an output starts another part; 0: never
 
 	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
-	// The outputs of an ordered sink also close when the committed root has a new layout, because
+	// The outputs of an ordered sink also close when the committed manifest has a new layout, because
 	// those of the new layout wait for them.
 	ordered map[string]bool
-	layout  atomic.Uint64 // of the latest committed root
+	layout  atomic.Uint64 // of the latest committed manifest
 	oldest  atomic.Uint64 // 1 + the earliest layout of an open output of an ordered sink; 0: none is open
 }
 
@@ -52,10 +52,10 @@ type roll struct {
 	age   time.Duration
 }
 
-// newOutputs returns the open outputs of a group, as of root. Unless most is 0, outputs close at
+// newOutputs returns the open outputs of a group, as of manifest. Unless most is 0, outputs close at
 // that size at the latest, even if their sink allows more.
 func newOutputs(
-	root *pb.Root, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
+	manifest *pb.Manifest, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
 ) *outputs {
 	o := &outputs{
 		open:    map[lane.Place]*openOutput{},
@@ -65,7 +65,7 @@ func newOutputs(
 		part:    most,
 		ordered: orderedOf(sinks),
 	}
-	o.layout.Store(root.Layout)
+	o.layout.Store(manifest.Layout)
 	for name, s := range sinks {
 		o.rolls[name] = roll{rollBytes, rollAge}
 		if r, ok := s.(connectors.Roller); ok {
@@ -76,7 +76,7 @@ func newOutputs(
 			o.rolls[name] = roll{most, r.age}
 		}
 	}
-	for _, out := range root.Outputs {
+	for _, out := range manifest.Outputs {
 		if out.Closed || out.Group != group {
 			continue
 		}
@@ -90,7 +90,7 @@ func newOutputs(
 	return o
 }
 
-// report adds the output rows of a cut to the report and its packs, and decides which outputs
+// report adds the output rows of a snapshot to the report and its packs, and decides which outputs
 // close: by size or age, at the end of input, if no lane of the group writes to their place any
 // more, or all of them if closing is set.
 func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, closing bool) {
@@ -102,7 +102,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 			said[s.Place] = ro
 		}
 		if x == nil {
-			x = &openOutput{number: r.Cut, opened: now, layout: o.layout.Load()}
+			x = &openOutput{number: r.Snapshot, opened: now, layout: o.layout.Load()}
 			o.open[s.Place] = x
 			ro.Schema = pack.EncodeSchema(s.Schema)
 		}
@@ -145,7 +145,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 	})
 }
 
-// renumber adopts the numbers that a report gives to open outputs. They have changed if the cut
+// renumber adopts the numbers that a report gives to open outputs. They have changed if the snapshot
 // that opens the outputs was filed again.
 func (o *outputs) renumber(r *pb.Report) {
 	for _, ro := range r.Outputs {

@@ -12,19 +12,19 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// All sections of a place belong to one output until it closes, also across cuts.
+// All sections of a place belong to one output until it closes, also across snapshots.
 func TestSectionsOfOneOutput(t *testing.T) {
-	o := newOutputs(&pb.Root{}, 0, nil, newSectionCache(0), 0)
+	o := newOutputs(&pb.Manifest{}, 0, nil, newSectionCache(0), 0)
 	o.rolls["out"] = roll{rollBytes, rollAge}
 	at := lane.Place{Sink: "out", Range: "all"}
 	section := lane.OutputRows{Place: at, Schema: arrow.NewSchema(nil, nil), Data: objstore.Pieces{[]byte("rows")}, Rows: 1}
-	for cut, closing := range []bool{false, true} {
+	for snapshot, closing := range []bool{false, true} {
 		c := &lane.Encoded{Places: []lane.Place{at}, Outputs: []lane.OutputRows{section, section}}
-		r, p := &pb.Report{Cut: uint64(7 + cut)}, pack.NewWriter(0, func() string { return "pack" })
+		r, p := &pb.Report{Snapshot: uint64(7 + snapshot)}, pack.NewWriter(0, func() string { return "pack" })
 		o.report(r, p, c, time.Now(), closing)
 		if len(r.Outputs) != 1 || len(r.Outputs[0].Sections) != 2 || r.Outputs[0].Key.Number != 7 ||
 			r.Outputs[0].Close != closing {
-			t.Errorf("cut %d reports %v, want two sections of output 7", r.Cut, r.Outputs)
+			t.Errorf("cut %d reports %v, want two sections of output 7", r.Snapshot, r.Outputs)
 		}
 	}
 }

@@ -7,32 +7,32 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// CutPhase is a phase of a worker's work on a cut.
-type CutPhase string
+// SnapshotPhase is a phase of a worker's work on a snapshot.
+type SnapshotPhase string
 
 // The phases, in order.
 const (
-	Align  CutPhase = "align"  // until the barrier has reached every lane
-	Freeze CutPhase = "freeze" // longest pause of a single lane; a part of Align
-	Encode CutPhase = "encode"
-	Upload CutPhase = "upload"
+	Align  SnapshotPhase = "align"  // until the barrier has reached every lane
+	Freeze SnapshotPhase = "freeze" // longest pause of a single lane; a part of Align
+	Encode SnapshotPhase = "encode"
+	Upload SnapshotPhase = "upload"
 )
 
-// CutPhases lists all phases.
-var CutPhases = []CutPhase{Align, Freeze, Encode, Upload}
+// SnapshotPhases lists all phases.
+var SnapshotPhases = []SnapshotPhase{Align, Freeze, Encode, Upload}
 
-// phases tracks the phase of the open cut. Any goroutine may use it.
+// phases tracks the phase of the open snapshot. Any goroutine may use it.
 type phases struct {
 	clock   clock.Clock
-	observe func(CutPhase, time.Duration) // receives the duration of each phase
-	now     atomic.Pointer[CutPhase]      // nil: no cut is open
+	observe func(SnapshotPhase, time.Duration) // receives the duration of each phase
+	now     atomic.Pointer[SnapshotPhase]      // nil: no snapshot is open
 	since   atomic.Int64
 }
 
 // next ends the current phase, records and returns its duration, and begins phase p, or none if p is empty.
-func (c *phases) next(p CutPhase) (took time.Duration) {
+func (c *phases) next(p SnapshotPhase) (took time.Duration) {
 	now := c.clock.Now()
-	var begun *CutPhase
+	var begun *SnapshotPhase
 	if p != "" {
 		begun = &p
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// publisher publishes the closed outputs of committed roots and writes committed dead letters. The
-// next report lists its finished work, and the root then drops it.
+// publisher publishes the closed outputs of committed manifests and writes committed dead letters. The
+// next report lists its finished work, and the manifest then drops it.
 type publisher struct {
 	run     string
 	group   uint32
@@ -42,17 +42,17 @@ type publisher struct {
 	failBad bool            // a refused row ends the job
 	nudge   func()          // called when there is something to report
 
-	mu      sync.Mutex
-	wg      sync.WaitGroup
-	root    *pb.Root           // the latest committed root
-	begun   map[string]bool    // work that has been started, so that later roots do not start it again
-	known   map[outputKey]bool // outputs of the root that have been started; true: published
-	letters map[deadKey]bool   // likewise for dead letters
-	done    []*pb.OutputKey
-	refused map[string]refusals // by sink: rows of the outputs in done
-	written []*pb.DeadKey
-	swept   bool // the outputs of earlier runs have been removed
-	last    bool // they have been removed after the end of input
+	mu       sync.Mutex
+	wg       sync.WaitGroup
+	manifest *pb.Manifest       // the latest committed manifest
+	begun    map[string]bool    // work that has been started, so that later manifests do not start it again
+	known    map[outputKey]bool // outputs of the manifest that have been started; true: published
+	letters  map[deadKey]bool   // likewise for dead letters
+	done     []*pb.OutputKey
+	refused  map[string]refusals // by sink: rows of the outputs in done
+	written  []*pb.DeadKey
+	swept    bool // the outputs of earlier runs have been removed
+	last     bool // they have been removed after the end of input
 }
 
 // outputKey identifies an output within a run.
@@ -82,13 +82,13 @@ func publications(lanes int, memory *objstate.Memory) int {
 	return int(max(1, min(int64(lanes), memory.Limit()/each)))
 }
 
-// start starts all work that root lists and that has not been started yet. It does not wait for it.
-func (p *publisher) start(ctx context.Context, root *pb.Root) {
+// start starts all work that manifest lists and that has not been started yet. It does not wait for it.
+func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.root = root
-	listed := make(map[outputKey]bool, len(root.Outputs))
-	for _, o := range root.Outputs {
+	p.manifest = manifest
+	listed := make(map[outputKey]bool, len(manifest.Outputs))
+	for _, o := range manifest.Outputs {
 		listed[keyOf(o)] = true
 	}
 	maps.DeleteFunc(p.known, func(k outputKey, _ bool) bool { return !listed[k] })
@@ -96,24 +96,24 @@ func (p *publisher) start(ctx context.Context, root *pb.Root) {
 	p.nextDead(ctx)
 	// The outputs are removed again at the end of input, because a frozen publisher of an old run
 	// may have written some after the first removal.
-	last := root.Ended
-	if checkpoint.SweepDue(root) && firstOwner(root) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
-		p.work(ctx, false, func() error { return p.sweep(ctx, root) }, func() { p.swept, p.last = true, p.last || last })
+	last := manifest.Ended
+	if checkpoint.SweepDue(manifest) && firstOwner(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
+		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() { p.swept, p.last = true, p.last || last })
 	}
 }
 
 // next starts the outputs that may be published now. The publication of an ordered output makes way
 // for the one that follows it. The caller holds the lock.
 func (p *publisher) next(ctx context.Context) {
-	root := p.root
-	for _, o := range checkpoint.Publishable(root, p.group, p.ordered, func(o *pb.Output) bool { return p.known[keyOf(o)] }) {
+	manifest := p.manifest
+	for _, o := range checkpoint.Publishable(manifest, p.group, p.ordered, func(o *pb.Output) bool { return p.known[keyOf(o)] }) {
 		if _, begun := p.known[keyOf(o)]; begun {
 			continue
 		}
 		p.known[keyOf(o)] = false
 		var refused refusals
 		p.work(ctx, p.ordered[o.Sink], func() (err error) {
-			refused, err = p.publish(ctx, root, o)
+			refused, err = p.publish(ctx, manifest, o)
 			return err
 		}, func() {
 			p.known[keyOf(o)] = true
@@ -127,8 +127,8 @@ func (p *publisher) next(ctx context.Context) {
 }
 
 // firstOwner returns the group that does the work which only one group must do.
-func firstOwner(root *pb.Root) uint32 {
-	if owners := checkpoint.Owners(root); len(owners) > 0 {
+func firstOwner(manifest *pb.Manifest) uint32 {
+	if owners := checkpoint.Owners(manifest); len(owners) > 0 {
 		return owners[0]
 	}
 	return 0
@@ -209,9 +209,9 @@ func guarded(do func() error) (err error) {
 
 // publish publishes one output. It returns the rows that the sink refuses, which are in the dead
 // letters.
-func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (refused refusals, err error) {
+func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Output) (refused refusals, err error) {
 	id := connectors.OutputID{
-		Job:    root.Job,
+		Job:    manifest.Job,
 		Run:    p.run,
 		Sink:   o.Sink,
 		Range:  o.Range,
@@ -231,7 +231,7 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 	}
 	sift := newSieve(p, sink, id)
 	for part, sections := range partsOf(sink, o.Sections) {
-		next, err := p.parts(ctx, root, o, sections, part == 0)
+		next, err := p.parts(ctx, manifest, o, sections, part == 0)
 		if err != nil {
 			return refused, fmt.Errorf("publish %s: %w", id, err)
 		}
@@ -242,7 +242,7 @@ func (p *publisher) publish(ctx context.Context, root *pb.Root, o *pb.Output) (r
 	}
 	for _, s := range o.Sections {
 		p.flows[o.Sink].Add(s.Rows, s.Length)
-		p.cache.drop(root.Objects[s.Object].Key, s.Offset)
+		p.cache.drop(manifest.Objects[s.Object].Key, s.Offset)
 	}
 	if sift != nil {
 		refused = sift.refused
@@ -288,12 +288,12 @@ func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, 
 
 // parts returns the reader of some sections of an output. With start, the output begins there.
 func (p *publisher) parts(
-	ctx context.Context, root *pb.Root, o *pb.Output, left []*pb.Section, start bool,
+	ctx context.Context, manifest *pb.Manifest, o *pb.Output, left []*pb.Section, start bool,
 ) (readPart, error) {
 	var first readPart // precedes the sections
 	if start && checkpoint.Reconciles(o) {
 		var err error
-		if first, err = p.reconciliation(ctx, root, o); err != nil {
+		if first, err = p.reconciliation(ctx, manifest, o); err != nil {
 			return nil, err
 		}
 	}
@@ -303,7 +303,7 @@ func (p *publisher) parts(
 				first = nil
 			}
 		} else if len(left) > 0 {
-			recs, err = p.section(ctx, root, left[0])
+			recs, err = p.section(ctx, manifest, left[0])
 			left = left[1:]
 		}
 		return recs, more || len(left) > 0, err
@@ -366,11 +366,11 @@ func concatenate(recs []arrow.RecordBatch) (arrow.RecordBatch, error) {
 
 // section returns the records of a section. They are still in memory if this process wrote the
 // section recently.
-func (p *publisher) section(ctx context.Context, root *pb.Root, s *pb.Section) ([]arrow.RecordBatch, error) {
-	if recs := p.cache.get(root.Objects[s.Object].Key, s.Offset); recs != nil {
+func (p *publisher) section(ctx context.Context, manifest *pb.Manifest, s *pb.Section) ([]arrow.RecordBatch, error) {
+	if recs := p.cache.get(manifest.Objects[s.Object].Key, s.Offset); recs != nil {
 		return recs, nil
 	}
-	b, err := p.storage.section(ctx, root, s)
+	b, err := p.storage.section(ctx, manifest, s)
 	if err != nil {
 		return nil, err
 	}
@@ -378,21 +378,21 @@ func (p *publisher) section(ctx context.Context, root *pb.Root, s *pb.Section) (
 }
 
 // sweep removes the outputs of earlier runs from every sink, including the sink of dead letters.
-func (p *publisher) sweep(ctx context.Context, root *pb.Root) error {
+func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
 	for name, sink := range p.sinks {
-		if err := p.sweepSink(ctx, root, name, sink); err != nil {
+		if err := p.sweepSink(ctx, manifest, name, sink); err != nil {
 			return err
 		}
 	}
 	if sink := p.dead; sink != nil {
-		return p.sweepSink(ctx, root, deadSink, sink)
+		return p.sweepSink(ctx, manifest, deadSink, sink)
 	}
 	return nil
 }
 
-func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, sink connectors.Sink) error {
+func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
 	if s, ok := sink.(connectors.OwnedSink); ok {
-		if err := removeRuns(ctx, s, root.Job, root.OldRuns); err != nil {
+		if err := removeRuns(ctx, s, manifest.Job, manifest.OldRuns); err != nil {
 			return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
 		}
 		return nil
@@ -403,10 +403,10 @@ func (p *publisher) sweepSink(ctx context.Context, root *pb.Root, name string, s
 	}
 	if !ok {
 		p.log.Info("sink cannot remove the outputs of earlier runs; remove them by hand",
-			"sink", name, "runs", root.OldRuns)
+			"sink", name, "runs", manifest.OldRuns)
 		return nil
 	}
-	n, err := s.Sweep(ctx, root.Job, name, root.OldRuns)
+	n, err := s.Sweep(ctx, manifest.Job, name, manifest.OldRuns)
 	if err != nil {
 		return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
 	}

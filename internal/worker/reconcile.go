@@ -19,21 +19,21 @@ import (
 
 // reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate, if
 // the output has one, and then the rows of the result table.
-func (p *publisher) reconciliation(ctx context.Context, root *pb.Root, o *pb.Output) (readPart, error) {
+func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o *pb.Output) (readPart, error) {
 	schema, err := pack.DecodeSchema(o.Schema)
 	if err != nil {
 		return nil, err
 	}
 	refs := make([]objstate.Ref, len(o.Result))
 	for i, r := range o.Result {
-		refs[i] = compaction.Ref(r, root.Objects)
+		refs[i] = compaction.Ref(r, manifest.Objects)
 	}
 	// Without Open and Memory, the store holds nothing that must be closed.
 	store, err := objstate.NewStore(objstate.Options{
 		Ranges: []rowkey.Range{{Hi: checkpoint.HashSpace}},
 		Fetch:  p.storage.scan(ctx),
-		Refs: func() objstate.Snapshot {
-			return objstate.Snapshot{Version: o, Of: func(string) []objstate.Ref { return refs }}
+		Refs: func() objstate.Version {
+			return objstate.Version{ID: o, Of: func(string) []objstate.Ref { return refs }}
 		},
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// reporter turns cuts into packs and reports. Only the goroutine that writes cuts uses it.
+// reporter turns cuts into packs and reports. Only the goroutine that writes snapshots uses it.
 type reporter struct {
 	clock     clock.Clock
 	ledger    *checkpoint.Ledger
@@ -23,9 +23,9 @@ type reporter struct {
 	send      func(context.Context, *pb.Report) // hands a report to the coordinator, if there is one
 }
 
-// write uploads the data of a cut and sends its report. finished is the root of a job that has read
+// write uploads the data of a snapshot and sends its report. finished is the manifest of a job that has read
 // all input, or nil. With closing, all outputs close.
-func (x *reporter) write(ctx context.Context, c *lane.Cut, finished *pb.Root, closing bool) error {
+func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Manifest, closing bool) error {
 	align, began := x.phases.next(Encode), x.clock.Now()
 	x.phases.observe(Freeze, c.Pause())
 	e, err := c.Encode(ctx)
@@ -44,7 +44,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Cut, finished *pb.Root, cl
 	// The objects of finished merges follow those of p, so everything that adds to p comes before.
 	x.compactor.report(r, p)
 	r.Objects = append(p.Objects(), r.Objects...)
-	r.Times = &pb.CutTimes{
+	r.Times = &pb.SnapshotTimes{
 		AlignUs:  align.Microseconds(),
 		FreezeUs: c.Pause().Microseconds(),
 		EncodeUs: x.clock.Now().Sub(began).Microseconds(),
@@ -52,12 +52,12 @@ func (x *reporter) write(ctx context.Context, c *lane.Cut, finished *pb.Root, cl
 	return x.file(ctx, p.Filed(r))
 }
 
-// again files the cut that the previous coordinator has not committed, under number n.
+// again files the snapshot that the previous coordinator has not committed, under number n.
 func (x *reporter) again(ctx context.Context, n uint64) error {
 	random := func() string { return x.clock.Random(8) }
 	f := x.ledger.Again(n, random(), random)
 	x.outputs.renumber(f.Report)
-	x.outputs.cache.clear() // it knows the rows of this cut by the old names of their objects
+	x.outputs.cache.clear() // it knows the rows of this snapshot by the old names of their objects
 	return x.file(ctx, f)
 }
 
@@ -69,11 +69,11 @@ func (x *reporter) file(ctx context.Context, f *checkpoint.Filed) error {
 	began, bytes := x.clock.Now(), 0
 	for _, key := range f.Keys() {
 		if err := x.storage.putPieces(ctx, key, f.Bodies[key]); err != nil {
-			return fmt.Errorf("upload cut %d: %w", f.Report.Cut, err)
+			return fmt.Errorf("upload cut %d: %w", f.Report.Snapshot, err)
 		}
 		bytes += f.Bodies[key].Len()
 	}
-	if t := f.Report.Times; t != nil { // nil: an earlier version wrote the cut that is filed again
+	if t := f.Report.Times; t != nil { // nil: an earlier version wrote the snapshot that is filed again
 		now := x.clock.Now()
 		t.UploadUs, t.UploadedUs, t.Bytes = now.Sub(began).Microseconds(), now.UnixMicro(), int64(bytes)
 	}
@@ -83,9 +83,9 @@ func (x *reporter) file(ctx context.Context, f *checkpoint.Filed) error {
 }
 
 // reportFinished adds the committed splits and partitions of the group to the report.
-func reportFinished(r *pb.Report, root *pb.Root) {
+func reportFinished(r *pb.Report, manifest *pb.Manifest) {
 	r.Ended = true
-	for src, s := range checkpoint.SplitsOf(root, r.Group) {
+	for src, s := range checkpoint.SplitsOf(manifest, r.Group) {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       src.Name,
 			Id:           s.Id,
@@ -100,7 +100,7 @@ func reportFinished(r *pb.Report, root *pb.Root) {
 			Problem:      s.Problem,
 		})
 	}
-	for st, p := range checkpoint.PartitionsOf(root, r.Group) {
+	for st, p := range checkpoint.PartitionsOf(manifest, r.Group) {
 		r.Partitions = append(r.Partitions, &pb.ReportPartition{
 			Stage:             st.Id,
 			Lo:                p.Lo,

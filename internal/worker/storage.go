@@ -57,15 +57,15 @@ func (s *storage) putPieces(ctx context.Context, key string, body objstore.Piece
 	}
 }
 
-// GetRange reads a range of an object that a root names.
+// GetRange reads a range of an object that a manifest names.
 func (s *storage) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
 	b, err := s.bucket.GetRange(ctx, key, off, n)
 	return b, readFailed(key, off, err)
 }
 
 // section reads a section and verifies its checksum.
-func (s *storage) section(ctx context.Context, root *pb.Root, x *pb.Section) ([]byte, error) {
-	key := root.Objects[x.Object].Key
+func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Section) ([]byte, error) {
+	key := manifest.Objects[x.Object].Key
 	b, err := s.GetRange(ctx, key, x.Offset, x.Length)
 	if err != nil {
 		var gone *missingError
@@ -163,7 +163,7 @@ func (s *storage) forget(err error, refs []objstate.Ref) {
 // forgetPages empties the disk cache, and reports whether there was anything in it.
 func (s *storage) forgetPages() bool { return s.fetcher != nil && s.fetcher.ForgetAll() }
 
-// missingError reports that the bucket lacks an object which a root names.
+// missingError reports that the bucket lacks an object which a manifest names.
 type missingError struct {
 	key string
 	err error
@@ -185,17 +185,17 @@ func readFailed(key string, off int64, err error) error {
 	return nil
 }
 
-// checkMissing finds out why an object is missing that root names. If another process leads the
-// job, the worker is fenced. If the latest root no longer names the object, the worker only has to
-// restart from that root. Otherwise the state is corrupt, and err is returned as it is.
-func (s *storage) checkMissing(ctx context.Context, root *pb.Root, gone *missingError, err error) error {
+// checkMissing finds out why an object is missing that manifest names. If another process leads the
+// job, the worker is fenced. If the latest manifest no longer names the object, the worker only has to
+// restart from that manifest. Otherwise the state is corrupt, and err is returned as it is.
+func (s *storage) checkMissing(ctx context.Context, manifest *pb.Manifest, gone *missingError, err error) error {
 	now, _, readErr := checkpoint.Store{Bucket: s.bucket, Paths: s.paths, Clock: s.clock}.Read(ctx)
 	switch {
 	case readErr != nil:
 		return errors.Join(err, readErr)
-	case now.Term > root.Term:
+	case now.Term > manifest.Term:
 		return base.WithKind(base.Fenced, fmt.Errorf(
-			"another process has taken the job over (term %d, ours is %d): %w", now.Term, root.Term, err))
+			"another process has taken the job over (term %d, ours is %d): %w", now.Term, manifest.Term, err))
 	case !slices.ContainsFunc(now.Objects, func(o *pb.Object) bool { return o.Key == gone.key }):
 		return base.WithKind(base.Retry, fmt.Errorf("checkpoint %d no longer names it: %w", now.Epoch, err))
 	}

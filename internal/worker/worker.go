@@ -150,12 +150,12 @@ func lost(err error) error {
 func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 	inbox, recvErr := receive(conns, conn)
 	w.lastProgress = nil
-	// The claim names the last cut, so a cut in flight has to be filed before the worker registers.
-	if err := w.awaitCut(ctx); err != nil {
+	// The claim names the last snapshot, so a snapshot in flight has to be filed before the worker registers.
+	if err := w.awaitSnapshot(ctx); err != nil {
 		return err
 	}
 	// The registration must be the first message. A report that is ready before it stays in the
-	// ledger, and is filed again when the coordinator asks for the next cut.
+	// ledger, and is filed again when the coordinator asks for the next snapshot.
 	if err := lost(conn.Send(ctx, w.registration())); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 			if full := w.cfg.Guard.Exceeded(); full != nil {
 				return g.outOfMemory(full)
 			}
-			if err := w.failure(ctx, &failures, g.root.Load(), err); err != nil {
+			if err := w.failure(ctx, &failures, g.manifest.Load(), err); err != nil {
 				return err
 			}
 		case <-w.nudges:
@@ -243,14 +243,14 @@ func (w *Worker) registration() *pb.FromWorker {
 	}}}
 }
 
-// cutPatience bounds how long a worker delays its registration to finish the cut that the previous
+// snapshotPatience bounds how long a worker delays its registration to finish the snapshot that the previous
 // coordinator requested.
-const cutPatience = 2 * time.Second
+const snapshotPatience = 2 * time.Second
 
-// awaitCut waits until the group's last cut is filed. Before that the group cannot be claimed.
-func (w *Worker) awaitCut(ctx context.Context) error {
-	for until := w.cfg.Clock.Now().Add(cutPatience); w.cfg.Clock.Now().Before(until); {
-		if g := w.current(); g == nil || !g.cutting.Load() {
+// awaitSnapshot waits until the group's last snapshot is filed. Before that the group cannot be claimed.
+func (w *Worker) awaitSnapshot(ctx context.Context) error {
+	for until := w.cfg.Clock.Now().Add(snapshotPatience); w.cfg.Clock.Now().Before(until); {
+		if g := w.current(); g == nil || !g.snapshotting.Load() {
 			return nil
 		}
 		if err := w.cfg.Clock.Sleep(ctx, progressEvery); err != nil {
@@ -270,11 +270,11 @@ func (w *Worker) claim() *pb.Claim {
 
 // resume continues the worker's group under a new coordinator. If the group has failed in the
 // meantime, the worker registers again, without a claim.
-func (w *Worker) resume(ctx context.Context, root *pb.Root, id uint32) error {
-	if g := w.current(); g == nil || g.id != id || !g.resume(root) {
+func (w *Worker) resume(ctx context.Context, manifest *pb.Manifest, id uint32) error {
+	if g := w.current(); g == nil || g.id != id || !g.resume(manifest) {
 		return w.send(ctx, w.registration())
 	}
-	w.cfg.Log.Info("resumed under a new coordinator", "group", id, "term", root.Term)
+	w.cfg.Log.Info("resumed under a new coordinator", "group", id, "term", manifest.Term)
 	return nil
 }
 
@@ -284,22 +284,22 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
 		if m.Assignment.GoOn {
-			return false, w.resume(ctx, m.Assignment.Root, m.Assignment.Group)
+			return false, w.resume(ctx, m.Assignment.Manifest, m.Assignment.Group)
 		}
-		return false, w.restart(ctx, m.Assignment.Root, m.Assignment.Group)
+		return false, w.restart(ctx, m.Assignment.Manifest, m.Assignment.Group)
 	case *pb.ToWorker_Refused:
-		if g == nil || !g.ledger.Last(m.Refused.CutId) {
+		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return false, nil // refers to a group that is gone
 		}
-		w.cfg.Log.Warn("cut refused, restarting from the last commit", "cut", m.Refused.Cut, "reason", m.Refused.Reason)
-		return false, w.restart(ctx, m.Refused.Root, g.id)
-	case *pb.ToWorker_Cut:
+		w.cfg.Log.Warn("cut refused, restarting from the last commit", "cut", m.Refused.Snapshot, "reason", m.Refused.Reason)
+		return false, w.restart(ctx, m.Refused.Manifest, g.id)
+	case *pb.ToWorker_Snapshot:
 		if g != nil {
-			g.cut(m.Cut)
+			g.snapshot(m.Snapshot)
 		}
 	case *pb.ToWorker_Committed:
 		if g != nil {
-			g.committed(m.Committed.Root)
+			g.committed(m.Committed.Manifest)
 		}
 	case *pb.ToWorker_Compaction:
 		if g != nil {
@@ -319,12 +319,12 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	return false, nil
 }
 
-// restart replaces the worker's group by a new one that starts from root.
-func (w *Worker) restart(ctx context.Context, root *pb.Root, id uint32) error {
+// restart replaces the worker's group by a new one that starts from manifest.
+func (w *Worker) restart(ctx context.Context, manifest *pb.Manifest, id uint32) error {
 	if g := w.setGroup(nil); g != nil {
 		g.stop()
 	}
-	g, err := startGroup(ctx, w.resources, root, id)
+	g, err := startGroup(ctx, w.resources, manifest, id)
 	if err != nil {
 		return err
 	}
@@ -354,14 +354,14 @@ type backoff struct {
 // failure decides how to proceed after a group has failed. After a transient fault, and after the
 // first panics of user code, the worker registers again, and the group restarts from the last
 // commit. Any other error ends the job.
-func (w *Worker) failure(ctx context.Context, b *backoff, root *pb.Root, err error) error {
+func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	// A missing object may only mean that this worker's root is out of date.
+	// A missing object may only mean that this worker's manifest is out of date.
 	var gone *missingError
 	if errors.As(err, &gone) {
-		if err = w.storage.checkMissing(ctx, root, gone, err); base.KindOf(err) == base.Fenced {
+		if err = w.storage.checkMissing(ctx, manifest, gone, err); base.KindOf(err) == base.Fenced {
 			return err
 		}
 	}

@@ -203,7 +203,7 @@ func lostWorkers() *job {
 func brokenStore() *job {
 	fails := func(w *status.Worker) {
 		w.Trouble, w.TroubleFor, w.Busy, w.Blocked = "put of clicks/packs/8c41f02e is not answered", 187, ptr(0.0), ptr(1.0)
-		w.Cut, w.CutPhase, w.CutFor, w.Queue = 1, "upload", 186, ptr(1.0)
+		w.Snapshot, w.SnapshotPhase, w.SnapshotFor, w.Queue = 1, "upload", 186, ptr(1.0)
 	}
 	return story{
 		name: "invoices", state: web.Stuck, rate: 12_500, age: 188, ran: 76 * time.Hour, delay: 3 * time.Second,

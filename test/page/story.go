@@ -148,13 +148,13 @@ func (s story) history(end time.Time) []web.Sample {
 	return list
 }
 
-func cut(t, ago float64, s story) *web.Cut {
+func cut(t, ago float64, s story) *web.Snapshot {
 	w := wave(5*t) * wave(t*7.3)
 	slow := 1.0
 	if math.Mod(t, 600) < interval { // a compaction
 		slow = 3.5
 	}
-	c := &web.Cut{
+	c := &web.Snapshot{
 		Checkpoint: uint64(t),
 		Align:      0.061 * w,
 		Freeze:     0.009 * w,

@@ -240,8 +240,8 @@ func newRecorder() *recorder { return &recorder{outputs: map[string]output{}} }
 
 // output holds the rows that a checkpoint has published from one range of keys.
 type output struct {
-	cut  uint64
-	rows []string
+	snapshot uint64
+	rows     []string
 }
 
 // Publish implements connectors.Sink.

@@ -21,8 +21,8 @@ func DuckDB(t testing.TB) string {
 	if path := os.Getenv("SABOT_DUCKDB"); path != "" {
 		return path
 	}
-	for _, root := range []string{"..", "../.."} {
-		if path, err := filepath.Abs(filepath.Join(root, ".tools/duckdb")); err == nil {
+	for _, manifest := range []string{"..", "../.."} {
+		if path, err := filepath.Abs(filepath.Join(manifest, ".tools/duckdb")); err == nil {
 			if _, err := os.Stat(path); err == nil {
 				return path
 			}

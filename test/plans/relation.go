@@ -309,7 +309,7 @@ func (b *builder) relation(depth int) relation {
 
 // script returns the statements that compute the results after each of the cuts. Cut returns the number of the
 // cut that has read a row.
-func (b *builder) script(cuts []uint64, cut func(source string, n int64) uint64) string {
+func (b *builder) script(snapshots []uint64, snapshot func(source string, n int64) uint64) string {
 	var s strings.Builder
 	s.WriteString("set threads = 1;\npragma disable_optimizer;\n")
 	for name, from := range b.sources {
@@ -325,7 +325,7 @@ func (b *builder) script(cuts []uint64, cut func(source string, n int64) uint64)
 				for _, v := range x.values() {
 					s.WriteString(literal(v) + ", ")
 				}
-				fmt.Fprintf(&s, "%d)", cut(name, x.n))
+				fmt.Fprintf(&s, "%d)", snapshot(name, x.n))
 				separator = ","
 			}
 		}
@@ -334,17 +334,17 @@ func (b *builder) script(cuts []uint64, cut func(source string, n int64) uint64)
 	for _, name := range b.late {
 		fmt.Fprintf(&s, "create table %s (n bigint);\n", name)
 		for _, x := range slices.Concat(b.sources["d"].splits...) {
-			if x.delayed && cut(name, x.n) > 0 { // others must not be late
+			if x.delayed && snapshot(name, x.n) > 0 { // others must not be late
 				fmt.Fprintf(&s, "insert into %s values (%d);\n", name, x.n)
 			}
 		}
 	}
-	for _, at := range cuts {
+	for _, at := range snapshots {
 		fmt.Fprintf(&s, "set variable cut = %d;\n", at)
 		var ending []string // names of the watermarks that are not known
 		for name, from := range b.sources {
-			low, known := from.watermark(func(n int64) bool { return cut(name, n) <= at })
-			if at == cuts[len(cuts)-1] {
+			low, known := from.watermark(func(n int64) bool { return snapshot(name, n) <= at })
+			if at == snapshots[len(snapshots)-1] {
 				low, known = math.MaxInt64, true
 			}
 			if !known {

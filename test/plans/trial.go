@@ -74,54 +74,54 @@ func Unsupported(err error) bool {
 
 // CheckCommits compares each commit of a job that had a single worker with DuckDB's answer for the rows that the job
 // had read up to then.
-func (p *Trial) CheckCommits(program string) error { return p.check(program, p.cuts()) }
+func (p *Trial) CheckCommits(program string) error { return p.check(program, p.snapshots()) }
 
 // CheckEnd compares the results of a job that has ended with DuckDB's.
 func (p *Trial) CheckEnd(program string) error {
-	cuts := p.cuts()
-	return p.check(program, cuts[len(cuts)-1:])
+	snapshots := p.snapshots()
+	return p.check(program, snapshots[len(snapshots)-1:])
 }
 
 // String returns the queries of the job.
 func (p *Trial) String() string { return strings.Join(p.b.with, ",\n") }
 
-func (p *Trial) check(program string, cuts []uint64) error {
+func (p *Trial) check(program string, snapshots []uint64) error {
 	// A row has been read by the cut whose output has its number.
 	readBy := map[string]uint64{}
 	for _, o := range p.read.published() {
 		for _, row := range o.rows {
-			readBy[row] = o.cut
+			readBy[row] = o.snapshot
 		}
 	}
-	script := p.b.script(cuts, func(source string, n int64) uint64 { return readBy[fmt.Sprint(source, " ", n)] })
+	script := p.b.script(snapshots, func(source string, n int64) uint64 { return readBy[fmt.Sprint(source, " ", n)] })
 	want, err := answers(program, script)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, script)
 	}
 	for i := range p.got {
 		have, before := map[string]int{}, uint64(0)
-		for _, cut := range cuts {
-			p.got[i].add(have, before, cut)
-			before = cut
-			rows, compared := want[fmt.Sprintf("%d/%d", i, cut)]
+		for _, snapshot := range snapshots {
+			p.got[i].add(have, before, snapshot)
+			before = snapshot
+			rows, compared := want[fmt.Sprintf("%d/%d", i, snapshot)]
 			if d := difference(have, rows); compared && d != "" {
 				return fmt.Errorf("after cut %d of %v, result %d differs from DuckDB's %s (%s):\n%s\n%s",
-					cut, p.cuts(), i, p.b.results[i].sql, p.b.operators(), d, p)
+					snapshot, p.snapshots(), i, p.b.results[i].sql, p.b.operators(), d, p)
 			}
 		}
 	}
 	return nil
 }
 
-// cuts returns the numbers of the cuts that have published something.
-func (p *Trial) cuts() []uint64 {
-	cuts := map[uint64]bool{}
+// snapshots returns the numbers of the cuts that have published something.
+func (p *Trial) snapshots() []uint64 {
+	snapshots := map[uint64]bool{}
 	for _, s := range append(p.got[:len(p.got):len(p.got)], p.read) {
 		for _, o := range s.published() {
-			cuts[o.cut] = true
+			snapshots[o.snapshot] = true
 		}
 	}
-	return slices.Sorted(maps.Keys(cuts))
+	return slices.Sorted(maps.Keys(snapshots))
 }
 
 // add adds the changes of the cuts after one, up to another, to a result.
@@ -130,7 +130,7 @@ func (s *recorder) add(to map[string]int, after, upTo uint64) {
 		for _, row := range o.rows {
 			now, inserted := strings.CutSuffix(row, "|insert")
 			switch {
-			case o.cut <= after || o.cut > upTo:
+			case o.snapshot <= after || o.snapshot > upTo:
 			case inserted:
 				to[now]++
 			default:

@@ -1,5 +1,5 @@
-// Package savepoint manages the earlier states that a job's root keeps: savepoints, clones and
-// retained checkpoints. Each is a pin in the root; creating one copies no state.
+// Package savepoint manages the earlier states that a job's manifest keeps: savepoints, clones and
+// retained checkpoints. Each is a pin in the manifest; creating one copies no state.
 //
 //	Create, Remove, Clone   change the pins of a job, through a Keeper
 //	Live                    the Keeper of a running job: it asks the coordinator
@@ -7,7 +7,7 @@
 //	Offline.Restore         lets a stopped job resume from a pin
 //
 // A pin is committed before anything relies on the objects that it keeps: before the copy of a
-// savepoint's root is written, and before a clone's root is committed. Otherwise garbage collection
+// savepoint's manifest is written, and before a clone's manifest is committed. Otherwise garbage collection
 // might delete them in between.
 //
 // The rules for pins are in package checkpoint; this package does their I/O.
@@ -37,17 +37,17 @@ type Keeper interface {
 	Clone(ctx context.Context, of, id, job string) error
 }
 
-// cloneTime is the time after which a clone without a root counts as abandoned.
+// cloneTime is the time after which a clone without a manifest counts as abandoned.
 const cloneTime = time.Hour
 
 // Remove removes a savepoint, a retained checkpoint or a clone's pin, given its name or id. It
 // refuses to remove the pin of a clone that still uses objects of the job.
 func Remove(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID string) (*pb.Pin, error) {
-	root, _, err := s.Read(ctx)
+	manifest, _, err := s.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pin, err := checkpoint.FindPin(root, nameOrID)
+	pin, err := checkpoint.FindPin(manifest, nameOrID)
 	if err != nil {
 		return nil, err
 	}
@@ -89,16 +89,16 @@ func cloneIsOver(ctx context.Context, s checkpoint.Store, pin *pb.Pin) error {
 }
 
 // Clone creates a job in the same bucket that starts from a pin, given its name or id. It copies no
-// state. It returns the new job's root.
-func Clone(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID, job string) (*pb.Root, error) {
+// state. It returns the new job's manifest.
+func Clone(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID, job string) (*pb.Manifest, error) {
 	if err := checkpoint.CheckName(job); err != nil {
 		return nil, err
 	}
-	root, _, err := s.Read(ctx)
+	manifest, _, err := s.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pin, err := checkpoint.FindPin(root, nameOrID)
+	pin, err := checkpoint.FindPin(manifest, nameOrID)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func Clone(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID, job stri
 		return nil, err
 	}
 	// The pin must be committed first. Otherwise the source job might delete objects that the
-	// clone's root names.
+	// clone's manifest names.
 	if err := k.Clone(ctx, pin.Id, s.Clock.Random(8), job); err != nil {
 		return nil, err
 	}
@@ -127,9 +127,9 @@ func Clone(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID, job stri
 	return body, nil
 }
 
-// readable returns the root that a pin has kept. It returns an error if the pin is a clone's, or if
+// readable returns the manifest that a pin has kept. It returns an error if the pin is a clone's, or if
 // its copy has not been written yet.
-func readable(ctx context.Context, s checkpoint.Store, pin *pb.Pin) (*pb.Root, error) {
+func readable(ctx context.Context, s checkpoint.Store, pin *pb.Pin) (*pb.Manifest, error) {
 	switch {
 	case pin.Kind == pb.PinKind_CLONE:
 		return nil, base.WithKind(base.Invalid,

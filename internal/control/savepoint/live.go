@@ -62,20 +62,20 @@ func (l Live) Clone(ctx context.Context, of, id, job string) error {
 	return l.until(ctx, id, func(p *pb.Pin) bool { return p != nil })
 }
 
-// until waits for a committed root in which done reports true for the pin with the given id. Its
+// until waits for a committed manifest in which done reports true for the pin with the given id. Its
 // argument is nil if there is no such pin.
 func (l Live) until(ctx context.Context, id string, done func(*pb.Pin) bool) error {
 	for began := l.Clock.Now(); l.Clock.Now().Sub(began) < patience; {
-		var root *pb.Root
+		var manifest *pb.Manifest
 		err := l.Ask(ctx, func(ctx context.Context, c *control.Client) error {
 			r, err := c.Status(ctx, &controlpb.StatusRequest{})
-			root = r.GetRoot()
+			manifest = r.GetManifest()
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		if done(checkpoint.PinOf(root, id)) {
+		if done(checkpoint.PinOf(manifest, id)) {
 			return nil
 		}
 		if err := l.Clock.Sleep(ctx, poll); err != nil {

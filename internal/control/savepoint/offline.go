@@ -26,11 +26,11 @@ type Offline struct {
 // leaseTime is how long the lease lasts if this process stops without releasing it.
 const leaseTime = 5 * time.Second
 
-// term is a period in which this process leads the job. Its root is the last committed one.
+// term is a period in which this process leads the job. Its manifest is the last committed one.
 type term struct {
 	checkpoint.Store
-	root    *pb.Root
-	version objstore.Version
+	manifest *pb.Manifest
+	version  objstore.Version
 }
 
 // lead calls f while this process leads the job.
@@ -55,21 +55,21 @@ func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
 		}
 		defer func() { _ = leader.Release() }() // the lease expires anyway
 	}
-	root, version, err := s.Read(ctx)
+	manifest, version, err := s.Read(ctx)
 	if err != nil {
 		return err
 	}
-	return f(&term{s, root, version})
+	return f(&term{s, manifest, version})
 }
 
-// commit replaces the term's root with body, and deletes the objects that become garbage.
-func (t *term) commit(ctx context.Context, body *pb.Root) error {
+// commit replaces the term's manifest with body, and deletes the objects that become garbage.
+func (t *term) commit(ctx context.Context, body *pb.Manifest) error {
 	v, err := t.Commit(ctx, body, t.version)
 	if err != nil {
 		return err
 	}
-	old := t.root
-	t.root, t.version = body, v
+	old := t.manifest
+	t.manifest, t.version = body, v
 	for _, k := range checkpoint.Collectable(body, checkpoint.Garbage(old, body)) {
 		if err := t.Bucket.Delete(ctx, k); err != nil {
 			return fmt.Errorf("the change is committed, but deleting %s failed; the job's next start deletes it: %w",
@@ -85,7 +85,7 @@ func (o Offline) Create(ctx context.Context, id, name string) error {
 		return err
 	}
 	return o.lead(ctx, func(t *term) error {
-		body := checkpoint.TakeOver(t.root)
+		body := checkpoint.TakeOver(t.manifest)
 		pin, err := checkpoint.AddPin(body, pb.PinKind_SAVEPOINT, id, name, o.Clock.Now())
 		if err != nil {
 			return err
@@ -102,9 +102,9 @@ func (o Offline) Create(ctx context.Context, id, name string) error {
 	})
 }
 
-// next returns a copy of root for a further commit in the same term.
-func next(root *pb.Root) *pb.Root {
-	c := proto.Clone(root).(*pb.Root)
+// next returns a copy of manifest for a further commit in the same term.
+func next(manifest *pb.Manifest) *pb.Manifest {
+	c := proto.Clone(manifest).(*pb.Manifest)
 	c.Nonce = ""
 	return c
 }
@@ -112,7 +112,7 @@ func next(root *pb.Root) *pb.Root {
 // Remove implements Keeper.
 func (o Offline) Remove(ctx context.Context, id string) error {
 	return o.lead(ctx, func(t *term) error {
-		body := checkpoint.TakeOver(t.root)
+		body := checkpoint.TakeOver(t.manifest)
 		checkpoint.DropPins(body, func(p *pb.Pin) bool { return p.Id == id })
 		return t.commit(ctx, body)
 	})
@@ -121,7 +121,7 @@ func (o Offline) Remove(ctx context.Context, id string) error {
 // Clone implements Keeper.
 func (o Offline) Clone(ctx context.Context, of, id, job string) error {
 	return o.lead(ctx, func(t *term) error {
-		body := checkpoint.TakeOver(t.root)
+		body := checkpoint.TakeOver(t.manifest)
 		if _, err := checkpoint.AddClone(body, of, id, job, o.Clock.Now()); err != nil {
 			return err
 		}
@@ -130,10 +130,10 @@ func (o Offline) Clone(ctx context.Context, of, id, job string) error {
 }
 
 // Restore lets the job resume from a pin, given a savepoint's name or any pin's id. It returns the
-// new root and the outputs that the job will publish again.
-func (o Offline) Restore(ctx context.Context, nameOrID string) (root *pb.Root, rep checkpoint.Repeated, err error) {
+// new manifest and the outputs that the job will publish again.
+func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Manifest, rep checkpoint.Repeated, err error) {
 	err = o.lead(ctx, func(t *term) error {
-		pin, err := checkpoint.FindPin(t.root, nameOrID)
+		pin, err := checkpoint.FindPin(t.manifest, nameOrID)
 		if err != nil {
 			return err
 		}
@@ -141,10 +141,10 @@ func (o Offline) Restore(ctx context.Context, nameOrID string) (root *pb.Root, r
 		if err != nil {
 			return err
 		}
-		if root, rep, err = checkpoint.Restored(t.root, copied, pin); err != nil {
+		if manifest, rep, err = checkpoint.Restored(t.manifest, copied, pin); err != nil {
 			return fmt.Errorf("restore %s: %w", nameOrID, err)
 		}
-		return t.commit(ctx, root)
+		return t.commit(ctx, manifest)
 	})
-	return root, rep, err
+	return manifest, rep, err
 }

@@ -34,10 +34,10 @@ func greater[N int64 | float64](known *N, x N) *N {
 	return &x
 }
 
-// Committed returns the status of a job as of a committed root, for jobs that no process runs.
-func Committed(root *pb.Root, now time.Time) *Job {
-	r := &controlpb.StatusReply{Root: root, NowUs: now.UnixMicro()}
-	for src, s := range checkpoint.Splits(root) {
+// Committed returns the status of a job as of a committed manifest, for jobs that no process runs.
+func Committed(manifest *pb.Manifest, now time.Time) *Job {
+	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
+	for src, s := range checkpoint.Splits(manifest) {
 		x := &controlpb.SplitStatus{
 			Source:       src.Name,
 			Id:           s.Id,
@@ -61,13 +61,13 @@ func Committed(root *pb.Root, now time.Time) *Job {
 
 // Of converts a coordinator's reply to a status.
 func Of(r *controlpb.StatusReply) *Job {
-	sum := checkpoint.Summarize(r.Root)
+	sum := checkpoint.Summarize(r.Manifest)
 	s := &Job{
-		Job:            r.Root.Job,
-		Run:            r.Root.Run,
-		Term:           r.Root.Term,
-		Epoch:          r.Root.Epoch,
-		CommitAge:      inSeconds(r.NowUs - r.Root.CommittedUs),
+		Job:            r.Manifest.Job,
+		Run:            r.Manifest.Run,
+		Term:           r.Manifest.Term,
+		Epoch:          r.Manifest.Epoch,
+		CommitAge:      inSeconds(r.NowUs - r.Manifest.CommittedUs),
 		CommitUnderWay: inSeconds(r.CommitUs),
 		RowsRead:       sum.RowsRead,
 		RowsLate:       sum.RowsLate,
@@ -82,9 +82,9 @@ func Of(r *controlpb.StatusReply) *Job {
 		Workers:        []Worker{},
 		Splits:         []Split{},
 		Partitions:     []Partition{},
-		CommittedUs:    r.Root.CommittedUs,
+		CommittedUs:    r.Manifest.CommittedUs,
 	}
-	for _, e := range r.Root.Exchanges {
+	for _, e := range r.Manifest.Exchanges {
 		s.BetweenWorkers += checkpoint.BytesOf(e)
 	}
 	of := map[uint32]int{} // by group
@@ -113,7 +113,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		}
 		s.Splits = append(s.Splits, y)
 	}
-	for st, p := range checkpoint.Partitions(r.Root) {
+	for st, p := range checkpoint.Partitions(r.Manifest) {
 		first, n := checkpoint.IndexOf(st, p)
 		y := Partition{
 			Stage:      st.Id,
@@ -147,23 +147,23 @@ func bytesOf(p *pb.Partition) (n int64) {
 
 func workerOf(w *controlpb.WorkerStatus) Worker {
 	s := Worker{
-		Name:     w.Name,
-		ID:       w.Id,
-		HasGroup: w.HasGroup,
-		Group:    w.Group,
-		Leaving:  w.Leaving,
-		Unsent:   w.Progress.GetBytes(),
-		HeardOf:  inSeconds(w.SilentUs),
-		Cut:      w.OpenCut,
-		CutFor:   inSeconds(w.OpenUs),
-		Ended:    w.Progress.GetEnded(),
-		Lanes:    []Lane{},
+		Name:        w.Name,
+		ID:          w.Id,
+		HasGroup:    w.HasGroup,
+		Group:       w.Group,
+		Leaving:     w.Leaving,
+		Unsent:      w.Progress.GetBytes(),
+		HeardOf:     inSeconds(w.SilentUs),
+		Snapshot:    w.OpenSnapshot,
+		SnapshotFor: inSeconds(w.OpenUs),
+		Ended:       w.Progress.GetEnded(),
+		Lanes:       []Lane{},
 	}
 	l := w.Load
 	if l == nil {
 		return s
 	}
-	s.LoadAge, s.CutPhase, s.Trouble, s.TroubleFor = knownSeconds(w.LoadUs), l.CutPhase, l.Trouble,
+	s.LoadAge, s.SnapshotPhase, s.Trouble, s.TroubleFor = knownSeconds(w.LoadUs), l.SnapshotPhase, l.Trouble,
 		inSeconds(l.TroubleUs)
 	for _, x := range l.Lanes {
 		operators := map[string]float64{}

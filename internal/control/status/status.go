@@ -29,29 +29,29 @@ type Job struct {
 
 // Worker is the status of a worker.
 type Worker struct {
-	Name       string   `json:"name"`
-	ID         string   `json:"id"`
-	HasGroup   bool     `json:"has_group"`
-	Group      uint32   `json:"group"`
-	Leaving    bool     `json:"leaving"`
-	Splits     int      `json:"splits"` // unfinished splits
-	Partitions int      `json:"partitions"`
-	StateBytes int64    `json:"state_bytes"`
-	LagRows    *int64   `json:"lag_rows"` // lower bound
-	Lag        *float64 `json:"lag_seconds"`
-	Busy       *float64 `json:"busy"`    // of the busiest lane
-	Blocked    *float64 `json:"blocked"` // of the lane with the most backpressure
-	Queue      *float64 `json:"queue"`   // of the fullest input queue
-	Unsent     int64    `json:"unsent_bytes"`
-	HeardOf    float64  `json:"heard_of_seconds"`
-	LoadAge    *float64 `json:"load_age_seconds"`
-	Cut        uint64   `json:"cut"` // open cut; 0: none
-	CutPhase   string   `json:"cut_phase"`
-	CutFor     float64  `json:"cut_seconds"`
-	Trouble    string   `json:"trouble"`
-	TroubleFor float64  `json:"trouble_seconds"`
-	Ended      bool     `json:"ended"` // all its input is read
-	Lanes      []Lane   `json:"lanes"`
+	Name          string   `json:"name"`
+	ID            string   `json:"id"`
+	HasGroup      bool     `json:"has_group"`
+	Group         uint32   `json:"group"`
+	Leaving       bool     `json:"leaving"`
+	Splits        int      `json:"splits"` // unfinished splits
+	Partitions    int      `json:"partitions"`
+	StateBytes    int64    `json:"state_bytes"`
+	LagRows       *int64   `json:"lag_rows"` // lower bound
+	Lag           *float64 `json:"lag_seconds"`
+	Busy          *float64 `json:"busy"`    // of the busiest lane
+	Blocked       *float64 `json:"blocked"` // of the lane with the most backpressure
+	Queue         *float64 `json:"queue"`   // of the fullest input queue
+	Unsent        int64    `json:"unsent_bytes"`
+	HeardOf       float64  `json:"heard_of_seconds"`
+	LoadAge       *float64 `json:"load_age_seconds"`
+	Snapshot      uint64   `json:"cut"` // open snapshot; 0: none
+	SnapshotPhase string   `json:"cut_phase"`
+	SnapshotFor   float64  `json:"cut_seconds"`
+	Trouble       string   `json:"trouble"`
+	TroubleFor    float64  `json:"trouble_seconds"`
+	Ended         bool     `json:"ended"` // all its input is read
+	Lanes         []Lane   `json:"lanes"`
 }
 
 // Lane is the load of a goroutine that runs the operators of a stage.

@@ -102,23 +102,23 @@ func (d Decision) Of(o Outcome) (items []Item) {
 	return items
 }
 
-// Root returns the root from which the changed job resumes. The given root must be the one that was
+// Manifest returns the manifest from which the changed job resumes. The given manifest must be the one that was
 // passed to Decide, and the verdict must be less severe than Drain. Plan is the new plan as JSON.
-func (d Decision) Root(root *pb.Root, plan []byte, fingerprint string) *pb.Root {
+func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest {
 	edit := d.edit
 	edit.Plan, edit.Fingerprint = plan, fingerprint
-	root = checkpoint.Changed(root, edit)
+	manifest = checkpoint.Changed(manifest, edit)
 	for _, r := range d.replaced {
-		checkpoint.Replace(root, r.sink, r.schema)
+		checkpoint.Replace(manifest, r.sink, r.schema)
 	}
-	return root
+	return manifest
 }
 
-// Decide compares a committed root with the new plan. It modifies neither. It returns an error only
-// if the root's plan cannot be decoded.
-func Decide(root *pb.Root, now Job) (Decision, error) {
-	d := &decider{root: root, now: now, kept: map[string]*pb.Table{}, stored: storedRows(root), emptied: map[string]bool{}}
-	if err := json.Unmarshal(root.Plan, &d.was); err != nil {
+// Decide compares a committed manifest with the new plan. It modifies neither. It returns an error only
+// if the manifest's plan cannot be decoded.
+func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
+	d := &decider{manifest: manifest, now: now, kept: map[string]*pb.Table{}, stored: storedRows(manifest), emptied: map[string]bool{}}
+	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
 	d.job()
@@ -135,7 +135,7 @@ func Decide(root *pb.Root, now Job) (Decision, error) {
 	d.stages()
 	d.outputs()
 	d.edit.Tables = d.tables
-	for _, o := range root.Operators {
+	for _, o := range manifest.Operators {
 		if now.Plan.Node(o.Name) != nil {
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
@@ -143,16 +143,16 @@ func Decide(root *pb.Root, now Job) (Decision, error) {
 	return Decision{d.items, d.edit, d.replaced}, nil
 }
 
-// decider collects the items of one decision and the edit of the root.
+// decider collects the items of one decision and the edit of the manifest.
 type decider struct {
-	root   *pb.Root
-	was    plan.Plan
-	now    Job
-	items  []Item
-	edit   checkpoint.Change
-	tables []*pb.Table          // tables of the new root
-	kept   map[string]*pb.Table // old tables whose references are kept, by name
-	stored map[string]int64     // stored rows by table
+	manifest *pb.Manifest
+	was      plan.Plan
+	now      Job
+	items    []Item
+	edit     checkpoint.Change
+	tables   []*pb.Table          // tables of the new manifest
+	kept     map[string]*pb.Table // old tables whose references are kept, by name
+	stored   map[string]int64     // stored rows by table
 	// emptied has the operators of the new plan that have lost rows.
 	emptied  map[string]bool
 	rebuilt  map[string]bool // captured tables whose results are computed again
@@ -166,20 +166,20 @@ func (d *decider) report(operator, part string, o Outcome, format string, args .
 // job checks the conditions that concern the job as a whole.
 func (d *decider) job() {
 	switch {
-	case d.root.FinishedUs != 0:
+	case d.manifest.FinishedUs != 0:
 		d.report("", "", Refused, "it has finished, and there is no new input; use --fresh to start it again from the beginning")
-	case d.root.Ended:
+	case d.manifest.Ended:
 		d.report("", "", Refused,
 			"all its input has been read: start the unchanged job to let it finish, or use --fresh to start again "+
 				"from the beginning")
 	}
-	if len(d.root.Tables) == 0 && len(d.stored) > 0 {
+	if len(d.manifest.Tables) == 0 && len(d.stored) > 0 {
 		d.report("", "", Refused,
 			"its last checkpoint does not describe its tables: start the unchanged job once with this version, then "+
 				"stop it")
 	}
 	rows := int64(0)
-	for _, e := range d.root.Exchanges {
+	for _, e := range d.manifest.Exchanges {
 		for _, b := range e.Blocks {
 			rows += b.Rows
 		}
@@ -205,7 +205,7 @@ func (d *decider) node(n *plan.Node) {
 		d.source(was, n)
 	case n.Publishes():
 		d.sink(was, n)
-	case slices.ContainsFunc(d.now.Tables, hasState) || was != nil && slices.ContainsFunc(d.root.Tables, hasState):
+	case slices.ContainsFunc(d.now.Tables, hasState) || was != nil && slices.ContainsFunc(d.manifest.Tables, hasState):
 		d.stateful(was, n)
 	default:
 		d.stateless(was, n)
@@ -286,16 +286,16 @@ func inputs(p *plan.Plan, n *plan.Node) []string {
 	return out
 }
 
-// storedRows counts the rows of each table in the root's segments. A row that has been replaced may
+// storedRows counts the rows of each table in the manifest's segments. A row that has been replaced may
 // count more than once. Partitions that were split name the same segment, which counts once.
-func storedRows(root *pb.Root) map[string]int64 {
+func storedRows(manifest *pb.Manifest) map[string]int64 {
 	type place struct {
 		object uint32
 		offset int64
 	}
 	seen := map[place]bool{}
 	rows := map[string]int64{}
-	for _, r := range checkpoint.References(root) {
+	for _, r := range checkpoint.References(manifest) {
 		if at := (place{r.Object, r.Offset}); !seen[at] {
 			seen[at] = true
 			rows[r.Table] += r.Rows

@@ -45,11 +45,11 @@ func window(name string, stage uint32) *pb.Table {
 	}
 }
 
-// world holds a root and the plan that is to resume from it. Both are of graph() until a test
+// world holds a manifest and the plan that is to resume from it. Both are of graph() until a test
 // changes them.
 type world struct {
-	root *pb.Root
-	now  Job
+	manifest *pb.Manifest
+	now      Job
 }
 
 func newWorld(t *testing.T) *world {
@@ -57,21 +57,21 @@ func newWorld(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	root := &pb.Root{
+	manifest := &pb.Manifest{
 		Job:     "job",
 		Run:     "run",
 		Format:  checkpoint.Format,
 		Term:    3,
 		Epoch:   9,
 		Plan:    plan,
-		Groups:  []*pb.Group{{Id: 7, Generation: 4, Cut: 9}},
+		Groups:  []*pb.Group{{Id: 7, Generation: 4, Snapshot: 9}},
 		Objects: []*pb.Object{{Key: "job/packs/a", Size: 100}, {Key: "job/packs/b", Size: 100}},
 		Sources: []*pb.Source{{Name: "in",
 			Splits: []*pb.Split{{Id: "a", Group: 7, Rows: 10, Position: "p", HasWatermark: true, WatermarkUs: 500}}}},
 		Stages: []*pb.Stage{{Id: 1}, {Id: 2}},
 		Tables: []*pb.Table{window("w1", 1), window("w2", 2)},
 	}
-	for i, st := range root.Stages {
+	for i, st := range manifest.Stages {
 		st.Partitions = checkpoint.EvenPartitions(2)
 		for _, p := range st.Partitions {
 			p.Group, p.HasWatermark, p.WatermarkUs = 7, true, int64(500-100*i)
@@ -79,7 +79,7 @@ func newWorld(t *testing.T) *world {
 				Hi: p.Hi}}
 		}
 	}
-	return &world{root, Job{
+	return &world{manifest, Job{
 		Plan:       graph(),
 		Tables:     []*pb.Table{window("w1", 1), window("w2", 2)},
 		Partitions: 4,
@@ -91,12 +91,12 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) decide(t *testing.T) Decision {
 	t.Helper()
-	before := proto.Clone(w.root)
-	d, err := Decide(w.root, w.now)
+	before := proto.Clone(w.manifest)
+	d, err := Decide(w.manifest, w.now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !proto.Equal(before, w.root) {
+	if !proto.Equal(before, w.manifest) {
 		t.Fatal("Decide has modified the root")
 	}
 	return d
@@ -141,9 +141,9 @@ func TestDecide(t *testing.T) {
 	processes := func(w *world, was, now *pb.Table) {
 		p := graph()
 		process(p)
-		w.root.Plan, _ = json.Marshal(p) // always possible for a plan of graph()
+		w.manifest.Plan, _ = json.Marshal(p) // always possible for a plan of graph()
 		process(w.now.Plan)
-		w.root.Tables[0], w.now.Tables[0] = was, now
+		w.manifest.Tables[0], w.now.Tables[0] = was, now
 	}
 	for name, c := range map[string]struct {
 		change  func(w *world)
@@ -151,16 +151,16 @@ func TestDecide(t *testing.T) {
 		says    []string
 	}{
 		"nothing": {func(*world) {}, Kept, nil},
-		"finished": {func(w *world) { w.root.FinishedUs = 1 }, Refused,
+		"finished": {func(w *world) { w.manifest.FinishedUs = 1 }, Refused,
 			[]string{"refused: the job: it has finished, and there is no new input; use --fresh to start it again from the beginning"}},
-		"ended": {func(w *world) { w.root.Ended = true }, Refused,
+		"ended": {func(w *world) { w.manifest.Ended = true }, Refused,
 			[]string{"refused: the job: all its input has been read: start the unchanged job to let it finish, or " +
 				"use --fresh to start again from the beginning"}},
-		"no tables in the root": {func(w *world) { w.root.Tables = nil }, Refused,
+		"no tables in the root": {func(w *world) { w.manifest.Tables = nil }, Refused,
 			[]string{"refused: the job: its last checkpoint does not describe its tables: " +
 				"start the unchanged job once with this version, then stop it"}},
 		"unread rows": {func(w *world) {
-			w.root.Exchanges = []*pb.Exchange{{Blocks: []*pb.Block{{Rows: 3}, {Rows: 4}}}}
+			w.manifest.Exchanges = []*pb.Exchange{{Blocks: []*pb.Block{{Rows: 3}, {Rows: 4}}}}
 		}, Drain,
 			[]string{"drain first: the job: 7 rows are on their way between stages"}},
 		"another kind of operator": {func(w *world) { process(w.now.Plan); w.now.Tables[0] = values("n") }, Dropped,
@@ -171,7 +171,7 @@ func TestDecide(t *testing.T) {
 			[]string{`dropped: "w1", windows: its key was user utf8 and is user int64; it starts empty (up to 6 rows)`}},
 		"empty state": {func(w *world) {
 			w.now.Tables[0].Terms[0].Value = "24h0m0s"
-			for _, p := range w.root.Stages[0].Partitions {
+			for _, p := range w.manifest.Stages[0].Partitions {
 				p.Refs = nil
 			}
 		}, Removed, []string{`removed: "w1", windows: its size was 1h0m0s and is 24h0m0s; it holds nothing`}},
@@ -188,13 +188,13 @@ func TestDecide(t *testing.T) {
 		"a changed split": {func(w *world) { w.now.Sources[0].Splits[0].Version = "2" }, Refused, []string{
 			`refused: "in": input a of source "in" has changed since the job's first start: its content differs`}},
 		"a clone's sink moves": {func(w *world) {
-			w.root.Cloned = true
+			w.manifest.Cloned = true
 			w.now.Plan.Nodes[5].Sink.Identity = "elsewhere"
 		}, Kept, nil},
 		"a sink moves": {func(w *world) { w.now.Plan.Nodes[5].Sink.Identity = "elsewhere" }, Changed,
 			[]string{`changed: "out": it published to there and publishes to elsewhere`}},
 		"a sink moves with an earlier run's outputs left": {func(w *world) {
-			w.root.OldRuns = []string{"run-0"}
+			w.manifest.OldRuns = []string{"run-0"}
 			w.now.Plan.Nodes[5].Sink.Identity = "elsewhere"
 		}, Drain,
 			[]string{`drain first: "out": outputs of an earlier run must be removed from there before it publishes ` +
@@ -220,7 +220,7 @@ func TestDecide(t *testing.T) {
 			[]string{"refused: the job: stages 1 and 2 are now one stage, but their watermarks differ: rename the " +
 				"operators of one of them, which drops its state"}},
 		"rows after the end": {func(w *world) {
-			for _, p := range w.root.Stages[0].Partitions {
+			for _, p := range w.manifest.Stages[0].Partitions {
 				p.WatermarkUs = int64(base.EndOfTime)
 			}
 		}, Refused, []string{`refused: "in": its rows go to stage 1, whose input has already ended`}},
@@ -236,9 +236,9 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// The root of a changed job gives the old partitions to the new stages, with the references that
-// are kept, and fences off all earlier cuts.
-func TestRootOfRenumberedStages(t *testing.T) {
+// The manifest of a changed job gives the old partitions to the new stages, with the references that
+// are kept, and fences off all earlier snapshots.
+func TestManifestOfRenumberedStages(t *testing.T) {
 	w := newWorld(t)
 	w.now.Tables = []*pb.Table{window("w0", 1), window("w2", 2), window("w1", 3)}
 	w.now.Stages = []Stage{{ID: 1, Sources: []string{"in"}}, {ID: 2, From: []uint32{1}},
@@ -250,33 +250,33 @@ func TestRootOfRenumberedStages(t *testing.T) {
 		Inputs: []int{1},
 		Window: &plan.WindowSpec{},
 	})
-	w.root.Operators = []*pb.OperatorCounts{{Name: "w1", RowsIn: 5}, {Name: "old", RowsIn: 6}}
+	w.manifest.Operators = []*pb.OperatorCounts{{Name: "w1", RowsIn: 5}, {Name: "old", RowsIn: 6}}
 	d := w.decide(t)
-	root := d.Root(w.root, []byte("{}"), "print")
-	if err := checkpoint.Validate(root); err != nil {
+	manifest := d.Manifest(w.manifest, []byte("{}"), "print")
+	if err := checkpoint.Validate(manifest); err != nil {
 		t.Fatal(err)
 	}
-	g := root.Groups[0]
-	if root.Term != 4 || root.Fingerprint != "print" || string(root.Plan) != "{}" || g.Generation != 5 ||
-		g.Previous != -1 || g.Since != 9 || g.Cut != 9 || root.Epoch != 9 {
-		t.Errorf("fence: term %d, group %v, epoch %d", root.Term, g, root.Epoch)
+	g := manifest.Groups[0]
+	if manifest.Term != 4 || manifest.Fingerprint != "print" || string(manifest.Plan) != "{}" || g.Generation != 5 ||
+		g.Previous != -1 || g.Since != 9 || g.Snapshot != 9 || manifest.Epoch != 9 {
+		t.Errorf("fence: term %d, group %v, epoch %d", manifest.Term, g, manifest.Epoch)
 	}
 	want := []string{"", "w2", "w1"} // tables by stage
-	for i, st := range root.Stages {
+	for i, st := range manifest.Stages {
 		for k, p := range st.Partitions {
 			tables := ""
 			for _, r := range p.Refs {
 				tables += r.Table
 			}
 			if low := []int64{500, 400, 500}[i]; tables != want[i] || p.WatermarkUs != low || p.Group != 7 ||
-				p.Lo != w.root.Stages[0].Partitions[k].Lo {
+				p.Lo != w.manifest.Stages[0].Partitions[k].Lo {
 				t.Errorf("stage %d partition %d: %v, want table %q and watermark %d", st.Id, k, p, want[i], low)
 			}
 		}
 	}
-	if len(root.Operators) != 1 || root.Operators[0].Name != "w1" || root.Sources[0].Splits[0].Position != "p" ||
-		len(root.Tables) != 3 {
-		t.Errorf("operators %v, sources %v, tables %v", root.Operators, root.Sources, root.Tables)
+	if len(manifest.Operators) != 1 || manifest.Operators[0].Name != "w1" || manifest.Sources[0].Splits[0].Position != "p" ||
+		len(manifest.Tables) != 3 {
+		t.Errorf("operators %v, sources %v, tables %v", manifest.Operators, manifest.Sources, manifest.Tables)
 	}
 }
 
@@ -284,12 +284,12 @@ func TestRootOfRenumberedStages(t *testing.T) {
 func TestDroppedStateIsGarbage(t *testing.T) {
 	w := newWorld(t)
 	w.now.Tables[1].Terms[0].Value = "24h0m0s"
-	garbage := checkpoint.Garbage(w.root, w.decide(t).Root(w.root, nil, ""))
+	garbage := checkpoint.Garbage(w.manifest, w.decide(t).Manifest(w.manifest, nil, ""))
 	if !slices.Equal(garbage, []string{"job/packs/b"}) {
 		t.Errorf("garbage %v", garbage)
 	}
-	w.root.Pins = []*pb.Pin{{Id: "p", Written: true, Objects: []uint32{1}}}
-	if garbage := checkpoint.Garbage(w.root, w.decide(t).Root(w.root, nil, "")); len(garbage) != 0 {
+	w.manifest.Pins = []*pb.Pin{{Id: "p", Written: true, Objects: []uint32{1}}}
+	if garbage := checkpoint.Garbage(w.manifest, w.decide(t).Manifest(w.manifest, nil, "")); len(garbage) != 0 {
 		t.Errorf("garbage %v, want none: a savepoint keeps the objects", garbage)
 	}
 }
@@ -318,15 +318,15 @@ func TestWatermarkOfNewStage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			w.root.Sources[0].Splits, w.now.Sources[0].Splits = c.splits, nil
+			w.manifest.Sources[0].Splits, w.now.Sources[0].Splits = c.splits, nil
 			for i, s := range c.splits {
 				s.Id = string(rune('a' + i))
 				w.now.Sources[0].Splits = append(w.now.Sources[0].Splits, &pb.Split{Id: s.Id})
 			}
 			w.now.Tables = []*pb.Table{window("new-1", 1), window("new-2", 2)}
-			w.root.Stages = nil // a job without keyed stages so far
-			root := w.decide(t).Root(w.root, nil, "")
-			for _, st := range root.Stages {
+			w.manifest.Stages = nil // a job without keyed stages so far
+			manifest := w.decide(t).Manifest(w.manifest, nil, "")
+			for _, st := range manifest.Stages {
 				if len(st.Partitions) != 4 {
 					t.Fatalf("%d partitions, want 4 as in Job.Partitions", len(st.Partitions))
 				}
@@ -352,14 +352,14 @@ func TestWatermarkBehindNewSource(t *testing.T) {
 	w.now.Sources = append(w.now.Sources, &pb.Source{Name: "more", Splits: []*pb.Split{{Id: "x"}}})
 	w.now.Tables = []*pb.Table{window("w1", 1), window("new", 2)}
 	w.now.Stages = []Stage{{ID: 1, Sources: []string{"in", "more"}}, {ID: 2, Sources: []string{"more"}}}
-	root := w.decide(t).Root(w.root, nil, "")
-	if p := root.Stages[0].Partitions[0]; p.WatermarkUs != 500 || !p.HasWatermark {
+	manifest := w.decide(t).Manifest(w.manifest, nil, "")
+	if p := manifest.Stages[0].Partitions[0]; p.WatermarkUs != 500 || !p.HasWatermark {
 		t.Errorf("a stage with kept state starts at %v, want 500: its windows would fire again", p)
 	}
-	if p := root.Stages[1].Partitions[0]; p.HasWatermark {
+	if p := manifest.Stages[1].Partitions[0]; p.HasWatermark {
 		t.Errorf("a new stage behind a new source starts at %v, want no watermark", p)
 	}
-	if sp := root.Sources[1].Splits[0]; sp.Group != 7 || sp.Position != "" {
+	if sp := manifest.Sources[1].Splits[0]; sp.Group != 7 || sp.Position != "" {
 		t.Errorf("the new source: %v", sp)
 	}
 }

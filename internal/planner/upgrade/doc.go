@@ -1,7 +1,7 @@
 // Package upgrade decides whether a job may resume from its last checkpoint after its plan has
 // changed. For each operator and each part of its state, it decides whether the state is kept,
 // starts empty, is dropped, must first be drained by the old program, or makes the change
-// impossible. It then edits the root accordingly. No state is rewritten or copied.
+// impossible. It then edits the manifest accordingly. No state is rewritten or copied.
 //
 // Operators are matched by name:
 //
@@ -13,12 +13,12 @@
 //     place with the same columns. Otherwise the old program must publish it first.
 //
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
-// it commits the new root:
+// it commits the new manifest:
 //
 //	d, err := change.Decide(root, job)
 //	if d.Verdict() <= change.Dropped { // and the user accepts what d.Of(change.Dropped) lists
 //		root = d.Root(root, plan, fingerprint)
 //	}
 //
-// The package does no I/O. It neither reads segments nor commits the root.
+// The package does no I/O. It neither reads segments nor commits the manifest.
 package upgrade

@@ -19,7 +19,7 @@ import (
 // source decides on a source of the new plan. It resumes from its committed positions, or is read
 // from the beginning.
 func (d *decider) source(was, n *plan.Node) {
-	now, old := sourceOf(d.now.Sources, n.Name), sourceOf(d.root.Sources, n.Name)
+	now, old := sourceOf(d.now.Sources, n.Name), sourceOf(d.manifest.Sources, n.Name)
 	if now == nil {
 		d.report(n.Name, "", Refused, "its input is unknown")
 		return
@@ -72,7 +72,7 @@ func timeChanged(was, now *plan.SourceSpec) bool {
 
 func (d *decider) sourceRemoved(n *plan.Node) {
 	rows := int64(0)
-	if old := sourceOf(d.root.Sources, n.Name); old != nil {
+	if old := sourceOf(d.manifest.Sources, n.Name); old != nil {
 		for _, sp := range old.Splits {
 			rows += sp.Rows
 		}
@@ -85,10 +85,10 @@ func (d *decider) sourceRemoved(n *plan.Node) {
 // owner returns a group to which new splits and partitions are assigned until the coordinator
 // balances the load. It prefers a group that owns something already.
 func (d *decider) owner() uint32 {
-	if owners := checkpoint.Owners(d.root); len(owners) > 0 {
+	if owners := checkpoint.Owners(d.manifest); len(owners) > 0 {
 		return owners[0]
 	}
-	return d.root.Groups[0].Id
+	return d.manifest.Groups[0].Id
 }
 
 // Splits compares a source's splits with those of a run. It describes each split that has changed, or
@@ -133,12 +133,12 @@ func sourceOf(sources []*pb.Source, name string) *pb.Source {
 func (d *decider) sink(was, n *plan.Node) {
 	waiting := d.waiting(n.Name)
 	_, relocatable := n.Impl.(connectors.Relocatable)
-	switch moved := was != nil && was.Sink.Identity != n.Sink.Identity && !d.root.Cloned; {
+	switch moved := was != nil && was.Sink.Identity != n.Sink.Identity && !d.manifest.Cloned; {
 	case was == nil && len(waiting) > 0:
 		d.report(n.Name, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case was == nil:
 		d.report(n.Name, "", New, "")
-	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.root)):
+	case moved && (len(waiting) > 0 && !relocatable || checkpoint.Unswept(d.manifest)):
 		d.report(n.Name, "", Drain, "%s before it publishes to %s", pending(waiting, was.Sink.Identity),
 			n.Sink.Identity)
 	case slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !sameSchema(o.Schema, d.now.Sinks[n.Name]) }):
@@ -156,14 +156,14 @@ func (d *decider) sink(was, n *plan.Node) {
 }
 
 func (d *decider) sinkRemoved(n *plan.Node) {
-	if waiting := d.waiting(n.Name); len(waiting) > 0 || checkpoint.Unswept(d.root) {
+	if waiting := d.waiting(n.Name); len(waiting) > 0 || checkpoint.Unswept(d.manifest) {
 		d.report(n.Name, "", Drain, "it was removed, but %s", pending(waiting, ""))
 	}
 }
 
 // waiting returns the outputs of a sink that are open, or closed but not published.
 func (d *decider) waiting(sink string) (out []*pb.Output) {
-	for _, o := range d.root.Outputs {
+	for _, o := range d.manifest.Outputs {
 		if o.Sink == sink {
 			out = append(out, o)
 		}
@@ -175,7 +175,7 @@ func (d *decider) waiting(sink string) (out []*pb.Output) {
 // differ from the sink's at all, even in whether they may be null: rows with other columns cannot
 // be appended to it.
 func (d *decider) outputs() {
-	for _, o := range d.root.Outputs {
+	for _, o := range d.manifest.Outputs {
 		o = proto.Clone(o).(*pb.Output)
 		o.Closed = o.Closed || !bytes.Equal(o.Schema, d.now.Sinks[o.Sink])
 		d.edit.Outputs = append(d.edit.Outputs, o)

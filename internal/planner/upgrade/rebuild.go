@@ -62,13 +62,13 @@ func (d *decider) intact(was, n *plan.Node) bool {
 	case n.Source != nil:
 		a, b := was.Source, n.Source
 		return was.Name == n.Name && mirrors(was) && a.Identity == b.Identity && !timeChanged(a, b) && !timeChanged(b, a) &&
-			slices.Equal(a.Capture.Key, b.Capture.Key) && columnsOf(d.root.Described, n.Name) == columnsOf(d.now.Described, n.Name)
+			slices.Equal(a.Capture.Key, b.Capture.Key) && columnsOf(d.manifest.Described, n.Name) == columnsOf(d.now.Described, n.Name)
 	case was.Kind == plan.KindInserts && n.Changes != nil && n.Changes.Key == nil: // the log continues the inserts
 	case !sameOptions(was, n), n.Sink != nil && was.Sink.Identity != n.Sink.Identity: // includes the version of a lookup table
 		return false
 	}
 	for _, t := range d.now.Tables {
-		if old := tableOf(d.root.Tables, t.Name); t.Operator == n.Name &&
+		if old := tableOf(d.manifest.Tables, t.Name); t.Operator == n.Name &&
 			(was.Name != n.Name || old == nil || !sameColumns(old.Columns, t.Columns)) {
 			return false
 		}
@@ -101,7 +101,7 @@ func (d *decider) rebuild(was, n *plan.Node) {
 				continue
 			}
 			d.tables = append(d.tables, proto.Clone(t).(*pb.Table))
-			if old := tableOf(d.root.Tables, t.Name); old != nil && was != nil && !d.onlyRebuilt(&d.was, was) {
+			if old := tableOf(d.manifest.Tables, t.Name); old != nil && was != nil && !d.onlyRebuilt(&d.was, was) {
 				d.lost(old, "it is rebuilt from a new snapshot, but also holds rows of a source that is not read again", true)
 			}
 		}

@@ -16,7 +16,7 @@ func (d *decider) results() {
 		}
 		t = proto.Clone(t).(*pb.Table)
 		d.tables = append(d.tables, t)
-		was := checkpoint.ResultOf(d.root, t.Name)
+		was := checkpoint.ResultOf(d.manifest, t.Name)
 		if d.rebuilds(d.now.Plan.Node(t.Name)) {
 			t.Complete = true
 			continue

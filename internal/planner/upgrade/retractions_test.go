@@ -41,7 +41,7 @@ func TestRetractionsOfEarlierRows(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			var err error
-			if w.root.Plan, err = json.Marshal(filtered(1)); err != nil {
+			if w.manifest.Plan, err = json.Marshal(filtered(1)); err != nil {
 				t.Fatal(err)
 			}
 			w.now.Plan = c.now
@@ -88,7 +88,7 @@ func TestPublishedRowsThatStay(t *testing.T) {
 	} {
 		w := newWorld(t)
 		var err error
-		if w.root.Plan, err = json.Marshal(described(0)); err != nil {
+		if w.manifest.Plan, err = json.Marshal(described(0)); err != nil {
 			t.Fatal(err)
 		}
 		w.now.Plan, w.now.Changelogs = described(c.lateness), map[string]bool{"w2": c.result}

@@ -39,7 +39,7 @@ func (d *decider) oldStages(stage uint32) (from []*pb.Stage) {
 			func(s *pb.Stage) bool { return s.Id == was.Stage }) {
 			continue
 		}
-		if s := checkpoint.StageOf(d.root, was.Stage); s != nil {
+		if s := checkpoint.StageOf(d.manifest, was.Stage); s != nil {
 			from = append(from, s)
 		}
 	}
@@ -62,9 +62,9 @@ func (d *decider) inputWatermark(st Stage, low map[uint32]base.Time) base.Time {
 // emptyPartitions returns the partitions of a stage without kept state, and their count as the
 // stage stores it. Ranges and owners are those of the job's other stages.
 func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partition) {
-	if len(d.root.Stages) > 0 {
-		count = d.root.Stages[0].Count
-		for _, p := range d.root.Stages[0].Partitions {
+	if len(d.manifest.Stages) > 0 {
+		count = d.manifest.Stages[0].Count
+		for _, p := range d.manifest.Stages[0].Partitions {
 			out = append(out, &pb.Partition{Lo: p.Lo, Hi: p.Hi, Group: p.Group})
 		}
 	} else {
@@ -133,10 +133,10 @@ func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator str
 	for _, t := range d.tables {
 		was := d.kept[t.Name]
 		if was == nil || t.Kind == checkpoint.ResultKind || t.Stage != st.ID ||
-			checkpoint.StageOf(d.root, was.Stage) == nil {
+			checkpoint.StageOf(d.manifest, was.Stage) == nil {
 			continue
 		}
-		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.root, was.Stage).Partitions[i], was.Inputs...)
+		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.manifest, was.Stage).Partitions[i], was.Inputs...)
 		for k := range inputs {
 			if checkpoint.Reads(t, uint32(k)) {
 				inputs[k] = max(inputs[k], old[t])

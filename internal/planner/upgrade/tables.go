@@ -26,7 +26,7 @@ func (d *decider) stateful(was, n *plan.Node) {
 			d.table(t)
 		}
 	}
-	for _, t := range d.root.Tables {
+	for _, t := range d.manifest.Tables {
 		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil {
 			d.lost(t, "it was removed", false)
 		}
@@ -44,7 +44,7 @@ func moreLateness(was, n *plan.Node) string {
 }
 
 func (d *decider) tablesRemoved(n *plan.Node) {
-	for _, t := range d.root.Tables {
+	for _, t := range d.manifest.Tables {
 		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil {
 			d.lost(t, "the operator was removed", false)
 		}
@@ -56,9 +56,9 @@ func (d *decider) tablesRemoved(n *plan.Node) {
 func (d *decider) table(t *pb.Table) {
 	t = proto.Clone(t).(*pb.Table)
 	d.tables = append(d.tables, t)
-	was := tableOf(d.root.Tables, t.Name)
+	was := tableOf(d.manifest.Tables, t.Name)
 	if was == nil {
-		if d.was.Node(t.Operator) != nil && len(d.root.Tables) > 0 {
+		if d.was.Node(t.Operator) != nil && len(d.manifest.Tables) > 0 {
 			d.report(t.Operator, t.Label, New, "it starts empty")
 		}
 		return

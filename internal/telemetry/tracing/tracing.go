@@ -1,6 +1,6 @@
 // Package tracing sends traces of checkpoints and of requests to the bucket to an OpenTelemetry collector.
 //
-// Each cut of a worker is a trace of its own, from the barrier until it is committed:
+// Each snapshot of a worker is a trace of its own, from the barrier until it is committed:
 //
 //	checkpoint                      until the root that contains the cut is committed
 //	  align, encode, upload         the worker's phases
@@ -8,7 +8,7 @@
 //	  commit
 //
 // Several processes contribute to a trace without exchanging anything, because they derive its id from the run
-// and the number of the cut. Times are those of each process's clock. Other requests are traces of one span.
+// and the number of the snapshot. Times are those of each process's clock. Other requests are traces of one span.
 package tracing
 
 import (
@@ -78,9 +78,9 @@ func New(ctx context.Context, address, job, process string, log *slog.Logger) (*
 // Close sends the remaining traces, unless ctx ends first.
 func (t *Tracer) Close(ctx context.Context) error { return t.provider.Shutdown(ctx) }
 
-// Committed traces the cuts of a commit that has just been made.
-func (t *Tracer) Committed(root *pb.Root, cuts []*pb.CutTimes, at time.Time) {
-	for _, c := range cuts {
+// Committed traces the snapshots of a commit that has just been made.
+func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
+	for _, c := range snapshots {
 		if c.UploadedUs == 0 {
 			continue // an earlier version reported it
 		}
@@ -88,10 +88,10 @@ func (t *Tracer) Committed(root *pb.Root, cuts []*pb.CutTimes, at time.Time) {
 		encoded := uploaded.Add(-us(c.UploadUs))
 		aligned := encoded.Add(-us(c.EncodeUs))
 		began := aligned.Add(-us(c.AlignUs))
-		ctx, whole := t.tracer.Start(of(context.Background(), t.paths, c.Cut), "checkpoint", trace.WithTimestamp(began),
+		ctx, whole := t.tracer.Start(of(context.Background(), t.paths, c.Snapshot), "checkpoint", trace.WithTimestamp(began),
 			trace.WithAttributes(
-				attribute.Int64("sabot.checkpoint", int64(c.Cut)),
-				attribute.Int64("sabot.root", int64(root.Epoch)),
+				attribute.Int64("sabot.checkpoint", int64(c.Snapshot)),
+				attribute.Int64("sabot.root", int64(manifest.Epoch)),
 				attribute.String("sabot.worker", c.Worker),
 				attribute.Int64("sabot.bytes", c.Bytes),
 				attribute.Float64("sabot.freeze_seconds", us(c.FreezeUs).Seconds()),
@@ -120,9 +120,9 @@ func later(a, b time.Time) time.Time {
 // Request traces a request to the bucket. It implements metered.Observer.
 func (t *Tracer) Request(c metered.Call) {
 	ctx := context.Background()
-	if _, cut, ok := t.paths.ParsePack(c.Key); ok && c.Op == metered.Put {
-		root := ids{}.root(t.paths, cut)
-		ctx = trace.ContextWithRemoteSpanContext(ctx, root)
+	if _, snapshot, ok := t.paths.ParsePack(c.Key); ok && c.Op == metered.Put {
+		manifest := ids{}.manifest(t.paths, snapshot)
+		ctx = trace.ContextWithRemoteSpanContext(ctx, manifest)
 	}
 	_, span := t.tracer.Start(ctx, string(c.Op), trace.WithTimestamp(c.Began), trace.WithSpanKind(trace.SpanKindClient),
 		trace.WithAttributes(
@@ -139,16 +139,16 @@ func (t *Tracer) Request(c metered.Call) {
 // ids generates the ids of spans. Those of a checkpoint's first span come from its context.
 type ids struct{}
 
-type cutKey struct{}
+type snapshotKey struct{}
 
-// of returns a context in which the next span is the first one of a cut's trace.
-func of(ctx context.Context, p checkpoint.Paths, cut uint64) context.Context {
-	return context.WithValue(ctx, cutKey{}, ids{}.root(p, cut))
+// of returns a context in which the next span is the first one of a snapshot's trace.
+func of(ctx context.Context, p checkpoint.Paths, snapshot uint64) context.Context {
+	return context.WithValue(ctx, snapshotKey{}, ids{}.manifest(p, snapshot))
 }
 
-// root returns the first span of a cut's trace. The numbers of a job's cuts never repeat.
-func (ids) root(p checkpoint.Paths, cut uint64) trace.SpanContext {
-	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(p.Prefix()), cut))
+// manifest returns the first span of a snapshot's trace. The numbers of a job's snapshots never repeat.
+func (ids) manifest(p checkpoint.Paths, snapshot uint64) trace.SpanContext {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(p.Prefix()), snapshot))
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID:    trace.TraceID(sum[:16]),
 		SpanID:     trace.SpanID(sum[16:24]),
@@ -158,8 +158,8 @@ func (ids) root(p checkpoint.Paths, cut uint64) trace.SpanContext {
 
 // NewIDs returns the ids of a trace and of its first span.
 func (ids) NewIDs(ctx context.Context) (trace.TraceID, trace.SpanID) {
-	if root, ok := ctx.Value(cutKey{}).(trace.SpanContext); ok {
-		return root.TraceID(), root.SpanID()
+	if manifest, ok := ctx.Value(snapshotKey{}).(trace.SpanContext); ok {
+		return manifest.TraceID(), manifest.SpanID()
 	}
 	return trace.TraceID(random(16)), trace.SpanID(random(8))
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Current reports whether a root still names all inputs of a task, with the same clips. If it does
+// Current reports whether a manifest still names all inputs of a task, with the same clips. If it does
 // not, for example because a period has expired, the result could not be folded, and the
 // inputs need not be read.
-func Current(root *pb.Root, t *pb.CompactionTask) bool {
+func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 	k := t.Compaction
-	for _, p := range checkpoint.StageOf(root, k.Stage).GetPartitions() {
+	for _, p := range checkpoint.StageOf(manifest, k.Stage).GetPartitions() {
 		if p.Lo != k.Lo || p.Hi != k.Hi {
 			continue
 		}
 		return !slices.ContainsFunc(k.Inputs, func(in *pb.Reference) bool {
 			return !slices.ContainsFunc(p.Refs, func(r *pb.Reference) bool {
-				return root.Objects[r.Object].Key == t.Objects[in.Object].Key && r.Offset == in.Offset &&
+				return manifest.Objects[r.Object].Key == t.Objects[in.Object].Key && r.Offset == in.Offset &&
 					r.Length == in.Length && r.Table == in.Table &&
 					r.PeriodLo == in.PeriodLo && r.PeriodHi == in.PeriodHi && r.Lo == in.Lo && r.Hi == in.Hi
 			})
@@ -34,11 +34,11 @@ func Current(root *pb.Root, t *pb.CompactionTask) bool {
 func Obsolete(t *pb.CompactionTask) *Done {
 	k := t.Compaction
 	return &Done{Task: &pb.Compaction{
-		Cut:    k.Cut,
-		Stage:  k.Stage,
-		Lo:     k.Lo,
-		Hi:     k.Hi,
-		Inputs: proto.Clone(k).(*pb.Compaction).Inputs,
+		Snapshot: k.Snapshot,
+		Stage:    k.Stage,
+		Lo:       k.Lo,
+		Hi:       k.Hi,
+		Inputs:   proto.Clone(k).(*pb.Compaction).Inputs,
 	}, Inputs: t.Objects}
 }
 

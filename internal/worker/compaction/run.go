@@ -29,7 +29,7 @@ type Runner struct {
 	Random func() string                                            // returns the unique part of an object's name
 	Fetch  objstate.Fetch                                           // reads segments; their bytes are not worth caching
 	Put    func(ctx context.Context, key string, body []byte) error // writes an object, with retries
-	Delete func(ctx context.Context, key string)                    // deletes an object that no root names; it may fail
+	Delete func(ctx context.Context, key string)                    // deletes an object that no manifest names; it may fail
 	// Failed is called when a task has failed; its inputs stay in use
 	Failed func(t *pb.CompactionTask, err error)
 	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
@@ -49,15 +49,15 @@ type Done struct {
 	sharedIn *sharedObject // nil: no output is in a shared object
 }
 
-// Run runs tasks of the same term and cut. Tasks that are not current as of root are skipped.
+// Run runs tasks of the same term and snapshot. Tasks that are not current as of manifest are skipped.
 // Ranges that several tasks read near each other are fetched together, and small outputs share an
 // object.
-func (x *Runner) Run(ctx context.Context, root *pb.Root, tasks []*pb.CompactionTask) []*Done {
+func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.CompactionTask) []*Done {
 	var done, sharing []*Done
 	var current []*pb.CompactionTask
 	var reads []span
 	for _, t := range tasks {
-		if !Current(root, t) {
+		if !Current(manifest, t) {
 			done = append(done, Obsolete(t))
 			continue
 		}
@@ -69,11 +69,11 @@ func (x *Runner) Run(ctx context.Context, root *pb.Root, tasks []*pb.CompactionT
 		}
 	}
 	b := batch{
-		Runner: x,
-		ctx:    ctx,
-		root:   root,
-		fetch:  newSpanReader(reads, x.Fetch).fetchAll,
-		shared: map[lifetime]*sharedObject{},
+		Runner:   x,
+		ctx:      ctx,
+		manifest: manifest,
+		fetch:    newSpanReader(reads, x.Fetch).fetchAll,
+		shared:   map[lifetime]*sharedObject{},
 	}
 	for _, t := range current {
 		d, err := b.run(t)
@@ -89,10 +89,10 @@ func (x *Runner) Run(ctx context.Context, root *pb.Root, tasks []*pb.CompactionT
 // batch holds the tasks that run together.
 type batch struct {
 	*Runner
-	ctx    context.Context
-	root   *pb.Root
-	fetch  objstate.Fetch
-	shared map[lifetime]*sharedObject
+	ctx      context.Context
+	manifest *pb.Manifest
+	fetch    objstate.Fetch
+	shared   map[lifetime]*sharedObject
 }
 
 // lifetime groups small outputs that may share an object. They expire or are compacted again at
@@ -118,7 +118,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 	wide := widest(d.Task.Inputs)
 	if b.TTLs != nil {
 		m.TTLs = b.TTLs(wide.Table)
-		m.Passed = objstate.Passed{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.root, d.Task.Stage)), Wall: b.Now() - slack}
+		m.Passed = objstate.Passed{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.manifest, d.Task.Stage)), Wall: b.Now() - slack}
 	}
 	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
 		ref := &pb.Reference{
@@ -132,7 +132,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 			Lo:       o.Clip.Lo,
 			Hi:       o.Clip.Hi,
 			Rows:     int64(o.Info.Rows),
-			Cut:      d.Task.Cut,
+			Snapshot: d.Task.Snapshot,
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
 		if len(seg) < sharedBytes && d.sharedIn == nil {
@@ -187,9 +187,9 @@ func (b *batch) finish(tasks []*Done) (done []*Done) {
 	return done
 }
 
-// write stores an object under a new name of the task's term and cut.
+// write stores an object under a new name of the task's term and snapshot.
 func (b *batch) write(k *pb.Compaction, body []byte) (*pb.Object, error) {
-	o := &pb.Object{Key: b.Paths.Pack(k.Term, k.Cut, b.Random()), Size: int64(len(body))}
+	o := &pb.Object{Key: b.Paths.Pack(k.Term, k.Snapshot, b.Random()), Size: int64(len(body))}
 	if err := b.Put(b.ctx, o.Key, body); err != nil {
 		return nil, fmt.Errorf("write %s: %w", o.Key, err)
 	}
@@ -247,7 +247,7 @@ func Inputs(t *pb.CompactionTask) []objstate.Ref {
 	return in
 }
 
-// Ref converts a reference of the root for use in objstate.
+// Ref converts a reference of the manifest for use in objstate.
 func Ref(r *pb.Reference, objects []*pb.Object) objstate.Ref {
 	return objstate.Ref{
 		Object: objects[r.Object].Key,

@@ -18,13 +18,13 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// fixture has a bucket with one object of segments, a root that names them, and a Runner.
+// fixture has a bucket with one object of segments, a manifest that names them, and a Runner.
 type fixture struct {
-	objects map[string][]byte
-	root    *pb.Root
-	runner  Runner
-	failed  []error
-	lost    int // number of further objects that can be written; -1: no limit
+	objects  map[string][]byte
+	manifest *pb.Manifest
+	runner   Runner
+	failed   []error
+	lost     int // number of further objects that can be written; -1: no limit
 }
 
 var schema = segment.Schema{{Name: "v", Type: arrow.PrimitiveTypes.Int64}}
@@ -33,7 +33,7 @@ var schema = segment.Schema{{Name: "v", Type: arrow.PrimitiveTypes.Int64}}
 func newFixture(t *testing.T, rows ...int) *fixture {
 	b := &fixture{objects: map[string][]byte{}, lost: -1}
 	p := &pb.Partition{Hi: checkpoint.HashSpace}
-	b.root = &pb.Root{
+	b.manifest = &pb.Manifest{
 		Job:     "job",
 		Term:    1,
 		Objects: []*pb.Object{{Key: "in"}},
@@ -62,7 +62,7 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 		})
 		body = append(body, seg...)
 	}
-	b.objects["in"], b.root.Objects[0].Size = body, int64(len(body))
+	b.objects["in"], b.manifest.Objects[0].Size = body, int64(len(body))
 	names := 0
 	b.runner = Runner{
 		Paths:  checkpoint.NewPaths("job"),
@@ -91,9 +91,9 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 
 // task returns a task that merges the references at the given indexes.
 func (b *fixture) task(at ...int) *pb.CompactionTask {
-	k := &pb.Compaction{Term: 1, Cut: 7, Stage: 1, Hi: checkpoint.HashSpace, Bottom: true}
+	k := &pb.Compaction{Term: 1, Snapshot: 7, Stage: 1, Hi: checkpoint.HashSpace, Bottom: true}
 	for _, i := range at {
-		r := b.root.Stages[0].Partitions[0].Refs[i]
+		r := b.manifest.Stages[0].Partitions[0].Refs[i]
 		k.Inputs = append(k.Inputs, &pb.Reference{
 			Table:  r.Table,
 			Offset: r.Offset,
@@ -104,7 +104,7 @@ func (b *fixture) task(at ...int) *pb.CompactionTask {
 			Rows:   r.Rows,
 		})
 	}
-	return &pb.CompactionTask{Compaction: k, Objects: b.root.Objects}
+	return &pb.CompactionTask{Compaction: k, Objects: b.manifest.Objects}
 }
 
 // The outputs of a task cover adjoining hash ranges and contain each row once. All but the last,
@@ -112,7 +112,7 @@ func (b *fixture) task(at ...int) *pb.CompactionTask {
 func TestOutputsOfASize(t *testing.T) {
 	b := newFixture(t, 60_000, 60_000)
 	b.runner.Output = 300 << 10
-	done := b.runner.Run(t.Context(), b.root, []*pb.CompactionTask{b.task(0, 1)})
+	done := b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{b.task(0, 1)})
 	if len(done) != 1 || len(b.failed) > 0 {
 		t.Fatalf("%d done, failed %v", len(done), b.failed)
 	}
@@ -142,7 +142,7 @@ func TestOutputsOfASize(t *testing.T) {
 // the object once.
 func TestSmallOutputsShare(t *testing.T) {
 	b := newFixture(t, 10, 20, 30, 40)
-	refs := b.root.Stages[0].Partitions[0].Refs
+	refs := b.manifest.Stages[0].Partitions[0].Refs
 	for i, r := range refs {
 		r.PeriodLo, r.PeriodHi = int64(i/3)*10, int64(i/3)*10+10
 	}
@@ -152,7 +152,7 @@ func TestSmallOutputsShare(t *testing.T) {
 			in.PeriodLo, in.PeriodHi = int64(i/2)*10, int64(i/2)*10+10
 		}
 	}
-	done := b.runner.Run(t.Context(), b.root, tasks)
+	done := b.runner.Run(t.Context(), b.manifest, tasks)
 	if len(done) != 3 || len(b.objects) != 1+2 {
 		t.Fatalf("%d done, objects %v", len(done), slices.Sorted(maps.Keys(b.objects)))
 	}
@@ -177,14 +177,14 @@ func TestSmallOutputsShare(t *testing.T) {
 func TestFailedAndObsoleteTasks(t *testing.T) {
 	b := newFixture(t, 60_000, 10)
 	b.runner.Output, b.lost = 300<<10, 2
-	done := b.runner.Run(t.Context(), b.root, []*pb.CompactionTask{b.task(0)})
+	done := b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{b.task(0)})
 	if len(done) != 1 || !done[0].Task.Failed || len(done[0].Task.Outputs) > 0 || len(b.failed) != 1 || len(b.objects) != 1 {
 		t.Errorf("done %v, failed %v, objects %v", done, b.failed, slices.Sorted(maps.Keys(b.objects)))
 	}
 	gone := b.task(1)
 	gone.Compaction.Inputs[0].Hi--
-	done = b.runner.Run(t.Context(), b.root, []*pb.CompactionTask{gone})
-	if len(done) != 1 || done[0].Task.Failed || done[0].Task.Term != 0 || done[0].Task.Cut != 7 || len(done[0].Task.Outputs) > 0 {
+	done = b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{gone})
+	if len(done) != 1 || done[0].Task.Failed || done[0].Task.Term != 0 || done[0].Task.Snapshot != 7 || len(done[0].Task.Outputs) > 0 {
 		t.Errorf("task whose input has another clip now: %v", done)
 	}
 }

@@ -6,20 +6,20 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// backlog counts the bytes of rows that a group holds in memory until a cut has written them:
+// backlog counts the bytes of rows that a group holds in memory until a snapshot has written them:
 // output rows, rows for other groups, and dead letters. Without a bound, rows that arrive faster
-// than cuts can write them would fill the memory within one checkpoint interval. Any goroutine may
+// than snapshots can write them would fill the memory within one checkpoint interval. Any goroutine may
 // use it.
 type backlog struct {
 	limit   int64        // 0: unbounded
-	waiting atomic.Int64 // not part of a cut yet
-	held    atomic.Int64 // waiting, and in the cut that is being written
+	waiting atomic.Int64 // not part of a snapshot yet
+	held    atomic.Int64 // waiting, and in the snapshot that is being written
 }
 
 // maxHeld bounds a backlog if the process has no memory bound.
 const maxHeld = 128 << 20
 
-// backlogOf returns the bound of a backlog, given the memory for state. The rows of a cut take up
+// backlogOf returns the bound of a backlog, given the memory for state. The rows of a snapshot take up
 // to four times their size: as batches, encoded, within their pack, and in the request.
 func backlogOf(memory *objstate.Memory) int64 {
 	if memory == nil {
@@ -34,20 +34,20 @@ func (b *backlog) add(bytes int64) {
 	b.held.Add(bytes)
 }
 
-// cut records that a cut has taken rows of the given size.
-func (b *backlog) cut(bytes int64) { b.waiting.Add(-bytes) }
+// snapshot records that a snapshot has taken rows of the given size.
+func (b *backlog) snapshot(bytes int64) { b.waiting.Add(-bytes) }
 
-// written records that rows of a cut are in the bucket. It reports whether sources that waited for
+// written records that rows of a snapshot are in the bucket. It reports whether sources that waited for
 // this may resume.
 func (b *backlog) written(bytes int64) (resume bool) {
 	now := b.held.Add(-bytes)
 	return b.limit > 0 && now <= b.limit && now+bytes > b.limit
 }
 
-// wantsCut reports whether so many rows wait that a cut should be taken before the interval ends.
-func (b *backlog) wantsCut() bool { return b.limit > 0 && b.waiting.Load() > b.limit/2 }
+// wantsSnapshot reports whether so many rows wait that a snapshot should be taken before the interval ends.
+func (b *backlog) wantsSnapshot() bool { return b.limit > 0 && b.waiting.Load() > b.limit/2 }
 
-// full reports whether sources must wait until a cut has been written.
+// full reports whether sources must wait until a snapshot has been written.
 func (b *backlog) full() bool { return b.limit > 0 && b.held.Load() > b.limit }
 
 // overflows reports whether stopping the sources has not been enough, so that lanes must spill.

@@ -38,14 +38,14 @@ func TestBlockOfOtherColumns(t *testing.T) {
 	}
 }
 
-// Many output rows of one cut are divided among several sections.
+// Many output rows of one snapshot are divided among several sections.
 func TestLargeOutputHasSeveralSections(t *testing.T) {
 	var batches []*batch.Batch
 	for range 9 {
 		batches = append(batches, textRow(make([]byte, 5<<20)))
 	}
 	rows := &pendingRows{place: Place{"out", "all"}, schema: textSchema, batches: batches, n: 9, bytes: 45 << 20}
-	e, err := (&Cut{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
+	e, err := (&Snapshot{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,27 +24,27 @@ const (
 	inboxBytes = 2 * batch.MaxBytes
 )
 
-// New returns the lanes of a group as of root. They must run under ctx, or be closed. If the job has
+// New returns the lanes of a group as of manifest. They must run under ctx, or be closed. If the job has
 // read all input, there are none.
-func New(ctx context.Context, opt Options, root *pb.Root, group uint32) (*Set, error) {
+func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) (*Set, error) {
 	s := &Set{
-		group:    group,
-		stages:   len(opt.Graph.Stages),
-		cuts:     newCutter(opt.Hold),
-		progress: newProgress(opt.Nudge),
+		group:     group,
+		stages:    len(opt.Graph.Stages),
+		snapshots: newSnapshotter(opt.Hold),
+		progress:  newProgress(opt.Nudge),
 	}
 	s.room.memory, s.room.limit = opt.Memory, cmp.Or(opt.Unread, defaultUnread)
 	s.room.held.limit = backlogOf(opt.Memory)
-	s.root.Store(root)
-	if root.Ended {
+	s.manifest.Store(manifest)
+	if manifest.Ended {
 		return s, nil
 	}
 	b := &builder{
-		opt:    opt,
-		set:    s,
-		root:   root,
-		shared: slices.ContainsFunc(checkpoint.Owners(root), func(owner uint32) bool { return owner != group }),
-		stages: make([]*stageLanes, len(opt.Graph.Stages)),
+		opt:      opt,
+		set:      s,
+		manifest: manifest,
+		shared:   slices.ContainsFunc(checkpoint.Owners(manifest), func(owner uint32) bool { return owner != group }),
+		stages:   make([]*stageLanes, len(opt.Graph.Stages)),
 	}
 	// Inboxes come first, because the lanes of a stage send to those of the next one.
 	for _, st := range opt.Graph.Stages {
@@ -62,15 +62,15 @@ func New(ctx context.Context, opt Options, root *pb.Root, group uint32) (*Set, e
 			return nil, err
 		}
 	}
-	s.dealer = newDealer(root, group, s.sources)
+	s.dealer = newDealer(manifest, group, s.sources)
 	return s, nil
 }
 
-// builder creates the lanes of a group from a root.
+// builder creates the lanes of a group from a manifest.
 type builder struct {
-	opt  Options
-	set  *Set
-	root *pb.Root
+	opt      Options
+	set      *Set
+	manifest *pb.Manifest
 	// shared is whether other groups have a share of the job: stages then exchange rows through the bucket. It is
 	// true for a group that stands by as well, which has no lanes that could take rows in memory.
 	shared bool
@@ -113,10 +113,10 @@ func (b *builder) plan(st *planner.Stage) *stageLanes {
 	s := &stageLanes{entry: make([][]target, len(st.Inputs))}
 	if !st.Keyed() {
 		splits := 0
-		for range checkpoint.SplitsOf(b.root, b.set.group) {
+		for range checkpoint.SplitsOf(b.manifest, b.set.group) {
 			splits++
 		}
-		for _, src := range b.root.Sources {
+		for _, src := range b.manifest.Sources {
 			if src.Live {
 				splits = b.opt.Lanes // as many as may come
 			}
@@ -130,7 +130,7 @@ func (b *builder) plan(st *planner.Stage) *stageLanes {
 		}
 		return s
 	}
-	for _, p := range checkpoint.StageOf(b.root, uint32(st.ID)).GetPartitions() {
+	for _, p := range checkpoint.StageOf(b.manifest, uint32(st.ID)).GetPartitions() {
 		s.all = append(s.all, rowkey.Range{Lo: p.Lo, Hi: p.Hi})
 		if p.Group == b.set.group {
 			s.parts = append(s.parts, p)
@@ -179,24 +179,24 @@ func laneRanges(parts []*pb.Partition, n int) [][]rowkey.Range {
 // groups, and otherwise if rows for the stage are left in the bucket.
 func (b *builder) reader(ctx context.Context, st *planner.Stage) error {
 	s := b.stages[st.ID]
-	waiting := slices.ContainsFunc(b.root.Exchanges, func(e *pb.Exchange) bool { return int(e.Stage) == st.ID })
+	waiting := slices.ContainsFunc(b.manifest.Exchanges, func(e *pb.Exchange) bool { return int(e.Stage) == st.ID })
 	if !st.Keyed() || s.n == 0 || !b.shared && !waiting {
 		return nil
 	}
 	r := &exchangeReader{
-		stage:    st.ID,
-		inboxes:  s.inboxes,
-		storage:  b.opt.Storage,
-		progress: b.set.progress,
-		cuts:     b.set.cuts,
-		wake:     make(chan struct{}, 1),
-		room:     &b.set.room,
-		roots:    make(chan *pb.Root, 1),
-		drain:    !b.shared,
-		done:     ctx.Done(),
-		read:     checkpoint.NewReading(b.root, uint32(st.ID), b.set.group),
+		stage:     st.ID,
+		inboxes:   s.inboxes,
+		storage:   b.opt.Storage,
+		progress:  b.set.progress,
+		snapshots: b.set.snapshots,
+		wake:      make(chan struct{}, 1),
+		room:      &b.set.room,
+		manifests: make(chan *pb.Manifest, 1),
+		drain:     !b.shared,
+		done:      ctx.Done(),
+		read:      checkpoint.NewReading(b.manifest, uint32(st.ID), b.set.group),
 	}
-	r.roots <- b.root
+	r.manifests <- b.manifest
 	lane, used := 0, 0
 	var bounds []uint32 // where the next lanes begin; no rows arrive for gaps between the group's partitions
 	for _, p := range s.parts {
@@ -259,9 +259,9 @@ func sourcesOf(g *planner.Graph, n *planner.Node) (names []string) {
 
 // env returns the environment of connectors.
 func (b *builder) env() connectors.Env {
-	env := connectors.Env{Job: b.root.Job, Run: b.root.Run, Log: b.opt.Log, Now: b.opt.Clock.Now}
+	env := connectors.Env{Job: b.manifest.Job, Run: b.manifest.Run, Log: b.opt.Log, Now: b.opt.Clock.Now}
 	if b.opt.Memory != nil {
-		env.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.root.Sources))))
+		env.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.manifest.Sources))))
 	}
 	return env
 }
@@ -280,17 +280,17 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
 	if !st.Keyed() {
 		l := &sourceLane{
-			lane:     base,
-			clock:    b.opt.Clock,
-			limit:    b.limit,
-			align:    b.align,
-			progress: b.set.progress,
-			cuts:     b.set.cuts,
-			room:     &b.set.room,
-			turns:    newTurns(b.stages[st.ID].n, b.opt.Memory),
-			wake:     make(chan struct{}, 1),
-			found:    checkpoint.Discoveries(b.root),
-			env:      b.env(),
+			lane:      base,
+			clock:     b.opt.Clock,
+			limit:     b.limit,
+			align:     b.align,
+			progress:  b.set.progress,
+			snapshots: b.set.snapshots,
+			room:      &b.set.room,
+			turns:     newTurns(b.stages[st.ID].n, b.opt.Memory),
+			wake:      make(chan struct{}, 1),
+			found:     checkpoint.Discoveries(b.manifest),
+			env:       b.env(),
 		}
 		l.env.MaxRows = chunkRows(b.opt.Rate)
 		b.set.sources = append(b.set.sources, l)
@@ -302,17 +302,17 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	}
 	s := b.stages[st.ID]
 	l := &keyedLane{
-		lane:     base,
-		inbox:    s.inboxes[i],
-		clock:    b.opt.Clock,
-		progress: b.set.progress,
-		cuts:     b.set.cuts,
-		room:     &b.set.room,
-		poke:     make(chan struct{}, 1),
+		lane:      base,
+		inbox:     s.inboxes[i],
+		clock:     b.opt.Clock,
+		progress:  b.set.progress,
+		snapshots: b.set.snapshots,
+		room:      &b.set.room,
+		poke:      make(chan struct{}, 1),
 	}
 	b.set.keyed = append(b.set.keyed, l)
 	l.ranges = s.ranges[i]
-	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.root, st.ID, l.ranges)[0], len(st.Inputs))
+	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.manifest, st.ID, l.ranges)[0], len(st.Inputs))
 	l.low = slices.Min(l.watermarks)
 	l.copyState = l.copySome
 	l.meter.low.Store(int64(l.low))
@@ -357,7 +357,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		if in.time, err = operators.EventTime(src.Spec.Source, src.Out.Columns); err != nil {
 			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
 		}
-		committed := checkpoint.SourceOf(b.root, src.Spec.Name)
+		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
 		in.sequential = committed.GetSequential()
 		if err := in.setColumns(committed.GetSchema()); err != nil {

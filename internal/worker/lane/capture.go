@@ -151,7 +151,7 @@ func (l *sourceLane) openTransaction() *changeLog {
 // after a timeout, and under backpressure, which only a checkpoint relieves.
 func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	began, timeout := l.clock.Now(), transactionTimeout
-	if l.cuts.hold.Load() {
+	if l.snapshots.hold.Load() {
 		timeout = stoppingTimeout
 	}
 	for ctx.Err() == nil && !l.room.blocked() && l.clock.Now().Sub(began) < timeout {
@@ -173,7 +173,7 @@ func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	return nil
 }
 
-// Partial reports whether the cut falls inside a source transaction.
+// Partial reports whether the snapshot falls inside a source transaction.
 func (e *Encoded) Partial() bool {
 	return slices.ContainsFunc(e.lanes, func(x *encoded) bool { return x.partial })
 }

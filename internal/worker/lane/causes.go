@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// causes counts the dead letters since the last cut by operator and column. A job that stops
+// causes counts the dead letters since the last snapshot by operator and column. A job that stops
 // because of too many bad records names the most frequent cause.
 type causes map[causeKey]causeCount
 

@@ -10,14 +10,14 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// snapshot returns the committed references of the partitions in the ranges.
-func snapshot(root *pb.Root, stage int, ranges []rowkey.Range) objstate.Snapshot {
-	return objstate.Snapshot{Version: root, Of: func(table string) []objstate.Ref {
+// version returns the committed references of the partitions in the ranges.
+func version(manifest *pb.Manifest, stage int, ranges []rowkey.Range) objstate.Version {
+	return objstate.Version{ID: manifest, Of: func(table string) []objstate.Ref {
 		var out []objstate.Ref
-		for _, p := range partitionsIn(root, stage, ranges) {
+		for _, p := range partitionsIn(manifest, stage, ranges) {
 			for _, r := range p.Refs {
 				if r.Table == table {
-					out = append(out, compaction.Ref(r, root.Objects))
+					out = append(out, compaction.Ref(r, manifest.Objects))
 				}
 			}
 		}
@@ -26,8 +26,8 @@ func snapshot(root *pb.Root, stage int, ranges []rowkey.Range) objstate.Snapshot
 }
 
 // partitionsIn returns the partitions of a stage that lie in one of the ranges.
-func partitionsIn(root *pb.Root, stage int, ranges []rowkey.Range) (out []*pb.Partition) {
-	for _, p := range checkpoint.StageOf(root, uint32(stage)).GetPartitions() {
+func partitionsIn(manifest *pb.Manifest, stage int, ranges []rowkey.Range) (out []*pb.Partition) {
+	for _, p := range checkpoint.StageOf(manifest, uint32(stage)).GetPartitions() {
 		if slices.ContainsFunc(ranges, func(r rowkey.Range) bool { return p.Lo >= r.Lo && p.Hi <= r.Hi }) {
 			out = append(out, p)
 		}

@@ -16,23 +16,23 @@ import (
 )
 
 // exchangeReader passes rows that groups have sent through the bucket, this group included, to the
-// keyed lanes of one stage. It reads the exchanges of a committed root one by one, lowest cut
+// keyed lanes of one stage. It reads the exchanges of a committed manifest one by one, lowest snapshot
 // first, and each with one request for all partitions of the group. Once it has read everything
-// that a root lists, the watermarks of that root apply. Its barriers fall between two exchanges, so
-// the position of a partition is simply the last cut that it has read of each group.
+// that a manifest lists, the watermarks of that manifest apply. Its barriers fall between two exchanges, so
+// the position of a partition is simply the last snapshot that it has read of each group.
 type exchangeReader struct {
-	stage    int
-	inputs   []readerInput
-	inboxes  []*exchange.Inbox // of the lanes
-	storage  Storage
-	read     *checkpoint.Reading
-	progress *progress
-	cuts     *cutter
-	room     *room
-	wake     chan struct{} // signalled for a cut
-	roots    chan *pb.Root // the latest committed root; capacity 1
-	drain    bool          // read only the rows left in the bucket; newer ones arrive in memory
-	done     <-chan struct{}
+	stage     int
+	inputs    []readerInput
+	inboxes   []*exchange.Inbox // of the lanes
+	storage   Storage
+	read      *checkpoint.Reading
+	progress  *progress
+	snapshots *snapshotter
+	room      *room
+	wake      chan struct{}     // signalled for a snapshot
+	manifests chan *pb.Manifest // the latest committed manifest; capacity 1
+	drain     bool              // read only the rows left in the bucket; newer ones arrive in memory
+	done      <-chan struct{}
 }
 
 // readerInput is one input of the stage.
@@ -48,20 +48,20 @@ type readerInput struct {
 
 // run reads until the context ends. With drain, it ends when the lanes have taken all rows.
 func (r *exchangeReader) run(ctx context.Context) error {
-	var last exchange.Cut
-	root := <-r.roots
-	adopted := false // whether root's watermarks have been passed on
+	var last exchange.Snapshot
+	manifest := <-r.manifests
+	adopted := false // whether manifest's watermarks have been passed on
 	for ctx.Err() == nil {
-		if c := r.cuts.asked(); c > last && !r.drain {
+		if c := r.snapshots.asked(); c > last && !r.drain {
 			last = c
-			if err := r.cut(c); err != nil {
+			if err := r.snapshot(c); err != nil {
 				return err
 			}
 			continue
 		}
-		// Watermarks come only after all exchanges of the root. Passed on earlier, they would close
+		// Watermarks come only after all exchanges of the manifest. Passed on earlier, they would close
 		// windows whose rows are still in the bucket.
-		if e := r.read.Next(root); e != nil {
+		if e := r.read.Next(manifest); e != nil {
 			if !r.drain && r.room.exhausted() {
 				select {
 				case <-r.wake:
@@ -69,7 +69,7 @@ func (r *exchangeReader) run(ctx context.Context) error {
 				}
 				continue
 			}
-			if err := r.take(ctx, root, e); err != nil {
+			if err := r.take(ctx, manifest, e); err != nil {
 				return err
 			}
 			r.progress.read(rowsOf(e))
@@ -79,14 +79,14 @@ func (r *exchangeReader) run(ctx context.Context) error {
 			return r.flush()
 		}
 		if !adopted {
-			if err := r.adopt(root); err != nil {
+			if err := r.adopt(manifest); err != nil {
 				return err
 			}
 			adopted = true
 			continue
 		}
 		select {
-		case root = <-r.roots:
+		case manifest = <-r.manifests:
 			adopted = false
 		case <-r.wake:
 		case <-ctx.Done():
@@ -95,22 +95,22 @@ func (r *exchangeReader) run(ctx context.Context) error {
 	return nil
 }
 
-// take reads an exchange, and those for other inputs of the stage that belong to the same cut.
-func (r *exchangeReader) take(ctx context.Context, root *pb.Root, first *pb.Exchange) error {
-	for _, e := range root.Exchanges {
-		if e.Stage != first.Stage || e.Cut != first.Cut {
+// take reads an exchange, and those for other inputs of the stage that belong to the same snapshot.
+func (r *exchangeReader) take(ctx context.Context, manifest *pb.Manifest, first *pb.Exchange) error {
+	for _, e := range manifest.Exchanges {
+		if e.Stage != first.Stage || e.Snapshot != first.Snapshot {
 			continue
 		}
-		if err := r.deliver(ctx, root, e); err != nil {
-			return fmt.Errorf("read rows for stage %d of group %d, cut %d: %w", r.stage, e.Group, e.Cut, err)
+		if err := r.deliver(ctx, manifest, e); err != nil {
+			return fmt.Errorf("read rows for stage %d of group %d, cut %d: %w", r.stage, e.Group, e.Snapshot, err)
 		}
 	}
-	r.read.Done(first.Group, first.Cut)
+	r.read.Done(first.Group, first.Snapshot)
 	return nil
 }
 
 // deliver reads the blocks of an exchange that the group needs and sends their rows to the lanes.
-func (r *exchangeReader) deliver(ctx context.Context, root *pb.Root, e *pb.Exchange) error {
+func (r *exchangeReader) deliver(ctx context.Context, manifest *pb.Manifest, e *pb.Exchange) error {
 	if int(e.Input) >= len(r.inputs) {
 		return base.WithKind(base.Corrupt, fmt.Errorf("stage %d has no input %d", r.stage, e.Input))
 	}
@@ -118,7 +118,7 @@ func (r *exchangeReader) deliver(ctx context.Context, root *pb.Root, e *pb.Excha
 	if from == to {
 		return nil
 	}
-	key := root.Objects[e.Object].Key
+	key := manifest.Objects[e.Object].Key
 	body, err := r.storage.GetRange(ctx, key, off, n)
 	if err != nil {
 		return err
@@ -199,11 +199,11 @@ func (r *exchangeReader) flush() error {
 	return nil
 }
 
-// adopt passes on the watermarks of a root whose exchanges have all been read.
-func (r *exchangeReader) adopt(root *pb.Root) error {
+// adopt passes on the watermarks of a manifest whose exchanges have all been read.
+func (r *exchangeReader) adopt(manifest *pb.Manifest) error {
 	for i := range r.inputs {
 		in := &r.inputs[i]
-		w, ok := in.feed.Watermark(root)
+		w, ok := in.feed.Watermark(manifest)
 		if !ok || w <= in.sent {
 			continue
 		}
@@ -217,8 +217,8 @@ func (r *exchangeReader) adopt(root *pb.Root) error {
 	return nil
 }
 
-// cut sends barrier n to the lanes and records the positions of the partitions.
-func (r *exchangeReader) cut(n exchange.Cut) error {
+// snapshot sends barrier n to the lanes and records the positions of the partitions.
+func (r *exchangeReader) snapshot(n exchange.Snapshot) error {
 	p := &part{reader: true, inputs: r.positions()}
 	for _, in := range r.inputs {
 		barrier := exchange.Message{Watermark: in.sent, Barrier: n}
@@ -228,7 +228,7 @@ func (r *exchangeReader) cut(n exchange.Cut) error {
 			}
 		}
 	}
-	r.cuts.add(n, p)
+	r.snapshots.add(n, p)
 	return nil
 }
 
@@ -241,13 +241,13 @@ func (r *exchangeReader) positions() []position {
 	return out
 }
 
-// update gives the reader a newer committed root.
-func (r *exchangeReader) update(root *pb.Root) {
+// update gives the reader a newer committed manifest.
+func (r *exchangeReader) update(manifest *pb.Manifest) {
 	select {
-	case <-r.roots: // an older root that it has not taken
+	case <-r.manifests: // an older manifest that it has not taken
 	default:
 	}
-	r.roots <- root
+	r.manifests <- manifest
 }
 
 // rowsOf returns the number of rows in an exchange.

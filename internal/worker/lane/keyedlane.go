@@ -15,16 +15,16 @@ import (
 // keyedLane runs the operators of a keyed stage on the events of its inbox.
 type keyedLane struct {
 	lane
-	inbox    *exchange.Inbox
-	entry    [][]target // by input of the stage: the targets of its rows
-	clock    clock.Clock
-	progress *progress
-	cuts     *cutter
-	room     *room
-	poke     chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
-	ticked   atomic.Bool   // the processing-time timers that were due at the start have fired
+	inbox     *exchange.Inbox
+	entry     [][]target // by input of the stage: the targets of its rows
+	clock     clock.Clock
+	progress  *progress
+	snapshots *snapshotter
+	room      *room
+	poke      chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
+	ticked    atomic.Bool   // the processing-time timers that were due at the start have fired
 
-	copying  *part // the lane's part of the last cut, until all its state is copied
+	copying  *part // the lane's part of the last snapshot, until all its state is copied
 	prepares int   // how often the lane has prepared for the next barrier
 }
 
@@ -55,7 +55,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 			}
 		}
 		if l.room.update() {
-			l.cuts.wake()
+			l.snapshots.wake()
 		}
 		holds, err := l.prepare()
 		if err != nil {
@@ -133,7 +133,7 @@ const maxPrepares = 64
 // prepare emits some of the changes that operators hold back, if a barrier is about to come. It returns true
 // if they hold many more.
 func (l *keyedLane) prepare() (more bool, err error) {
-	if exchange.Cut(l.cuts.coming.Load()) <= l.passed {
+	if exchange.Snapshot(l.snapshots.coming.Load()) <= l.passed {
 		return false, nil
 	}
 	holds := false
@@ -159,7 +159,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 		l.prepares = maxPrepares
 	}
 	if l.prepares == maxPrepares {
-		l.cuts.prepared()
+		l.snapshots.prepared()
 	}
 	return more, nil
 }
@@ -168,7 +168,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 const copyRows = 1 << 13
 
 // copySome copies some of the state that had changed at the last barrier, and returns false if there is
-// nothing left to copy. The cut is then complete.
+// nothing left to copy. The snapshot is then complete.
 func (l *keyedLane) copySome() bool {
 	if l.copying == nil {
 		return false
@@ -177,7 +177,7 @@ func (l *keyedLane) copySome() bool {
 	done := l.copying.copy(copyRows)
 	l.copying.froze = max(l.copying.froze, l.meter.clock.Now().Sub(began))
 	if done {
-		l.cuts.add(l.passed, l.copying)
+		l.snapshots.add(l.passed, l.copying)
 		l.copying = nil
 	}
 	return true

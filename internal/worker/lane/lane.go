@@ -11,7 +11,7 @@ import (
 )
 
 // lane is the common part of source lanes and keyed lanes: the operators of one stage, and the data
-// that they hold for the next cut. Only the lane's goroutine uses it.
+// that they hold for the next snapshot. Only the lane's goroutine uses it.
 type lane struct {
 	scope
 	index    int
@@ -26,14 +26,14 @@ type lane struct {
 	held     *backlog         // shared by the lanes of the group
 	low      base.Time        // watermark up to which the lane has processed its input
 	ended    bool             // whether all input has been processed
-	touched  *atomic.Bool     // whether a cut would commit more than rows: time has passed, a split has ended
+	touched  *atomic.Bool     // whether a snapshot would commit more than rows: time has passed, a split has ended
 
 	watermarks []base.Time // keyed stages only: by input of the stage; low is their minimum
 
-	passed    exchange.Cut // the last barrier
+	passed    exchange.Snapshot // the last barrier
 	spiller   spiller
 	spilled   spilled
-	copyState func() bool // copies some state for the last cut, and returns false if none is left
+	copyState func() bool // copies some state for the last snapshot, and returns false if none is left
 }
 
 // operatorTime is the time that an operator has taken.
@@ -42,9 +42,9 @@ type operatorTime struct {
 	nanos *atomic.Int64
 }
 
-// freeze removes the data for cut n from the lane and passes the barrier on. The lane processes
+// freeze removes the data for snapshot n from the lane and passes the barrier on. The lane processes
 // nothing meanwhile, so sorting, encoding and uploading are left to other goroutines.
-func (l *lane) freeze(n exchange.Cut) (*part, error) {
+func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
 	for _, n := range l.nodes { // in the order of the plan, so each sees the changes of those before it
 		if f, ok := n.op.(operators.Flusher); ok {
@@ -103,5 +103,5 @@ func (l *lane) takeRows(p *part) {
 		p.remote = append(p.remote, r)
 		p.bytes += r.bytes
 	}
-	l.held.cut(p.bytes)
+	l.held.snapshot(p.bytes)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// dealer passes the splits that come and go in committed roots to the source lanes. Only the
+// dealer passes the splits that come and go in committed manifests to the source lanes. Only the
 // worker's goroutine uses it.
 type dealer struct {
 	group  uint32
@@ -18,17 +18,17 @@ type dealer struct {
 	varies map[string]bool  // sources whose splits may be added, or wait for others
 }
 
-// splitNews describes the sources as of a committed root.
+// splitNews describes the sources as of a committed manifest.
 type splitNews struct {
 	splits map[splitKey]*pb.Split // the lane's, of the sources that vary
-	place  map[splitKey]int       // in the root, where new splits are in the order in which they are to be read
+	place  map[splitKey]int       // in the manifest, where new splits are in the order in which they are to be read
 	high   map[string]base.Time   // by source: its recorded watermark
-	found  uint64                 // the discoveries of the root
+	found  uint64                 // the discoveries of the manifest
 }
 
-func newDealer(root *pb.Root, group uint32, lanes []*sourceLane) *dealer {
+func newDealer(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *dealer {
 	d := &dealer{group: group, lanes: lanes, lane: map[splitKey]int{}, varies: map[string]bool{}}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		d.varies[src.Name] = src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return len(s.After) > 0 })
 	}
 	for i, l := range lanes {
@@ -39,9 +39,9 @@ func newDealer(root *pb.Root, group uint32, lanes []*sourceLane) *dealer {
 	return d
 }
 
-// committed gives each lane its splits of a new root. A new split goes to the lane that reads the
+// committed gives each lane its splits of a new manifest. A new split goes to the lane that reads the
 // fewest.
-func (d *dealer) committed(root *pb.Root) {
+func (d *dealer) committed(manifest *pb.Manifest) {
 	if len(d.lanes) == 0 {
 		return
 	}
@@ -53,13 +53,13 @@ func (d *dealer) committed(root *pb.Root) {
 			splits: map[splitKey]*pb.Split{},
 			place:  place,
 			high:   map[string]base.Time{},
-			found:  checkpoint.Discoveries(root),
+			found:  checkpoint.Discoveries(manifest),
 		}
 	}
 	old := d.lane
 	d.lane = make(map[splitKey]int, len(old))
 	listed := map[splitKey]*pb.Split{}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		for _, n := range news {
 			if src.HasWatermark {
 				n.high[src.Name] = base.Time(src.WatermarkUs)
@@ -83,7 +83,7 @@ func (d *dealer) committed(root *pb.Root) {
 	}
 	for _, k := range added {
 		i := slices.Index(reading, slices.Min(reading))
-		if checkpoint.SourceOf(root, k.source).Sequential {
+		if checkpoint.SourceOf(manifest, k.source).Sequential {
 			i = sequentialLane
 		}
 		d.lane[k], news[i].splits[k] = i, listed[k]
@@ -94,7 +94,7 @@ func (d *dealer) committed(root *pb.Root) {
 	}
 }
 
-// adopt brings the lane's splits up to date with the latest committed root. It reports whether
+// adopt brings the lane's splits up to date with the latest committed manifest. It reports whether
 // there was one.
 func (l *sourceLane) adopt() bool {
 	news := l.news.Swap(nil)
@@ -108,7 +108,7 @@ func (l *sourceLane) adopt() bool {
 		known[k] = true
 		n := news.splits[k]
 		if n == nil {
-			return s.in.live && s.ended // has left the root
+			return s.in.live && s.ended // has left the manifest
 		}
 		s.waits, s.settled = len(n.After) > 0, n.Settled
 		if n.HasWatermark && s.rows == 0 {

@@ -107,7 +107,7 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	return x
 }
 
-// split returns the progress and lag of a split, or nil if no lane is reading it. The root is then
+// split returns the progress and lag of a split, or nil if no lane is reading it. The manifest is then
 // up to date.
 func (l *Loads) split(s *splitRun, now time.Time) *pb.SplitLoad {
 	status := s.status.Load()

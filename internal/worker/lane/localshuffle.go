@@ -41,7 +41,7 @@ func (e *localShuffle) watermark(w base.Time) error {
 	return e.send(exchange.Message{Watermark: w})
 }
 
-func (e *localShuffle) barrier(n exchange.Cut) error {
+func (e *localShuffle) barrier(n exchange.Snapshot) error {
 	return e.send(exchange.Message{Watermark: e.low, Barrier: n})
 }
 
@@ -59,7 +59,7 @@ func (e *localShuffle) put(in *exchange.Inbox, m exchange.Message) error {
 	if in.Offer(e.producer, m) {
 		return nil
 	}
-	// The consumer may be waiting for the last cut to commit, which needs this lane's part.
+	// The consumer may be waiting for the last snapshot to commit, which needs this lane's part.
 	for e.copyState() {
 		if in.Offer(e.producer, m) {
 			return nil

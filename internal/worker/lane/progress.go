@@ -7,17 +7,17 @@ import (
 // progress counts the work of a group's lanes. Any goroutine may read it.
 type progress struct {
 	rows   atomic.Int64  // read since the group started
-	spills atomic.Uint64 // packs uploaded ahead of their cuts
+	spills atomic.Uint64 // packs uploaded ahead of their snapshots
 	lanes  int64         // set before the lanes run
 	done   atomic.Int64  // lanes that have reached the end of input
-	fresh  atomic.Bool   // rows have been read since the last cut, and the worker knows it
+	fresh  atomic.Bool   // rows have been read since the last snapshot, and the worker knows it
 	nudge  func()        // makes the worker report progress soon
 }
 
 func newProgress(nudge func()) *progress { return &progress{nudge: nudge} }
 
-// read counts rows. The first ones after a cut are reported at once, because the interval to the
-// next cut starts with them.
+// read counts rows. The first ones after a snapshot are reported at once, because the interval to the
+// next snapshot starts with them.
 func (p *progress) read(n int64) {
 	p.rows.Add(n)
 	if !p.fresh.Swap(true) {

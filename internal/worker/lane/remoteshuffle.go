@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/operators"
 )
 
-// remoteShuffle keeps a lane's rows for the next stage until the cut that sends them through the
+// remoteShuffle keeps a lane's rows for the next stage until the snapshot that sends them through the
 // bucket. Only the lane's goroutine uses it.
 type remoteShuffle struct {
 	stage, input int // the stage that reads the rows, and the number of its input
@@ -26,9 +26,9 @@ type remoteShuffle struct {
 	scatter      *batch.Scatter
 	bounds       []uint64                 // where the blocks begin, and where the last one ends
 	blocks       [][]*batch.Batch         // by block: its rows
-	sums         *operators.PreAggregator // adds up rows until the cut; nil: it cannot
+	sums         *operators.PreAggregator // adds up rows until the snapshot; nil: it cannot
 	sumBytes     int64                    // counted so far
-	pending      *atomic.Int64            // shared by the remote shuffles of the group: bytes that wait for a cut
+	pending      *atomic.Int64            // shared by the remote shuffles of the group: bytes that wait for a snapshot
 	held         *backlog
 	bytes        int64
 }
@@ -99,16 +99,16 @@ func (e *remoteShuffle) batch(b *batch.Batch) error {
 	return nil
 }
 
-// count adds to the bytes that wait for a cut.
+// count adds to the bytes that wait for a snapshot.
 func (e *remoteShuffle) count(bytes int64) {
 	e.bytes += bytes
 	e.pending.Add(bytes)
 	e.held.add(bytes)
 }
 
-func (e *remoteShuffle) watermark(base.Time) error { return nil } // readers take it from the committed root
+func (e *remoteShuffle) watermark(base.Time) error { return nil } // readers take it from the committed manifest
 
-// take removes and returns the rows sent since the last cut.
+// take removes and returns the rows sent since the last snapshot.
 func (e *remoteShuffle) take() *remoteRows {
 	r := &remoteRows{shuffle: e, blocks: e.blocks, bytes: e.bytes}
 	e.blocks = make([][]*batch.Batch, len(e.blocks))
@@ -128,7 +128,7 @@ func (e *remoteShuffle) take() *remoteRows {
 	return r
 }
 
-// remoteRows holds the rows of one shuffle of one lane in one cut.
+// remoteRows holds the rows of one shuffle of one lane in one snapshot.
 type remoteRows struct {
 	shuffle *remoteShuffle
 	blocks  [][]*batch.Batch
@@ -136,7 +136,7 @@ type remoteRows struct {
 	bytes   int64
 }
 
-// encodedExchange holds the rows that a cut sends to one input of a stage.
+// encodedExchange holds the rows that a snapshot sends to one input of a stage.
 type encodedExchange struct {
 	*pb.Exchange
 	data    []byte

@@ -13,7 +13,7 @@ const defaultUnread = 256 << 20
 
 // room decides whether a group's sources may read. Changed state stays in memory until it is
 // committed, and rows for sinks and other groups until they are written. If there is much of
-// either, the sources wait for a cut, which is requested early. They also wait for other groups
+// either, the sources wait for a snapshot, which is requested early. They also wait for other groups
 // that are slow to read this group's rows from the bucket. Any goroutine may use it.
 type room struct {
 	memory *objstate.Memory
@@ -22,8 +22,8 @@ type room struct {
 	full   atomic.Bool // the memory for state is full of uncommitted changes
 	behind atomic.Bool // other groups have too much to read
 
-	stalled atomic.Int64 // lanes that wait for a cut to spill into
-	// State has spilled into the open cut. More input would prolong that cut, and its segments cannot be
+	stalled atomic.Int64 // lanes that wait for a snapshot to spill into
+	// State has spilled into the open snapshot. More input would prolong that snapshot, and its segments cannot be
 	// compacted before it commits.
 	spilled atomic.Bool
 }
@@ -31,11 +31,13 @@ type room struct {
 // blocked reports whether the sources must wait.
 func (r *room) blocked() bool { return r.exhausted() || r.behind.Load() }
 
-// exhausted reports whether memory is full until the next cut. Exchange readers then wait too.
+// exhausted reports whether memory is full until the next snapshot. Exchange readers then wait too.
 func (r *room) exhausted() bool { return r.full.Load() || r.spilled.Load() || r.held.full() }
 
-// wantsCut reports whether so much is held that a cut should be taken before the interval ends.
-func (r *room) wantsCut() bool { return r.memory.Wants() || r.held.wantsCut() || r.stalled.Load() > 0 }
+// wantsSnapshot reports whether so much is held that a snapshot should be taken before the interval ends.
+func (r *room) wantsSnapshot() bool {
+	return r.memory.Wants() || r.held.wantsSnapshot() || r.stalled.Load() > 0
+}
 
 // update re-evaluates the memory for state, and reports whether sources that waited for it may
 // resume.
@@ -44,17 +46,17 @@ func (r *room) update() (resume bool) {
 	return r.full.Swap(full) && !full
 }
 
-// updateUnread re-evaluates how far other groups are behind, as of root, and reports whether
+// updateUnread re-evaluates how far other groups are behind, as of manifest, and reports whether
 // sources that waited for them may resume.
-func (r *room) updateUnread(root *pb.Root, group uint32) (resume bool) {
-	behind := unread(root, group) > r.limit
+func (r *room) updateUnread(manifest *pb.Manifest, group uint32) (resume bool) {
+	behind := unread(manifest, group) > r.limit
 	return r.behind.Swap(behind) && !behind
 }
 
 // unread returns the bytes of exchange data that the group has written and some consumer has not
 // read yet.
-func unread(root *pb.Root, group uint32) (n int64) {
-	for _, e := range root.Exchanges {
+func unread(manifest *pb.Manifest, group uint32) (n int64) {
+	for _, e := range manifest.Exchanges {
 		if e.Group == group {
 			n += checkpoint.BytesOf(e)
 		}

@@ -11,8 +11,8 @@ import (
 // groups do not matter.
 func TestRoomForUnreadRows(t *testing.T) {
 	r := room{memory: (*objstate.Memory)(nil), limit: 100}
-	root := func(own, others int64) *pb.Root {
-		return &pb.Root{Exchanges: []*pb.Exchange{
+	manifest := func(own, others int64) *pb.Manifest {
+		return &pb.Manifest{Exchanges: []*pb.Exchange{
 			{Group: 1, Blocks: []*pb.Block{{Length: own / 2}, {Length: own - own/2}}},
 			{Group: 2, Blocks: []*pb.Block{{Length: others}}},
 		}}
@@ -27,7 +27,7 @@ func TestRoomForUnreadRows(t *testing.T) {
 		{100, 500, false, true},
 		{0, 0, false, false},
 	} {
-		resume := r.updateUnread(root(step.own, step.others), 1)
+		resume := r.updateUnread(manifest(step.own, step.others), 1)
 		if resume != step.resume || r.blocked() != step.blocked {
 			t.Errorf("with %d unread bytes of its own: blocked %t, resume %t", step.own, r.blocked(), resume)
 		}

@@ -31,17 +31,17 @@ type Options struct {
 	Lanes     int                 // goroutines per stage
 	Rate      int                 // rows per second, for all sources together; 0: unlimited
 	FailOnBad bool                // stop at the first bad record
-	Hold      bool                // the sources wait until a cut releases them
+	Hold      bool                // the sources wait until a snapshot releases them
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
 	Unread    int64               // bytes of exchanges that other groups may leave unread before the sources wait
 	Flows     map[string]*Counter // by source
 	Nudge     func()              // called when there is something new to cut
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
-	// Upload stores a pack of an open cut, and returns its key. Any lane may call it.
-	Upload func(context.Context, exchange.Cut, objstore.Pieces) (key string, err error)
+	// Upload stores a pack of an open snapshot, and returns its key. Any lane may call it.
+	Upload func(context.Context, exchange.Snapshot, objstore.Pieces) (key string, err error)
 }
 
-// Storage reads the objects that a committed root names. Any goroutine may call it.
+// Storage reads the objects that a committed manifest names. Any goroutine may call it.
 type Storage interface {
 	// State returns a reader of keyed state.
 	State(ctx context.Context) objstate.Fetch
@@ -52,22 +52,22 @@ type Storage interface {
 	GetRange(ctx context.Context, key string, off, n int64) ([]byte, error)
 }
 
-// Set is all lanes of a group, with the readers of its exchanges. They start from one root, and
+// Set is all lanes of a group, with the readers of its exchanges. They start from one manifest, and
 // fail together. Any goroutine may call its methods.
 type Set struct {
-	group    uint32
-	stages   int
-	root     atomic.Pointer[pb.Root] // the latest committed root
-	sources  []*sourceLane
-	shared   connectors.SharedClients // clients and the like, by source
-	dealer   *dealer                  // nil if the job has read all input
-	keyed    []*keyedLane
-	inboxes  []*exchange.Inbox
-	readers  []*exchangeReader
-	unsent   atomic.Int64 // bytes for other groups that wait for a cut
-	cuts     *cutter
-	room     room
-	progress *progress
+	group     uint32
+	stages    int
+	manifest  atomic.Pointer[pb.Manifest] // the latest committed manifest
+	sources   []*sourceLane
+	shared    connectors.SharedClients // clients and the like, by source
+	dealer    *dealer                  // nil if the job has read all input
+	keyed     []*keyedLane
+	inboxes   []*exchange.Inbox
+	readers   []*exchangeReader
+	unsent    atomic.Int64 // bytes for other groups that wait for a snapshot
+	snapshots *snapshotter
+	room      room
+	progress  *progress
 
 	fail       func(error)
 	goroutines sync.WaitGroup
@@ -81,23 +81,23 @@ type Set struct {
 func (s *Set) Start(ctx context.Context, fail func(error)) {
 	s.fail = fail
 	for _, l := range s.sources {
-		s.cuts.wakes = append(s.cuts.wakes, l.wake)
+		s.snapshots.wakes = append(s.snapshots.wakes, l.wake)
 	}
 	for _, l := range s.keyed {
 		if l.holdsBack() {
-			s.cuts.holding = append(s.cuts.holding, l.poke)
+			s.snapshots.holding = append(s.snapshots.holding, l.poke)
 		}
 	}
-	s.cuts.lanes = len(s.sources) + len(s.keyed)
-	s.progress.lanes = int64(s.cuts.lanes)
+	s.snapshots.lanes = len(s.sources) + len(s.keyed)
+	s.progress.lanes = int64(s.snapshots.lanes)
 	var left []*exchangeReader
 	for _, r := range s.readers {
 		if r.drain {
 			left = append(left, r)
 			continue
 		}
-		s.cuts.lanes++
-		s.cuts.wakes = append(s.cuts.wakes, r.wake)
+		s.snapshots.lanes++
+		s.snapshots.wakes = append(s.snapshots.wakes, r.wake)
 		s.run(ctx, r.run)
 	}
 	s.goroutines.Go(func() {
@@ -115,7 +115,7 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 					s.failed(err)
 					return
 				}
-				s.cuts.addToAll(&part{reader: true, inputs: r.positions()})
+				s.snapshots.addToAll(&part{reader: true, inputs: r.positions()})
 			}
 		}
 		for _, l := range s.sources {
@@ -153,15 +153,15 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 	return stats, err
 }
 
-// Ask requests a cut from all lanes. With hold, the sources read nothing behind it until the next
-// request. At most one cut may be open.
-func (s *Set) Ask(cut exchange.Cut, hold bool) {
+// Ask requests a snapshot from all lanes. With hold, the sources read nothing behind it until the next
+// request. At most one snapshot may be open.
+func (s *Set) Ask(snapshot exchange.Snapshot, hold bool) {
 	s.progress.fresh.Store(false)
-	s.cuts.ask(cut, hold)
+	s.snapshots.ask(snapshot, hold)
 }
 
-// Cuts returns the channel of complete cuts.
-func (s *Set) Cuts() <-chan *Cut { return s.cuts.complete }
+// Snapshots returns the channel of complete snapshots.
+func (s *Set) Snapshots() <-chan *Snapshot { return s.snapshots.complete }
 
 // CaughtUp returns how far the group has caught up with its input, as in pb.Progress. A short run may end then,
 // so processing-time timers that came due before it must have fired.
@@ -178,33 +178,33 @@ func (s *Set) CaughtUp() uint64 {
 	return low
 }
 
-// Written records that a cut is in the bucket, which makes room for new rows.
-func (s *Set) Written(c *Cut) {
+// Written records that a snapshot is in the bucket, which makes room for new rows.
+func (s *Set) Written(c *Snapshot) {
 	if spilled := s.room.spilled.Swap(false); s.room.held.written(c.held()) || spilled {
-		s.cuts.wake()
+		s.snapshots.wake()
 	}
 }
 
 // Detach makes the sources wait while there is no coordinator.
-func (s *Set) Detach() { s.cuts.setDetached(true) }
+func (s *Set) Detach() { s.snapshots.setDetached(true) }
 
 // Attach lets the sources continue under a new coordinator. It ends a hold that the previous one has
 // ordered.
-func (s *Set) Attach() { s.cuts.setDetached(false) }
+func (s *Set) Attach() { s.snapshots.setDetached(false) }
 
-// Adopt adopts a newly committed root. It does not wait.
-func (s *Set) Adopt(root *pb.Root) {
-	s.root.Store(root)
+// Adopt adopts a newly committed manifest. It does not wait.
+func (s *Set) Adopt(manifest *pb.Manifest) {
+	s.manifest.Store(manifest)
 	if s.dealer != nil {
-		s.dealer.committed(root)
+		s.dealer.committed(manifest)
 	}
 	for _, r := range s.readers {
 		if !r.drain {
-			r.update(root)
+			r.update(manifest)
 		}
 	}
-	if s.room.updateUnread(root, s.group) {
-		s.cuts.wake()
+	if s.room.updateUnread(manifest, s.group) {
+		s.snapshots.wake()
 	}
 	// Changed state may be evicted once it is committed, which idle lanes must do too.
 	if s.room.memory != nil {
@@ -219,14 +219,14 @@ func (s *Set) Adopt(root *pb.Root) {
 
 // NotifyReaders passes the committed positions to the sources' readers that listen for them. These
 // are user code, and may take their time.
-func (s *Set) NotifyReaders(root *pb.Root) {
+func (s *Set) NotifyReaders(manifest *pb.Manifest) {
 	for _, l := range s.sources {
 		for _, x := range l.shownSplits() {
 			c := x.listener.Load()
 			if c == nil {
 				continue
 			}
-			for _, p := range checkpoint.SourceOf(root, x.in.name).GetSplits() {
+			for _, p := range checkpoint.SourceOf(manifest, x.in.name).GetSplits() {
 				if p.Id == string(x.split.ID) {
 					(*c).Committed(connectors.Position(p.Position))
 				}
@@ -235,7 +235,7 @@ func (s *Set) NotifyReaders(root *pb.Root) {
 	}
 }
 
-// Touched reports whether a cut would commit anything besides rows.
+// Touched reports whether a snapshot would commit anything besides rows.
 func (s *Set) Touched() bool {
 	for _, l := range s.keyed {
 		if l.touched.Load() {
@@ -250,17 +250,17 @@ func (s *Set) Touched() bool {
 	return false
 }
 
-// WantsCut reports whether the lanes hold so much that a cut should be taken before the interval
+// WantsSnapshot reports whether the lanes hold so much that a snapshot should be taken before the interval
 // ends.
-func (s *Set) WantsCut() bool { return s.room.wantsCut() }
+func (s *Set) WantsSnapshot() bool { return s.room.wantsSnapshot() }
 
 // Rows returns the number of rows that the lanes have read, from sources and from other groups.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
 
-// Spills returns the number of packs that the lanes have uploaded ahead of their cuts.
+// Spills returns the number of packs that the lanes have uploaded ahead of their snapshots.
 func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
-// Unsent returns the bytes of rows for other groups that wait for a cut.
+// Unsent returns the bytes of rows for other groups that wait for a snapshot.
 func (s *Set) Unsent() int64 { return s.unsent.Load() }
 
 // Ended reports whether every lane has reached the end of input.

@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/operators"
 )
 
-// sinkNode keeps the rows of a committed sink until the next cut.
+// sinkNode keeps the rows of a committed sink until the next snapshot.
 type sinkNode struct {
 	place  Place
 	schema *arrow.Schema
@@ -27,7 +27,7 @@ type sinkNode struct {
 	codes  bool // the sink takes dictionaries
 }
 
-// pendingRows holds the rows that a lane has for one sink in one cut. The owner releases the
+// pendingRows holds the rows that a lane has for one sink in one snapshot. The owner releases the
 // batches.
 type pendingRows struct {
 	place   Place
@@ -72,7 +72,7 @@ func (n *node) dropRowData() {
 
 func (s *sinkNode) watermark(base.Time) error { return nil }
 
-// take removes and returns the rows since the last cut, or nil if there are none.
+// take removes and returns the rows since the last snapshot, or nil if there are none.
 func (s *sinkNode) take() *pendingRows {
 	if s.n == 0 {
 		return nil

@@ -40,7 +40,7 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 	if errors.Is(err, io.EOF) {
 		s.ended, s.done = true, 1
 		l.caught(s)
-		l.touched.Store(true) // other groups learn it from the root
+		l.touched.Store(true) // other groups learn it from the manifest
 		return s.close()
 	}
 	if err != nil {
@@ -81,7 +81,7 @@ func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
 		}
 	} else {
 		// The reader has passed records without rows, such as those of an aborted transaction. The
-		// next cut commits the position, so that the source can let go of them.
+		// next snapshot commits the position, so that the source can let go of them.
 		s.noteEmpty(now)
 		l.touched.Store(true)
 	}

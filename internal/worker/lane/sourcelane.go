@@ -16,25 +16,25 @@ import (
 // sourceLane reads splits and runs the operators of stage 0.
 type sourceLane struct {
 	lane
-	inputs   []*sourceInput
-	splits   []*splitRun
-	logs     []*changeLog
-	shown    atomic.Pointer[[]*splitRun] // splits, for other goroutines
-	news     atomic.Pointer[splitNews]   // from the latest committed root; nil: adopted
-	env      connectors.Env
-	clock    clock.Clock
-	limit    *limiter
-	align    *aligner
-	progress *progress
-	cuts     *cutter
-	room     *room
-	turns    turns
-	front    base.Time     // lowest watermark of the splits that may have rows
-	wake     chan struct{} // signalled for a cut, for new rows, and when sources may resume
-	reads    uint64        // number of reads, which orders the splits by their last one
-	found    uint64        // the discoveries as of which splits is up to date
-	behind   int           // splits that have not caught up with their input since the lane started
-	caughtUp atomic.Uint64 // as in pb.Progress
+	inputs    []*sourceInput
+	splits    []*splitRun
+	logs      []*changeLog
+	shown     atomic.Pointer[[]*splitRun] // splits, for other goroutines
+	news      atomic.Pointer[splitNews]   // from the latest committed manifest; nil: adopted
+	env       connectors.Env
+	clock     clock.Clock
+	limit     *limiter
+	align     *aligner
+	progress  *progress
+	snapshots *snapshotter
+	room      *room
+	turns     turns
+	front     base.Time     // lowest watermark of the splits that may have rows
+	wake      chan struct{} // signalled for a snapshot, for new rows, and when sources may resume
+	reads     uint64        // number of reads, which orders the splits by their last one
+	found     uint64        // the discoveries as of which splits is up to date
+	behind    int           // splits that have not caught up with their input since the lane started
+	caughtUp  atomic.Uint64 // as in pb.Progress
 }
 
 // run reads until the context ends, which the failure of any lane causes.
@@ -53,7 +53,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	if err := l.openLogs(); err != nil {
 		return err
 	}
-	var last exchange.Cut
+	var last exchange.Snapshot
 	l.queueSplits()
 	if err := l.advance(); err != nil { // announce the committed watermarks
 		return err
@@ -68,24 +68,24 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 		}
 		// A barrier comes before anything else, because all other lanes wait for it.
-		if c := l.cuts.asked(); c > last {
+		if c := l.snapshots.asked(); c > last {
 			last = c
 			if err := l.finishTransactions(ctx); err != nil && ctx.Err() == nil {
 				return err
 			} else if ctx.Err() != nil {
 				return nil
 			}
-			if err := l.cut(c); err != nil {
+			if err := l.snapshot(c); err != nil {
 				return err
 			}
 			continue
 		}
-		// Stand still if the input has ended, if the group has no room for more rows, if a cut
+		// Stand still if the input has ended, if the group has no room for more rows, if a snapshot
 		// holds the sources for a rescale, or if there is no coordinator to commit anything.
 		now := l.clock.Now()
 		s, low := l.next(now)
 		full, over := l.room.blocked(), s == nil && l.over()
-		if over || full || l.cuts.hold.Load() || l.cuts.detached.Load() {
+		if over || full || l.snapshots.hold.Load() || l.snapshots.detached.Load() {
 			if over {
 				if err := l.finish(); err != nil {
 					return err
@@ -182,7 +182,7 @@ func (l *sourceLane) noteCaughtUp() {
 }
 
 // pause waits for d, or without limit if d is 0. It returns early if changed closes, a split may
-// have rows, a cut is requested, or the context ends.
+// have rows, a snapshot is requested, or the context ends.
 func (l *sourceLane) pause(ctx context.Context, why waiting, d time.Duration, changed <-chan struct{}) {
 	var due <-chan time.Time
 	if d > 0 {
@@ -233,7 +233,7 @@ func (l *sourceLane) advance() error {
 			next = min(next, s.low)
 		}
 		if s.idle() != s.idling {
-			l.touched.Store(true) // other groups learn it from the root
+			l.touched.Store(true) // other groups learn it from the manifest
 		}
 	}
 	l.front = next
@@ -254,8 +254,8 @@ func (l *sourceLane) finish() error {
 	return nil
 }
 
-// cut freezes the lane at barrier n and adds the positions of its splits.
-func (l *sourceLane) cut(n exchange.Cut) error {
+// snapshot freezes the lane at barrier n and adds the positions of its splits.
+func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	if err := l.advance(); err != nil { // other lanes may have raised the watermark
 		return err
 	}
@@ -274,6 +274,6 @@ func (l *sourceLane) cut(n exchange.Cut) error {
 		p.splits = append(p.splits, st)
 	}
 	p.partial = l.openTransaction() != nil
-	l.cuts.add(n, p)
+	l.snapshots.add(n, p)
 	return nil
 }

@@ -10,31 +10,31 @@ import (
 )
 
 // One batch or watermark can produce any amount of output, and no barrier can pass meanwhile. A
-// lane that holds too much therefore spills: it uploads data of its next cut ahead of the barrier.
+// lane that holds too much therefore spills: it uploads data of its next snapshot ahead of the barrier.
 // The upload blocks the lane, which is the backpressure on the operators upstream.
 //
-// A spilled pack carries the number of an open cut, like any other pack. The floor thus protects it
-// from garbage collection, and it takes effect only if the report of that cut is committed.
+// A spilled pack carries the number of an open snapshot, like any other pack. The floor thus protects it
+// from garbage collection, and it takes effect only if the report of that snapshot is committed.
 
 // spiller uploads the packs of one lane.
 type spiller struct {
-	group    uint32
-	root     *atomic.Pointer[pb.Root] // the latest committed manifest
-	cuts     *cutter
-	room     *room
-	progress *progress
-	done     <-chan struct{}
-	upload   func(exchange.Cut, *pack.Spill) error
-	guard    *memlimit.Guard
+	group     uint32
+	manifest  *atomic.Pointer[pb.Manifest] // the latest committed manifest
+	snapshots *snapshotter
+	room      *room
+	progress  *progress
+	done      <-chan struct{}
+	upload    func(exchange.Snapshot, *pack.Spill) error
+	guard     *memlimit.Guard
 }
 
-// openCut returns the number of the lane's next cut. If the coordinator has not requested that cut
-// yet, openCut asks for it and waits. All earlier cuts are committed when it returns.
-func (l *lane) openCut() (exchange.Cut, error) {
-	for l.copyState() { // the previous cut cannot complete without this lane's part
+// openSnapshot returns the number of the lane's next snapshot. If the coordinator has not requested that snapshot
+// yet, openSnapshot asks for it and waits. All earlier snapshots are committed when it returns.
+func (l *lane) openSnapshot() (exchange.Snapshot, error) {
+	for l.copyState() { // the previous snapshot cannot complete without this lane's part
 	}
 	for {
-		n, changed := l.spiller.cuts.latest()
+		n, changed := l.spiller.snapshots.latest()
 		if n > l.passed {
 			return n, nil
 		}
@@ -67,18 +67,18 @@ func (l *lane) throttle() error {
 	for _, e := range l.remotes {
 		bytes += e.bytes
 	}
-	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.cuts.lanes)) {
+	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.snapshots.lanes)) {
 		return nil
 	}
-	n, err := l.openCut()
+	n, err := l.openSnapshot()
 	if err != nil {
 		return err
 	}
 	return l.spillRows(n)
 }
 
-// spillRows uploads the lane's output rows, rows for other groups and dead letters for cut n.
-func (l *lane) spillRows(n exchange.Cut) error {
+// spillRows uploads the lane's output rows, rows for other groups and dead letters for snapshot n.
+func (l *lane) spillRows(n exchange.Snapshot) error {
 	e, p := &encoded{part: &part{keep: -1}}, pack.NewSpill()
 	l.takeRows(e.part)
 	if err := e.encode(); err != nil {
@@ -104,7 +104,7 @@ func (l *lane) spillRows(n exchange.Cut) error {
 		return err
 	}
 	if l.held.written(e.bytes) {
-		l.spiller.cuts.wake()
+		l.spiller.snapshots.wake()
 	}
 	return nil
 }

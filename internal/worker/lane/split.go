@@ -31,7 +31,7 @@ type sourceInput struct {
 	columns []string      // all columns of the source
 	share   shareFunc
 	live    bool            // splits may be added, so the source does not end
-	high    base.Time       // the watermark that the root records
+	high    base.Time       // the watermark that the manifest records
 	time    *kernel.Program // computes the event time; nil: the rows have none
 	where   *plan.Expr      // a condition for rows to have an effect; nil: all have one
 	flow    *Counter
@@ -47,7 +47,7 @@ type sourceInput struct {
 // shareFunc is the type of connectors.Env.Share.
 type shareFunc = func(key string, open func() (io.Closer, error)) (io.Closer, error)
 
-// setColumns adopts the source's columns from the schema in the root.
+// setColumns adopts the source's columns from the schema in the manifest.
 func (in *sourceInput) setColumns(schema []byte) error {
 	if len(schema) == 0 {
 		return nil

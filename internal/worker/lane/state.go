@@ -22,9 +22,9 @@ type operatorState struct {
 	node *node
 	fed  bool // the operator has had rows since the last call of relieve
 
-	// The store reads spilled segments on top of the committed state, until their cut is committed.
+	// The store reads spilled segments on top of the committed state, until their snapshot is committed.
 	spilled    []segmentBytes
-	spilledFor exchange.Cut
+	spilledFor exchange.Snapshot
 }
 
 // attach connects the state to its operator. An operator that holds changes back refers to their
@@ -85,10 +85,10 @@ func (s *operatorState) feed(in int, b *batch.Batch) error {
 	return nil
 }
 
-// spill uploads the operator's changed state as part of the lane's next cut.
+// spill uploads the operator's changed state as part of the lane's next snapshot.
 func (s *operatorState) spill() error {
 	l := s.lane
-	n, err := l.openCut()
+	n, err := l.openSnapshot()
 	if err != nil {
 		return err
 	}
@@ -120,17 +120,17 @@ func (s *operatorState) spill() error {
 }
 
 // refs returns the committed references of the lane, followed by its spilled segments.
-func (s *operatorState) refs() objstate.Snapshot {
-	root, spilled := s.lane.spiller.root.Load(), s.spilled
-	committed := snapshot(root, s.lane.stage, s.lane.ranges)
-	if len(spilled) == 0 || checkpoint.GroupOf(root, s.lane.spiller.group).Cut >= uint64(s.spilledFor) {
+func (s *operatorState) refs() objstate.Version {
+	manifest, spilled := s.lane.spiller.manifest.Load(), s.spilled
+	committed := version(manifest, s.lane.stage, s.lane.ranges)
+	if len(spilled) == 0 || checkpoint.GroupOf(manifest, s.lane.spiller.group).Snapshot >= uint64(s.spilledFor) {
 		return committed
 	}
 	type version struct {
-		root    *pb.Root
-		spilled int
+		manifest *pb.Manifest
+		spilled  int
 	}
-	return objstate.Snapshot{Version: version{root, len(spilled)}, Of: func(table string) []objstate.Ref {
+	return objstate.Version{ID: version{manifest, len(spilled)}, Of: func(table string) []objstate.Ref {
 		refs := committed.Of(table)
 		for _, seg := range spilled {
 			if seg.meta.Table != table {

@@ -129,26 +129,26 @@ func TestPlacesByMemory(t *testing.T) {
 	}
 }
 
-// A backlog asks for a cut at half of its bound, and is full until a cut has been written.
+// A backlog asks for a snapshot at half of its bound, and is full until a snapshot has been written.
 func TestBacklog(t *testing.T) {
 	b := backlog{limit: 100}
 	b.add(50)
-	if b.wantsCut() || b.full() {
+	if b.wantsSnapshot() || b.full() {
 		t.Error("a backlog at half of its bound asks for a cut or is full")
 	}
 	b.add(60)
-	if !b.wantsCut() || !b.full() {
+	if !b.wantsSnapshot() || !b.full() {
 		t.Error("a backlog beyond its bound does not ask for a cut or is not full")
 	}
-	b.cut(110)
-	if b.wantsCut() || !b.full() {
+	b.snapshot(110)
+	if b.wantsSnapshot() || !b.full() {
 		t.Error("while a cut is being written, the backlog is not full or asks for another cut")
 	}
 	b.add(5)
 	if !b.written(110) || b.full() {
 		t.Error("the backlog is still full after the cut was written")
 	}
-	if b.add(1 << 40); (&backlog{}).full() || (&backlog{}).wantsCut() {
+	if b.add(1 << 40); (&backlog{}).full() || (&backlog{}).wantsSnapshot() {
 		t.Error("a backlog without a bound is full")
 	}
 }

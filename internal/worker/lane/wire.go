@@ -107,7 +107,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	op, err := kind.Open(&n.Node, operators.Lane{
 		Store:  state.Store,
 		Now:    b.opt.Clock.Now,
-		Closed: checkpoint.ClosedOf(b.root, spec.Name),
+		Closed: checkpoint.ClosedOf(b.manifest, spec.Name),
 		Latest: b.latest,
 		Outside: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
@@ -220,7 +220,7 @@ func (b *builder) remote(l *lane, stage, input int, n *planner.Node, k *keyer, t
 
 func (b *builder) spiller(ctx context.Context) spiller {
 	opt, set := b.opt, b.set
-	upload := func(n exchange.Cut, p *pack.Spill) (err error) {
+	upload := func(n exchange.Snapshot, p *pack.Spill) (err error) {
 		if p.Object.Size == 0 {
 			return nil
 		}
@@ -231,14 +231,14 @@ func (b *builder) spiller(ctx context.Context) spiller {
 		return nil
 	}
 	return spiller{
-		group:    set.group,
-		root:     &set.root,
-		cuts:     set.cuts,
-		room:     &set.room,
-		progress: set.progress,
-		done:     ctx.Done(),
-		upload:   upload,
-		guard:    opt.Guard,
+		group:     set.group,
+		manifest:  &set.manifest,
+		snapshots: set.snapshots,
+		room:      &set.room,
+		progress:  set.progress,
+		done:      ctx.Done(),
+		upload:    upload,
+		guard:     opt.Guard,
 	}
 }
 
@@ -255,7 +255,7 @@ func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*ope
 		Memory:    b.opt.Memory,
 		Refs:      s.refs,
 		Reserve:   l.spiller.guard.Reserve,
-		Committed: func() uint64 { return checkpoint.GroupOf(b.set.root.Load(), b.set.group).Cut },
+		Committed: func() uint64 { return checkpoint.GroupOf(b.set.manifest.Load(), b.set.group).Snapshot },
 	})
 	return s, err
 }

@@ -37,7 +37,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the CRC32C of b.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// Writer assembles the objects of one cut. State lives long and sections become garbage soon, so
+// Writer assembles the objects of one snapshot. State lives long and sections become garbage soon, so
 // they share an object only while both are small.
 type Writer struct {
 	name  func() string // returns a new name for an object

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// EncodeSchema encodes a schema for the root, as an Arrow IPC stream without rows.
+// EncodeSchema encodes a schema for the manifest, as an Arrow IPC stream without rows.
 func EncodeSchema(s *arrow.Schema) []byte {
 	p := ipc.GetSchemaPayload(s, memory.DefaultAllocator)
 	defer p.Release()

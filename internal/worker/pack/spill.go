@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Spill is a pack that is uploaded before its cut is complete, to free memory.
+// Spill is a pack that is uploaded before its snapshot is complete, to free memory.
 type Spill struct {
 	Object *pb.Object // the uploader sets its key
 	Body   objstore.Pieces
@@ -30,7 +30,7 @@ func (s *Spill) Add(b ...[]byte) *Extent {
 	return x
 }
 
-// Uploaded lists the pack of x among the objects of the cut, and returns x as a section.
+// Uploaded lists the pack of x among the objects of the snapshot, and returns x as a section.
 func (p *Writer) Uploaded(x *Extent, rows int64) *pb.Section {
 	if p.uploaded == nil {
 		p.uploaded = map[*pb.Object]uint32{}

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Format is the newest format of roots that this package reads. A root is written in the lowest
+// Format is the newest format of manifests that this package reads. A manifest is written in the lowest
 // format that suffices for it, so that earlier versions of Sabot can read it if they understand all
 // that it names:
 //
@@ -25,36 +25,36 @@ import (
 //	   or a sink has a result table or a truncate, which they would ignore
 const Format = 5
 
-// formatOf returns the lowest format that suffices for a root.
-func formatOf(root *pb.Root) uint32 {
-	if slices.ContainsFunc(root.Outputs, Reconciles) ||
-		slices.ContainsFunc(root.Tables, func(t *pb.Table) bool { return t.Kind == ResultKind }) {
+// formatOf returns the lowest format that suffices for a manifest.
+func formatOf(manifest *pb.Manifest) uint32 {
+	if slices.ContainsFunc(manifest.Outputs, Reconciles) ||
+		slices.ContainsFunc(manifest.Tables, func(t *pb.Table) bool { return t.Kind == ResultKind }) {
 		return 5
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		if src.Archive.GetVersions() || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
 			return 5
 		}
 	}
-	for _, p := range Partitions(root) {
+	for _, p := range Partitions(manifest) {
 		if len(p.InputWatermarksUs) > 0 {
 			return 5
 		}
 	}
-	if slices.ContainsFunc(root.Exchanges, func(e *pb.Exchange) bool { return e.Sums }) {
+	if slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool { return e.Sums }) {
 		return 4
 	}
-	for _, src := range root.Sources {
+	for _, src := range manifest.Sources {
 		if src.Archive != nil {
 			return 3
 		}
 	}
-	for _, e := range root.Exchanges {
+	for _, e := range manifest.Exchanges {
 		if e.Signs {
 			return 2
 		}
 	}
-	for _, o := range root.Outputs {
+	for _, o := range manifest.Outputs {
 		for _, s := range o.Sections {
 			if s.Signs {
 				return 2
@@ -71,31 +71,31 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// EncodeRoot returns the body of CURRENT. Equal roots give equal bytes. EncodeRoot sets the format of
-// root.
-func EncodeRoot(root *pb.Root) ([]byte, error) {
-	if f := formatOf(root); root.Format != f { // a root that is encoded already may be in use elsewhere
-		root.Format = f
+// EncodeManifest returns the body of CURRENT. Equal manifests give equal bytes. EncodeManifest sets the format of
+// manifest.
+func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
+	if f := formatOf(manifest); manifest.Format != f { // a manifest that is encoded already may be in use elsewhere
+		manifest.Format = f
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		return nil, fmt.Errorf("encode root: %w", err)
 	}
-	b := make([]byte, headerSize, headerSize+proto.Size(root))
-	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, root)
+	b := make([]byte, headerSize, headerSize+proto.Size(manifest))
+	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, manifest)
 	if err != nil {
 		return nil, fmt.Errorf("encode root: %w", err)
 	}
 	copy(b, magic)
-	binary.LittleEndian.PutUint32(b[8:], root.Format)
+	binary.LittleEndian.PutUint32(b[8:], manifest.Format)
 	binary.LittleEndian.PutUint64(b[12:], uint64(len(b)-headerSize))
-	binary.LittleEndian.PutUint32(b[20:], rootChecksum(b))
+	binary.LittleEndian.PutUint32(b[20:], manifestChecksum(b))
 	return b, nil
 }
 
-// DecodeRoot decodes and validates the body of CURRENT. If the body is truncated or damaged, the
+// DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged, the
 // error is Corrupt; if its format is newer than Format, the error is Invalid.
-func DecodeRoot(b []byte) (*pb.Root, error) {
-	corrupt := func(format string, args ...any) (*pb.Root, error) {
+func DecodeManifest(b []byte) (*pb.Manifest, error) {
+	corrupt := func(format string, args ...any) (*pb.Manifest, error) {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("root is corrupt: "+format, args...))
 	}
 	if len(b) < headerSize {
@@ -110,7 +110,7 @@ func DecodeRoot(b []byte) (*pb.Root, error) {
 	case have > n:
 		return corrupt("%d bytes follow its end", have-n)
 	}
-	if got, want := rootChecksum(b), binary.LittleEndian.Uint32(b[20:]); got != want {
+	if got, want := manifestChecksum(b), binary.LittleEndian.Uint32(b[20:]); got != want {
 		return corrupt("checksum %08x, want %08x", got, want)
 	}
 	if f := binary.LittleEndian.Uint32(b[8:]); f > Format {
@@ -118,27 +118,27 @@ func DecodeRoot(b []byte) (*pb.Root, error) {
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
 			f, Format))
 	}
-	root := new(pb.Root)
-	if err := proto.Unmarshal(b[headerSize:], root); err != nil {
+	manifest := new(pb.Manifest)
+	if err := proto.Unmarshal(b[headerSize:], manifest); err != nil {
 		return corrupt("%v", err)
 	}
-	if err := Validate(root); err != nil {
+	if err := Validate(manifest); err != nil {
 		return corrupt("%v", err)
 	}
-	describeOld(root)
-	return root, nil
+	describeOld(manifest)
+	return manifest, nil
 }
 
-// rootChecksum returns the CRC32C of an encoded root, leaving out the checksum field itself.
-func rootChecksum(b []byte) uint32 {
+// manifestChecksum returns the CRC32C of an encoded manifest, leaving out the checksum field itself.
+func manifestChecksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:20], castagnoli), castagnoli, b[headerSize:])
 }
 
-// WithFormat returns a copy of an encoded root with another format in its header. Tests use it to
-// check that readers refuse roots of a newer format.
+// WithFormat returns a copy of an encoded manifest with another format in its header. Tests use it to
+// check that readers refuse manifests of a newer format.
 func WithFormat(b []byte, format uint32) []byte {
 	c := append([]byte(nil), b...)
 	binary.LittleEndian.PutUint32(c[8:], format)
-	binary.LittleEndian.PutUint32(c[20:], rootChecksum(c))
+	binary.LittleEndian.PutUint32(c[20:], manifestChecksum(c))
 	return c
 }

@@ -9,24 +9,24 @@ import (
 // Reason is the result of folding a report: Folded, or the first check that failed.
 type Reason uint8
 
-// The reasons, in the order in which Fold checks them.
+// The reasons, in the order in which Apply checks them.
 const (
-	Folded           Reason = iota // the report is part of the root
-	Duplicate                      // the same cut is already committed
-	WrongGroup                     // the root has no such group
+	Applied          Reason = iota // the report is part of the manifest
+	Duplicate                      // the same snapshot is already committed
+	WrongGroup                     // the manifest has no such group
 	WrongTerm                      // from the term of another coordinator
 	WrongRun                       // from another run of the job
 	WrongGeneration                // the group has been restarted or reassigned since
-	WrongBase                      // not built on the group's committed cut
-	BeforeGeneration               // the cut is not above the epoch at which the generation began
-	BelowFloor                     // the cut was open for too long
-	BadName                        // the name of a new object has another term, or a cut below the floor
+	WrongBase                      // not built on the group's committed snapshot
+	BeforeGeneration               // the snapshot is not above the epoch at which the generation began
+	BelowFloor                     // the snapshot was open for too long
+	BadName                        // the name of a new object has another term, or a snapshot below the floor
 	BadLayout                      // the report does not cover exactly the group's splits and partitions
-	BadContent                     // the report contradicts the root or itself
+	BadContent                     // the report contradicts the manifest or itself
 )
 
 var reasons = [...]string{
-	Folded:           "folded",
+	Applied:          "folded",
 	Duplicate:        "committed already",
 	WrongGroup:       "unknown group",
 	WrongTerm:        "another term",
@@ -42,31 +42,31 @@ var reasons = [...]string{
 
 func (r Reason) String() string { return reasons[r] }
 
-// FoldOutcome is the result of Fold.
-type FoldOutcome struct {
+// ApplyOutcome is the result of Apply.
+type ApplyOutcome struct {
 	Reason Reason
 	Detail string // explains a refusal, for logs and error messages
-	// Dropped lists objects that the report brought but the root does not name, such as the outputs
+	// Dropped lists objects that the report brought but the manifest does not name, such as the outputs
 	// of a compaction that was rejected. They may be deleted once Collectable allows it.
 	Dropped []string
 }
 
-func (o FoldOutcome) String() string {
+func (o ApplyOutcome) String() string {
 	if o.Detail == "" {
 		return o.Reason.String()
 	}
 	return o.Reason.String() + ": " + o.Detail
 }
 
-// Fold applies a report to root, or leaves root unchanged and returns the reason. A report is
+// Apply applies a report to manifest, or leaves manifest unchanged and returns the reason. A report is
 // applied as a whole or not at all: with half a report, positions could advance without their
 // state.
 //
-// root must be valid, and is modified in place, so the caller passes a copy of the committed root.
-// Fold does not modify the report, nor does root share memory with it afterwards.
-func Fold(root *pb.Root, r *pb.Report) FoldOutcome {
-	f := &folder{root: root, r: r, paths: NewPaths(root.Job), group: GroupOf(root, r.Group)}
-	if why := f.checkFence(); why != Folded {
+// manifest must be valid, and is modified in place, so the caller passes a copy of the committed manifest.
+// Apply does not modify the report, nor does manifest share memory with it afterwards.
+func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
+	f := &folder{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
+	if why := f.checkFence(); why != Applied {
 		return f.refuse(why, "")
 	}
 	if err := f.checkNames(); err != nil {
@@ -79,20 +79,20 @@ func Fold(root *pb.Root, r *pb.Report) FoldOutcome {
 		return f.refuse(BadContent, err.Error())
 	}
 	f.apply()
-	return FoldOutcome{Dropped: f.dropped()}
+	return ApplyOutcome{Dropped: f.dropped()}
 }
 
-// folder holds the state of one call of Fold.
+// folder holds the state of one call of Apply.
 type folder struct {
-	root  *pb.Root
-	r     *pb.Report
-	paths Paths
-	group *pb.Group
+	manifest *pb.Manifest
+	r        *pb.Report
+	paths    Paths
+	group    *pb.Group
 
 	splits map[splitID]*pb.Split         // the group's splits
-	past   map[*pb.ReportSplit]bool      // splits of the report that the root no longer lists
+	past   map[*pb.ReportSplit]bool      // splits of the report that the manifest no longer lists
 	parts  map[partitionID]*pb.Partition // the group's partitions
-	index  map[string]uint32             // indexes of the root's objects by key, set by apply
+	index  map[string]uint32             // indexes of the manifest's objects by key, set by apply
 }
 
 type splitID struct{ source, id string }
@@ -104,14 +104,14 @@ type partitionID struct {
 
 // refuse returns the outcome of a report that is not folded. A refusal by checkFence is explained
 // by the numbers that it compared.
-func (f *folder) refuse(why Reason, detail string) FoldOutcome {
+func (f *folder) refuse(why Reason, detail string) ApplyOutcome {
 	if g := f.group; g != nil && detail == "" && why != Duplicate {
 		detail = fmt.Sprintf(
 			"the report is cut %d of term %d and generation %d, built on cut %d; the root is at term %d, "+
 				"generation %d, cut %d, with floor %d",
-			f.r.Cut, f.r.Term, f.r.Generation, f.r.Base, f.root.Term, g.Generation, g.Cut, f.root.Floor)
+			f.r.Snapshot, f.r.Term, f.r.Generation, f.r.Base, f.manifest.Term, g.Generation, g.Snapshot, f.manifest.Floor)
 	}
-	return FoldOutcome{Reason: why, Detail: detail}
+	return ApplyOutcome{Reason: why, Detail: detail}
 }
 
 // checkFence checks everything that does not depend on the content of the report: who sent it, and
@@ -121,26 +121,26 @@ func (f *folder) checkFence() Reason {
 	switch {
 	case g == nil:
 		return WrongGroup
-	case r.Term != f.root.Term:
+	case r.Term != f.manifest.Term:
 		return WrongTerm
-	case r.Run != f.root.Run:
+	case r.Run != f.manifest.Run:
 		return WrongRun
 	case r.Generation != g.Generation:
 		return WrongGeneration
-	case r.Cut == g.Cut && r.CutId == g.CutId && r.CutId != "":
+	case r.Snapshot == g.Snapshot && r.SnapshotId == g.SnapshotId && r.SnapshotId != "":
 		return Duplicate
-	case r.Base != g.Cut || r.BaseId != g.CutId || r.Cut <= g.Cut || r.CutId == "":
+	case r.Base != g.Snapshot || r.BaseId != g.SnapshotId || r.Snapshot <= g.Snapshot || r.SnapshotId == "":
 		return WrongBase
-	case r.Cut <= g.Since:
+	case r.Snapshot <= g.Since:
 		return BeforeGeneration
-	case r.Cut < f.root.Floor:
+	case r.Snapshot < f.manifest.Floor:
 		return BelowFloor
 	}
-	return Folded
+	return Applied
 }
 
 // checkNames checks that garbage collection cannot have deleted any object that the report adds:
-// each must be named with the current term, and a cut that is not below the floor. Objects that
+// each must be named with the current term, and a snapshot that is not below the floor. Objects that
 // only compactions use are checked in compacted, because a late compaction is dropped without
 // refusing the report.
 func (f *folder) checkNames() error {
@@ -149,8 +149,8 @@ func (f *folder) checkNames() error {
 			return fmt.Errorf("it names object %d, but lists only %d", i, len(f.r.Objects))
 		}
 		key := f.r.Objects[i].Key
-		if term, n, ok := f.paths.ParsePack(key); !ok || term != f.root.Term || n < f.root.Floor {
-			return fmt.Errorf("%s, but the term is %d and the floor is %d", key, f.root.Term, f.root.Floor)
+		if term, n, ok := f.paths.ParsePack(key); !ok || term != f.manifest.Term || n < f.manifest.Floor {
+			return fmt.Errorf("%s, but the term is %d and the floor is %d", key, f.manifest.Term, f.manifest.Floor)
 		}
 	}
 	return nil
@@ -185,14 +185,14 @@ func newObjects(r *pb.Report) map[uint32]bool {
 // no others. If it left one out, positions would advance without that partition's state.
 //
 // Splits that a discovery has added or removed are an exception, because the worker may have taken
-// the cut before it learned of them. A split that no report has covered yet can be left out: its
-// rows are in no state. One that the root no longer lists can still be there, as it has ended.
+// the snapshot before it learned of them. A split that no report has covered yet can be left out: its
+// rows are in no state. One that the manifest no longer lists can still be there, as it has ended.
 func (f *folder) checkLayout() error {
 	f.splits, f.parts = map[splitID]*pb.Split{}, map[partitionID]*pb.Partition{}
-	for src, s := range SplitsOf(f.root, f.group.Id) {
+	for src, s := range SplitsOf(f.manifest, f.group.Id) {
 		f.splits[splitID{src.Name, s.Id}] = s
 	}
-	for st, p := range PartitionsOf(f.root, f.group.Id) {
+	for st, p := range PartitionsOf(f.manifest, f.group.Id) {
 		f.parts[partitionID{st.Id, p.Lo, p.Hi}] = p
 	}
 	splits := map[splitID]bool{}

@@ -9,43 +9,43 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// pendingCut is a cut that has not been reported yet. Its objects are written one by one, and then
+// pendingSnapshot is a snapshot that has not been reported yet. Its objects are written one by one, and then
 // the report is sent.
-type pendingCut struct {
+type pendingSnapshot struct {
 	report *pb.Report
 	bodies map[string]objstore.Pieces
 	keys   []string
 }
 
-// cutting reports whether a cut is in progress.
-func (g *group) cutting() bool { return g.pending != nil }
+// snapshotting reports whether a snapshot is in progress.
+func (g *group) snapshotting() bool { return g.pending != nil }
 
-// cut handles a coordinator's request for a cut.
-func (g *group) cut(c *pb.Cut) {
+// snapshot handles a coordinator's request for a snapshot.
+func (g *group) snapshot(c *pb.Snapshot) {
 	if g.pending != nil {
 		return
 	}
 	if term, generation := g.ledger.Fence(); g.j.rules[NoAskedUnder] && c.Term == term {
-		c = &pb.Cut{Term: term, Generation: generation, Cut: c.Cut, Hold: c.Hold}
+		c = &pb.Snapshot{Term: term, Generation: generation, Snapshot: c.Snapshot, Hold: c.Hold}
 	}
 	take, again := g.ledger.Asked(c)
 	if !take {
 		return
 	}
 	if again {
-		f := g.ledger.Again(c.Cut, g.j.name(), g.j.name)
+		f := g.ledger.Again(c.Snapshot, g.j.name(), g.j.name)
 		if g.j.rules[OldNumbers] {
 			for i, o := range f.Report.Outputs {
 				o.Key.Number = g.lastReport.Outputs[i].Key.Number
 			}
 		}
 		g.renumber(f.Report)
-		g.pending = &pendingCut{f.Report, f.Bodies, f.Keys()}
+		g.pending = &pendingSnapshot{f.Report, f.Bodies, f.Keys()}
 		g.j.stats["cuts renumbered"]++
 		return
 	}
 	g.hold = c.Hold
-	g.barrier(c.Cut)
+	g.barrier(c.Snapshot)
 }
 
 // random returns the unique part of a pack's name.
@@ -56,7 +56,7 @@ func (g *group) random() string {
 	return g.j.name()
 }
 
-// barrier determines the contents of cut n. They are written later, step by step.
+// barrier determines the contents of snapshot n. They are written later, step by step.
 func (g *group) barrier(n uint64) {
 	// State is packed first. Exchanges and output sections follow, in the last of these objects or
 	// in one of their own.
@@ -110,7 +110,7 @@ func (g *group) barrier(n uint64) {
 	at := uint32(len(packs) - 1)
 	g.exchanges(r, sections, at)
 	g.outputs(r, sections, at)
-	g.pending = &pendingCut{report: r, bodies: map[string]objstore.Pieces{}}
+	g.pending = &pendingSnapshot{report: r, bodies: map[string]objstore.Pieces{}}
 	for _, x := range packs {
 		x.object.Size = int64(len(x.body))
 		r.Objects = append(r.Objects, x.object)
@@ -135,7 +135,7 @@ func (g *group) exchanges(r *pb.Report, x *pack, object uint32) {
 		if len(rows) == 0 {
 			continue
 		}
-		e := &pb.Exchange{Stage: stage, Group: g.id, Cut: r.Cut, Object: object, Offset: int64(len(x.body))}
+		e := &pb.Exchange{Stage: stage, Group: g.id, Snapshot: r.Snapshot, Object: object, Offset: int64(len(x.body))}
 		bounds := []uint64{0, checkpoint.HashSpace / 3, checkpoint.HashSpace * 3 / 4, checkpoint.HashSpace}
 		for i := range len(bounds) - 1 {
 			var in []row
@@ -159,7 +159,7 @@ func (g *group) exchanges(r *pb.Report, x *pack, object uint32) {
 	}
 }
 
-// upload writes one object of the cut in progress. If none is left, it sends the report.
+// upload writes one object of the snapshot in progress. If none is left, it sends the report.
 func (g *group) upload() {
 	f := g.pending
 	if f == nil {

@@ -7,12 +7,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/exchange"
 )
 
-// cutter requests barriers from the source lanes and collects all lanes' parts of the cut in
+// snapshotter requests barriers from the source lanes and collects all lanes' parts of the snapshot in
 // flight.
 //
 // Lanes whose operators hold changes back come first. They emit most of the changes while rows still arrive,
 // because at the barrier they would stand still for it.
-type cutter struct {
+type snapshotter struct {
 	lanes    int
 	holding  []chan struct{} // wakes the lanes that hold changes back
 	coming   atomic.Uint64   // number of the barrier for which they prepare
@@ -21,26 +21,26 @@ type cutter struct {
 	want     atomic.Uint64   // number of the last requested barrier
 	hold     atomic.Bool     // whether the sources wait behind that barrier
 	detached atomic.Bool     // whether the sources wait because there is no coordinator
-	complete chan *Cut       // capacity 1, because one cut is in flight
+	complete chan *Snapshot  // capacity 1, because one snapshot is in flight
 
 	mu    sync.Mutex
 	held  bool          // value of hold from the coming barrier on
 	next  chan struct{} // closed when coming changes
 	parts []*part
-	every []*part // added to every cut
+	every []*part // added to every snapshot
 }
 
-// newCutter returns a cutter. With hold, the sources wait until a cut releases them. The caller
+// newSnapshotter returns a cutter. With hold, the sources wait until a snapshot releases them. The caller
 // sets lanes and wakes before it starts the lanes.
-func newCutter(hold bool) *cutter {
-	c := &cutter{complete: make(chan *Cut, 1), next: make(chan struct{})}
+func newSnapshotter(hold bool) *snapshotter {
+	c := &snapshotter{complete: make(chan *Snapshot, 1), next: make(chan struct{})}
 	c.hold.Store(hold)
 	return c
 }
 
 // ask requests barrier n from the source lanes, once the other lanes are prepared. With hold, they read
 // nothing behind it until the next request.
-func (c *cutter) ask(n exchange.Cut, hold bool) {
+func (c *snapshotter) ask(n exchange.Snapshot, hold bool) {
 	c.mu.Lock()
 	c.held = hold
 	c.behind.Store(int64(len(c.holding)))
@@ -49,7 +49,7 @@ func (c *cutter) ask(n exchange.Cut, hold bool) {
 	c.next = make(chan struct{})
 	c.mu.Unlock()
 	if c.lanes == 0 {
-		c.complete <- &Cut{Number: n}
+		c.complete <- &Snapshot{Number: n}
 	}
 	if len(c.holding) == 0 {
 		c.request()
@@ -57,22 +57,22 @@ func (c *cutter) ask(n exchange.Cut, hold bool) {
 	wakeAll(c.holding)
 }
 
-// latest returns the number of the last requested cut, and a channel that the next request closes.
-func (c *cutter) latest() (exchange.Cut, <-chan struct{}) {
+// latest returns the number of the last requested snapshot, and a channel that the next request closes.
+func (c *snapshotter) latest() (exchange.Snapshot, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exchange.Cut(c.coming.Load()), c.next
+	return exchange.Snapshot(c.coming.Load()), c.next
 }
 
 // prepared is called by each lane that holds changes back, once for each barrier.
-func (c *cutter) prepared() {
+func (c *snapshotter) prepared() {
 	if c.behind.Add(-1) == 0 {
 		c.request()
 	}
 }
 
 // request requests the coming barrier from the source lanes.
-func (c *cutter) request() {
+func (c *snapshotter) request() {
 	c.mu.Lock()
 	c.hold.Store(c.held)
 	c.mu.Unlock()
@@ -82,7 +82,7 @@ func (c *cutter) request() {
 
 // setDetached makes the sources wait while there is no coordinator, or lets them continue. It also
 // ends a hold: the coordinator that ordered it is gone, and its successor knows nothing of it.
-func (c *cutter) setDetached(alone bool) {
+func (c *snapshotter) setDetached(alone bool) {
 	c.detached.Store(alone)
 	if !alone {
 		c.mu.Lock()
@@ -94,7 +94,7 @@ func (c *cutter) setDetached(alone bool) {
 }
 
 // wake wakes the source lanes to look at the cutter again.
-func (c *cutter) wake() { wakeAll(c.wakes) }
+func (c *snapshotter) wake() { wakeAll(c.wakes) }
 
 func wakeAll(wakes []chan struct{}) {
 	for _, w := range wakes {
@@ -106,20 +106,20 @@ func wakeAll(wakes []chan struct{}) {
 }
 
 // asked returns the number of the last requested barrier.
-func (c *cutter) asked() exchange.Cut { return exchange.Cut(c.want.Load()) }
+func (c *snapshotter) asked() exchange.Snapshot { return exchange.Snapshot(c.want.Load()) }
 
 // add adds the part of one lane to cut n.
-func (c *cutter) add(n exchange.Cut, p *part) {
+func (c *snapshotter) add(n exchange.Snapshot, p *part) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.parts = append(c.parts, p); len(c.parts) == c.lanes {
-		c.complete <- &Cut{n, append(c.parts, c.every...)}
+		c.complete <- &Snapshot{n, append(c.parts, c.every...)}
 		c.parts = nil
 	}
 }
 
-// addToAll adds a part to every cut that is still incomplete.
-func (c *cutter) addToAll(p *part) {
+// addToAll adds a part to every snapshot that is still incomplete.
+func (c *snapshotter) addToAll(p *part) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.every = append(c.every, p)

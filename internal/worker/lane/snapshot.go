@@ -22,13 +22,13 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Cut holds the data of all lanes at one barrier.
-type Cut struct {
-	Number exchange.Cut
+// Snapshot holds the data of all lanes at one barrier.
+type Snapshot struct {
+	Number exchange.Snapshot
 	parts  []*part
 }
 
-// part is the contribution of one lane, or of an exchangeReader, to a cut.
+// part is the contribution of one lane, or of an exchangeReader, to a snapshot.
 type part struct {
 	stage, index int
 	reader       bool           // the part has nothing but inputs
@@ -62,7 +62,7 @@ func (p *part) copy(n int) (done bool) {
 // Place identifies an output among the open ones: at most one is open in each place.
 type Place struct{ Sink, Range string }
 
-// splitState is the state of a split that a cut reports.
+// splitState is the state of a split that a snapshot reports.
 type splitState struct {
 	source   string
 	id       connectors.SplitID
@@ -73,14 +73,14 @@ type splitState struct {
 	low      base.Time
 	done     float64
 	ended    bool
-	idling   bool  // idle as of the last cut
+	idling   bool  // idle as of the last snapshot
 	readUs   int64 // as in pb.Split
 
 	problem     string // why it was set aside
 	interrupted bool   // as in pb.Split
 }
 
-// position lists the cuts of each group that a partition has read.
+// position lists the snapshots of each group that a partition has read.
 type position struct {
 	stage  int
 	lo     uint64
@@ -88,22 +88,22 @@ type position struct {
 }
 
 // Pause returns the longest time for which a lane stood still to freeze its data.
-func (c *Cut) Pause() (longest time.Duration) {
+func (c *Snapshot) Pause() (longest time.Duration) {
 	for _, p := range c.parts {
 		longest = max(longest, p.froze)
 	}
 	return longest
 }
 
-// held returns the size of the rows that the lanes held for the cut.
-func (c *Cut) held() (n int64) {
+// held returns the size of the rows that the lanes held for the snapshot.
+func (c *Snapshot) held() (n int64) {
 	for _, p := range c.parts {
 		n += p.bytes
 	}
 	return n
 }
 
-// Encoded is the data of a cut in the form in which it is stored.
+// Encoded is the data of a snapshot in the form in which it is stored.
 type Encoded struct {
 	Places    []Place      // where the lanes write output
 	Outputs   []OutputRows // in the order of the lanes
@@ -154,7 +154,7 @@ type partitionAt struct {
 }
 
 // Encode sorts and encodes the data of the lanes, in parallel.
-func (c *Cut) Encode(ctx context.Context) (*Encoded, error) {
+func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	e := &Encoded{inputs: map[partitionAt][]*pb.Input{}}
 	eg, _ := errgroup.WithContext(ctx)
 	for _, p := range c.parts {
@@ -262,7 +262,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	reportCounts(r, ops, why)
 	for _, x := range e.exchanges {
 		x.Object, x.Offset = p.Locate(pack.Sections, x.spilled, x.data)
-		x.Group, x.Cut = r.Group, r.Cut
+		x.Group, x.Snapshot = r.Group, r.Snapshot
 		r.Exchanges = append(r.Exchanges, x.Exchange)
 	}
 }
@@ -292,7 +292,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 		o, off := p.Locate(pack.State, s.spilled, s.data)
 		for _, rng := range s.meta.Ranges {
 			ref := s.reference(rng, o, off)
-			ref.Cut = r.Cut
+			ref.Snapshot = r.Snapshot
 			refs[rng] = append(refs[rng], ref)
 		}
 	}
@@ -318,7 +318,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 	}
 	r.TimersDropped += e.dropped
 	addDead := func(s *pb.Section) {
-		d := &pb.DeadSection{Section: s, Cut: r.Cut, Index: uint32(len(r.DeadSections))}
+		d := &pb.DeadSection{Section: s, Snapshot: r.Snapshot, Index: uint32(len(r.DeadSections))}
 		r.DeadSections = append(r.DeadSections, d)
 	}
 	for _, d := range e.spilled.dead {

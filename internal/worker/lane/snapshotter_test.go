@@ -3,9 +3,9 @@ package lane
 import "testing"
 
 // A coordinator that dies during a rescale leaves sources that hold. The next one does not know of
-// the rescale, and without new rows it requests no cut that would release them.
+// the rescale, and without new rows it requests no snapshot that would release them.
 func TestSourcesHoldForOneCoordinator(t *testing.T) {
-	c := newCutter(false)
+	c := newSnapshotter(false)
 	c.lanes = 1
 	for _, step := range []struct {
 		name  string
