@@ -1,6 +1,13 @@
 GO ?= go
 export CGO_ENABLED = 0
 
+# All targets share these flags, because each variation compiles the dependencies again. They omit debug
+# information, gRPC's xDS support and Arrow's third-party JSON library. Arrow's compute kernels are slow to
+# optimize, and are linked only because its Parquet packages import them.
+ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,arrow_json_stdlib -ldflags=-s \
+	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
+
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform moto duckdb proto clean image release lambda lambda-local rie
 .PHONY: test-integration test-full test-all fuzz integration-tools full-tools postgres helm
@@ -90,7 +97,7 @@ fmt: ## format the code
 	gofmt -w .
 
 build: ## build static binaries in bin/
-	$(GO) build -trimpath -o bin/ ./cmd/... ./examples/...
+	$(GO) build -o bin/ ./cmd/... ./examples/...
 
 # Only for this target: make lambda without JOB is for job files.
 image: JOB = ./examples/flights
