@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/objstore/mem"
-	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -109,7 +109,7 @@ func textOf(row reflect.Value) string {
 // late may then not depend on the batches.
 func tardy(spec *plan.SourceSpec, schema *arrow.Schema, cols []arrow.Array, n int) ([]bool, error) {
 	out := make([]bool, n)
-	program, err := operators.EventTime(spec, schema)
+	program, err := stateless.EventTime(spec, schema)
 	if program == nil || err != nil || n == 0 {
 		return out, err
 	}

@@ -18,7 +18,7 @@ func LowOf(v *View, table string) base.Time {
 	}
 	low := base.EndOfTime
 	for _, p := range v.snap.partitions(t) {
-		low = min(low, v.snap.instant(t, p).Low)
+		low = min(low, v.snap.instant(t, p).Watermark)
 	}
 	return low
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // Get returns the rows of a key, and no rows if the key has no state. A table of values has at most
@@ -150,12 +150,12 @@ func (g *get) read(p *part, s *share) error {
 }
 
 // show appends a stored row unless it was deleted or has expired. It returns the number of rows that it appended.
-func (t *table) show(b *batch.Builder, key, suffix []byte, rows *segment.Rows, i int, at operators.Instant) (int, error) {
+func (t *table) show(b *batch.Builder, key, suffix []byte, rows *segment.Rows, i int, at operator.Instant) (int, error) {
 	if rows.Ops[i] == segment.Delete || !t.rows.Live(suffix, rows, i, at) {
 		return 0, nil
 	}
 	n := 1
-	if list, ok := t.rows.(operators.ListView); ok {
+	if list, ok := t.rows.(operator.ListView); ok {
 		n = list.Len(rows, i)
 	}
 	for range n {

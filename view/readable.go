@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // Readable returns the schema of a table with Arrow structs and lists in place of encoded Go
@@ -59,9 +59,9 @@ const layoutKey = "sabot.layout"
 // withLayouts adds the layout of the values to each field whose shape has one.
 func withLayouts(fields []arrow.Field, layouts map[string]string) {
 	for i, f := range fields {
-		shape, _ := f.Metadata.GetValue(operators.ShapeKey)
+		shape, _ := f.Metadata.GetValue(operator.ShapeKey)
 		if layout, ok := layouts[shape]; ok {
-			fields[i].Metadata = arrow.NewMetadata([]string{operators.ShapeKey, layoutKey}, []string{shape, layout})
+			fields[i].Metadata = arrow.NewMetadata([]string{operator.ShapeKey, layoutKey}, []string{shape, layout})
 		}
 	}
 }

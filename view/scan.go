@@ -10,8 +10,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate/segment"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // batchRows is the largest number of rows in a batch of a scan.
@@ -67,7 +67,7 @@ type scan struct {
 	*table
 	b     *batch.Builder
 	rows  int
-	at    operators.Instant
+	at    operator.Instant
 	yield func(arrow.RecordBatch, error) bool
 }
 

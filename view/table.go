@@ -10,8 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate/segment"
-	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -38,16 +39,16 @@ type table struct {
 	stored  segment.Schema // columns in segments
 	schema  *arrow.Schema
 	decoder *rowkey.Decoder
-	rows    operators.RowView
+	rows    operator.RowView
 }
 
 // newTable returns a table of a checkpoint. n is the node of the plan that keeps the table.
 func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, error) {
-	key, err := operators.FieldsOf(t.Key)
+	key, err := operator.FieldsOf(t.Key)
 	if err != nil {
 		return nil, err
 	}
-	stored, err := operators.FieldsOf(t.Columns)
+	stored, err := operator.FieldsOf(t.Columns)
 	if err != nil {
 		return nil, err
 	}

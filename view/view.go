@@ -13,10 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fetch"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // ErrStale is returned when a view needs state that the job has deleted since, because the view's
@@ -250,8 +250,8 @@ func (s *version) partitions(t *table) []*pb.Partition {
 }
 
 // instant returns the times that decide which rows of a partition have expired.
-func (s *version) instant(t *table, p *pb.Partition) operators.Instant {
-	return operators.Instant{Low: checkpoint.InputWatermark(p, t.inputs...), Last: s.last, Now: s.now}
+func (s *version) instant(t *table, p *pb.Partition) operator.Instant {
+	return operator.Instant{Watermark: checkpoint.InputWatermark(p, t.inputs...), Last: s.last, Now: s.now}
 }
 
 // refs returns a partition's references to segments of a table, without those whose periods

@@ -33,3 +33,8 @@ func FromArrowName(name string) (arrow.DataType, error) {
 	}
 	return nil, base.WithKind(base.Invalid, fmt.Errorf("this version of sabot does not know the type %q", name))
 }
+
+var (
+	Int64   = arrow.PrimitiveTypes.Int64
+	Float64 = arrow.PrimitiveTypes.Float64
+)

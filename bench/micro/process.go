@@ -8,10 +8,10 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/process"
 	"github.com/sabot-stream/sabot/internal/testutil/solo"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 type inRow struct{ V int64 }
@@ -102,7 +102,7 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 	if err != nil {
 		return nil, err
 	}
-	op, err := operators.NewProcess(operators.ProcessConfig{
+	op, err := process.NewProcess(process.ProcessConfig{
 		Name:      "p",
 		In:        in.schema,
 		Out:       out,

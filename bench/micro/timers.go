@@ -10,7 +10,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -146,7 +147,7 @@ func advances(bool) (*Race, error) {
 	out := arrow.NewSchema([]arrow.Field{in.schema.Field(0), {Name: "window_start", Type: us},
 		{Name: "window_end", Type: us}, {Name: "n", Type: int64Type}}, nil)
 	const size = 1000 * time.Hour
-	op, err := operators.NewWindow(operators.WindowConfig{
+	op, err := window.NewWindow(window.WindowConfig{
 		Name:      "w",
 		In:        in.schema,
 		Out:       out,
@@ -157,7 +158,7 @@ func advances(bool) (*Race, error) {
 			Slide: size,
 			Aggs:  []sabot.Agg{{Func: plan.CountAgg, Name: "n"}},
 		},
-	}, operators.Lane{Store: store})
+	}, operator.Lane{Store: store})
 	if err != nil {
 		return nil, err
 	}

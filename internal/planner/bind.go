@@ -7,7 +7,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -48,7 +50,7 @@ func (b *binder) problems(n *plan.Node, err error) {
 // input that could not be bound.
 func (b *binder) run() {
 	for _, spec := range b.plan.Nodes {
-		n := &Node{Node: operators.Node{Spec: spec}}
+		n := &Node{Node: operator.Node{Spec: spec}}
 		b.nodes = append(b.nodes, n)
 		b.bound = append(b.bound, b.bind(n))
 	}
@@ -74,17 +76,17 @@ func (b *binder) bind(n *Node) bool {
 			b.problem(spec, "its columns are unknown")
 			return false
 		}
-		in := operators.RowType{Columns: columns}
+		in := operator.RowType{Columns: columns}
 		if in.All = in.Names(); b.before != nil {
 			in.All = b.before[spec.ID].In[0].All
 		}
-		n.In = []operators.RowType{in}
+		n.In = []operator.RowType{in}
 	}
 	if spec.Kind == plan.KindKeyBy && spec.Key == nil { // before a union, any column will do
 		spec.Key = n.In[0].Names()[:1]
 	}
 	if spec.Lookup != nil {
-		table, err := operators.TableOf(spec.Lookup)
+		table, err := join.TableOf(spec.Lookup)
 		if err != nil {
 			b.problem(spec, "%v", err)
 			return false

@@ -6,7 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -78,7 +78,7 @@ func (n *Node) ofTable(used uses) *arrow.Schema {
 }
 
 // TableColumns returns the columns that jobs can use of a table, as a plan records them.
-func TableColumns(s *arrow.Schema) []plan.Column { return operators.TableColumns(s) }
+func TableColumns(s *arrow.Schema) []plan.Column { return join.TableColumns(s) }
 
 // WithTable returns a lookup with the columns and version of its table.
 func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators"
 )
 
 // Fingerprint returns the fingerprint of the plan with the columns of the graph. A job can only
@@ -43,11 +43,11 @@ func (g *Graph) Describe() string {
 				fmt.Fprintf(&b, " -> %s", n.Out)
 			}
 			b.WriteByte('\n')
-			for _, state := range operators.Keeps(&n.Node) {
+			for _, state := range operators.Retention(&n.Node) {
 				fmt.Fprintf(&b, "            keeps %s\n", state)
 			}
-			if n.Best != nil {
-				fmt.Fprintf(&b, "            returns only %s\n", n.Best)
+			if n.Limit != nil {
+				fmt.Fprintf(&b, "            returns only %s\n", n.Limit)
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Name:      n.Spec.Name,
 				Stage:     uint32(st.ID),
 				Key:       st.keys(),
-				Keeps:     operators.Keeps(&n.Node),
+				Keeps:     operators.Retention(&n.Node),
 				Publishes: n.Spec.Publishes(),
 			}
 			if n.Out.Columns != nil {

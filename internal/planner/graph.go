@@ -8,7 +8,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -21,7 +22,7 @@ type Graph struct {
 
 // Node is a node of the plan with its place in the graph.
 type Node struct {
-	operators.Node
+	operator.Node
 	Stage int
 	// Inputs lists the inputs of the stage whose rows reach the node, in ascending order. The node's
 	// watermark is the lowest of theirs. It is empty in stage 0.

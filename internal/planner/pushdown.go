@@ -3,7 +3,7 @@ package planner
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -27,7 +27,7 @@ func (g *Graph) push() {
 			n.Behind = &to.Node
 		case to.Spec.Key != nil:
 			if top := next[to.Spec.ID]; len(top) == 1 && top[0].Spec.Top != nil {
-				n.Best = operators.BestOf(&n.Node, to.Spec.Key, top[0].Spec.Top)
+				n.Limit = window.LimitOf(&n.Node, to.Spec.Key, top[0].Spec.Top)
 			}
 		}
 	}

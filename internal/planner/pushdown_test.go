@@ -46,8 +46,8 @@ func TestTopLimitsWindows(t *testing.T) {
 				continue
 			}
 			got := ""
-			if n.Best != nil {
-				got = n.Best.String()
+			if n.Limit != nil {
+				got = n.Limit.String()
 			}
 			if got != c.want {
 				t.Errorf("%s: the window is limited to %q, want %q", name, got, c.want)

@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate, if
@@ -39,9 +39,9 @@ func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o
 	if err != nil {
 		return nil, err
 	}
-	var result *operators.ResultReader
+	var result *changelog.ResultReader
 	if len(refs) > 0 {
-		result = operators.NewResultReader(store, o.Sink, schema)
+		result = changelog.NewResultReader(store, o.Sink, schema)
 	}
 	truncate := o.Truncate
 	return func() (recs []arrow.RecordBatch, more bool, err error) {

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // inboxDepth and inboxBytes bound the messages of one producer in an inbox, and their size.
@@ -354,7 +354,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			peers:  b.peers[src.Spec.Name],
 		}
 		var err error
-		if in.time, err = operators.EventTime(src.Spec.Source, src.Out.Columns); err != nil {
+		if in.time, err = stateless.EventTime(src.Spec.Source, src.Out.Columns); err != nil {
 			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
 		}
 		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)

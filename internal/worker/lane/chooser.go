@@ -2,13 +2,13 @@ package lane
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // chooser passes the question which rows are needed on to the operator that reads them. The rows left out count
 // as if they had been sent.
 type chooser struct {
-	operators.Chooser
+	operator.RuntimeFilter
 	from *node
 	path []*node // that the rows pass, up to the one that chooses
 }
@@ -16,7 +16,7 @@ type chooser struct {
 // ask connects an operator that can leave out rows with the next one, if that ignores some. The targets must be
 // known.
 func (n *node) ask() {
-	asker, ok := n.op.(operators.Asker)
+	asker, ok := n.op.(operator.Asker)
 	if !ok {
 		return
 	}
@@ -26,11 +26,11 @@ func (n *node) ask() {
 			return
 		}
 		c.path = append(c.path, at)
-		if c.Chooser, ok = at.op.(operators.Chooser); ok {
+		if c.RuntimeFilter, ok = at.op.(operator.RuntimeFilter); ok {
 			asker.Ask(c)
 			return
 		}
-		if !operators.IsPassThrough(at.op) {
+		if !operator.IsPassThrough(at.op) {
 			return
 		}
 	}
@@ -41,7 +41,7 @@ func (c *chooser) Choose(b *batch.Batch, dst []int32) []int32 {
 	before := len(dst)
 	last := c.path[len(c.path)-1]
 	leave := last.scope.enter(last.call(nil))
-	dst = c.Chooser.Choose(b, dst)
+	dst = c.RuntimeFilter.Choose(b, dst)
 	leave()
 	ignored := int64(b.Len() - (len(dst) - before))
 	for _, n := range c.path {

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // counts counts the rows of an operator since the last barrier.
@@ -34,7 +34,7 @@ func (c counts) plus(d counts) counts {
 func (n *node) take() counts {
 	c := n.counts
 	n.counts = counts{}
-	if w, ok := n.op.(operators.Closer); ok {
+	if w, ok := n.op.(operator.Closer); ok {
 		if latest := w.Latest(); latest != base.NoTime {
 			c.latest = &latest
 		}

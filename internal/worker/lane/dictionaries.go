@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // dictionaryReader is a target that may take columns of text as dictionaries.
@@ -34,7 +34,7 @@ func (t mergeInput) takesDictionaries(made bool) bool {
 }
 
 func (n *node) takesDictionariesOf(in int, made bool) bool {
-	op, ok := n.op.(operators.TakesDictionaries)
+	op, ok := n.op.(operator.TakesDictionaries)
 	if !ok {
 		return false
 	}

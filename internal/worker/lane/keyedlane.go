@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // keyedLane runs the operators of a keyed stage on the events of its inbox.
@@ -121,7 +121,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 // holdsBack reports whether some operators emit their changes only at a barrier.
 func (l *keyedLane) holdsBack() bool {
 	return slices.ContainsFunc(l.nodes, func(n *node) bool {
-		_, ok := n.op.(operators.Flusher)
+		_, ok := n.op.(operator.Flusher)
 		return ok
 	})
 }
@@ -138,7 +138,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 	}
 	holds := false
 	for _, n := range l.nodes {
-		f, ok := n.op.(operators.Flusher)
+		f, ok := n.op.(operator.Flusher)
 		if !ok {
 			continue
 		}
@@ -195,7 +195,7 @@ func (l *keyedLane) noteEnd() {
 func (l *keyedLane) tick() error {
 	now := base.TimeOf(l.clock.Now())
 	for _, n := range l.tickers {
-		if at, ok := n.op.(operators.Ticker).NextTick(); ok && at <= now {
+		if at, ok := n.op.(operator.Ticker).NextTick(); ok && at <= now {
 			if err := n.tick(now); err != nil {
 				return err
 			}
@@ -212,7 +212,7 @@ func (l *keyedLane) tick() error {
 func (l *keyedLane) wait(ctx context.Context) {
 	next, some := base.EndOfTime, false
 	for _, n := range l.tickers {
-		if at, ok := n.op.(operators.Ticker).NextTick(); ok {
+		if at, ok := n.op.(operator.Ticker).NextTick(); ok {
 			next, some = min(next, at), true
 		}
 	}

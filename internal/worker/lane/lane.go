@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // lane is the common part of source lanes and keyed lanes: the operators of one stage, and the data
@@ -47,7 +47,7 @@ type operatorTime struct {
 func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
 	for _, n := range l.nodes { // in the order of the plan, so each sees the changes of those before it
-		if f, ok := n.op.(operators.Flusher); ok {
+		if f, ok := n.op.(operator.Flusher); ok {
 			if err := n.flush(f); err != nil {
 				return nil, err
 			}

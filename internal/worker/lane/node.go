@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -28,7 +28,7 @@ type nodeState interface {
 type node struct {
 	scope  *scope
 	name   string
-	op     operators.Operator
+	op     operator.Operator
 	key    []arrow.Field // see bind.Node
 	to     []target
 	late   []target // for late rows; empty: they are counted and dropped
@@ -88,19 +88,19 @@ func (n *node) watermark(w base.Time) error {
 
 func (n *node) tick(now base.Time) error {
 	leave := n.scope.enter(n.call(nil))
-	err := n.op.(operators.Ticker).Tick(now, n)
+	err := n.op.(operator.Ticker).Tick(now, n)
 	leave()
 	return err
 }
 
-func (n *node) flush(f operators.Flusher) error {
+func (n *node) flush(f operator.Flusher) error {
 	leave := n.scope.enter(n.call(nil))
 	err := f.Flush(n)
 	leave()
 	return err
 }
 
-func (n *node) flushSome(f operators.Flusher) (more bool, err error) {
+func (n *node) flushSome(f operator.Flusher) (more bool, err error) {
 	leave := n.scope.enter(n.call(nil))
 	more, err = f.FlushSome(n)
 	leave()

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -17,12 +17,12 @@ type inputsSeen struct {
 	lows    []base.Time
 }
 
-func (o *inputsSeen) Batch(in int, b *batch.Batch, out operators.Collector) error {
+func (o *inputsSeen) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	o.batches = append(o.batches, in)
 	return out.Emit(b)
 }
 
-func (o *inputsSeen) Watermark(w base.Time, _ operators.Collector) error {
+func (o *inputsSeen) Watermark(w base.Time, _ operator.Collector) error {
 	o.lows = append(o.lows, w)
 	return nil
 }

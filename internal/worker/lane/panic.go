@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // PanicError reports a panic in an operator or in user code.
@@ -65,7 +65,7 @@ func (s *scope) recovered(err *error) {
 // processes whole batches, it returns the range of rows in the batch.
 func (s *scope) currentRow() string {
 	b := s.now.rows
-	loc, ok := s.now.op.(operators.Locator)
+	loc, ok := s.now.op.(operator.Locator)
 	if !ok {
 		if b == nil || b.Source == "" {
 			return ""

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // remoteShuffle keeps a lane's rows for the next stage until the snapshot that sends them through the
@@ -24,11 +24,11 @@ type remoteShuffle struct {
 	keys         *keyer
 	schema       *arrow.Schema // of the rows in the bucket, unless they have signs
 	scatter      *batch.Scatter
-	bounds       []uint64                 // where the blocks begin, and where the last one ends
-	blocks       [][]*batch.Batch         // by block: its rows
-	sums         *operators.PreAggregator // adds up rows until the snapshot; nil: it cannot
-	sumBytes     int64                    // counted so far
-	pending      *atomic.Int64            // shared by the remote shuffles of the group: bytes that wait for a snapshot
+	bounds       []uint64              // where the blocks begin, and where the last one ends
+	blocks       [][]*batch.Batch      // by block: its rows
+	sums         *window.PreAggregator // adds up rows until the snapshot; nil: it cannot
+	sumBytes     int64                 // counted so far
+	pending      *atomic.Int64         // shared by the remote shuffles of the group: bytes that wait for a snapshot
 	held         *backlog
 	bytes        int64
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // Options holds the dependencies and settings of a Set. Fields are required unless their comment
@@ -282,7 +282,7 @@ func (s *Set) TTLs(table string) []objstate.TTL {
 
 // Largest returns the operator that holds the most memory in all lanes together, and an estimate of
 // its bytes. The lanes must have stopped.
-func (s *Set) Largest() (operator string, bytes int64) {
+func (s *Set) Largest() (op string, bytes int64) {
 	var nodes []*node
 	for _, l := range s.sources {
 		nodes = append(nodes, l.nodes...)
@@ -295,12 +295,12 @@ func (s *Set) Largest() (operator string, bytes int64) {
 		if n.state != nil {
 			sums[n.name] += n.state.Bytes()
 		}
-		if b, ok := n.op.(operators.Buffering); ok {
+		if b, ok := n.op.(operator.Buffering); ok {
 			sums[n.name] += b.Buffered()
 		}
 		if sums[n.name] > bytes {
-			operator, bytes = n.name, sums[n.name]
+			op, bytes = n.name, sums[n.name]
 		}
 	}
-	return operator, bytes
+	return op, bytes
 }

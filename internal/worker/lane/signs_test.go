@@ -16,8 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // signedRow is a row of the test's streams, whose columns are n and s. The key is s.
@@ -191,14 +192,14 @@ func testKeyer(t *testing.T) *keyer {
 
 // collected is a Collector that keeps the batches of an operator.
 type collected struct {
-	operators.Collector
+	operator.Collector
 	out []*batch.Batch
 }
 
 func (c *collected) Emit(b *batch.Batch) error { c.out = append(c.out, b); return nil }
 
 func throughFilter(t *testing.T, in []*batch.Batch) []*batch.Batch {
-	op, err := operators.NewFilter(sabot.Col("n").Gt(20), signedSchema)
+	op, err := stateless.NewFilter(sabot.Col("n").Gt(20), signedSchema)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // sinkNode keeps the rows of a committed sink until the next snapshot.
@@ -52,7 +52,7 @@ func (s *sinkNode) batch(b *batch.Batch) error {
 
 // useDictionaries lets the operator emit dictionaries of text if they can only reach sinks that take them.
 func (n *node) useDictionaries() {
-	if op, ok := n.op.(operators.RepeatsText); ok && takeDictionaries(n.to, true) {
+	if op, ok := n.op.(operator.RepeatsText); ok && takeDictionaries(n.to, true) {
 		op.UseDictionaries()
 	}
 }
@@ -61,7 +61,7 @@ func (s *sinkNode) takesDictionaries(bool) bool { return s.codes }
 
 // dropRowData lets the operator emit bare columns if they can only reach committed sinks, which publish nothing else.
 func (n *node) dropRowData() {
-	op, ok := n.op.(operators.EmitsBareRows)
+	op, ok := n.op.(operator.EmitsBareRows)
 	if ok && !slices.ContainsFunc(n.to, func(t target) bool {
 		_, sink := t.(*sinkNode)
 		return !sink

@@ -3,11 +3,11 @@ package lane
 import (
 	"testing"
 
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 type bareEmitter struct {
-	operators.Operator
+	operator.Operator
 	bare bool
 }
 

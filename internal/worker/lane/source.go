@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/operators"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -256,12 +256,12 @@ func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (base.Tim
 		b.Times = times
 		switch {
 		case failed != nil && len(failed.Rows) > 0 && failed.Rows[0] == int32(i):
-			reason = fmt.Sprintf("event time %s: %s", operators.TimeName(s.in.spec), failed.Reasons[0])
+			reason = fmt.Sprintf("event time %s: %s", stateless.TimeName(s.in.spec), failed.Reasons[0])
 			remedy = "correct the unit, format or expression of the event time (event_time in a job file)"
 			failed.Rows, failed.Reasons = failed.Rows[1:], failed.Reasons[1:]
 			b.Times = nil // the dead letter has no event time
 		case col.IsNull(i):
-			reason = fmt.Sprintf("event time %s is null", operators.TimeName(s.in.spec))
+			reason = fmt.Sprintf("event time %s is null", stateless.TimeName(s.in.spec))
 			b.Times = nil
 		case t > limit:
 			reason = fmt.Sprintf("event time %s is more than %s ahead of the clock",
@@ -286,7 +286,7 @@ func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (base.Tim
 		}
 		s.in.counts.dead++
 		s.dead++
-		if err := l.dead.value(s.in.name, b, i, reason, operators.TimeName(s.in.spec), remedy); err != nil {
+		if err := l.dead.value(s.in.name, b, i, reason, stateless.TimeName(s.in.spec), remedy); err != nil {
 			return 0, nil, err
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // operatorState is the keyed state of one operator in one lane. Each operator has its own store, so
@@ -32,8 +32,8 @@ type operatorState struct {
 func (s *operatorState) attach(n *node) {
 	s.node, n.state = n, s
 	s.lane.states = append(s.lane.states, s)
-	_, holds := n.op.(operators.Flusher)
-	if _, early := n.op.(operators.EarlyFlusher); early || !holds {
+	_, holds := n.op.(operator.Flusher)
+	if _, early := n.op.(operator.EarlyFlusher); early || !holds {
 		s.SpillWith(s.spill)
 	}
 }
@@ -93,7 +93,7 @@ func (s *operatorState) spill() error {
 		return err
 	}
 	l.spiller.room.spilled.Store(true)
-	if f, ok := s.node.op.(operators.EarlyFlusher); ok {
+	if f, ok := s.node.op.(operator.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)
 		if leave(); err != nil {

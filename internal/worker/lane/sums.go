@@ -11,9 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
-	"github.com/sabot-stream/sabot/operators"
 )
 
 // Sums go through the bucket with their key and the time of their pane. Rows get these from their columns instead,
@@ -21,11 +21,11 @@ import (
 var sumFields = []arrow.Field{{Name: "sabot.key", Type: arrow.BinaryTypes.Binary}, timeField}
 
 // preAggregator returns the PreAggregator for the rows of a KeyBy, or nil if they have to be sent as they are.
-func preAggregator(n *planner.Node) *operators.PreAggregator {
+func preAggregator(n *planner.Node) *window.PreAggregator {
 	if n.Behind == nil {
 		return nil
 	}
-	return operators.NewPreAggregator(n.Behind)
+	return window.NewPreAggregator(n.Behind)
 }
 
 // withSumColumns replaces batches of sums by such with all columns for the bucket, and returns their schema.

@@ -11,10 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/operators"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -104,7 +105,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			return fail(err)
 		}
 	}
-	op, err := kind.Open(&n.Node, operators.Lane{
+	op, err := kind.Open(&n.Node, operator.Lane{
 		Store:  state.Store,
 		Now:    b.opt.Clock.Now,
 		Closed: checkpoint.ClosedOf(b.manifest, spec.Name),
@@ -127,7 +128,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node.useDictionaries()
 	node.dropRowData()
 	l.nodes, l.times = append(l.nodes, node), append(l.times, operatorTime{node.name, &node.time})
-	if _, ok := op.(operators.Ticker); ok {
+	if _, ok := op.(operator.Ticker); ok {
 		l.tickers = append(l.tickers, node)
 	}
 	if n.Out.Late {

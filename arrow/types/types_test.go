@@ -1,0 +1,24 @@
+package types
+
+import (
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// TypeNamed knows every type that a job supports.
+func TestTypeNames(t *testing.T) {
+	for _, want := range append(PlainTypes[:len(PlainTypes):len(PlainTypes)],
+		&arrow.Decimal128Type{Precision: 12, Scale: 3}) {
+		if got, err := FromArrowName(want.String()); err != nil || !arrow.TypeEqual(got, want) {
+			t.Errorf("%s is read as %v, %v", want, got, err)
+		}
+	}
+	for _, name := range []string{"", "int128", "decimal(1, 2) ", "decimal(x, 2)"} {
+		if got, err := FromArrowName(name); base.KindOf(err) != base.Invalid {
+			t.Errorf("%q is read as %v, %v", name, got, err)
+		}
+	}
+}

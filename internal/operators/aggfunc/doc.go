@@ -1,0 +1,2 @@
+// Package aggfunc implements the aggregate functions.
+package aggfunc

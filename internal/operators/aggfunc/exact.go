@@ -1,0 +1,169 @@
+package aggfunc
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/big"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// exactAgg makes a floatSum or a deviation safe for retractions. In floating point, a large value
+// absorbs the small ones, and subtracting it does not bring them back. So exactAgg also keeps exact
+// sums, and after each update overwrites the inner aggregate's floats with their rounded values.
+type exactAgg struct {
+	Aggregate
+	values    *operator.Numbers
+	deviation bool
+	count     int // index of the inner accumulator that counts values
+	exact     int // index of the accumulator with the exactSums
+	signs     []int8
+	x, y, z   big.Float // scratch
+}
+
+const (
+	// exactColumn is null in state from earlier versions, which kept only the rounded sums.
+	exactColumn = "exact"
+	// exactBits is enough for any sum of squared floats. A big.Float allocates only what it uses.
+	exactBits = 1 << 13
+)
+
+func newExactSum(inner *floatSum, t arrow.DataType) *exactAgg {
+	return &exactAgg{Aggregate: inner, values: &operator.Numbers{Col: inner.col, Typ: t}, count: 1, exact: len(inner.accumulators())}
+}
+
+func newExactDeviation(inner *deviation) *exactAgg {
+	return &exactAgg{Aggregate: inner, values: &inner.Numbers, deviation: true, count: 2, exact: len(inner.accumulators())}
+}
+
+func (a *exactAgg) accumulators() []arrow.Field {
+	exact := arrow.Field{Name: exactColumn, Type: arrow.BinaryTypes.Binary, Nullable: true}
+	return append(a.Aggregate.accumulators(), exact)
+}
+
+func (a *exactAgg) Bind(b *batch.Batch) {
+	a.Aggregate.Bind(b)
+	if a.signs = b.Signs; !a.deviation {
+		a.values.Bind(b)
+	}
+}
+
+func (a *exactAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+	for k, slot := range slots {
+		sums, row := a.at(acc, slot), rows[k]
+		v, null := a.values.V[row], a.values.Null
+		if sums == nil || v-v != 0 || null != nil && null.IsNull(int(row)) {
+			continue
+		}
+		sums.stale = true
+		a.Add(&sums.sum, unrounded(&a.x).SetFloat64(float64(operator.SignAt(a.signs, row))*v))
+		if a.deviation {
+			a.Add(&sums.squares, unrounded(&a.y).Mul(&a.x, unrounded(&a.z).SetFloat64(v)))
+		}
+	}
+	a.Aggregate.Update(acc, rows, slots)
+	for _, slot := range slots {
+		if sums, _ := acc[a.exact].Object(slot).(*exactSums); sums != nil && sums.stale {
+			a.round(acc, slot, sums)
+		}
+	}
+}
+
+func (a *exactAgg) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+	sums, more := a.at(acc, i), a.at(from, j)
+	if sums == nil || more == nil || !a.Aggregate.Merge(acc, i, from, j) {
+		return false
+	}
+	a.Add(&sums.sum, &more.sum)
+	a.Add(&sums.squares, &more.squares)
+	a.round(acc, i, sums)
+	return true
+}
+
+// unrounded prepares f to receive an exact result.
+func unrounded(f *big.Float) *big.Float { return f.SetPrec(exactBits) }
+
+// Add adds v to sum, and drops the trailing zeros of the result.
+func (a *exactAgg) Add(sum, v *big.Float) {
+	z := unrounded(&a.z).Add(sum, v)
+	sum.Copy(z.SetPrec(z.MinPrec()))
+}
+
+// at returns the exact sums of a slot. If it has none yet, they start from its rounded sums. The
+// result is nil if those overflowed under an earlier version.
+func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
+	c := &acc[a.exact]
+	if o := c.Object(slot); o != nil {
+		return o.(*exactSums)
+	}
+	sums := &exactSums{}
+	switch first, n := acc[0].Floats[slot], acc[a.count].Ints[slot]; {
+	case c.Texts[slot] != "":
+		sums.Decode([]byte(c.Texts[slot]))
+	case n == 0:
+	case first-first != 0:
+		return nil
+	case !a.deviation:
+		sums.sum.SetFloat64(first)
+	default:
+		mean, squares := big.NewFloat(first), acc[1].Floats[slot]
+		if squares-squares != 0 {
+			return nil
+		}
+		unrounded(&sums.sum).Mul(mean, unrounded(&a.x).SetInt64(n))
+		a.Add(unrounded(&sums.squares).Mul(mean, &sums.sum), big.NewFloat(squares))
+	}
+	c.SetObject(slot, sums)
+	c.Valid[slot] = true
+	return sums
+}
+
+// round sets the floats of the inner aggregate from the exact sums.
+func (a *exactAgg) round(acc []objstate.Column, slot uint32, sums *exactSums) {
+	sums.stale = false
+	n := acc[a.count].Ints[slot]
+	if n == 0 {
+		*sums = exactSums{} // drops any rounding error inherited from an earlier version
+		return
+	}
+	if acc[0].Floats[slot], _ = sums.sum.Float64(); !a.deviation {
+		return
+	}
+	acc[0].Floats[slot] /= float64(n)
+	// The squared distances from the mean add up to (n*squares - sum*sum) / n.
+	unrounded(&a.x).Mul(&sums.squares, unrounded(&a.z).SetInt64(n))
+	unrounded(&a.z).Sub(&a.x, unrounded(&a.y).Mul(&sums.sum, &sums.sum))
+	acc[1].Floats[slot], _ = a.x.SetPrec(53).Quo(&a.z, a.y.SetInt64(n)).Float64()
+}
+
+// exactSums holds the sum of a group's finite values and, for a deviation, of their squares.
+type exactSums struct {
+	sum, squares big.Float
+	stale        bool // the rounded values are out of date
+}
+
+// Append implements objstate.Object. It writes each sum in gob encoding, after its length.
+func (s *exactSums) Append(dst []byte) []byte {
+	for _, f := range []*big.Float{&s.sum, &s.squares} {
+		code, _ := f.GobEncode() // never fails
+		dst = append(binary.AppendUvarint(dst, uint64(len(code))), code...)
+	}
+	return dst
+}
+
+func (s *exactSums) Decode(b []byte) {
+	for _, f := range []*big.Float{&s.sum, &s.squares} {
+		size, n := binary.Uvarint(b)
+		if err := f.GobDecode(b[n:][:size]); err != nil { // impossible in a segment with a valid checksum
+			panic(fmt.Sprintf("decode an exact sum: %v", err))
+		}
+		b = b[n:][size:]
+	}
+}
+
+// Size implements objstate.Object.
+func (s *exactSums) Size() int { return 160 + int(s.sum.MinPrec()+s.squares.MinPrec())/8 }

@@ -1,0 +1,234 @@
+package aggfunc
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+// idsOf returns functions that make values as columns of ids have them.
+func idsOf(r *rand.Rand) map[string]func(i int) int64 {
+	return map[string]func(i int) int64{
+		"dense":     func(i int) int64 { return int64(i + r.IntN(100)) },
+		"multiples": func(i int) int64 { return int64(i+r.IntN(100)) << 12 },
+		"falling":   func(i int) int64 { return -int64(i + r.IntN(100)) },
+		"outliers": func(i int) int64 {
+			if v := int64(i + r.IntN(100)); r.IntN(1000) > 0 {
+				return v
+			}
+			return r.Int64N(1 << uint(r.IntN(60)+1)) // a dense set cannot have it
+		},
+		"few":    func(int) int64 { return r.Int64N(9) - 4 },
+		"random": func(int) int64 { return int64(r.Uint64()) },
+		"large":  func(i int) int64 { return int64(i+r.IntN(100)) << 41 },
+	}
+}
+
+// Each value has the flags that it was given, for ids of every kind.
+func TestIntSet(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for name, id := range idsOf(r) {
+		for _, flags := range []int{1, narrowFlags, 63} {
+			t.Run(fmt.Sprint(name, "/flags ", flags), func(t *testing.T) {
+				var s intSet
+				want := map[int64]uint64{}
+				for i := range 10_000 {
+					v, f := id(i), uint64(1)<<r.IntN(flags)
+					if was := s.Add(v, f); was != want[v] {
+						t.Fatalf("the value %d had the flags %b, want %b", v, was, want[v])
+					}
+					want[v] |= f
+				}
+				got := map[int64]uint64{}
+				s.each(func(v int64, flags uint64) { got[v] = flags })
+				if !maps.Equal(got, want) || int(s.n) != len(want) {
+					t.Fatalf("%d values, of which %d are different, want %d", s.n, len(got), len(want))
+				}
+			})
+		}
+	}
+}
+
+// intSetsRig is the sets of some keys over stored state, with a model of them.
+type intSetsRig struct {
+	t    *testing.T
+	disk *optest.Disk
+	keys *objstate.Keys
+	sets *intSets
+	want []map[int64]uint64 // by key
+}
+
+func newIntSetsRig(t *testing.T, keys int) *intSetsRig {
+	r := &intSetsRig{t: t, disk: optest.NewDisk(t, []arrow.Field{{Name: "key", Type: types.Int64}}), want: make([]map[int64]uint64, keys)}
+	for k := range r.want {
+		r.want[k] = map[int64]uint64{}
+	}
+	r.Open()
+	return r
+}
+
+// open starts from the committed state.
+func (r *intSetsRig) Open() {
+	r.keys = r.disk.Resume().Keys()
+	r.keys.Values(objstate.Spec{Name: "groups", Schema: segment.Schema{{Name: "n", Type: types.Int64}}})
+	r.sets = &intSets{code: integerCode(types.Int64), all: 1<<5 - 1, barrier: 1}
+	d := &distinctValues{Sets: r.sets, of: make([][]int, 1)}
+	d.open(r.keys.Entries(objstate.Spec{Name: "values", Schema: d.schema()}))
+	r.keys.KeepBeside(r.sets)
+}
+
+// slots returns the slots of all keys, whose state has changed.
+func (r *intSetsRig) slots() []uint32 {
+	var codes rowkey.Column
+	var hashes []uint64
+	codes.Offsets = append(codes.Offsets, 0)
+	for k := range r.want {
+		codes.Bytes = rowkey.AppendInt64(codes.Bytes, int64(k))
+		codes.Offsets = append(codes.Offsets, int32(len(codes.Bytes)))
+		hashes = append(hashes, rowkey.HashOf(codes.At(k)))
+	}
+	slots := r.keys.Slots(hashes, codes, nil, nil)
+	r.keys.Touch(slots...)
+	return slots
+}
+
+// see adds values, and compares their new flags with the model.
+func (r *intSetsRig) see(keys []int, values []int64, flags []uint64) {
+	r.t.Helper()
+	all, in, rows := r.slots(), []uint32{}, []int32{}
+	for i, k := range keys {
+		in, rows = append(in, all[k]), append(rows, int32(i))
+	}
+	fresh := make([]uint64, len(keys))
+	for _, f := range r.sets.see(in, rows, values, flags, nil) {
+		fresh[f.k] = f.flags
+	}
+	for i, fresh := range fresh {
+		had := r.want[keys[i]][values[i]]
+		if fresh != flags[i]&^had {
+			r.t.Fatalf("value %d of key %d had the flags %b and gets %b: %b are new", values[i], keys[i], had, flags[i], fresh)
+		}
+		r.want[keys[i]][values[i]] |= flags[i]
+	}
+}
+
+// commit takes a snapshot.
+func (r *intSetsRig) commit() {
+	r.sets.flush()
+	r.disk.Freeze(base.NoTime)()
+}
+
+// Sets survive restarts and evictions, and a key has few rows of state, however many snapshots there were.
+func TestIntSetsResume(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for name, id := range idsOf(r) {
+		t.Run(name, func(t *testing.T) {
+			rig := newIntSetsRig(t, 5)
+			for cut := range 150 {
+				n := 1 + r.IntN(100)
+				keys, values, flags := make([]int, n), make([]int64, n), make([]uint64, n)
+				for i := range n {
+					keys[i], values[i], flags[i] = r.IntN(5), id(50*cut+i), uint64(1+r.IntN(31))
+				}
+				if rig.see(keys, values, flags); r.IntN(4) > 0 {
+					rig.commit()
+				}
+				if r.IntN(20) == 0 {
+					rig.commit()
+					if rig.Open(); r.IntN(2) == 0 {
+						rig.disk.Memory = objstate.NewMemory(1) // evicts all keys between batches
+					}
+				}
+				rig.disk.Now.Trim()
+			}
+			rig.commit()
+			rig.Open()
+			for k, slot := range rig.slots() {
+				rig.sets.see([]uint32{slot}, []int32{0}, []int64{1 << 40}, []uint64{1}, nil)
+				got := map[int64]uint64{}
+				rig.sets.of[slot].each(func(v int64, flags uint64) { got[v] = flags })
+				if rig.want[k][1<<40] |= 1; !maps.Equal(got, rig.want[k]) {
+					t.Errorf("key %d has %d values, want %d", k, len(got), len(rig.want[k]))
+				}
+				if n := rig.sets.runs.Count(slot); n > mergedRuns*runClasses {
+					t.Errorf("key %d has %d rows of state", k, n)
+				}
+			}
+		})
+	}
+}
+
+// Earlier versions had a row for each value. Their state is read, and the rows become runs.
+func TestIntSetsReadSingleValues(t *testing.T) {
+	rig := newIntSetsRig(t, 1)
+	slot := rig.slots()[0]
+	for v := range int64(50_000) {
+		row := rig.sets.runs.Put(slot, rowkey.AppendInt64(nil, v-10))
+		rig.sets.runs.Cols[0].Ints[row] = 3
+		rig.want[0][v-10] = 3
+	}
+	rig.commit()
+	for range 2 * mergedRuns {
+		rig.Open()
+		rig.see([]int{0, 0, 0}, []int64{-10, 7, 49_989}, []uint64{1, 4, 8})
+		rig.see([]int{0}, []int64{int64(len(rig.want[0]))}, []uint64{1})
+		rig.commit()
+	}
+	if n := rig.sets.runs.Count(rig.slots()[0]); n > mergedRuns*runClasses {
+		t.Errorf("the key still has %d rows of state", n)
+	}
+}
+
+// Runs can be joined.
+func TestRun(t *testing.T) {
+	type change struct {
+		v     int64
+		flags uint64
+		known bool
+	}
+	want := []change{{7, 1, false}, {-1 << 63, 1 << 62, true}, {1<<63 - 1, 3, false}, {0, 1, false}}
+	var all run
+	for _, part := range [][]change{want[:2], want[2:3], want[3:]} {
+		r, last := run{0}, int64(0)
+		for _, c := range part {
+			r, last = r.append(c.v, last, c.flags, c.known), c.v
+		}
+		all = append(all, r...)
+	}
+	var got []change
+	all.each(func(v int64, flags uint64, known bool) { got = append(got, change{v, flags, known}) })
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// A checkpoint may describe the table as the version did that began the job, without the column of changes. Views read
+// it all the same.
+func TestViewOfIntSetsThatEarlierVersionsBegan(t *testing.T) {
+	table := &pb.Table{Kind: SeenTable, Columns: []*pb.Column{{Name: seenColumn, Type: "int64",
+		Aggregate: &pb.Aggregate{Function: "count", Column: "v", Type: "int64", Distinct: true}}}}
+	s, err := operator.NewStoredTable(table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := ViewSeenValues(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(v.Stored) != 2 || v.Stored[1].Name != changesColumn {
+		t.Errorf("the view reads the columns %v", v.Stored)
+	}
+}

@@ -1,0 +1,127 @@
+package changelog
+
+import (
+	"math/bits"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+)
+
+// The kinds of change in the results of Changes.
+const (
+	opInsert = "insert"
+	opDelete = "delete"
+)
+
+// changes adds a column with the kind of change to the rows of a changelog. Rows that are inserted and
+// retracted in the same batch cancel each other out.
+type changes struct {
+	operator.Forward
+	out     *arrow.Schema
+	rows    *rowstore.Rows // only compares rows
+	inserts arrow.Array    // a column of inserts, which grows as needed
+	net     netRows
+}
+
+func newChanges(in, out *arrow.Schema) *changes {
+	return &changes{out: out, rows: rowstore.NewColumnar(in.Fields(), 0)}
+}
+
+// TakesDictionaries implements TakesDictionaries.
+func (c *changes) TakesDictionaries(int) (takes, passes bool) { return true, true }
+
+// Batch implements Operator.
+func (c *changes) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	sel, op := b.Sel, arrow.Array(nil)
+	if b.Retracts() {
+		c.rows.Bind(b.Cols)
+		sel = c.net.of(c.rows, b)
+		op = opsOf(b.Signs)
+	} else {
+		if c.inserts == nil || c.inserts.Len() < b.N {
+			c.inserts = opsOf(batch.Inserts(max(b.N, operator.EmitRows)))
+		}
+		op = array.NewSlice(c.inserts, 0, int64(b.N))
+	}
+	if sel != nil && len(sel) == 0 {
+		op.Release()
+		b.Release()
+		return nil
+	}
+	cols := make([]arrow.Array, 0, len(b.Cols)+1)
+	for _, col := range b.Cols {
+		col.Retain()
+		cols = append(cols, col)
+	}
+	cols = append(cols, op)
+	d := batch.Derive(b, batch.SchemaOf(c.out, cols), cols)
+	d.Sel, d.Signs = sel, nil
+	return out.Emit(d)
+}
+
+// opsOf returns the kind of change for each sign.
+func opsOf(signs []int8) arrow.Array {
+	b := array.NewStringBuilder(memory.DefaultAllocator)
+	defer b.Release()
+	b.Reserve(len(signs))
+	b.ReserveData(len(signs) * len(opInsert))
+	for _, sign := range signs {
+		if sign < 0 {
+			b.Append(opDelete)
+		} else {
+			b.Append(opInsert)
+		}
+	}
+	return b.NewArray()
+}
+
+// netRows finds the rows of a batch that remain when inserts and retractions of equal rows have
+// cancelled each other out.
+type netRows struct {
+	sel    []int32
+	hashes []uint64
+	table  []int32 // by hash: the number of a distinct row plus one, in the next free place
+	rows   []int32 // by number of a distinct row: one of the rows that are equal to it
+	sums   []int32 // by number of a distinct row: the sum of the signs
+	number []int32 // by selected row: the number of its distinct row
+}
+
+// of returns the selection of the remaining rows, in order. The columns of b are bound to rows.
+func (r *netRows) of(rows *rowstore.Rows, b *batch.Batch) []int32 {
+	r.sel = operator.Selected(b, r.sel)
+	r.hashes = rows.Hashes(r.sel, r.hashes)
+	size := 1 << bits.Len(uint(2*len(r.sel)))
+	r.table = slices.Grow(r.table[:0], size)[:size]
+	clear(r.table)
+	r.rows, r.sums, r.number = r.rows[:0], r.sums[:0], r.number[:0]
+	for k, i := range r.sel {
+		at := r.hashes[k] & uint64(size-1)
+		for ; r.table[at] != 0; at = (at + 1) & uint64(size-1) {
+			if rows.Equal(r.rows[r.table[at]-1], i) {
+				break
+			}
+		}
+		if r.table[at] == 0 {
+			r.rows, r.sums = append(r.rows, i), append(r.sums, 0)
+			r.table[at] = int32(len(r.rows))
+		}
+		n := r.table[at] - 1
+		r.sums[n] += int32(b.Signs[i])
+		r.number = append(r.number, n)
+	}
+	out := make([]int32, 0, len(r.sel))
+	for k, i := range r.sel {
+		sum, sign := &r.sums[r.number[k]], int32(b.Signs[i])
+		if *sum*sign > 0 {
+			*sum -= sign
+			out = append(out, i)
+		}
+	}
+	return out
+}

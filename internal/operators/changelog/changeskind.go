@@ -1,0 +1,41 @@
+package changelog
+
+import (
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ChangesKind turns a changelog into append-only rows that describe its changes.
+type ChangesKind struct{ operator.Stateless }
+
+// Bind implements Kind. The column with the kind of change follows those of the changelog.
+func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	op := n.Changes.Op
+	if _, taken := in[0].Columns.FieldsByName(op); taken {
+		return operator.RowType{}, fmt.Errorf("%q has a column %q already, which is the name of the column with the kind of change: "+
+			"rename it with Select (select in a job file)", in[0].From, op)
+	}
+	out := operator.RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}
+	if n.Changes.Key != nil { // it waits for the barrier
+		out.Timed, out.Dated, out.Upserts = false, nil, in[0].Changelog
+		out.Collides = !in[0].IsUnique(n.Changes.Key)
+	}
+	if in[0].Changelog { // a row may be inserted, deleted, and inserted again
+		out.Changelog, out.Unique = false, nil
+	}
+	fields := append(in[0].Columns.Fields(), arrow.Field{Name: op, Type: arrow.BinaryTypes.String})
+	out.Columns = arrow.NewSchema(fields, nil)
+	return out, nil
+}
+
+// Open implements Kind.
+func (ChangesKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	if n.Spec.Changes.Key != nil {
+		return newKeyChanges(n, lane.Store), nil
+	}
+	return newChanges(n.In[0].Columns, n.Out.Columns), nil
+}

@@ -1,0 +1,2 @@
+// Package changelog converts between retraction, upsert and append-only streams.
+package changelog

@@ -1,0 +1,107 @@
+package changelog
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// final adds up a changelog, and emits the rows that remain at the end of the input.
+//
+// Its entries are due at the end of time, and gone afterwards. If the input goes on, they add up the
+// changes since then: a row that had been emitted and is retracted has a negative number of copies, and
+// comes out as a retraction.
+type final struct {
+	keys   *objstate.Keys
+	due    *objstate.TimedEntries
+	rows   *rowstore.Set
+	out    *rowstore.ChangeBuilder
+	low    base.Time
+	ended  bool // the rows have been emitted
+	slots  []uint32
+	sel    []int32
+	hashes []uint64
+}
+
+func newFinal(n *operator.Node, lane operator.Lane) *final {
+	f := &final{keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out), low: lane.Store.Watermark()}
+	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
+	f.due = f.keys.TimedEntries(rows.Spec(n.Spec.Name, operator.CopiesColumn), 1, 0)
+	f.due.Sparse()
+	f.rows = rowstore.NewSet(rows, f.due.Entries, -1, objstate.TimeSuffix(operator.LastDue))
+	f.ended = f.low == base.EndOfTime
+	return f
+}
+
+// Batch implements Operator.
+func (f *final) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if f.ended { // these are changes of the rows that have been emitted
+		return out.Emit(b)
+	}
+	defer b.Release()
+	f.sel = operator.Selected(b, f.sel)
+	f.slots = f.keys.Slots(b.Hashes, b.Keys, b.Sel, f.slots)
+	f.rows.BindRows(b)
+	f.hashes = f.rows.Hashes(f.sel, f.hashes)
+	if f.due.ReadsRows() {
+		f.rows.Prefetch(f.slots, f.sel, f.hashes, b.Signs)
+	}
+	for k, row := range f.sel {
+		slot, sign := f.slots[k], int64(1)
+		if b.Signs != nil {
+			sign = int64(b.Signs[row])
+		}
+		entry := f.rows.Find(slot, row, f.hashes[k])
+		if entry == objstate.NoSlot {
+			entry = f.rows.Add(slot, row)
+		}
+		copies := &f.due.Cols[f.rows.Copies].Ints[entry]
+		if *copies += sign; *copies == 0 {
+			f.rows.Remove(slot, entry)
+		} else {
+			f.due.Touch(entry)
+		}
+	}
+	return nil
+}
+
+// Watermark implements Operator.
+func (f *final) Watermark(low base.Time, _ operator.Collector) error {
+	f.low = low
+	return nil
+}
+
+// FlushEarly implements EarlyFlusher. All changes are in the state.
+func (f *final) FlushEarly(operator.Collector) error { return nil }
+
+// FlushSome implements Flusher.
+func (f *final) FlushSome(operator.Collector) (more bool, err error) { return false, nil }
+
+// Flush implements Flusher. Operators before this one may hold back changes until their own Flush, so
+// the result is complete only now.
+func (f *final) Flush(out operator.Collector) error {
+	if f.ended || f.low != base.EndOfTime {
+		return nil
+	}
+	f.ended = true
+	err := f.due.Advance(f.low, func(slot, entry uint32) error {
+		copies, sign := f.due.Cols[f.rows.Copies].Ints[entry], int8(1)
+		if copies < 0 {
+			copies, sign = -copies, -1
+		}
+		f.rows.Entry[0] = entry
+		for range copies {
+			f.rows.AppendTo(f.out.Builder, 0, f.due.Cols, f.rows.Entry[:])
+			if err := f.out.Add(sign, 0, f.keys.Hash(slot), f.keys.Key(slot), out); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return f.out.Flush(out)
+}

@@ -1,0 +1,53 @@
+package changelog
+
+import (
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// FinalKind returns the rows that remain of a changelog at the end of the input.
+type FinalKind struct{}
+
+// Bind implements Kind. Rows that are never retracted pass at once.
+func (FinalKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{nil}, Passes: true}
+	if in[0].Changelog {
+		out.Changelog, out.Timed, out.Dated = false, false, nil
+	}
+	return out, nil
+}
+
+// Tables implements Kind.
+func (FinalKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	if !n.In[0].Changelog {
+		return nil, nil
+	}
+	t := operator.TableOf(n, "final", "", "rows")
+	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}), rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (FinalKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	switch {
+	case !n.In[0].Changelog:
+		return operator.PassThrough{}, nil
+	case lane.Store == nil:
+		return nil, errors.New("the rows of a changelog must have passed a KeyBy")
+	}
+	return newFinal(n, lane), nil
+}
+
+// View implements Kind.
+func (FinalKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != "final" {
+		return nil, operator.UnknownTable(n, t)
+	}
+	return rowstore.ViewRows(t, 1, true)
+}

@@ -1,0 +1,178 @@
+package changelog
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// normalize is changelog normalization, as Flink calls it. A change log identifies the old row of an
+// update or delete only by its key, so the operator stores the last row of each key, and retracts
+// it with its original values and event time. A table without a key is keyed by the whole row, and
+// its duplicates are counted.
+type normalize struct {
+	operator.Forward
+	duplicates bool
+	keys       *objstate.Keys
+	rows       *rowstore.Rows
+	out        *rowstore.ChangeBuilder
+	scan       *objstate.KeyScan // of a truncation in progress
+
+	sel   []int32
+	slots []uint32
+	row   [1]int32
+	slot  [1]uint32
+}
+
+// The columns of the operator's table.
+const normalizedTime, normalizedCopies, normalizedRow = 0, 1, 2
+
+// truncateStep is the number of rows that a truncation retracts between two chances for a checkpoint.
+const truncateStep = 4096
+
+func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
+	x := &normalize{
+		duplicates: n.Spec.Normalize.Duplicates,
+		keys:       lane.Store.Keys(),
+		rows:       rowstore.NewPacked(n.Out.Columns.Fields(), normalizedRow),
+		out:        rowstore.NewChangeBuilder(n.Out),
+	}
+	x.keys.Values(x.rows.Spec(n.Spec.Name, operator.TimeColumn, operator.CopiesColumn))
+	return x
+}
+
+// Batch implements Operator.
+func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	if b.Truncate != nil {
+		return x.truncate(b.Truncate, out)
+	}
+	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	x.sel = operator.Selected(b, x.sel)
+	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
+	x.rows.Bind(b.Cols)
+	for k, row := range x.sel {
+		slot, op, time := x.slots[k], ops.Value(int(row)), int64(0)
+		if b.Times != nil {
+			time = b.Times[row]
+		}
+		var err error
+		switch {
+		case op == connectors.OpDelete:
+			err = x.retract(slot, out)
+		case base.Time(time) == base.NoTime: // the source has made the new row a dead letter
+			if !x.duplicates {
+				err = x.retract(slot, out)
+			}
+		case op == connectors.OpUpdate && slices.ContainsFunc(x.rows.TextIn, func(c int) bool { return x.unchanged(c, row) }):
+			err = x.patch(slot, b, row, time, out)
+		default:
+			err = x.upsert(slot, row, time, out)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return x.out.Flush(out)
+}
+
+func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[normalizedCopies].Ints[slot] }
+
+// upsert stores and emits a row of the bound columns.
+func (x *normalize) upsert(slot uint32, row int32, time int64, out operator.Collector) error {
+	copies := x.copies(slot)
+	if *copies > 0 && !x.duplicates {
+		if x.rows.Same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
+			return nil
+		}
+		if err := x.Emit(slot, -1, out); err != nil {
+			return err
+		}
+		*copies = 0
+	}
+	x.keys.TouchOne(slot)
+	if *copies++; *copies == 1 {
+		x.row[0], x.slot[0] = row, slot
+		x.rows.Put(x.keys.Cols, x.row[:], x.slot[:])
+		x.keys.Cols[normalizedTime].Ints[slot] = time
+	}
+	return x.Emit(slot, 1, out)
+}
+
+func (x *normalize) unchanged(column int, row int32) bool {
+	return x.rows.In[column].Text(int(row)) == connectors.Unchanged
+}
+
+// patch is upsert for an update that lacks some values. It takes them from the stored row.
+func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out operator.Collector) error {
+	if *x.copies(slot) == 0 {
+		return out.Dead(b, int(row), "the update does not repeat a large value, and the previous version of the row "+
+			"was a dead letter: write the value again, or take a new snapshot with --resnapshot")
+	}
+	builder := batch.NewBuilder(x.out.Schema)
+	x.rows.AppendTo(builder, 0, x.keys.Cols, []uint32{slot})
+	stored := builder.Build()
+	patched := make([]arrow.Array, len(stored))
+	for c := range stored {
+		defer stored[c].Release()
+		if patched[c] = stored[c]; !x.rows.In[c].IsText || !x.unchanged(c, row) {
+			patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)
+			defer patched[c].Release()
+		}
+	}
+	batchColumns := x.rows.In
+	defer func() { x.rows.In = batchColumns }()
+	x.rows.In = nil
+	x.rows.Bind(patched)
+	return x.upsert(slot, 0, time, out)
+}
+
+// retract removes one copy of a key's row. There is none if the row was a dead letter.
+func (x *normalize) retract(slot uint32, out operator.Collector) error {
+	copies := x.copies(slot)
+	if *copies == 0 {
+		return nil
+	}
+	err := x.Emit(slot, -1, out)
+	if *copies--; *copies == 0 {
+		x.keys.Delete(slot)
+	} else {
+		x.keys.TouchOne(slot)
+	}
+	return err
+}
+
+// truncate retracts some of the rows, and tells the source whether any may be left. The scan is not
+// part of the state: after a restart, the source repeats the truncation from the beginning.
+func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
+	if x.scan == nil {
+		x.scan = x.keys.Scan()
+	}
+	slots := x.scan.Next(truncateStep)
+	if len(slots) == 0 {
+		x.scan = nil
+	}
+	for _, slot := range slots {
+		for *x.copies(slot) > 0 {
+			if err := x.retract(slot, out); err != nil {
+				return err
+			}
+		}
+	}
+	more <- x.scan != nil
+	return x.out.Flush(out)
+}
+
+func (x *normalize) Emit(slot uint32, sign int8, out operator.Collector) error {
+	x.slot[0] = slot
+	x.rows.AppendTo(x.out.Builder, 0, x.keys.Cols, x.slot[:])
+	return x.out.Add(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot), out)
+}

@@ -1,0 +1,89 @@
+package changelog
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// NormalizeKind turns the upserts of a captured table into a changelog with retractions.
+type NormalizeKind struct{}
+
+// Bind implements Kind. The last column of the input is connectors.OpColumn, which the output lacks.
+func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	fields := in[0].Columns.Fields()
+	out := operator.RowType{
+		Columns: arrow.NewSchema(fields[:len(fields)-1], nil),
+		Timed:   in[0].Timed,
+		Traits:  operator.Traits{Changelog: true, Time: in[0].Time, Placed: operator.PlacedBy(in[0].Key)},
+		Reads:   [][]string{{connectors.OpColumn}},
+		Passes:  true,
+	}
+	if !n.Normalize.Duplicates {
+		out.Unique = [][]string{slices.Clone(in[0].Key)}
+	}
+	return out, nil
+}
+
+// Tables implements Kind.
+func (NormalizeKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	t := operator.TableOf(n, string(plan.KindNormalize), "", "rows")
+	rows := rowstore.NewColumnar(n.Out.Columns.Fields(), normalizedRow)
+	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn, operator.CopiesColumn}), rows.Columns()...)
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (NormalizeKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newNormalize(n, lane), nil
+}
+
+// View implements Kind.
+func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != string(plan.KindNormalize) {
+		return nil, operator.UnknownTable(n, t)
+	}
+	return rowstore.ViewRows(t, normalizedRow, false)
+}
+
+func (NormalizeKind) keeps(n *operator.Node) ([]string, error) {
+	return []string{"the current rows of the table, to retract them; " + operator.SizeOfRow(n.Out.Columns.Fields())}, nil
+}
+
+// InsertsKind lets a captured table feed an append-only sink for as long as rows are only inserted.
+type InsertsKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (InsertsKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	return operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Passes: true}, nil
+}
+
+// Open implements Kind.
+func (InsertsKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+	return assertInserts{from: n.In[0].From}, nil
+}
+
+// assertInserts stops the job at the first retraction, before a checkpoint contains it.
+type assertInserts struct {
+	operator.Forward
+	from string
+}
+
+// Batch implements Operator.
+func (a assertInserts) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if !b.Retracts() {
+		return out.Emit(b)
+	}
+	b.Release()
+	return base.WithKind(base.Invalid, fmt.Errorf("a row of %q was updated or deleted, but its sink can only append: "+
+		"write the change log (changes: true on the sink, Changes in Go), or use a sink with a key", a.from))
+}

@@ -1,0 +1,99 @@
+package changelog
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// resultTable is checkpoint.ResultKind.
+const resultTable = "result"
+
+// presentColumn keeps a row whose values are all null from counting as deleted.
+var presentColumn = arrow.Field{Name: "present", Type: types.Int64}
+
+// resultFields returns the columns of a sink's rows without the last one, connectors.OpColumn.
+func resultFields(rows *arrow.Schema) []arrow.Field { return rows.Fields()[:rows.NumFields()-1] }
+
+// resultWriter applies upserts to the result table of a sink, and passes them on.
+type resultWriter struct {
+	operator.Forward
+	sink  string
+	key   []string // to check for duplicates; nil: there can be none
+	keys  *objstate.Keys
+	rows  *rowstore.Rows
+	sel   []int32
+	slots []uint32
+}
+
+// Batch implements Operator.
+func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	r.sel = operator.Selected(b, r.sel)
+	r.slots = r.keys.Slots(b.Hashes, b.Keys, b.Sel, r.slots)
+	r.rows.Bind(b.Cols)
+	for k, slot := range r.slots {
+		if ops.Value(int(r.sel[k])) == connectors.OpDelete {
+			r.keys.Delete(slot)
+			continue
+		}
+		// keyChanges sees only one checkpoint, so it takes a second row of a key for the first.
+		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
+			b.Release()
+			return duplicateKey(r.sink, r.key, r.rows, rowstore.Ref{Cols: r.keys.Cols, At: slot})
+		}
+		r.keys.TouchOne(slot)
+		r.rows.Put(r.keys.Cols, r.sel[k:k+1], r.slots[k:k+1])
+	}
+	return out.Emit(b)
+}
+
+// ResultReader reads the result table of a sink as inserts, in bounded steps.
+type ResultReader struct {
+	schema *arrow.Schema
+	rows   *rowstore.Rows
+	table  *objstate.Reader
+	from   uint64 // the lowest hash that has not been read
+}
+
+// NewResultReader returns a reader of the table in store. Schema describes the sink's rows.
+func NewResultReader(store *objstate.Store, sink string, schema *arrow.Schema) *ResultReader {
+	rows := rowstore.NewColumnar(resultFields(schema), 1)
+	spec := rows.Spec(sink, presentColumn)
+	spec.Schema = slices.Clone(spec.Schema)
+	for i := range spec.Schema {
+		spec.Schema[i].Nullable = true // as Keys.Values stores them
+	}
+	return &ResultReader{schema: schema, rows: rows, table: store.Reader(spec)}
+}
+
+// Next returns the next rows, or none at the end. The caller releases them.
+func (r *ResultReader) Next() (recs []arrow.RecordBatch, err error) {
+	const hashSpace = 1 << 32
+	for len(recs) == 0 && r.from < hashSpace {
+		rows, end, err := r.table.Slice(r.from, hashSpace)
+		if err != nil {
+			return nil, err
+		}
+		r.from = end
+		out, n := batch.NewBuilder(r.schema), 0
+		for i := range rows.Len() {
+			r.rows.AppendStored(out, 0, rows, i)
+			out.AppendString(len(r.rows.Fields), connectors.OpInsert)
+			if n++; operator.BatchFull(n, out.Text()) || i == rows.Len()-1 {
+				b := batch.New(r.schema, out.Build(), n, nil)
+				recs, n = append(recs, batch.ToRecord(b)), 0
+				b.Release()
+			}
+		}
+	}
+	return recs, nil
+}

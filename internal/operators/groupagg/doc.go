@@ -1,0 +1,2 @@
+// Package groupagg implements hash aggregation without windows.
+package groupagg

@@ -1,0 +1,234 @@
+package groupagg
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// runningRun runs an aggregation without windows and compares its result after each flush with that of
+// brute force over all rows that are present.
+type runningRun struct {
+	optest.RowGenerator
+	disk    *optest.Disk
+	node    *operator.Node
+	op      *running
+	filters []optest.TestFilter // by aggregate
+	present []optest.Row
+	result  map[any]string // by key: what the operator has emitted
+	round   int            // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
+}
+
+func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
+	w := optest.NewRowGenerator(t, rand.New(rand.NewPCG(seed, 7)))
+	w.ExactFloats = true
+	in := w.Feed.Schema
+	aggs := optest.EveryAgg(in)
+	for _, c := range in.Fields()[1:] {
+		if aggfunc.ResultType(plan.SumAgg, c.Type) != nil {
+			aggs = append(aggs, sabot.SumDistinct(c.Name).As("sum_distinct_"+c.Name))
+		}
+	}
+	if changelog {
+		aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool { return a.Func == plan.ApproxDistinctAgg })
+	}
+	w.R.Shuffle(len(aggs), func(i, j int) { aggs[i], aggs[j] = aggs[j], aggs[i] })
+	aggs = aggs[:1+w.R.IntN(12)]
+	r := &runningRun{RowGenerator: w, result: map[any]string{}}
+	filters := optest.TestFilters()
+	for i := range aggs {
+		f := filters[0]
+		if w.R.IntN(2) == 0 {
+			f = filters[w.R.IntN(len(filters))]
+		}
+		aggs[i].Filter, r.filters = f.Expr, append(r.filters, f)
+	}
+	spec := &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: aggs}}
+	rows := operator.RowType{From: "in", Columns: in, Timed: true, Key: []string{"key"}, Traits: operator.Traits{Changelog: changelog}}
+	out, err := GroupKind{}.Bind(spec, []operator.RowType{rows})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.node = &operator.Node{Spec: spec, In: []operator.RowType{rows}, Out: out}
+	r.disk = optest.NewDisk(t, w.Feed.KeyFields())
+	r.round = w.R.IntN(2) * (1 + w.R.IntN(20))
+	r.Open()
+	return r
+}
+
+// open implements rig.
+func (r *runningRun) Open() {
+	op, err := GroupKind{}.Open(r.node, operator.Lane{Store: r.disk.Resume()})
+	if err != nil {
+		r.Feed.T.Fatal(err)
+	}
+	r.op = op.(*running)
+	if r.round > 0 {
+		optest.SetRound(r.op, r.round)
+	}
+}
+
+// step implements rig. It flushes the operator, or passes it a batch of new rows and, over a changelog,
+// retractions of some that are present.
+func (r *runningRun) Step(name string) {
+	t := r.Feed.T
+	t.Helper()
+	if r.R.IntN(4) == 0 {
+		r.flush(name)
+		return
+	}
+	rows := r.Rows()
+	signs, sel := batch.Inserts(len(rows)), optest.Deselect(r.R, len(rows))
+	var dead []optest.Row
+	for i, row := range rows {
+		if sel != nil && !slices.Contains(sel, int32(i)) {
+			continue
+		}
+		if n := len(r.present); r.node.In[0].Changelog && n > 0 && r.R.IntN(2) == 0 {
+			k := r.R.IntN(n)
+			rows[i], signs[i] = r.present[k], -1
+			r.present = slices.Delete(slices.Clone(r.present), k, k+1)
+			continue
+		}
+		if slices.ContainsFunc(r.filters, func(f optest.TestFilter) bool { _, fails := f.Holds(row); return fails }) {
+			dead = append(dead, row)
+			continue
+		}
+		r.present = append(r.present, row)
+	}
+	b := r.Feed.Batch(rows, sel)
+	if r.node.In[0].Changelog {
+		b.Signs = signs
+	}
+	got := &optest.Recorder{T: t}
+	if err := r.op.Batch(0, b, got); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	optest.Same(t, name+": dead rows", optest.Lines(got.DeadRows, true), optest.Lines(dead, true))
+	optest.Same(t, name+": changes before a flush", optest.Lines(got.Rows, true), nil)
+	if _, err := r.op.FlushSome(&changeRecorder{optest.Recorder{T: t}, r.result}); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+}
+
+// changeRecorder applies changes to the results that it has received before.
+type changeRecorder struct {
+	optest.Recorder
+	result map[any]string
+}
+
+// Emit implements Collector.
+func (c *changeRecorder) Emit(b *batch.Batch) error {
+	signs := b.Signs
+	n := len(c.Rows)
+	if err := c.Recorder.Emit(b); err != nil {
+		return err
+	}
+	for k, row := range c.Rows[n:] {
+		key, i := row.Vals[0], k
+		if b.Sel != nil {
+			i = int(b.Sel[k])
+		}
+		old, ok := c.result[key]
+		switch {
+		case operator.SignAt(signs, int32(i)) > 0 && ok:
+			c.T.Fatalf("the key %v has the result %s, and gets %s", key, old, row)
+		case operator.SignAt(signs, int32(i)) > 0:
+			c.result[key] = row.String()
+		case old != row.String():
+			c.T.Fatalf("the key %v has the result %s, but %s is retracted", key, old, row)
+		default:
+			delete(c.result, key)
+		}
+	}
+	return nil
+}
+
+// flush flushes the operator and compares all results with brute force.
+func (r *runningRun) flush(name string) {
+	t := r.Feed.T
+	t.Helper()
+	was := maps.Clone(r.result)
+	got := &changeRecorder{optest.Recorder{T: t}, r.result}
+	if err := r.op.Flush(got); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	byKey := map[any][]optest.Row{}
+	for _, row := range r.present {
+		byKey[row.Vals[0]] = append(byKey[row.Vals[0]], row)
+	}
+	model := optest.NewWindowModel(r.Feed.Schema, plan.WindowSpec{})
+	var want, have []string
+	changes := 0
+	for key, rows := range byKey {
+		row := optest.Row{Vals: []any{key}}
+		for _, a := range r.node.Spec.Aggregate.Aggs {
+			row.Vals = append(row.Vals, model.Aggregate(a, rows))
+		}
+		want = append(want, row.String())
+		if old, ok := was[key]; !ok {
+			changes++
+		} else if old != row.String() {
+			changes += 2
+		}
+	}
+	for key := range was {
+		if byKey[key] == nil {
+			changes++
+		}
+	}
+	for _, row := range r.result {
+		have = append(have, row)
+	}
+	slices.Sort(want)
+	slices.Sort(have)
+	optest.Same(t, name+": results", have, want)
+	if len(got.Rows) != changes && r.round == 0 {
+		t.Fatalf("%s: %d changes, want %d", name, len(got.Rows), changes)
+	}
+	if r.Feed.Open != 0 {
+		t.Fatalf("%s: %d batches were not released", name, r.Feed.Open)
+	}
+	if err := r.op.keys.Check(); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+}
+
+// mark implements rig. The engine flushes an operator before each barrier.
+func (r *runningRun) Mark() (back func()) {
+	if r.op != nil {
+		r.flush("barrier")
+	}
+	present, result := slices.Clone(r.present), maps.Clone(r.result)
+	return func() { r.present, r.result = slices.Clone(present), maps.Clone(result) }
+}
+
+// Low implements rig.
+func (r *runningRun) Low() base.Time { return base.NoTime }
+
+// The result of a running aggregation is that of all rows that are present, whatever the batches and
+// snapshots were, and also after restarts from stored state. Only results that have changed are emitted.
+func TestRunningAggregates(t *testing.T) {
+	for _, changelog := range []bool{false, true} {
+		t.Run(fmt.Sprint("changelog ", changelog), func(t *testing.T) {
+			for seed := range optest.Seeds(40) {
+				r := newRunningRun(t, seed, changelog)
+				if seed%3 == 2 {
+					r.Keys = 32
+				}
+				optest.NewHistory(r.R, r.disk, r).Run(fmt.Sprintf("seed %d", seed), 80)
+				r.flush(fmt.Sprintf("seed %d, end", seed))
+			}
+		})
+	}
+}

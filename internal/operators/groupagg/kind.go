@@ -1,0 +1,85 @@
+package groupagg
+
+import (
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// GroupKind aggregates all rows of each key.
+type GroupKind struct{}
+
+// Bind implements Kind. The columns of the results are the key and the aggregates.
+func (GroupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	rows := in[0]
+	fields, reads, err := aggfunc.AggregateFields(n.Aggregate.Aggs, rows)
+	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
+	fields = append(rows.KeyFields(), fields...)
+	return operator.RowType{
+		Columns: arrow.NewSchema(fields, nil),
+		Traits:  operator.Traits{Changelog: true, Unique: [][]string{rows.Key}, Placed: operator.PlacedBy(rows.Key)},
+		Reads:   [][]string{append(reads, rows.Key...)},
+	}, errors.Join(err, aggfunc.UniqueNames(fields))
+}
+
+// Tables implements Kind.
+func (GroupKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	g, err := groupAggregates(n)
+	if err != nil {
+		return nil, err
+	}
+	t := operator.TableOf(n, aggfunc.GroupsTable, "", "groups")
+	t.Evolution = pb.Evolution_TRUNCATED
+	t.Columns = append(g.Describe(n.In[0].Columns), operator.ColumnOf(arrow.Field{Name: aggfunc.RowsColumn, Type: types.Int64}))
+	all := []*pb.Table{t}
+	for _, v := range g.ValueTables() {
+		x := operator.TableOf(n, v.Kind, v.Part, v.Label)
+		x.Evolution, x.Needs = pb.Evolution_TRUNCATED, t.Name
+		x.Columns = operator.ColumnsOf(v.Schema)
+		for i, k := range v.Of {
+			x.Columns[i].Aggregate = g.Description(k, n.In[0].Columns)
+		}
+		all = append(all, x)
+	}
+	if len(all) > 1 { // the values differ, although the accumulators may be the same
+		t.Terms = []*pb.Term{{Name: "input", Value: map[bool]string{true: "changelog", false: "append-only"}[n.In[0].Changelog]}}
+	}
+	return all, nil
+}
+
+// groupAggregates returns the aggregates of a node without windows.
+func groupAggregates(n *operator.Node) (*aggfunc.List, error) {
+	in := n.In[0]
+	return aggfunc.NewList(n.Spec.Aggregate.Aggs, in.Columns, aggfunc.Context{Changelog: in.Changelog, Timed: in.Timed})
+}
+
+// Open implements Kind.
+func (GroupKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newRunning(n, lane)
+}
+
+// View implements Kind.
+func (GroupKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	s, err := operator.NewStoredTable(t)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case n.Aggregate == nil:
+	case t.Kind == aggfunc.GroupsTable:
+		return aggfunc.ViewGroups(s, n.Aggregate.Aggs)
+	case t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.SeenTable:
+		return aggfunc.ViewSeenValues(s)
+	}
+	return nil, operator.UnknownTable(n, t)
+}
+
+func (GroupKind) Retention(*operator.Node) ([]string, error) {
+	return []string{"one result for each key, forever"}, nil
+}

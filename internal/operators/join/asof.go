@@ -1,0 +1,336 @@
+package join
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// asOf adds to each row of the first input the latest row of the second that is not later. Rows of both
+// inputs wait until the watermark has passed them. Those of the first then meet their match and are
+// emitted. Of those of the second, each key keeps the latest, which is the oldest one that a row can
+// still meet.
+type asOf struct {
+	*joinPlan
+	keys   *objstate.Keys
+	low    base.Time // watermark
+	inputs [2]datedRows
+	latest datedRows
+	order  *rowstore.Order // of rows of equal time
+	age    base.Time       // -1: no limit
+	key    []int           // columns of the key in the second input
+	// Reached is the time up to which results are final or matches may have expired. closed is its
+	// value when earlier input ended, or base.NoTime.
+	Reached, closed base.Time
+
+	due     dueRows
+	columns pairColumns
+	project operator.Operator
+	cursors []cursor // by slot of the key
+	serial  uint32   // of the rows that are matched together
+	slots   []uint32
+	one     [1]uint32
+}
+
+// datedRows is a table of rows.
+type datedRows struct {
+	*rowstore.Rows
+	entries *objstate.Entries
+	timed   *objstate.TimedEntries // nil: the rows stay
+	input   []int                  // by stored column: that of the batches
+}
+
+// dueRows are copies of rows of the first input that the watermark has passed, in order of time.
+type dueRows struct {
+	columns *batch.Builder
+	meta    batch.Rows
+	slots   []uint32 // of their keys
+}
+
+// cursor is the place in the rows of a key of the second input up to which rows have been matched.
+type cursor struct {
+	serial uint32
+	row    uint32
+	best   bool // row has been chosen among those of equal time
+}
+
+func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	p, err := planAsOf(n.Spec, n.In)
+	if err != nil {
+		return nil, err
+	}
+	a := &asOf{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), age: p.age(),
+		key: operator.ColumnsAt(n.In[1].Columns, n.In[1].Key)}
+	a.Reached, a.closed = base.NoTime+1, lane.ClosedAt() // an end counts even if the first input was empty
+	t := p.asOfTables(n)
+	for i, table := range []joinTable{t.left, t.right} {
+		if a.inputs[i], err = a.open(table, true, 0); err != nil {
+			return nil, err
+		}
+		for _, f := range a.sides[i].fields {
+			a.inputs[i].input = append(a.inputs[i].input, n.In[i].Columns.FieldIndices(f.Name)[0])
+		}
+	}
+	if a.latest, err = a.open(t.latest, a.age >= 0, a.age); err != nil {
+		return nil, err
+	}
+	if a.latest.timed != nil {
+		a.latest.timed.OutliveInput()
+	}
+	a.order = rowstore.NewOrder(nil, t.right.rows, -1, false)
+	a.due.columns = batch.NewBuilder(arrow.NewSchema(p.sides[0].fields, nil))
+	a.columns = p.columnsFor(p.out.exprs...)
+	a.project, err = stateless.NewProject(p.out.exprs, a.columns.schema, n.Out.Columns)
+	return a, err
+}
+
+// open returns a table. The rows of a timed one stay for about the given time.
+func (a *asOf) open(t joinTable, timed bool, stay base.Time) (datedRows, error) {
+	out := datedRows{Rows: t.rows}
+	stored, err := operator.NewStoredTable(t.Table)
+	if err != nil {
+		return out, err
+	}
+	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
+	if !timed {
+		out.entries = a.keys.Entries(spec)
+		return out, nil
+	}
+	out.timed = a.keys.TimedEntries(spec, max(stay/8, base.Time(1_000_000)), 0)
+	out.entries = out.timed.Entries
+	return out, nil
+}
+
+// Batch implements Operator. It only stores the rows.
+func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	if err := operator.RefuseRetractions(b); err != nil {
+		return err
+	}
+	a.slots = a.keys.Slots(b.Hashes, b.Keys, b.Sel, a.slots)
+	to := &a.inputs[in]
+	var rows, late []int32
+	var entries []uint32
+	var isNull func(row int32) bool
+	if in == 1 {
+		isNull = nullKeys(b, a.key)
+	}
+	for k, slot := range a.slots {
+		row := int32(k)
+		if b.Sel != nil {
+			row = b.Sel[k]
+		}
+		if isNull != nil && isNull(row) {
+			continue // nothing is equal to null
+		}
+		at := base.Time(b.Times[row]) + 1 // when the watermark has passed the row
+		if at <= objstate.GoneAt(a.low, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
+			late = append(late, row)
+			continue
+		}
+		if in == 0 {
+			a.Reached = max(a.Reached, at-1)
+		}
+		rows, entries = append(rows, row), append(entries, to.timed.Add(slot, at))
+	}
+	cols := make([]arrow.Array, len(to.input))
+	for i, c := range to.input {
+		cols[i] = b.Cols[c]
+	}
+	to.Bind(cols)
+	to.Put(to.entries.Cols, rows, entries)
+	if late == nil {
+		return nil
+	}
+	b.Retain()
+	return out.Late(batch.Select(b, late))
+}
+
+// behindEnd reports whether a row is late because earlier input has ended. That end emitted all rows
+// of the first input, and discarded all rows of the second one except the latest of each key.
+func (a *asOf) behindEnd(in int, slot uint32, at base.Time) bool {
+	kept := base.NoTime
+	if e := a.latest.entries.First(slot); e != objstate.NoSlot {
+		kept = a.timeOfLatest(e)
+	}
+	if in == 1 {
+		return at <= max(a.closed, kept)
+	}
+	mayHaveExpired := a.age >= 0 && at <= a.closed && operator.AddSaturating(kept, a.age) <= a.closed
+	return at < kept || mayHaveExpired
+}
+
+// Latest implements Closer.
+func (a *asOf) Latest() base.Time { return a.Reached }
+
+// Watermark implements Operator. The order matters: rows of the first input need the earlier ones of the
+// second, of which only the latest remains afterwards.
+func (a *asOf) Watermark(low base.Time, out operator.Collector) error {
+	a.low = low
+	left, right := &a.inputs[0], &a.inputs[1]
+	err := left.timed.AdvanceHolding(low, func(slot, e uint32) error {
+		a.one[0] = e
+		left.AppendTo(a.due.columns, 0, left.entries.Cols, a.one[:])
+		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
+		a.due.slots = append(a.due.slots, slot)
+		if operator.BatchFull(len(a.due.slots), a.due.columns.Text()) {
+			return a.match(out)
+		}
+		return nil
+	}, func() error { return a.match(out) })
+	if err == nil {
+		err = a.match(out)
+	}
+	if err == nil {
+		err = right.timed.Advance(low, func(slot, e uint32) error {
+			a.keepLatest(slot, e)
+			return nil
+		})
+	}
+	if err == nil && a.latest.timed != nil && low != base.EndOfTime {
+		a.Reached = max(a.Reached, low-1)
+		err = a.latest.timed.Advance(low, func(uint32, uint32) error { return nil })
+	}
+	return err
+}
+
+// keepLatest replaces the latest row of a key by one of the second input that the watermark has passed.
+func (a *asOf) keepLatest(slot, e uint32) {
+	from, to := &a.inputs[1], &a.latest
+	at := from.timed.Time(e) - 1
+	if was := to.entries.First(slot); was != objstate.NoSlot {
+		if a.timeOfLatest(was) == at && a.later(rowstore.Ref{to.entries.Cols[1:], was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
+			return
+		}
+		if to.timed != nil {
+			to.entries.Delete(was)
+		}
+	}
+	var row uint32
+	if to.timed == nil {
+		row = to.entries.Put(slot, nil)
+	} else if row = to.timed.Put(slot, at+a.age+1, nil); row == objstate.NoSlot {
+		return // too old for any row to come
+	}
+	to.entries.Cols[0].Ints[row] = int64(at)
+	for i := range from.entries.Cols {
+		copyValue(&to.entries.Cols[i+1], row, &from.entries.Cols[i], e)
+	}
+}
+
+func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entries.Cols[0].Ints[e]) }
+
+// later reports whether x comes after y in the order of rows of equal time.
+func (a *asOf) later(x, y rowstore.Ref) bool { return a.order.Compare(x, y) > 0 }
+
+// copyValue copies a value from one table to another.
+func copyValue(to *objstate.Column, at uint32, from *objstate.Column, e uint32) {
+	switch {
+	case from.Floats != nil:
+		to.Floats[at] = from.Floats[e]
+	case from.Bools != nil:
+		to.Bools[at] = from.Bools[e]
+	case from.Texts != nil:
+		to.Texts[at] = from.Texts[e]
+	default:
+		to.Ints[at] = from.Ints[e]
+	}
+	if from.Valid != nil {
+		to.Valid[at] = from.Valid[e]
+	}
+}
+
+// Find returns the match of a row: one that is still among those of the second input, or the latest one
+// of those that the watermark had passed before. It is called for rows in descending order of time, so
+// that it passes each row of the second input once.
+func (a *asOf) Find(slot uint32, at base.Time) (pending, latest uint32) {
+	right := &a.inputs[1]
+	for int(slot) >= len(a.cursors) {
+		a.cursors = append(a.cursors, make([]cursor, len(a.cursors)+16)...)
+	}
+	c := &a.cursors[slot]
+	if c.serial != a.serial {
+		*c = cursor{serial: a.serial, row: right.entries.First(slot)}
+	}
+	for c.row != objstate.NoSlot && right.timed.Time(c.row)-1 > at {
+		c.row, c.best = right.entries.Next(c.row), false
+	}
+	if c.row == objstate.NoSlot {
+		e := a.latest.entries.First(slot)
+		if e != objstate.NoSlot && a.age >= 0 && at-a.timeOfLatest(e) > a.age {
+			e = objstate.NoSlot
+		}
+		return objstate.NoSlot, e
+	}
+	if t := right.timed.Time(c.row); !c.best {
+		for e := right.entries.Next(c.row); e != objstate.NoSlot && right.timed.Time(e) == t; e = right.entries.Next(e) {
+			if a.later(rowstore.Ref{Cols: right.entries.Cols, At: e}, rowstore.Ref{Cols: right.entries.Cols, At: c.row}) {
+				c.row = e
+			}
+		}
+		c.best = true
+	}
+	if a.age >= 0 && at-(right.timed.Time(c.row)-1) > a.age {
+		return objstate.NoSlot, objstate.NoSlot
+	}
+	return c.row, objstate.NoSlot
+}
+
+// match emits the rows that are due with their matches.
+func (a *asOf) match(out operator.Collector) error {
+	n := len(a.due.slots)
+	if n == 0 {
+		return nil
+	}
+	a.serial++
+	pending, latest := make([]uint32, n), make([]uint32, n)
+	for i := n - 1; i >= 0; i-- {
+		pending[i], latest[i] = a.Find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
+	}
+	cols, meta := a.due.columns.Build(), a.due.meta
+	defer func() {
+		for _, c := range cols {
+			c.Release()
+		}
+	}()
+	a.due.meta, a.due.slots = batch.Rows{}, a.due.slots[:0]
+	var now, before []int32
+	var nows, befores []uint32
+	for i := range int32(n) {
+		switch {
+		case pending[i] != objstate.NoSlot:
+			now, nows = append(now, i), append(nows, pending[i])
+		case latest[i] != objstate.NoSlot || a.spec.How == plan.LeftJoin:
+			before, befores = append(before, i), append(befores, latest[i])
+		}
+	}
+	if err := a.Emit(cols, meta, before, &a.latest, befores, out); err != nil {
+		return err
+	}
+	return a.Emit(cols, meta, now, &a.inputs[1], nows, out)
+}
+
+// Emit emits some of the rows that are due, each with a row of a table of the second input, or with nulls.
+func (a *asOf) Emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *datedRows, matches []uint32, out operator.Collector) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	kept := from.TakeSome(a.columns.stored(1), from.entries.Cols, matches)
+	pairs := make([]arrow.Array, len(a.columns.from))
+	for i, c := range a.columns.from {
+		if c.side == 0 {
+			pairs[i] = batch.Take(cols[c.stored], rows)
+		} else {
+			pairs[i], kept = kept[0], kept[1:]
+		}
+	}
+	d := batch.New(a.columns.schema, pairs, len(rows), nil)
+	d.Rows = meta.Take(rows)
+	return a.project.Batch(0, d, out)
+}

@@ -1,0 +1,116 @@
+package join
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// AsOfKind adds to each row of the first input the latest row of the second that is not later.
+type AsOfKind struct{}
+
+// planAsOf plans an as-of join. It names columns and chooses those of the output as other joins do.
+func planAsOf(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
+	if !in[0].Timed || !in[1].Timed {
+		return nil, errors.New("an as-of join needs inputs with an event time: " + operator.NameEventTime)
+	}
+	return planJoin(n, in)
+}
+
+// Bind implements Kind.
+func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	j, err := planAsOf(n, in)
+	if err = errors.Join(err, in[0].AppendOnly(), in[1].AppendOnly()); err != nil {
+		return operator.RowType{}, err
+	}
+	out := operator.RowType{
+		Columns: arrow.NewSchema(j.out.fields, nil),
+		Timed:   true,
+		Copies:  j.out.copies,
+		Traits: in[0].Copied(func(column string) (names []string) { // each row of the first input comes once
+			for _, c := range j.out.copies {
+				if c.Input == 0 && c.Column == column {
+					names = append(names, c.Name)
+				}
+			}
+			return names
+		}),
+	}
+	for i := range in {
+		out.Reads = append(out.Reads, slices.Concat(in[i].Key, j.out.reads[i]))
+	}
+	return out, nil
+}
+
+// asOfTables are the tables of an as-of join. The suffixes of a dated one begin with the time at which the
+// watermark has passed a row.
+type asOfTables struct {
+	left   joinTable // rows that wait for the watermark
+	right  joinTable // rows that are not older than the watermark
+	latest joinTable // the latest row of each key that is; dated if matches have a greatest age
+}
+
+func (j *joinPlan) asOfTables(n *operator.Node) (t asOfTables) {
+	table := func(side int, kind, part, rule string, own ...arrow.Field) joinTable {
+		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[side]), time: -1, matches: -1}
+		t.Columns = operator.ColumnsOf(own)
+		t.rows = rowstore.NewColumnar(j.sides[side].fields, len(own))
+		t.Columns = append(t.Columns, t.rows.Columns()...)
+		t.Terms = []*pb.Term{{Name: "join", Value: "as of"}, {Name: "rule", Value: rule}}
+		return t
+	}
+	t.left = table(0, timedJoinTable, "left", "until the watermark has passed them")
+	t.right = table(1, timedJoinTable, "right", "until the watermark has passed them")
+	kind, rule := joinTableKind, "the latest row of each key"
+	if age := j.age(); age >= 0 {
+		kind, rule = timedJoinTable, fmt.Sprintf("%s, for %s", rule, time.Duration(age)*time.Microsecond)
+	}
+	t.latest = table(1, kind, "latest", rule, arrow.Field{Name: timeOfJoined, Type: types.Int64})
+	t.latest.time = 0
+	return t
+}
+
+// age returns how much older a match may be, or -1 if there is no limit.
+func (j *joinPlan) age() base.Time {
+	if j.spec.Within == nil {
+		return -1
+	}
+	return base.Time(j.spec.Within.Before.Microseconds())
+}
+
+// Tables implements Kind.
+func (AsOfKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	j, err := planAsOf(n.Spec, n.In)
+	if err != nil {
+		return nil, err
+	}
+	t := j.asOfTables(n)
+	return []*pb.Table{t.left.Table, t.right.Table, t.latest.Table}, nil
+}
+
+// Open implements Kind.
+func (AsOfKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newAsOf(n, lane)
+}
+
+// View implements Kind.
+func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != joinTableKind && t.Kind != timedJoinTable || n.Join == nil {
+		return nil, operator.UnknownTable(n, t)
+	}
+	own := 0
+	if len(t.Columns) > 0 && t.Columns[0].Name == timeOfJoined {
+		own = 1
+	}
+	return rowstore.ViewRows(t, own, t.Kind == timedJoinTable)
+}

@@ -1,0 +1,51 @@
+package join
+
+import (
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// A row that its own columns keep from matching is stored without texts. If the job's condition changes, the row still has
+// no match, instead of one without texts.
+func TestBarrenRows(t *testing.T) {
+	in := operator.RowType{Columns: joinSchema(arrow.BinaryTypes.String), Timed: true, Key: []string{"k"}}
+	in.All, in.Time = in.Names(), []string{"t"}
+	node := func(least int) *operator.Node {
+		where := plan.Col("a.v").Ge(least)
+		n := &operator.Node{In: []operator.RowType{in, in}, Spec: &plan.Node{Kind: plan.KindJoin, Name: "join", Inputs: []int{0, 1}, Join: &plan.JoinSpec{
+			How: plan.InnerJoin, Names: [2]string{"a", "b"}, Where: &where, Select: []plan.Expr{plan.Col("a.note").As("note")},
+		}}}
+		var err error
+		if n.Out, err = (JoinKind{}).Bind(n.Spec, n.In); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	d := optest.NewDisk(t, in.KeyFields())
+	feed := optest.NewFeed(t, in.Columns, 0)
+	send := func(n *operator.Node, in int, rows ...optest.Row) []string {
+		op, err := JoinKind{}.Open(n, operator.Lane{Store: d.Resume(), Now: time.Now})
+		if err != nil {
+			t.Fatal(err)
+		}
+		out := &optest.Recorder{T: t}
+		if err := op.Batch(in, feed.Batch(rows, nil), out); err != nil {
+			t.Fatal(err)
+		}
+		d.Freeze(0)()
+		return optest.Lines(out.Rows, true)
+	}
+	row := func(k, v int64) optest.Row { return optest.Row{1, []any{k, v, int64(1), int64(1), "a note"}} }
+	send(node(2), 0, row(1, 1), row(2, 2))
+	one := optest.Row{1, []any{"a note"}}.String()
+	optest.Same(t, "the condition is the same", send(node(2), 1, row(1, 0), row(2, 0)), []string{one})
+	optest.Same(t, "the condition has changed", send(node(0), 1, row(1, 0), row(2, 0)), []string{one})
+	send(node(0), 0, row(1, 1))
+	optest.Same(t, "a new row came", send(node(0), 1, row(1, 0)), []string{one})
+}

@@ -1,0 +1,2 @@
+// Package join implements stream, as-of and lookup joins.
+package join

@@ -1,0 +1,340 @@
+package join
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// columnsFor returns the columns that expressions with full names read.
+func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
+	schema, columns := j.names.read(exprs)
+	p := pairColumns{schema: schema, repeats: -1}
+	for _, c := range columns {
+		s := pairSource{side: c.side}
+		switch {
+		case c.side < 2:
+			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
+			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
+		case c.name == startColumn:
+			s.before = j.spec.Window.Size.Microseconds()
+		}
+		p.from = append(p.from, s)
+	}
+	return p
+}
+
+// stored returns the columns that come from an input, as positions among its stored columns.
+func (p *pairColumns) stored(side int) (out []int) {
+	for _, s := range p.from {
+		if s.side == side {
+			out = append(out, s.stored)
+		}
+	}
+	return out
+}
+
+// of returns the columns for pairs of the current batch.
+func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
+	rows, slots, ends := j.rows[:0], j.stored[:0], []int64(nil)
+	missing := false
+	for _, x := range pairs {
+		rows, slots = append(rows, x.row), append(slots, x.stored)
+		missing = missing || x.row < 0
+	}
+	j.rows, j.stored = rows, slots
+	kept := j.takeStored(p, slots)
+	cols := make([]arrow.Array, len(p.from))
+	for i, s := range p.from {
+		switch {
+		case s.side == 2:
+			if ends == nil {
+				for _, x := range pairs {
+					ends = append(ends, x.end)
+				}
+			}
+			cols[i] = timesBefore(ends, s.before)
+		case s.side != j.in:
+			cols[i], kept = kept[0], kept[1:]
+		case missing:
+			cols[i] = takeOrNull(j.b.Cols[s.column], rows)
+		default:
+			c := operator.Plain(batch.Take(j.b.Cols[s.column], rows))
+			if s.side == p.repeats && operator.IsBytes(c.DataType()) {
+				c = operator.DictionaryOf(c, operator.NumbersBelow(len(rows)))
+			}
+			cols[i] = c
+		}
+	}
+	return cols
+}
+
+// takeStored returns the columns of stored rows of the other input.
+func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
+	s, fields := j.state[1-j.in], p.stored(1-j.in)
+	if p.repeats != 1-j.in {
+		return s.rows.TakeSome(fields, s.table.Cols, rows)
+	}
+	distinct, numbers := j.distinct.Of(rows)
+	var texts, others []int
+	for _, f := range fields {
+		if operator.IsBytes(s.fields[f].Type) {
+			texts = append(texts, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	values, rest := s.rows.TakeSome(texts, s.table.Cols, distinct), s.rows.TakeSome(others, s.table.Cols, rows)
+	out := make([]arrow.Array, len(fields))
+	for i, f := range fields {
+		if operator.IsBytes(s.fields[f].Type) {
+			out[i], values = operator.DictionaryOf(values[0], numbers), values[1:]
+		} else {
+			out[i], rest = rest[0], rest[1:]
+		}
+	}
+	return out
+}
+
+// UseDictionaries implements RepeatsText. The texts of an input repeat if its keys are unique, and those of the other
+// one are not.
+func (j *join) UseDictionaries() {
+	c := &j.emitter.columns
+	side := slices.IndexFunc(j.sides[:], func(s joinSide) bool { return s.unique })
+	if side < 0 || j.sides[1-side].unique || j.spec.How != plan.InnerJoin || j.emitter.project != nil {
+		return
+	}
+	c.repeats, j.emitter.spreads[side] = side, false // spread would keep the batch's texts as they are
+	fields := slices.Clone(c.schema.Fields())
+	for i, s := range c.from {
+		if s.side == side && operator.IsBytes(fields[i].Type) {
+			fields[i].Type = operator.DictionaryType(fields[i].Type)
+		}
+	}
+	c.schema = arrow.NewSchema(fields, nil)
+}
+
+// TakesDictionaries implements TakesDictionaries.
+func (j *join) TakesDictionaries(int) (takes, passes bool) { return true, false }
+
+// timesBefore returns a column of times that are earlier than others by a distance.
+func timesBefore(times []int64, distance int64) arrow.Array {
+	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.Timestamp}}, nil))
+	for _, t := range times {
+		b.AppendInt(0, t-distance)
+	}
+	return b.Build()[0]
+}
+
+// takeOrNull returns the given rows of a column, and null for -1.
+func takeOrNull(c arrow.Array, rows []int32) arrow.Array {
+	c.Retain()
+	c = operator.Plain(c)
+	defer c.Release()
+	null := array.MakeArrayOfNull(memory.DefaultAllocator, c.DataType(), 1)
+	defer null.Release()
+	all, err := array.Concatenate([]arrow.Array{c, null}, memory.DefaultAllocator)
+	if err != nil { // unreachable: the types are equal
+		panic(err)
+	}
+	defer all.Release()
+	idx := slices.Clone(rows)
+	for i, r := range idx {
+		if r < 0 {
+			idx[i] = int32(c.Len())
+		}
+	}
+	return batch.Take(all, idx)
+}
+
+// storedColumn returns the column of state with the stored values of a column of the other input.
+func (j *join) storedColumn(from pairSource) *objstate.Column {
+	s := j.state[from.side]
+	return &s.table.Cols[s.rows.Fields[from.stored].Col]
+}
+
+// numbers implements pairNumbers.
+func (j *join) numbers(from pairSource) (values []int64, null func(i int) bool) {
+	if from.side == j.in {
+		c := j.b.Cols[from.column]
+		if c.NullN() > 0 {
+			null = c.IsNull
+		}
+		return batch.Int64s(c), null
+	}
+	c := j.storedColumn(from)
+	if c.Valid != nil {
+		null = func(i int) bool { return !c.Valid[i] }
+	}
+	return c.Ints, null
+}
+
+// match returns the pairs that meet the join's condition. If it cannot be computed for a pair, the row of
+// the batch becomes a dead letter.
+func (j *join) match(pairs []pair, out operator.Collector) ([]pair, error) {
+	switch {
+	case j.condition == nil || len(pairs) == 0:
+		return pairs, nil
+	case j.tests != nil:
+		return j.tests.match(j.in, j.numbers, pairs), nil
+	}
+	cols := j.tested.of(j, pairs)
+	defer func() {
+		for _, c := range cols {
+			c.Release()
+		}
+	}()
+	var err error
+	j.passed, err = j.condition.Select(cols, len(pairs), nil, j.passed[:0])
+	var bad *kernel.RowErrors
+	if errors.As(err, &bad) {
+		err = nil
+		for i, k := range bad.Rows {
+			if err := out.Dead(j.b, int(pairs[k].row), bad.Reasons[i]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for k, i := range j.passed {
+		pairs[k] = pairs[i]
+	}
+	return pairs[:len(j.passed)], err
+}
+
+// pairEmitter emits pairs as rows of the join's output.
+type pairEmitter struct {
+	columns pairColumns
+	out     *arrow.Schema
+	project operator.Operator // nil: the columns are those of the output
+	chosen  pairChoice
+	spreads [2]bool // by input: see canSpread
+}
+
+func newPairEmitter(j *joinPlan, out *arrow.Schema) (*pairEmitter, error) {
+	e := &pairEmitter{columns: j.columnsFor(j.out.exprs...), out: out}
+	e.spreads = [2]bool{e.columns.canSpread(0), e.columns.canSpread(1)}
+	plain := len(j.out.exprs) == len(e.columns.from)
+	for i, x := range j.out.exprs {
+		plain = plain && x.Op == plan.OpCol && e.columns.schema.Field(i).Name == x.Column
+	}
+	if plain {
+		e.columns.schema = out
+		return e, nil
+	}
+	var err error
+	e.project, err = stateless.NewProject(j.out.exprs, e.columns.schema, out)
+	return e, err
+}
+
+// Emit emits pairs of the current batch.
+func (e *pairEmitter) Emit(j *join, pairs []pair, out operator.Collector) error {
+	if pairs = e.chosen.of(j, pairs); len(pairs) == 0 {
+		return nil
+	}
+	if e.spreads[j.in] && j.along(pairs) {
+		j.b.Retain()
+		d := batch.Derive(j.b, e.columns.schema, e.columns.spread(j, pairs))
+		d.Rows, d.Sel = j.rowsAlong(pairs)
+		return e.send(d, out)
+	}
+	d := batch.New(e.columns.schema, e.columns.of(j, pairs), len(pairs), nil)
+	d.Rows = j.rowsOf(pairs)
+	return e.send(d, out)
+}
+
+// rowsOf returns the event times, signs and keys of pairs of the current batch.
+func (j *join) rowsOf(pairs []pair) batch.Rows {
+	times, retracts := make([]int64, len(pairs)), false
+	rows := j.rows[:0]
+	for k, x := range pairs {
+		rows, times[k] = append(rows, j.visits[x.visit].row), x.time
+		retracts = retracts || x.sign < 0
+	}
+	j.rows = rows
+	of := j.b.Rows
+	of.Times, of.Signs = nil, nil
+	out := of.Take(rows)
+	if j.timed {
+		out.Times = times
+	}
+	if retracts {
+		out.Signs = make([]int8, len(pairs))
+		for k, x := range pairs {
+			out.Signs[k] = x.sign
+		}
+	}
+	return out
+}
+
+func (e *pairEmitter) send(d *batch.Batch, out operator.Collector) error {
+	if e.project != nil {
+		return e.project.Batch(0, d, out)
+	}
+	return out.Emit(d)
+}
+
+// unmatchedRows collects rows that have waited for a match in vain.
+type unmatchedRows struct {
+	rows    *rowstore.Rows
+	columns *batch.Builder
+	ends    []int64 // the time until which each row was kept
+	meta    batch.Rows
+	one     [1]uint32
+}
+
+func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
+	fields := make([]arrow.Field, len(rows.Fields))
+	for i, f := range rows.Fields {
+		fields[i] = f.Field
+	}
+	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(fields, nil))}
+}
+
+// Add adds a stored row, which is about to be dropped.
+func (w *unmatchedRows) Add(s *joinState, e uint32, hash uint64, key []byte) {
+	w.one[0] = e
+	w.rows.AppendTo(w.columns, 0, s.table.Cols, w.one[:])
+	at := int64(s.expires.Time(e))
+	w.ends = append(w.ends, at)
+	w.meta.Add(at-1, hash, key) // the last time at which a match could have come
+}
+
+// emitUnmatched emits the rows of an input that have waited in vain, with nulls for the other one.
+func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) error {
+	w := j.state[side].unmatched
+	n := len(w.ends)
+	if n == 0 {
+		return nil
+	}
+	stored, cols := w.columns.Build(), make([]arrow.Array, len(e.columns.from))
+	for i, s := range e.columns.from {
+		switch s.side {
+		case side:
+			stored[s.stored].Retain()
+			cols[i] = stored[s.stored]
+		case 2:
+			cols[i] = timesBefore(w.ends, s.before)
+		default:
+			cols[i] = array.MakeArrayOfNull(memory.DefaultAllocator, e.columns.schema.Field(i).Type, n)
+		}
+	}
+	for _, c := range stored {
+		c.Release()
+	}
+	d := batch.New(e.columns.schema, cols, n, nil)
+	d.Rows = w.meta
+	w.ends, w.meta = nil, batch.Rows{}
+	return e.send(d, out)
+}

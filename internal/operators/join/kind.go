@@ -1,0 +1,221 @@
+package join
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// JoinKind joins two inputs by their keys.
+type JoinKind struct{}
+
+// Bind implements Kind.
+func (JoinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	j, err := planJoin(n, in)
+	if err != nil {
+		return operator.RowType{}, err
+	}
+	out := operator.RowType{
+		Columns: arrow.NewSchema(j.out.fields, nil),
+		Timed:   in[0].Timed && in[1].Timed,
+		Traits:  j.traits(),
+		Copies:  j.out.copies,
+	}
+	for i := range in {
+		reads := slices.Concat(in[i].Key, j.uses[i], j.out.reads[i])
+		if until := j.sides[i].expiry.until; until != "" {
+			reads = append(reads, until)
+		}
+		out.Reads = append(out.Reads, reads)
+	}
+	return out, nil
+}
+
+// traits returns the traits of the output's rows.
+func (j *joinPlan) traits() operator.Traits {
+	in := j.names.in
+	changes := in[0].Changelog || in[1].Changelog
+	for i := range j.sides {
+		changes = changes || j.sides[i].alone && !j.waits
+	}
+	t := operator.Traits{Changelog: changes}
+	names := func(side int) func(string) []string {
+		return func(column string) (out []string) {
+			for _, c := range j.out.copies {
+				if c.Input == side && c.Column == column {
+					out = append(out, c.Name)
+				}
+			}
+			return out
+		}
+	}
+	for i := range in {
+		if j.exists() && i == 1 {
+			break
+		}
+		of := in[i].Copied(names(i))
+		if t.Firings.Window == "" {
+			t.Firings = of.Firings
+		}
+		// A row of one input occurs at most once if the other one has no second match for it.
+		if j.exists() || in[1-i].IsUnique(in[1-i].Key) && !j.sides[1-i].alone {
+			t.Unique = append(t.Unique, of.Unique...)
+		}
+	}
+	if j.spec.Window != nil {
+		t.Unique = nil // a row may lie in several windows
+	}
+	for k := range in[0].Key {
+		var held []string
+		for i := range in {
+			if !j.names.optional[i] && !(j.exists() && i == 1) {
+				held = append(held, names(i)(in[i].Key[k])...)
+			}
+		}
+		if held == nil {
+			t.Placed = nil
+			break
+		}
+		t.Placed = append(t.Placed, held)
+	}
+	if j.names.bounds {
+		for _, f := range j.out.exprs {
+			if f.Op == plan.OpCol && (f.Column == startColumn || f.Column == endColumn) {
+				t.Dated = append(t.Dated, f.Name)
+			}
+		}
+	}
+	return t
+}
+
+// exists reports whether the output has only rows of the first input, with or without a match.
+func (j *joinPlan) exists() bool { return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin }
+
+// The kinds of table that a join has. The suffixes in a timed one begin with the time until which a row is
+// kept.
+const (
+	joinTableKind  = "join"
+	timedJoinTable = "timed join"
+)
+
+// joinTable is the table of an input's stored rows.
+type joinTable struct {
+	*pb.Table
+	rows          *rowstore.Rows
+	time, matches int // columns; -1: there is none
+}
+
+// tables returns the tables of both inputs.
+func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
+	for i, part := range []string{"left", "right"} {
+		s := &j.sides[i]
+		kind := joinTableKind
+		if s.expiry.ends() {
+			kind = timedJoinTable
+		}
+		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[i]), time: -1, matches: -1}
+		t.Key = operator.ColumnsOf(rowkey.Common(n.In[0].KeyFields(), n.In[1].KeyFields()))
+		own := func(name string) int {
+			t.Columns = append(t.Columns, operator.ColumnOf(arrow.Field{Name: name, Type: types.Int64}))
+			return len(t.Columns) - 1
+		}
+		if j.names.in[0].Timed && j.names.in[1].Timed && !s.expiry.timed {
+			t.time = own(timeOfJoined)
+		}
+		if s.counted {
+			t.matches = own(matchesOfJoined)
+		}
+		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
+		t.Columns = append(t.Columns, t.rows.Columns()...)
+		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.keeps(i)}}
+		out[i] = t
+	}
+	return out
+}
+
+// Tables implements Kind.
+func (JoinKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	j, err := planJoin(n.Spec, n.In)
+	if err != nil {
+		return nil, err
+	}
+	t := j.tables(n)
+	return []*pb.Table{t[0].Table, t[1].Table}, nil
+}
+
+// Open implements Kind.
+func (JoinKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newJoin(n, lane)
+}
+
+// View implements Kind.
+func (JoinKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != joinTableKind && t.Kind != timedJoinTable || n.Join == nil {
+		return nil, operator.UnknownTable(n, t)
+	}
+	own := 0
+	for own < len(t.Columns) && (t.Columns[own].Name == timeOfJoined || t.Columns[own].Name == matchesOfJoined) {
+		own++
+	}
+	rows, err := rowstore.FromFields(t.Columns[own:], own)
+	if err != nil {
+		return nil, err
+	}
+	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable}}
+	for _, f := range rows.Fields {
+		v.Values = append(v.Values, f.Field)
+	}
+	return v, nil
+}
+
+// joinView shows stored rows of a join.
+type joinView struct {
+	rows  *rowstore.Rows
+	timed bool // the suffix of a row begins with the time until which it is kept
+}
+
+// Dead implements RowView.
+func (w joinView) Dead(at operator.Instant) base.Time {
+	if !w.timed || at.Watermark == base.NoTime {
+		return base.NoTime
+	}
+	return objstate.GoneAt(at.Watermark, 0) + 1
+}
+
+// Live implements RowView.
+func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
+	return !w.timed || len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Watermark, 0)
+}
+
+// Show implements RowView.
+func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+	w.rows.AppendStored(b, col, rows, i)
+	return nil
+}
+
+// Suffix implements RowView. No column selects rows of a key.
+func (joinView) Suffix(any) []byte { return nil }
+
+func (JoinKind) Retention(n *operator.Node) ([]string, error) {
+	j, err := planJoin(n.Spec, n.In)
+	if err != nil {
+		return nil, err
+	}
+	var out []string
+	for i := range j.sides {
+		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], j.keeps(i), operator.SizeOfRow(j.sides[i].fields)))
+	}
+	return out, nil
+}

@@ -1,0 +1,278 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// lookup adds the matching rows of a table to each row.
+type lookup struct {
+	operator.Forward
+	*lookupPlan
+	finder    finder
+	key       []int // columns of the batches that are looked up
+	encoder   *rowkey.Encoder
+	columns   lookupColumns   // those that the condition and the output read
+	condition *kernel.Program // nil: equal keys are enough
+	project   operator.Operator
+
+	// The current batch.
+	keys    rowkey.Column
+	hashes  []uint64
+	asks    []int32 // rows to be looked up
+	heads   []int32 // by row: the first row of the table, or noRow
+	matched []bool  // by row
+	rows    []int32 // pairs of a row of the batch
+	found   []int32 // and one of the table
+}
+
+// noRow stands for no row of a table.
+const noRow = -1
+
+// finder finds the rows of a table.
+type finder interface {
+	// Find sets heads[i] to the first row of the table with the key of row i, for each row in asks. A row
+	// that cannot be looked up becomes a dead letter.
+	Find(l *lookup, b *batch.Batch, out operator.Collector) (*foundRows, error)
+}
+
+// foundRows are rows of a table. Rows with equal keys are linked. Behind the last row is one of nulls.
+type foundRows struct {
+	cols []arrow.Array
+	next []int32 // by row: the next one with the same key, or noRow
+}
+
+// lookupColumns are the columns of both sides that expressions read.
+type lookupColumns struct {
+	schema *arrow.Schema // with full names
+	from   []lookupColumn
+}
+
+type lookupColumn struct{ side, column int }
+
+func newLookup(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	p, err := planLookup(n.Spec, n.In)
+	if err != nil {
+		return nil, err
+	}
+	l := &lookup{lookupPlan: p}
+	for _, f := range p.keys[0] {
+		l.key = append(l.key, n.In[0].Columns.FieldIndices(f.Name)[0])
+	}
+	if l.encoder, err = rowkey.NewEncoder(p.keys[0]); err != nil {
+		return nil, err
+	}
+	exprs := p.out.exprs
+	if p.where != nil {
+		exprs = append(slices.Clone(exprs), *p.where)
+	}
+	l.columns = p.columnsFor(exprs)
+	if p.where != nil {
+		if l.condition, err = kernel.Compile(*p.where, l.columns.schema); err != nil {
+			return nil, err
+		}
+	}
+	if l.project, err = stateless.NewProject(p.out.exprs, l.columns.schema, n.Out.Columns); err != nil {
+		return nil, err
+	}
+	l.finder, err = newFinder(n, p, lane)
+	return l, err
+}
+
+// columnsFor returns the columns that expressions with full names read.
+func (l *lookupPlan) columnsFor(exprs []plan.Expr) lookupColumns {
+	schema, columns := l.names.read(exprs)
+	out := lookupColumns{schema: schema}
+	for _, c := range columns {
+		out.from = append(out.from, lookupColumn{c.side, l.names.in[c.side].Columns.FieldIndices(c.name)[0]})
+	}
+	return out
+}
+
+func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, error) {
+	switch t := n.Spec.Impl.(type) {
+	case connectors.WholeTable:
+		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, outside: lane.Outside}
+		if n.In[0].Changelog {
+			whole.version = p.spec.Version
+		}
+		return whole, nil
+	case connectors.KeyedTable:
+		key := slices.Clone(p.keys[0])
+		for i := range key {
+			key[i].Name = p.keys[1][i].Name
+		}
+		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, outside: lane.Outside}, nil
+	}
+	return nil, fmt.Errorf("the table is of type %T, which is neither a connectors.WholeTable nor a connectors.KeyedTable",
+		n.Spec.Impl)
+}
+
+// Batch implements Operator.
+func (l *lookup) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	l.ask(b)
+	l.matched = append(l.matched[:0], make([]bool, b.N)...)
+	table, err := l.finder.Find(l, b, out)
+	if err != nil {
+		return err
+	}
+	defer table.release()
+	l.rows, l.found = l.rows[:0], l.found[:0]
+	width := batch.Bytes(table.cols) / int64(len(table.next)+1)
+	for _, i := range l.asks {
+		for r := l.heads[i]; r != noRow; r = table.next[r] {
+			l.rows, l.found = append(l.rows, i), append(l.found, r)
+			if n := len(l.rows); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, width) {
+				if err := l.Emit(b, table, true, out); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	if err := l.Emit(b, table, true, out); err != nil || l.spec.How != plan.LeftJoin {
+		return err
+	}
+	err = operator.Each(b, func(i int32) error {
+		if !l.matched[i] {
+			l.rows, l.found = append(l.rows, i), append(l.found, int32(len(table.next)))
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return l.Emit(b, table, false, out)
+}
+
+// ask computes the keys of the batch, and lists the rows to be looked up. A null equals nothing.
+func (l *lookup) ask(b *batch.Batch) {
+	cols := make([]arrow.Array, len(l.key))
+	nulls := false
+	for i, c := range l.key {
+		cols[i] = b.Cols[c]
+		nulls = nulls || cols[i].NullN() > 0
+	}
+	l.encoder.Encode(cols, b.N, &l.keys)
+	l.hashes = rowkey.Hash(l.keys, l.hashes[:0])
+	l.heads, l.asks = slices.Grow(l.heads[:0], b.N)[:b.N], l.asks[:0]
+	_ = operator.Each(b, func(i int32) error { // returns only the errors of the function
+		if !nulls || !slices.ContainsFunc(cols, func(c arrow.Array) bool { return c.IsNull(int(i)) }) {
+			l.asks = append(l.asks, i)
+		}
+		return nil
+	})
+}
+
+// Emit emits the pairs found so far. If they are to be tested, only those that meet the condition count as
+// matches.
+func (l *lookup) Emit(b *batch.Batch, table *foundRows, test bool, out operator.Collector) error {
+	rows, found := l.rows, l.found
+	l.rows, l.found = l.rows[:0], l.found[:0]
+	if len(rows) == 0 {
+		return nil
+	}
+	if test && l.condition != nil {
+		passed, err := l.test(b, table, rows, found, out)
+		if err != nil || len(passed) == 0 {
+			return err
+		}
+		for k, i := range passed {
+			rows[k], found[k] = rows[i], found[i]
+		}
+		rows, found = rows[:len(passed)], found[:len(passed)]
+	}
+	for _, i := range rows {
+		l.matched[i] = true
+	}
+	cols := l.take(b, table, rows, found)
+	if isWhole(rows, b.N) {
+		b.Retain()
+		return l.project.Batch(0, batch.Derive(b, l.columns.schema, cols), out)
+	}
+	d := batch.New(l.columns.schema, cols, len(rows), nil)
+	d.Rows = b.Rows.Take(slices.Clone(rows)) // which may keep the slice
+	return l.project.Batch(0, d, out)
+}
+
+// isWhole reports whether rows has each row of a batch once, as when all keys are unique and known. The
+// columns of the batch then need not be copied.
+func isWhole(rows []int32, n int) bool {
+	if len(rows) != n {
+		return false
+	}
+	for k, i := range rows {
+		if int(i) != k {
+			return false
+		}
+	}
+	return true
+}
+
+// test returns the pairs that meet the condition. A row for which it cannot be computed becomes a dead
+// letter.
+func (l *lookup) test(b *batch.Batch, table *foundRows, rows, found []int32, out operator.Collector) ([]int32, error) {
+	cols := l.take(b, table, rows, found)
+	defer func() {
+		for _, c := range cols {
+			c.Release()
+		}
+	}()
+	passed, err := l.condition.Select(cols, len(rows), nil, nil)
+	var bad *kernel.RowErrors
+	if !errors.As(err, &bad) {
+		return passed, err
+	}
+	for i, k := range bad.Rows {
+		l.matched[rows[k]] = true // no result without the table either
+		if err := out.Dead(b, int(rows[k]), bad.Reasons[i]); err != nil {
+			return nil, err
+		}
+	}
+	return passed, nil
+}
+
+// take returns the columns of pairs.
+func (l *lookup) take(b *batch.Batch, table *foundRows, rows, found []int32) []arrow.Array {
+	cols := make([]arrow.Array, len(l.columns.from))
+	whole := isWhole(rows, b.N)
+	for i, c := range l.columns.from {
+		switch {
+		case c.side == 1:
+			cols[i] = batch.Take(table.cols[c.column], found)
+		case whole:
+			cols[i] = b.Cols[c.column]
+			cols[i].Retain()
+		default:
+			cols[i] = batch.Take(b.Cols[c.column], rows)
+		}
+	}
+	return cols
+}
+
+func (t *foundRows) release() {
+	for _, c := range t.cols {
+		c.Release()
+	}
+}
+
+func (t *foundRows) retain() {
+	for _, c := range t.cols {
+		c.Retain()
+	}
+}
+
+// outside is the type of Lane.Outside.
+type outside = func(func(context.Context, connectors.Env) error) error

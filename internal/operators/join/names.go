@@ -1,0 +1,248 @@
+package join
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// pairNames gives the columns of two inputs names in expressions over a row of each. A column is
+// called orders.id, or just id if the other input has none of that name.
+type pairNames struct {
+	names    [2]string
+	in       [2]operator.RowType
+	optional [2]bool // the input's row may be missing
+	bounds   bool    // the rows have the columns window_start and window_end
+	first    bool    // expressions see only the first input, whose rows a semi or anti join returns
+}
+
+// pairColumn is a column of one of the inputs, or of neither: the bounds of a window.
+type pairColumn struct {
+	side int // 0 or 1; 2: a bound of the window
+	name string
+}
+
+const startColumn, endColumn = "window_start", "window_end"
+
+// schema returns the columns of both inputs, with their full names.
+func (p pairNames) schema() *arrow.Schema {
+	var fields []arrow.Field
+	for i, in := range p.in {
+		for _, f := range in.Columns.Fields() {
+			f.Name, f.Nullable = p.full(pairColumn{i, f.Name}), f.Nullable || p.optional[i]
+			fields = append(fields, f)
+		}
+	}
+	if p.bounds {
+		fields = append(fields, arrow.Field{Name: startColumn, Type: types.Timestamp},
+			arrow.Field{Name: endColumn, Type: types.Timestamp})
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+func (p pairNames) full(c pairColumn) string {
+	if c.side == 2 {
+		return c.name
+	}
+	return p.names[c.side] + "." + c.name
+}
+
+// Find returns the column that a name in an expression stands for.
+func (p pairNames) Find(name string) (pairColumn, error) {
+	var all []string
+	for i, in := range p.in {
+		if c, ok := strings.CutPrefix(name, p.names[i]+"."); ok && slices.Contains(in.All, c) {
+			return p.visible(pairColumn{i, c})
+		}
+		for _, c := range in.All {
+			all = append(all, p.names[i]+"."+c)
+		}
+	}
+	if p.bounds && (name == startColumn || name == endColumn) {
+		return pairColumn{2, name}, nil
+	}
+	first, second := slices.Contains(p.in[0].All, name), slices.Contains(p.in[1].All, name)
+	switch {
+	case first && second && p.sameKey(name):
+		if p.optional[0] && !p.optional[1] {
+			return pairColumn{1, name}, nil
+		}
+		return pairColumn{0, name}, nil
+	case first && second && !p.first:
+		return pairColumn{}, fmt.Errorf("both inputs have a column %q: write %s.%s or %s.%s", name, p.names[0], name,
+			p.names[1], name)
+	case first:
+		return pairColumn{0, name}, nil
+	case second:
+		return p.visible(pairColumn{1, name})
+	}
+	return pairColumn{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(all, ", "),
+		base.DidYouMean(name, all))
+}
+
+// visible returns c, or an error if the result has no values for it.
+func (p pairNames) visible(c pairColumn) (pairColumn, error) {
+	if p.first && c.side == 1 {
+		return c, fmt.Errorf("the result has only the rows of %s, and not the column %q of %s: use an inner or left join",
+			p.names[0], c.name, p.names[1])
+	}
+	return c, nil
+}
+
+// sameKey reports whether both inputs have a column of this name that must be equal.
+func (p pairNames) sameKey(name string) bool {
+	i := slices.Index(p.in[0].Key, name)
+	return i >= 0 && i < len(p.in[1].Key) && p.in[1].Key[i] == name
+}
+
+// resolve returns an expression with the full names of its columns, and these columns.
+func (p pairNames) resolve(e plan.Expr) (plan.Expr, []pairColumn, error) {
+	if e.Op == plan.OpCol && p.optional[0] && p.optional[1] && p.sameKey(e.Column) { // either row may be missing
+		left, right := pairColumn{0, e.Column}, pairColumn{1, e.Column}
+		either := plan.Coalesce(plan.Col(p.full(left)), plan.Col(p.full(right)))
+		return either.As(cmp.Or(e.Name, e.Column)), []pairColumn{left, right}, nil
+	}
+	if e.Op == plan.OpCol {
+		c, err := p.Find(e.Column)
+		if err != nil {
+			return e, nil, err
+		}
+		if e.Name == "" {
+			e.Name = c.name
+		}
+		e.Column = p.full(c)
+		return e, []pairColumn{c}, nil
+	}
+	var cols []pairColumn
+	var bad []error
+	e.Args = slices.Clone(e.Args)
+	for i, a := range e.Args {
+		r, of, err := p.resolve(a)
+		if err != nil {
+			bad = append(bad, err)
+			continue
+		}
+		e.Args[i], cols = r, append(cols, of...)
+	}
+	return e, cols, errors.Join(bad...)
+}
+
+// all returns all columns of both inputs, as a job gets them that selects none. A column of the second
+// input is left out if it must equal one of the same name in the first. Otherwise it gets the name of its
+// input in front if the first input has one of that name too.
+func (p pairNames) all(only int) (out []plan.Expr) {
+	for i, in := range p.in {
+		if only >= 0 && i != only {
+			continue
+		}
+		for _, name := range in.All {
+			c := pairColumn{i, name}
+			e := plan.Col(p.full(c)).As(name)
+			if only < 0 && slices.Contains(p.in[1-i].All, name) {
+				switch same := p.sameKey(name); {
+				case same && i == 1:
+					continue
+				case same:
+					e = plan.Col(name) // of the row that is there
+				case i == 1:
+					e.Name = p.names[1] + "_" + name
+				}
+			}
+			out = append(out, e)
+		}
+	}
+	if p.bounds {
+		out = append(out, plan.Col(startColumn).As(startColumn), plan.Col(endColumn).As(endColumn))
+	}
+	return out
+}
+
+// pairOutput is the output of an operator that pairs rows.
+type pairOutput struct {
+	exprs  []plan.Expr // with full names
+	fields []arrow.Field
+	reads  [2][]string     // columns that the expressions compute with
+	copies []operator.Copy // columns that the output just holds
+}
+
+// output binds the columns of the output. Those that nothing reads are left out.
+func (p pairNames) output(columns []plan.Expr, only int) (out pairOutput, err error) {
+	if columns == nil {
+		columns = p.all(only)
+	}
+	p.first = only == 0
+	schema := p.schema()
+	var bad []error
+	seen := map[string]bool{}
+	for _, e := range columns {
+		r, cols, err := p.resolve(e)
+		if err != nil {
+			bad = append(bad, err)
+			continue
+		}
+		if seen[r.Name] {
+			bad = append(bad, fmt.Errorf("its output has two columns %q: rename one", r.Name))
+		}
+		seen[r.Name] = true
+		if r.Op == plan.OpCol {
+			c := cols[0]
+			if c.side < 2 {
+				if !p.in[c.side].Columns.HasField(c.name) {
+					continue // nothing reads it
+				}
+				out.copies = append(out.copies, operator.Copy{r.Name, c.side, c.name})
+			}
+		} else {
+			for _, c := range cols {
+				if c.side < 2 {
+					out.reads[c.side] = append(out.reads[c.side], c.name)
+				}
+			}
+		}
+		prog, err := kernel.Compile(r, schema)
+		if err != nil {
+			bad = append(bad, err)
+			continue
+		}
+		f := arrow.Field{Name: r.Name, Type: stateless.ComputedType(prog.Type()), Nullable: true}
+		if r.Op == plan.OpCol {
+			of, _ := schema.FieldsByName(r.Column)
+			f.Nullable = of[0].Nullable
+			if !batch.Carried(f.Type) {
+				bad = append(bad, fmt.Errorf("column %q has type %s, which jobs do not support", r.Name, f.Type))
+			}
+		}
+		out.exprs, out.fields = append(out.exprs, r), append(out.fields, f)
+	}
+	return out, errors.Join(bad...)
+}
+
+// read returns the columns that expressions with full names read, each once, with their full names.
+func (p pairNames) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
+	all := p.schema()
+	var fields []arrow.Field
+	var columns []pairColumn
+	for _, e := range exprs {
+		for _, name := range e.Columns() {
+			if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == name }) {
+				continue
+			}
+			of, _ := all.FieldsByName(name)
+			c, _ := p.Find(name) // resolved before
+			fields, columns = append(fields, of[0]), append(columns, c)
+		}
+	}
+	return arrow.NewSchema(fields, nil), columns
+}

@@ -1,0 +1,84 @@
+package operators
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/changelog"
+	"github.com/sabot-stream/sabot/internal/operators/groupagg"
+	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/process"
+	"github.com/sabot-stream/sabot/internal/operators/rank"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/internal/operators/window"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// kinds lists all kinds of operator.
+var kinds = map[plan.NodeKind]operator.Kind{
+	plan.KindSource:    stateless.SourceKind{},
+	plan.KindFilter:    stateless.FilterKind{},
+	plan.KindProject:   stateless.ProjectKind{},
+	plan.KindFunc:      stateless.FuncKind{},
+	plan.KindUnion:     stateless.UnionKind{},
+	plan.KindKeyBy:     stateless.KeyByKind{},
+	plan.KindWindow:    window.WindowKind{},
+	plan.KindSession:   window.SessionKind{},
+	plan.KindAggregate: groupagg.GroupKind{},
+	plan.KindClock:     window.KeyWindowKind{Clock: true},
+	plan.KindCount:     window.KeyWindowKind{},
+	plan.KindLateRows:  stateless.LateKind{},
+	plan.KindProcess:   process.ProcessKind{},
+	plan.KindChanges:   changelog.ChangesKind{},
+	plan.KindFinal:     changelog.FinalKind{},
+	plan.KindSink:      changelog.SinkKind{},
+	plan.KindSinkNow:   changelog.SinkKind{},
+	plan.KindJoin:      join.JoinKind{},
+	plan.KindOver:      rank.OverKind{},
+	plan.KindTop:       rank.TopKind{},
+	plan.KindAsOf:      join.AsOfKind{},
+	plan.KindLookup:    join.LookupKind{},
+	plan.KindNormalize: changelog.NormalizeKind{},
+	plan.KindInserts:   changelog.InsertsKind{},
+}
+
+// KindOf returns the kind of a node. The error is Invalid if this version does not know it.
+func KindOf(n *plan.Node) (operator.Kind, error) {
+	if k := kinds[n.Kind]; k != nil {
+		return k, nil
+	}
+	return nil, base.WithKind(base.Invalid,
+		fmt.Errorf("this version of sabot does not know the kind %q of operator %q", n.Kind, n.Name))
+}
+
+// StatefulKinds returns the kinds of operator that keep state and that a job can add to a stream, in
+// alphabetical order. Tests run over this list.
+func StatefulKinds() []plan.NodeKind {
+	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
+		for name, kind := range kinds {
+			if _, ok := kind.(interface{ IsStateless() }); !ok && name != plan.KindNormalize && !yield(name) {
+				return
+			}
+		}
+	})
+}
+
+// Retention describes for how long an operator keeps which rows, and about how large they are. It returns
+// nothing for kinds whose options say it.
+func Retention(n *operator.Node) []string {
+	kind, err := KindOf(n.Spec)
+	if err != nil {
+		return nil
+	}
+	k, ok := kind.(operator.Retainer)
+	if !ok {
+		return nil
+	}
+	all, err := k.Retention(n)
+	if err != nil {
+		return nil // binding reports it
+	}
+	return all
+}

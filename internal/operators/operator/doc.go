@@ -1,0 +1,2 @@
+// Package operator defines the contracts between operators, the planner and the lanes.
+package operator

@@ -1,0 +1,103 @@
+package operator
+
+import (
+	"errors"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// Operator is one node of a plan in one lane. Only the lane's goroutine calls it. An error restarts
+// the group, so rows that cannot be processed go to Collector.Dead instead.
+type Operator interface {
+	// Batch processes b, which came from input in of the node, and emits the results. It takes over
+	// one reference of b.
+	Batch(in int, b *batch.Batch, out Collector) error
+	// Watermark is called when the lowest watermark of the operator's inputs rises to w;
+	// base.EndOfTime is the end of input. The operator emits everything that is due before it
+	// returns, because the lane then passes w on.
+	Watermark(w base.Time, out Collector) error
+}
+
+// Ticker is implemented by operators that depend on processing time.
+type Ticker interface {
+	// NextTick returns the processing time at which the lane must call Tick; ok is false if the
+	// operator is not waiting for any.
+	NextTick() (at base.Time, ok bool)
+	// Tick is called when processing time has reached now.
+	Tick(now base.Time, out Collector) error
+}
+
+// Flusher is implemented by operators that hold changes back, so that rows which change several times
+// between two checkpoints are emitted once.
+type Flusher interface {
+	// Flush emits all changes. The lane calls it before it passes a barrier on.
+	Flush(out Collector) error
+	// FlushSome emits the oldest changes if there are many, and reports whether there are still many. The lane
+	// calls it between batches when a barrier is about to come, so that Flush does not take long.
+	FlushSome(out Collector) (more bool, err error)
+}
+
+// EarlyFlusher is a Flusher whose state may spill between two barriers.
+type EarlyFlusher interface {
+	// FlushEarly emits the changes that refer to slots of the state, which may be evicted afterwards.
+	// Operators upstream may still hold changes back.
+	FlushEarly(out Collector) error
+}
+
+// Buffering is implemented by operators that may hold much memory outside of their state.
+type Buffering interface {
+	// Buffered estimates these bytes, for the message of a job that runs out of memory.
+	Buffered() int64
+}
+
+// EmitsBareRows is implemented by operators that can leave out the event times and keys of the rows that they emit.
+type EmitsBareRows interface {
+	// EmitBareRows is called once, before the first batch, if no reader of the output needs them.
+	EmitBareRows()
+}
+
+// Closer is implemented by operators whose state the end of input closes for good, such as windows.
+type Closer interface {
+	// Latest returns the latest event time that the state has covered since the operator was opened,
+	// or base.NoTime. If the input continues after its end, that time becomes Lane.Closed.
+	Latest() base.Time
+}
+
+// Collector receives an operator's output. Emit and Late run the operators downstream before they
+// return.
+type Collector interface {
+	// Emit passes b on and takes over one reference of it.
+	Emit(b *batch.Batch) error
+	// Late passes on the selected rows of b, which came too late for the operator, and takes over
+	// one reference of b. The rows go to the node's late output if it has one; otherwise they are
+	// only counted.
+	Late(b *batch.Batch) error
+	// CountLate counts late rows without sending them to the late output. They were either processed
+	// but may be missing from some results, or they arrived as partial aggregates.
+	CountLate(rows int64)
+	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the
+	// selection. The caller keeps its reference of b.
+	Dead(b *batch.Batch, i int, reason string) error
+	// DeadKey records a failed timer or sum, which belongs to a key but to no row, as a dead letter.
+	DeadKey(key []byte, at base.Time, reason string) error
+	// Dropped counts timers of processing time that are dropped at the end of input.
+	Dropped(timers int)
+}
+
+// Locator is implemented by operators that run user code row by row, so that the message of a panic
+// can name the row.
+type Locator interface {
+	// At returns the current row's index in its batch, or -1 in a timer and between rows. During
+	// Watermark, it is the index in a batch of the operator's own. The key is nil if there is none.
+	At() (row int, key []byte)
+}
+
+// RefuseRetractions returns an error if b has retractions. Operators call it that can only add rows
+// to their state.
+func RefuseRetractions(b *batch.Batch) error {
+	if !b.Retracts() {
+		return nil
+	}
+	return base.WithKind(base.Invalid, errors.New("some of its rows retract earlier ones, but it can only add rows"))
+}

@@ -1,0 +1,83 @@
+package operator
+
+import (
+	"cmp"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// TableOf returns the description of an operator's table without its value columns. The name of an
+// operator's main table is that of the operator; part names the others.
+func TableOf(n *Node, kind, part, label string) *pb.Table {
+	name := n.Spec.Name
+	if part != "" {
+		name += "." + part
+	}
+	key := n.Key
+	if n.In[0].Key != nil { // the key may have other names here than at the beginning of the stage
+		key = n.In[0].KeyFields()
+	}
+	return &pb.Table{Name: name, Operator: n.Spec.Name, Kind: kind, Key: ColumnsOf(key), Label: label}
+}
+
+func ColumnsOf(fields []arrow.Field) []*pb.Column {
+	out := make([]*pb.Column, len(fields))
+	for i, f := range fields {
+		out[i] = ColumnOf(f)
+	}
+	return out
+}
+
+func ColumnOf(f arrow.Field) *pb.Column {
+	return &pb.Column{Name: f.Name, Type: f.Type.String(), Nullable: f.Nullable, Role: pb.Role_CONTENT}
+}
+
+// ValueColumns describes the columns of a state declaration: the value and, with a TTL, the time of
+// its last use. prefix begins the name of the latter.
+func ValueColumns(d plan.StateDecl, value arrow.Field, prefix string) []*pb.Column {
+	c := ColumnOf(value)
+	c.Shape = d.Shape
+	if d.TTL == 0 {
+		return []*pb.Column{c}
+	}
+	return []*pb.Column{c, {
+		Name:     prefix + LastUse(d.Clock),
+		Type:     types.Int64.String(),
+		Nullable: value.Nullable,
+		Role:     pb.Role_LAST_USE,
+		Of:       value.Name,
+	}}
+}
+
+// LastUse returns the name of the column with the times of last use. It depends on the clock, so
+// that a changed clock is detected like a changed type instead of misreading the times.
+func LastUse(clock plan.TimeDomain) string {
+	if clock == plan.ByProcessingTime {
+		return "used.clock"
+	}
+	return "used"
+}
+
+// EntryTerms returns the terms of a table of entries: a map or a list.
+func EntryTerms(d plan.StateDecl) []*pb.Term {
+	return []*pb.Term{
+		{Name: "kind", Value: string(d.Kind)},
+		{Name: "key type", Value: cmp.Or(d.KeyShape, d.Key.String())},
+		{Name: "value type", Value: cmp.Or(d.Shape, d.Value.String())},
+	}
+}
+
+// The kinds of table that a process function has.
+const (
+	ValuesTable  = "values"  // one row for each key, with a column for each value
+	EntriesTable = "entries" // a map or a list, with a row for each entry
+	TimersTable  = "timers"  // the timers of one clock
+)
+
+// SweepSlots is the number of slots that each sweep checks. Sweeping a little at every watermark
+// avoids long pauses.
+const SweepSlots = 256

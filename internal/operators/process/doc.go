@@ -1,0 +1,2 @@
+// Package process runs keyed process functions.
+package process

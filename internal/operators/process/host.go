@@ -1,0 +1,266 @@
+package process
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// host gives a process function access to its operator: the current key, time, state and timers.
+type host struct{ p *process }
+
+// currentKey is the key of the current call. Its text is copied when the function first asks for it, and
+// all fields of text are parts of the copy.
+type currentKey struct {
+	known bool
+	text  string
+	ends  []int // of its fields
+}
+
+// field returns the bytes of field i of the current key.
+func (h host) field(i int) string {
+	p := h.p
+	if k := &p.key; !k.known {
+		k.text = string(p.keys.Key(p.slot))
+		var err error
+		if k.ends, err = p.decoder.Split(p.keys.Key(p.slot), k.ends[:0]); err != nil {
+			panic(fmt.Sprintf("decode key: %v", err)) // unreachable: this process has encoded the key
+		}
+		k.known = true
+	}
+	from := 0
+	if i > 0 {
+		from = p.key.ends[i-1]
+	}
+	return p.key.text[from:p.key.ends[i]]
+}
+
+// Key implements udf.Host.
+func (h host) Key(i int) any { return h.p.decoder.Value(i, h.field(i)) }
+
+// KeyText implements udf.Host.
+func (h host) KeyText(i int) string { return rowkey.Text(h.field(i)) }
+
+// KeyInt implements udf.Host.
+func (h host) KeyInt(i int) int64 { return rowkey.Int(h.field(i)) }
+
+// KeyNumber implements udf.Host. The number is the slot of the key.
+func (h host) KeyNumber() (number uint32, same bool) {
+	slot, keys := h.p.slot, h.p.keys
+	if keys.Known(slot) {
+		return slot, true
+	}
+	keys.Know(slot)
+	return slot, false
+}
+
+// KeyLength implements udf.Host.
+func (h host) KeyLength() int { return len(h.p.keys.Key(h.p.slot)) }
+
+// Emitted implements udf.Host.
+func (h host) Emitted(text int) {
+	h.p.emitted.text = text
+	h.p.emitted.Add(int64(h.p.now), h.p.slot)
+}
+
+// Now implements udf.Host.
+func (h host) Now() base.Time { return h.p.now }
+
+// Watermark implements udf.Host. In time order, it must not show how far the input has been read, because
+// that depends on how the job runs.
+func (h host) Watermark() base.Time {
+	if h.p.order != nil && !h.p.ticking {
+		return h.p.now
+	}
+	return h.p.low
+}
+
+// Value implements udf.Host. The value is a column of the key table. With a TTL, a second column
+// holds the time of its last use.
+func (h host) Value(d plan.StateDecl) any {
+	p := h.p
+	col := len(p.schema)
+	p.schema = append(p.schema, arrow.Field{Name: d.Name, Type: d.Value, Nullable: true})
+	ttl := p.ttlOf(d)
+	if d.TTL > 0 {
+		ttl.col = len(p.schema)
+		p.schema = append(p.schema, arrow.Field{Name: d.Name + "." + ttl.column(), Type: types.Int64})
+		p.expires = append(p.expires, ttl.of(d.Name, d.Name+"."+ttl.column()))
+	}
+	base := valueCell{p: p, col: col, ttl: ttl}
+	switch d.Value.ID() {
+	case arrow.FLOAT64:
+		return newCell(base, func(c *objstate.Column) *[]float64 { return &c.Floats })
+	case arrow.BOOL:
+		return newCell(base, func(c *objstate.Column) *[]bool { return &c.Bools })
+	case arrow.STRING:
+		return newCell(base, func(c *objstate.Column) *[]string { return &c.Texts })
+	case arrow.BINARY:
+		return bytesCell{newCell(base, func(c *objstate.Column) *[]string { return &c.Texts })}
+	}
+	return newCell(base, func(c *objstate.Column) *[]int64 { return &c.Ints })
+}
+
+// newCell returns the cell of a column. The columns exist only once all handles are declared, so
+// the cell is connected to its own later.
+func newCell[T any](base valueCell, of func(*objstate.Column) *[]T) *cell[T] {
+	c := &cell[T]{valueCell: base}
+	p := base.p
+	p.states = append(p.states, c)
+	p.bind = append(p.bind, func() {
+		column := &p.keys.Cols[c.col]
+		c.values, c.valid = of(column), &column.Valid
+	})
+	if c.ttl.col >= 0 {
+		p.watch(c.ttl, c)
+	}
+	return c
+}
+
+// Timer implements udf.Host.
+func (h host) Timer(d plan.StateDecl, fire func(time.Time) error) udf.TimerCell {
+	p := h.p
+	id := uint8(len(p.fire))
+	p.fire = append(p.fire, fire)
+	if d.Domain == plan.ByEventTime {
+		if p.event == nil {
+			p.event = p.keys.Timers(p.cfg.Name+".timers", false)
+		}
+		return p.timer(p.event, id)
+	}
+	if p.proc == nil {
+		p.proc = p.keys.Timers(p.cfg.Name+".ticks", true)
+	}
+	return p.timer(p.proc, id)
+}
+
+// valueCell is the part of a cell that does not depend on its type.
+type valueCell struct {
+	p   *process
+	col int
+	ttl ttl
+}
+
+// cell implements a Value handle. It reads and writes the current key's slot of a column.
+type cell[T any] struct {
+	valueCell
+	values *[]T // points to the column's slice, which moves as it grows
+	valid  *[]bool
+
+	lastChange
+	before cellContent[T] // the key's value before the last call that changed it, for undo
+}
+
+// cellContent is the value of a key, unless it had none.
+type cellContent[T any] struct {
+	value T
+	used  int64
+	had   bool
+}
+
+func (c *cell[T]) has(slot uint32) bool { return (*c.valid)[slot] }
+
+func (c *cell[T]) used(slot uint32) int64 {
+	if c.ttl.col < 0 {
+		return 0
+	}
+	return c.p.keys.Cols[c.ttl.col].Ints[slot]
+}
+
+// Get implements udf.ValueCell.
+func (c *cell[T]) Get() (v T, ok bool) {
+	slot := c.p.slot
+	if !c.has(slot) {
+		return v, false
+	}
+	if c.ttl.col >= 0 {
+		now := c.ttl.now(c.p)
+		if c.ttl.expired(c.used(slot), now) {
+			c.Clear()
+			return v, false
+		}
+		if c.ttl.onRead && now > base.Time(c.used(slot)) {
+			c.note(slot)
+			c.p.keys.Touch(slot)
+			c.p.keys.Cols[c.ttl.col].Ints[slot] = int64(now)
+		}
+	}
+	return (*c.values)[slot], true
+}
+
+// Put implements udf.ValueCell.
+func (c *cell[T]) Put(v T) {
+	slot := c.p.slot
+	c.note(slot)
+	if c.ttl.col < 0 { // as set does, which the compiler does not inline
+		c.p.keys.TouchOne(slot)
+		(*c.values)[slot], (*c.valid)[slot] = v, true
+		return
+	}
+	c.set(slot, v, c.ttl.stamp(c.p, c.used(slot), c.has(slot)))
+}
+
+// Clear implements udf.ValueCell.
+func (c *cell[T]) Clear() {
+	slot := c.p.slot
+	if !c.has(slot) {
+		return
+	}
+	c.note(slot)
+	c.p.keys.Clear(slot, c.col)
+}
+
+func (c *cell[T]) set(slot uint32, v T, used int64) {
+	c.p.keys.TouchOne(slot)
+	(*c.values)[slot], (*c.valid)[slot] = v, true
+	if c.ttl.col >= 0 {
+		c.p.keys.Cols[c.ttl.col].Ints[slot] = used
+	}
+}
+
+// note records the current key's value before the call's first change, for undo.
+func (c *cell[T]) note(slot uint32) {
+	if c.begin(c.p) {
+		c.before = cellContent[T]{(*c.values)[slot], c.used(slot), c.has(slot)}
+	}
+}
+
+func (c *cell[T]) undo() {
+	switch slot := c.p.slot; {
+	case !c.in(c.p):
+	case c.before.had:
+		c.set(slot, c.before.value, c.before.used)
+	default:
+		c.p.keys.Clear(slot, c.col)
+	}
+}
+
+// sweep clears the expired values among the next n slots. Only values that have expired for every
+// row that is not late are cleared.
+func (c *cell[T]) sweep(n int) {
+	now := c.ttl.passed(c.p)
+	c.p.keys.Sweep(c.col, n, func(slot uint32) bool { return c.ttl.expired(c.used(slot), now) })
+}
+
+// bytesCell stores a value of type []byte in a column of strings.
+type bytesCell struct{ c *cell[string] }
+
+// Get implements udf.ValueCell.
+func (b bytesCell) Get() ([]byte, bool) {
+	s, ok := b.c.Get()
+	return []byte(s), ok
+}
+
+// Put implements udf.ValueCell.
+func (b bytesCell) Put(v []byte) { b.c.Put(string(v)) }
+
+// Clear implements udf.ValueCell.
+func (b bytesCell) Clear() { b.c.Clear() }

@@ -1,0 +1,161 @@
+package process
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// rowsByKey divides the rows of a batch by key for handlers that take all rows of a key at once. Keys
+// are in the order of their first rows, and the rows of a key in their order in the batch.
+type rowsByKey struct {
+	number []int32  // by slot: the number of its key plus one; all 0 between batches
+	slots  []uint32 // by number of the key: its slot
+	ends   []int32  // by number of the key: the end of its rows in rows
+	keys   []int32  // by row: the number of its key
+	rows   []int32  // the rows of all keys, one key after the other
+	unread []unreadRow
+	note   func(row int32, reason error) // adds to unread
+}
+
+// unreadRow is a row that could not be decoded for the handler.
+type unreadRow struct {
+	row    int32
+	reason error
+}
+
+func newRowsByKey() *rowsByKey {
+	r := &rowsByKey{}
+	r.note = func(row int32, reason error) { r.unread = append(r.unread, unreadRow{row, reason}) }
+	return r
+}
+
+// begin starts a new batch.
+func (r *rowsByKey) begin() {
+	r.slots, r.ends, r.keys = r.slots[:0], r.ends[:0], r.keys[:0]
+}
+
+// Add appends the next row, given its key's slot.
+func (r *rowsByKey) Add(slot uint32) {
+	if int(slot) >= len(r.number) {
+		r.number = append(r.number, make([]int32, int(slot)+1-len(r.number))...)
+	}
+	k := r.number[slot]
+	if k == 0 {
+		r.slots, r.ends = append(r.slots, slot), append(r.ends, 0)
+		k = int32(len(r.slots))
+		r.number[slot] = k
+	}
+	r.ends[k-1]++
+	r.keys = append(r.keys, k-1)
+}
+
+// end sorts the added rows by key. sel holds their indices in the batch; nil selects all rows.
+func (r *rowsByKey) end(sel []int32) {
+	at := int32(0)
+	for k, n := range r.ends {
+		r.ends[k] = at // for now the position of the key's next row; it ends up at the end of its rows
+		at += n
+		r.number[r.slots[k]] = 0
+	}
+	r.rows = slices.Grow(r.rows[:0], len(r.keys))[:len(r.keys)]
+	for i, k := range r.keys {
+		row := int32(i)
+		if sel != nil {
+			row = sel[i]
+		}
+		r.rows[r.ends[k]] = row
+		r.ends[k]++
+	}
+}
+
+// byKey calls the handler once for each key, with all rows of the key.
+func (p *process) byKey(b *batch.Batch, sel []int32, out operator.Collector) error {
+	r := p.perKey
+	r.begin()
+	for _, slot := range p.slots {
+		r.Add(slot)
+	}
+	r.end(sel)
+	start := int32(0)
+	for k, slot := range r.slots {
+		rows := r.rows[start:r.ends[k]]
+		start = r.ends[k]
+		// The call's event time is the latest of its rows.
+		now := base.NoTime
+		if b.Times != nil {
+			for _, i := range rows {
+				now = max(now, base.Time(b.Times[i]))
+			}
+		}
+		if err := p.callRows(b, rows, slot, now, out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// byTime calls the handler once for all rows of a key that have the same event time. The rows are sorted
+// by time and key.
+func (p *process) byTime(b *batch.Batch, rows []int32, out operator.Collector) error {
+	for start := 0; start < len(rows); {
+		slot, t := p.slots[start], base.Time(b.Times[rows[start]])
+		end := start + 1
+		for end < len(rows) && p.slots[end] == slot && base.Time(b.Times[rows[end]]) == t {
+			end++
+		}
+		if t > p.low {
+			if err := p.reach(t, out); err != nil {
+				return err
+			}
+		}
+		if err := p.callRows(b, rows[start:end], slot, t, out); err != nil {
+			return err
+		}
+		start = end
+	}
+	return nil
+}
+
+// callRows calls the handler for several rows of a key.
+func (p *process) callRows(b *batch.Batch, rows []int32, slot uint32, now base.Time, out operator.Collector) error {
+	r := p.perKey
+	p.begin(slot)
+	p.row, p.now, p.age = int(rows[0]), now, max(now, p.swept)
+	r.unread = r.unread[:0]
+	err := p.handler.Rows(rows, r.note)
+	if err != nil {
+		p.rollback()
+	}
+	if err := r.giveUp(b, rows, err, out); err != nil {
+		return err
+	}
+	if err := p.end(out); err != nil {
+		return err
+	}
+	return p.overdue(out)
+}
+
+// DeadLetters sends the rows that could not be decoded to the dead letters, and all other rows too if
+// the handler's call has failed.
+func (r *rowsByKey) giveUp(b *batch.Batch, rows []int32, failed error, out operator.Collector) error {
+	unread := r.unread
+	if failed == nil && len(unread) == 0 {
+		return nil
+	}
+	for _, i := range rows {
+		reason := failed
+		if len(unread) > 0 && unread[0].row == i {
+			reason, unread = unread[0].reason, unread[1:]
+		}
+		if reason == nil {
+			continue
+		}
+		if err := out.Dead(b, int(i), reason.Error()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,265 @@
+package process
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// timeOrder hands rows to a process function in order of event time, once the watermark has passed
+// them.
+//
+// Most rows wait only for the next watermark, so they stay in the batches that brought them. At a
+// barrier, the others become keyed state. They do so earlier if they are too many, because the batches
+// do not count as state that can be evicted.
+type timeOrder struct {
+	p       *process
+	columns []int         // of the input: those that the function reads, and the key
+	schema  *arrow.Schema // of these columns
+	recent  []recentRows
+	count   int // of recent rows
+	bytes   int64
+	waiting *waitingRows
+	due     *rowBuilder // rows from waiting that are due
+	sorter  rowSorter
+	numbers []int32   // 0, 1, 2 and so on
+	closed  base.Time // rows up to this time are late, because the input had ended before it went on
+	top     base.Time // see Closer
+}
+
+// The most rows and bytes that wait outside of keyed state. Storing them at a barrier delays the lane by
+// some milliseconds.
+const (
+	recentRowsLimit  = 1 << 15
+	recentBytesLimit = 8 << 20
+)
+
+// newTimeOrder returns the order for an input with columns in, of which schema has those that the
+// function reads.
+func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*timeOrder, error) {
+	o := &timeOrder{p: p, schema: schema, closed: base.NoTime, top: base.NoTime}
+	for _, f := range schema.Fields() {
+		o.columns = append(o.columns, in.FieldIndices(f.Name)[0])
+	}
+	if closed != nil {
+		o.closed = *closed
+	}
+	var err error
+	if o.waiting, err = newWaitingRows(p.keys, p.cfg.Name, schema.Fields()); err != nil {
+		return nil, err
+	}
+	o.due = newRowBuilder(o.waiting, schema)
+	o.sorter.content = o.waiting.content
+	return o, nil
+}
+
+// Add takes the rows of a batch, except for those that the watermark has passed already: they are late.
+// It takes over one reference.
+func (o *timeOrder) Add(b *batch.Batch, out operator.Collector) error {
+	rows := o.rows(b)
+	x := spanOf(b.Times, rows)
+	if o.isLate(x.first) || x.last == base.EndOfTime {
+		var late []int32
+		if rows, late = o.divide(b.Times, rows); len(late) > 0 {
+			b.Retain()
+			if err := out.Late(batch.Select(b, late)); err != nil {
+				b.Release()
+				return err
+			}
+		}
+		x = spanOf(b.Times, rows)
+	}
+	if len(rows) == 0 {
+		b.Release()
+		return nil
+	}
+	o.top = max(o.top, x.last)
+	o.keep(recentRows{batch.Select(o.narrow(b), rows), x})
+	if o.count > recentRowsLimit || o.bytes > recentBytesLimit {
+		o.store()
+	}
+	return nil
+}
+
+// isLate reports whether a row comes too late.
+func (o *timeOrder) isLate(t base.Time) bool { return t < o.p.low || t <= o.closed }
+
+// divide returns which rows are in time and which are not.
+func (o *timeOrder) divide(times []int64, rows []int32) (in, late []int32) {
+	for _, i := range rows {
+		if t := base.Time(times[i]); o.isLate(t) || t == base.EndOfTime {
+			late = append(late, i)
+		} else {
+			in = append(in, i)
+		}
+	}
+	return in, late
+}
+
+// narrow returns b with only the columns that the function reads. It consumes b.
+func (o *timeOrder) narrow(b *batch.Batch) *batch.Batch {
+	if len(o.columns) == len(b.Cols) {
+		return b
+	}
+	cols := make([]arrow.Array, len(o.columns))
+	for i, c := range o.columns {
+		cols[i] = b.Cols[c]
+		cols[i].Retain()
+	}
+	return batch.Derive(b, o.schema, cols)
+}
+
+// keep lets rows wait.
+func (o *timeOrder) keep(r recentRows) {
+	if 4*len(r.Sel) < r.N {
+		r.Batch = batch.Compact(r.Batch) // frees the memory of the other rows
+		r.Sel = o.all(r.N)
+	}
+	o.recent = append(o.recent, r)
+	o.count, o.bytes = o.count+len(r.Sel), o.bytes+r.Bytes()
+}
+
+// rows returns the selected rows of a batch.
+func (o *timeOrder) rows(b *batch.Batch) []int32 {
+	if b.Sel != nil {
+		return b.Sel
+	}
+	return o.all(b.N)
+}
+
+// all returns the numbers below n, which select all rows of a batch.
+func (o *timeOrder) all(n int) []int32 {
+	for i := len(o.numbers); i < n; i++ {
+		o.numbers = append(o.numbers, int32(i))
+	}
+	return o.numbers[:n:n]
+}
+
+// store moves all recent rows to keyed state.
+func (o *timeOrder) store() {
+	for _, r := range o.recent {
+		o.waiting.Add(r.Batch)
+		r.Release()
+	}
+	o.forget()
+}
+
+func (o *timeOrder) forget() {
+	clear(o.recent)
+	o.recent, o.count, o.bytes = o.recent[:0], 0, 0
+}
+
+// advance hands over the rows that a watermark has passed.
+func (o *timeOrder) advance(low base.Time, out operator.Collector) error {
+	last := base.NoTime
+	err := o.waiting.AdvanceHolding(low, func(slot, x uint32) error {
+		t := o.waiting.Time(x) - 1
+		// At the end of input, everything is due, which may not fit into memory.
+		if t > last && o.due.full() {
+			if err := o.handOver(t, out); err != nil {
+				return err
+			}
+		}
+		last = t
+		return o.due.Add(slot, x)
+	}, nil)
+	if err != nil {
+		return err
+	}
+	return o.handOver(low, out)
+}
+
+// handOver calls the function for all rows before a time.
+func (o *timeOrder) handOver(until base.Time, out operator.Collector) error {
+	parts := o.takeRecent(until)
+	if b := o.due.take(); b != nil {
+		parts = append(parts, o.whole(b))
+	}
+	if len(parts) > 1 {
+		var err error
+		if parts, err = o.Merge(parts); err != nil {
+			return err
+		}
+	}
+	for i, r := range parts {
+		err := o.p.call(r.Batch, o.sorter.sort(r.Times, r.Sel, r.timeSpan), out)
+		r.Release()
+		if err != nil {
+			for _, rest := range parts[i+1:] {
+				rest.Release()
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// whole selects all rows of a batch that has no selection.
+func (o *timeOrder) whole(b *batch.Batch) recentRows {
+	b.Sel = o.all(b.N)
+	return recentRows{b, spanOf(b.Times, b.Sel)}
+}
+
+// takeRecent removes and returns the recent rows before a time.
+func (o *timeOrder) takeRecent(until base.Time) (parts []recentRows) {
+	if !slices.ContainsFunc(o.recent, func(r recentRows) bool { return r.first < until }) {
+		return nil
+	}
+	all := slices.Clone(o.recent)
+	o.forget()
+	for _, r := range all {
+		if r.first >= until {
+			o.keep(r)
+			continue
+		}
+		due, rest := r.divide(until)
+		if rest.Batch != nil {
+			o.keep(rest)
+		}
+		parts = append(parts, due)
+	}
+	return parts
+}
+
+// Merge returns the rows of several batches in at most two, of which the first has the earlier rows.
+// Batches mostly follow each other in time, so the largest one need not be copied beyond the point from
+// which no other has rows.
+func (o *timeOrder) Merge(parts []recentRows) ([]recentRows, error) {
+	at, latest := 0, base.NoTime
+	for i, r := range parts {
+		if len(r.Sel) > len(parts[at].Sel) {
+			at = i
+		}
+	}
+	for i, r := range parts {
+		if i != at {
+			latest = max(latest, r.last)
+		}
+	}
+	early, late := parts[at].divide(latest + 1)
+	var batches []*batch.Batch
+	for i, r := range parts {
+		if i == at {
+			r = early
+		}
+		if r.Batch != nil {
+			batches = append(batches, r.Batch)
+		}
+	}
+	b, err := batch.Concat(batches)
+	if err != nil {
+		if late.Batch != nil {
+			late.Release()
+		}
+		return nil, err
+	}
+	merged := []recentRows{o.whole(b)}
+	if late.Batch != nil {
+		merged = append(merged, late)
+	}
+	return merged, nil
+}

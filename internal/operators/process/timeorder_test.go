@@ -1,0 +1,242 @@
+package process
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/internal/udf"
+)
+
+// orderedIn is the input of the tests in time order. The function reads all columns but the last.
+var orderedIn = arrow.NewSchema([]arrow.Field{
+	{Name: "key", Type: arrow.BinaryTypes.String, Nullable: true},
+	{Name: "paid", Type: &arrow.Decimal128Type{Precision: 20, Scale: 2}},
+	{Name: "ratio", Type: arrow.PrimitiveTypes.Float64, Nullable: true},
+	{Name: "unread", Type: types.Int64},
+}, nil)
+
+type orderedRow struct {
+	Paid  string
+	Ratio *float64
+}
+
+type orderedLine struct{ Line string }
+
+// tell emits a line for each row and timer, with the number of lines of the key so far. Each row sets a
+// timer, some of them in the past.
+func tell(together bool) func(p *sabot.Proc[*string, orderedRow, orderedLine]) {
+	return func(p *sabot.Proc[*string, orderedRow, orderedLine]) {
+		n := sabot.NewCounter(p, "n")
+		emit := func(text string) {
+			key := "null"
+			if k := p.Key(); k != nil {
+				key = *k
+			}
+			n.Inc()
+			p.Emit(orderedLine{fmt.Sprint(key, ": ", n.Get(), " ", text)})
+		}
+		timer := p.Timer("t", sabot.ByEventTime, func(at time.Time) error {
+			emit(fmt.Sprint("timer ", at.UnixMicro(), p.Now().Equal(at), p.Watermark().Equal(at)))
+			return nil
+		})
+		row := func(r orderedRow) {
+			emit(fmt.Sprint("row ", p.Now().UnixMicro(), p.Watermark().Equal(p.Now()), " ", r.text()))
+			timer.Set(p.Now().Add(time.Duration(len(r.Paid)%5-1) * time.Microsecond))
+		}
+		if !together {
+			p.OnRow(func(r orderedRow) error {
+				row(r)
+				return nil
+			})
+			return
+		}
+		p.OnRows(func(rows []orderedRow) error {
+			for _, r := range rows {
+				row(r)
+			}
+			return nil
+		})
+	}
+}
+
+func (r orderedRow) text() string {
+	if r.Ratio == nil {
+		return r.Paid + " null"
+	}
+	return fmt.Sprintf("%s %x", r.Paid, math.Float64bits(*r.Ratio))
+}
+
+func randomOrdered(r *rand.Rand, at int64) optest.Row {
+	ratio := any(nil)
+	if r.IntN(4) > 0 {
+		ratio = []float64{math.Copysign(0, -1), 0, -1.5, 2, math.NaN(), math.Inf(-1)}[r.IntN(6)]
+	}
+	key := any(nil)
+	if k := r.IntN(5); k > 0 {
+		key = fmt.Sprint("key ", k)
+	}
+	return optest.Row{at + r.Int64N(12), []any{key, decimal128.FromI64(r.Int64N(4) * 99_00), ratio, r.Int64()}}
+}
+
+// A function in time order gives the same results however its input is divided, and wherever it stops
+// and resumes.
+func TestTimeOrder(t *testing.T) {
+	for seed := range uint64(100) {
+		together := seed%3 == 0
+		fn := processFuncOf(tell(together))
+		r := rand.New(rand.NewPCG(seed, 3))
+		f := optest.NewFeed(t, orderedIn, 0)
+		// The rows in the order of their arrival. From one mark to the next, their times rise by at least 4.
+		const marks = 30
+		rows := make([][]optest.Row, marks)
+		for m := range rows {
+			for range r.IntN(20) {
+				rows[m] = append(rows[m], randomOrdered(r, int64(m)*4))
+			}
+		}
+		once := newOrderedRun(t, f, fn)
+		once.Add(slices.Concat(rows...))
+		once.watermark(base.EndOfTime)
+		often := newOrderedRun(t, f, fn)
+		if r.IntN(2) == 0 {
+			often.disk.Bound(1 + r.Int64N(4<<10))
+			often.Open()
+		}
+		for m := range rows {
+			for rest := rows[m]; len(rest) > 0; {
+				n := 1 + r.IntN(len(rest))
+				often.Add(rest[:n])
+				rest = rest[n:]
+			}
+			if r.IntN(3) > 0 {
+				often.watermark(base.Time(m+1) * 4)
+			}
+			if r.IntN(3) == 0 {
+				often.commit()
+				if r.IntN(2) == 0 {
+					often.Open()
+				}
+			}
+		}
+		often.watermark(base.EndOfTime)
+		if len(once.out.LateRows)+len(often.out.LateRows)+len(once.out.DeadRows)+len(often.out.DeadRows) > 0 {
+			t.Fatalf("seed %d: rows are late or dead: %v %v", seed, often.out.LateRows, often.out.Reasons)
+		}
+		optest.Same(t, fmt.Sprint("seed ", seed, ": divided and at once"), often.byKey(), once.byKey())
+		if want := len(slices.Concat(rows...)); strings.Count(fmt.Sprint(once.byKey()), "row ") != want {
+			t.Fatalf("seed %d: not all of %d rows were processed", seed, want)
+		}
+		once.op.order.forget()
+		if f.Open != 0 {
+			t.Fatalf("seed %d: %d batches were not released", seed, f.Open)
+		}
+	}
+}
+
+// Rows that come after the watermark has passed them, or after the end of earlier input, are late. They
+// keep all columns.
+func TestTimeOrderLate(t *testing.T) {
+	row := func(at int64) optest.Row { return optest.Row{at, []any{"k", decimal128.FromI64(at), nil, at}} }
+	o := newOrderedRun(t, optest.NewFeed(t, orderedIn, 0), processFuncOf(tell(false)))
+	o.Add([]optest.Row{row(20), row(9)})
+	o.watermark(10)
+	o.Add([]optest.Row{row(9), row(10), row(21)})
+	o.watermark(21)
+	optest.Same(t, "late rows", optest.Lines(o.out.LateRows, false), optest.Lines([]optest.Row{row(9)}, false))
+	if n := strings.Count(fmt.Sprint(o.byKey()), "row "); n != 3 || o.op.Latest() != 21 {
+		t.Fatalf("%d rows were processed, and the latest is at %d, want 3 and 21", n, o.op.Latest())
+	}
+	closed := base.Time(30)
+	o.closed = &closed
+	o.Open()
+	o.out.LateRows = nil
+	o.Add([]optest.Row{row(30), row(31)})
+	optest.Same(t, "late rows after an end", optest.Lines(o.out.LateRows, false), optest.Lines([]optest.Row{row(30)}, false))
+}
+
+// orderedRun runs a function in time order.
+type orderedRun struct {
+	t      testing.TB
+	feed   *optest.Feed
+	fn     udf.ProcessFunc
+	disk   *optest.Disk
+	op     *process
+	out    *optest.Recorder
+	low    base.Time
+	closed *base.Time
+}
+
+func newOrderedRun(t testing.TB, f *optest.Feed, fn udf.ProcessFunc) *orderedRun {
+	o := &orderedRun{t: t, feed: f, fn: fn, disk: optest.NewDisk(t, f.KeyFields()), out: &optest.Recorder{T: t}, low: base.NoTime}
+	o.Open()
+	return o
+}
+
+// open opens the function over the committed state.
+func (o *orderedRun) Open() {
+	o.t.Helper()
+	if o.op != nil {
+		o.op.order.store() // releases the batches
+	}
+	out, _, err := o.fn.Bind(o.feed.Schema, []string{"key"})
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	op, err := NewProcess(ProcessConfig{
+		Name:      "p",
+		In:        o.feed.Schema,
+		Out:       out,
+		KeyFields: o.feed.KeyFields(),
+		Waiting:   arrow.NewSchema(o.feed.Schema.Fields()[:3], nil),
+		Closed:    o.closed,
+	}, o.fn, o.disk.Resume())
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.op = op.(*process)
+}
+
+func (o *orderedRun) Add(rows []optest.Row) {
+	o.t.Helper()
+	if err := o.op.Batch(0, o.feed.Batch(rows, nil), o.out); err != nil {
+		o.t.Fatal(err)
+	}
+	o.disk.Now.Trim()
+}
+
+func (o *orderedRun) watermark(low base.Time) {
+	o.t.Helper()
+	if err := o.op.Watermark(low, o.out); err != nil {
+		o.t.Fatal(err)
+	}
+	o.low = low
+	o.disk.Now.Trim()
+	if err := o.op.keys.Check(); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+func (o *orderedRun) commit() { o.disk.Freeze(o.low)() }
+
+// byKey returns the emitted lines, sorted by key.
+func (o *orderedRun) byKey() []string {
+	out := make([]string, len(o.out.Rows))
+	for i, r := range o.out.Rows {
+		out[i] = r.Vals[0].(string)
+	}
+	key := func(line string) string { return line[:strings.Index(line, ":")] }
+	slices.SortStableFunc(out, func(a, b string) int { return strings.Compare(key(a), key(b)) })
+	return out
+}

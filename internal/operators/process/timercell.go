@@ -1,0 +1,67 @@
+package process
+
+import (
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// timerCell implements a timer handle.
+type timerCell struct {
+	p  *process
+	s  *objstate.Timers
+	id uint8
+
+	lastChange
+	log []timerChange // of the last call with changes, for undo
+}
+
+func (p *process) timer(s *objstate.Timers, id uint8) *timerCell {
+	c := &timerCell{p: p, s: s, id: id}
+	p.states = append(p.states, c)
+	return c
+}
+
+// timerChange is a timer that the current call has set or cancelled.
+type timerChange struct {
+	t     timers.Timer
+	added bool
+}
+
+// Set implements udf.TimerCell.
+func (c *timerCell) Set(at base.Time) {
+	p := c.p
+	if t := (timers.Timer{At: at, Slot: p.slot, ID: c.id}); c.s.Set(t) {
+		c.note(timerChange{t, true})
+	}
+	if c.s == p.event && (at < p.low || p.low == base.EndOfTime) {
+		p.past = true
+	}
+}
+
+// Cancel implements udf.TimerCell.
+func (c *timerCell) Cancel(at base.Time) {
+	if t := (timers.Timer{At: at, Slot: c.p.slot, ID: c.id}); c.s.Cancel(t) {
+		c.note(timerChange{t, false})
+	}
+}
+
+func (c *timerCell) note(x timerChange) {
+	if c.begin(c.p) {
+		c.log = c.log[:0]
+	}
+	c.log = append(c.log, x)
+}
+
+func (c *timerCell) undo() {
+	if !c.in(c.p) {
+		return
+	}
+	for i := len(c.log) - 1; i >= 0; i-- {
+		if x := c.log[i]; x.added {
+			c.s.Undo(x.t)
+		} else {
+			c.s.Set(x.t)
+		}
+	}
+}

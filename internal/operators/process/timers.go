@@ -1,0 +1,131 @@
+package process
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// due fires the event-time timers before w.
+func (p *process) due(w base.Time, out operator.Collector) error {
+	if p.event == nil || w == base.NoTime {
+		return nil
+	}
+	return p.fireAll(p.event, w, false, out)
+}
+
+// overdue fires timers that a call has set in the past. This happens before the next call, so that
+// results do not depend on how rows are divided into batches.
+func (p *process) overdue(out operator.Collector) error {
+	if !p.past {
+		return nil
+	}
+	p.past = false
+	return p.due(p.low, out)
+}
+
+// fireAll fires the timers that are due, including those that are set meanwhile. With evict, the
+// caller holds no slots, so state may be evicted along the way.
+func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out operator.Collector) error {
+	for n := 1; ; n++ {
+		if evict && n%operator.RelieveEvery == 0 && !p.keys.Whole() {
+			if err := p.finish(out); err != nil {
+				return err
+			}
+			if err := p.keys.Relieve(); err != nil {
+				return err
+			}
+		}
+		t, ok := s.Pop(w)
+		if !ok {
+			return nil
+		}
+		p.begin(t.Slot)
+		p.row, p.now, p.age = -1, t.At, max(t.At, p.swept)
+		switch {
+		case s == p.proc:
+			// Processing time says nothing about the age of event-time state. Before the first watermark, the latest row does:
+			// state that is written without a time would never expire.
+			if p.age = p.low; p.low == base.NoTime {
+				p.age = p.latest
+			}
+		case t.At == base.EndOfTime:
+			p.age = p.lastTime()
+		}
+		if err := p.fire[t.ID](t.At.UTC()); err != nil {
+			p.rollback()
+			if err := out.DeadKey(p.keys.Key(t.Slot), t.At, err.Error()); err != nil {
+				return err
+			}
+		}
+		if err := p.end(out); err != nil {
+			return err
+		}
+		// An event-time timer set by this one may be due already.
+		if s == p.proc {
+			if err := p.overdue(out); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// lastTime returns the event time that the input had reached when it ended. Timers for the end of time see the state as
+// of then. Otherwise, they would also see expired state that no sweep has removed yet.
+func (p *process) lastTime() base.Time { return max(p.swept, p.latest) }
+
+// reach raises the watermark to the time of the next row, if rows are processed in order of time. Timers
+// before it fire first.
+func (p *process) reach(t base.Time, out operator.Collector) error {
+	p.low = t
+	if err := p.due(t, out); err != nil {
+		return err
+	}
+	p.now = t
+	return nil
+}
+
+// NextTick implements Ticker.
+func (p *process) NextTick() (base.Time, bool) {
+	if p.proc == nil {
+		return 0, false
+	}
+	at, ok := p.proc.Next()
+	if at >= base.EndOfTime-1 {
+		return 0, false // dropped at the end of input
+	}
+	return at + 1, ok
+}
+
+// Tick implements Ticker. It fires the processing-time timers that are due.
+func (p *process) Tick(now base.Time, out operator.Collector) error {
+	p.ready()
+	if p.proc == nil {
+		return nil
+	}
+	p.ticking = true
+	err := p.fireAll(p.proc, now, true, out)
+	p.ticking = false
+	if err != nil {
+		return err
+	}
+	return p.finish(out)
+}
+
+// latestOf returns the latest event time of the selected rows, or base.NoTime if they have none.
+func latestOf(b *batch.Batch) base.Time {
+	last := int64(base.NoTime)
+	switch {
+	case b.Times == nil:
+	case b.Sel == nil:
+		for _, t := range b.Times {
+			last = max(last, t)
+		}
+	default:
+		for _, i := range b.Sel {
+			last = max(last, b.Times[i])
+		}
+	}
+	return base.Time(last)
+}

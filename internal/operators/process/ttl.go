@@ -1,0 +1,81 @@
+package process
+
+import (
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ttl is the time to live of a piece of state: it expires when it has not been used for length.
+type ttl struct {
+	length base.Time
+	onRead bool // reading counts as use
+	wall   bool // measured in processing time
+	col    int  // column with the time of last use; -1: no TTL
+}
+
+// storedTTL returns the TTL of a state declaration. The caller sets col when it creates the column.
+func (p *process) ttlOf(d plan.StateDecl) ttl {
+	t := ttl{length: base.Time(d.TTL.Microseconds()), onRead: d.OnRead, wall: d.Clock == plan.ByProcessingTime,
+		col: -1}
+	p.hasWallTTL = p.hasWallTTL || t.wall
+	return t
+}
+
+// column returns the name of the column with the time of last use. It depends on the clock, so that
+// a changed clock is detected like a changed type instead of misreading the times.
+func (t ttl) column() string {
+	if t.wall {
+		return "used.clock"
+	}
+	return "used"
+}
+
+// watch registers s to be swept as its clock advances.
+func (p *process) watch(t ttl, s sweeper) {
+	if t.wall {
+		p.wallTTLs = append(p.wallTTLs, s)
+	} else {
+		p.ttls = append(p.ttls, s)
+	}
+}
+
+// now returns the time with which the current call compares the TTL.
+func (t ttl) now(p *process) base.Time {
+	if t.wall {
+		return p.wall
+	}
+	return p.age
+}
+
+// passed returns the time by which state has expired for every row that is not late.
+func (t ttl) passed(p *process) base.Time {
+	if t.wall {
+		return p.wall
+	}
+	return p.low
+}
+
+// stamp returns the time of last use for state that the current call writes. If there was state
+// before, the time never decreases: a late row must not shorten its life.
+func (t ttl) stamp(p *process, before int64, had bool) int64 {
+	if t.col < 0 {
+		return 0
+	}
+	if now := int64(t.now(p)); !had || now > before {
+		return now
+	}
+	return before
+}
+
+// expired reports whether state that was last used at used has expired by now. Nothing expires
+// before the first watermark or at the end of input.
+func (t ttl) expired(used int64, now base.Time) bool {
+	return now != base.NoTime && now != base.EndOfTime && now-base.Time(used) >= t.length
+}
+
+// of returns the rule by which compaction drops expired values; used is the column with their times
+// of last use.
+func (t ttl) of(value, used string) objstate.TTL {
+	return objstate.TTL{Value: value, Used: used, Length: t.length, Wall: t.wall}
+}

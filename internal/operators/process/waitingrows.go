@@ -1,0 +1,117 @@
+package process
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+// waitingRows is the keyed state of a process function in time order: the rows that were waiting for
+// the watermark at a barrier. An entry belongs to the time after its row, so it is due when no row of
+// the same time can follow. Equal rows of a key share an entry.
+type waitingRows struct {
+	*objstate.TimedEntries
+	keys    *objstate.Keys
+	content *rowstore.RowContent
+	slots   []uint32
+	encoded rowkey.Column
+	id      [8]byte
+}
+
+// waitingTable is the kind of table that holds them, and its name behind that of the operator.
+const waitingTable = "waiting"
+
+// waitingSchema is the columns of an entry: the row as RowContent encodes it, and how many of them
+// there are.
+var waitingSchema = segment.Schema{{Name: "row", Type: arrow.BinaryTypes.Binary}, {Name: "copies", Type: types.Int64}}
+
+// waitingWidth is the width of the narrowest periods of waiting rows, in microseconds. Most rows wait
+// for less than a minute.
+const waitingWidth = 60_000_000
+
+func newWaitingRows(keys *objstate.Keys, operator string, columns []arrow.Field) (*waitingRows, error) {
+	content, err := rowstore.NewRowContent(columns)
+	return &waitingRows{
+		TimedEntries: keys.TimedEntries(objstate.Spec{Name: operator + "." + waitingTable, Schema: waitingSchema},
+			waitingWidth, 0),
+		keys:    keys,
+		content: content,
+	}, err
+}
+
+// Add stores the selected rows of a batch.
+func (w *waitingRows) Add(b *batch.Batch) {
+	w.slots = w.keys.Slots(b.Hashes, b.Keys, b.Sel, w.slots)
+	w.content.Encode(b.Cols, b.Sel, &w.encoded)
+	rows, copies := &w.Cols[0], &w.Cols[1]
+	for k, slot := range w.slots {
+		row := w.encoded.At(k)
+		// The hash tells the rows of a key and time apart. If two have the same, the second one gets the
+		// next free number.
+		for id := rowkey.HashOf(row); ; id++ {
+			binary.BigEndian.PutUint64(w.id[:], id)
+			x := w.Put(slot, base.Time(b.Times[b.Sel[k]])+1, w.id[:])
+			if copies.Ints[x] == 0 {
+				rows.Texts[x] = string(row)
+			} else if rows.Texts[x] != string(row) {
+				continue
+			}
+			copies.Ints[x]++
+			break
+		}
+	}
+}
+
+// rowBuilder collects rows from state in a batch.
+type rowBuilder struct {
+	waiting *waitingRows
+	schema  *arrow.Schema
+	columns *batch.Builder
+	places  []int // of all columns
+	data    batch.Rows
+}
+
+func newRowBuilder(w *waitingRows, schema *arrow.Schema) *rowBuilder {
+	b := &rowBuilder{waiting: w, schema: schema, columns: batch.NewBuilder(schema)}
+	for i := range schema.NumFields() {
+		b.places = append(b.places, i)
+	}
+	return b
+}
+
+// Add appends the rows of an entry.
+func (b *rowBuilder) Add(slot, x uint32) error {
+	w := b.waiting
+	row, at := []byte(w.Cols[0].Texts[x]), w.Time(x)-1
+	for range w.Cols[1].Ints[x] {
+		if err := w.content.Decode(row, b.columns, b.places); err != nil {
+			return fmt.Errorf("a row that waits for the watermark at %s: %w", at.UTC(), err)
+		}
+		b.data.Add(int64(at), w.keys.Hash(slot), w.keys.Key(slot))
+	}
+	return nil
+}
+
+// full reports whether the collected rows fill a batch.
+func (b *rowBuilder) full() bool { return operator.BatchFull(b.columns.Len(), b.columns.Text()) }
+
+// take returns the collected rows, or nil if there are none.
+func (b *rowBuilder) take() *batch.Batch {
+	n := b.columns.Len()
+	if n == 0 {
+		return nil
+	}
+	out := batch.New(b.schema, b.columns.Build(), n, nil)
+	out.Rows, b.data = b.data, batch.Rows{}
+	return out
+}

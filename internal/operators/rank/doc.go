@@ -1,0 +1,2 @@
+// Package rank implements top-N, deduplication and OVER.
+package rank

@@ -1,0 +1,75 @@
+package rank
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// OverKind adds aggregates over the rows of the same key up to each row.
+type OverKind struct{}
+
+// overTable is the kind of its table.
+const overTable = "over"
+
+// Bind implements Kind. The aggregates follow the columns of the input.
+func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	rows, spec := in[0], n.Over
+	stay := rows
+	stay.Changelog = false // results are computed anew from the rows that are present
+	results, reads, err := aggfunc.AggregateFields(spec.Aggs, stay)
+	bad := []error{err}
+	for _, o := range spec.By {
+		if _, err := rows.ColumnIndex(o.Column); err != nil {
+			bad = append(bad, err)
+		}
+		reads = append(reads, o.Column)
+	}
+	switch {
+	case spec.Range > 0 && !rows.Timed:
+		bad = append(bad, errors.New("a range of time needs an event time, which the rows do not have: count the rows instead"))
+	case spec.Range > 0 && spec.By != nil:
+		bad = append(bad, errors.New("a range of time needs rows in order of event time: remove the columns of the order"))
+	}
+	reads = append(reads, rows.Key...)
+	bad = append(bad, rows.Firings.CountedOnce(reads))
+	fields := append(slices.Clone(rows.Columns.Fields()), results...)
+	return operator.RowType{
+		Columns: arrow.NewSchema(fields, nil),
+		Traits:  operator.Traits{Changelog: true, Unique: rows.Unique, Placed: operator.PlacedBy(rows.Key)},
+		Reads:   [][]string{reads},
+		Passes:  true,
+	}, errors.Join(append(bad, aggfunc.UniqueNames(fields))...)
+}
+
+// Tables implements Kind. All rows are stored, whatever their order and aggregates.
+func (OverKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	t := operator.TableOf(n, overTable, "", "rows")
+	before := []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
+	t.Columns = append(operator.ColumnsOf(before), rowstore.NewColumnar(n.In[0].Columns.Fields(), len(before)).Columns()...)
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (OverKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newOver(n, lane)
+}
+
+// View implements Kind.
+func (OverKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if t.Kind != overTable {
+		return nil, operator.UnknownTable(n, t)
+	}
+	return rowstore.ViewRows(t, 2, false)
+}
+
+func (OverKind) Retention(n *operator.Node) ([]string, error) {
+	return []string{"all rows, forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
+}

@@ -1,0 +1,90 @@
+package rowstore
+
+import (
+	"unsafe"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// RowCodes encodes some columns of each row as a key whose bytes sort like their values. Rows in which
+// one of the columns is null have none.
+type RowCodes struct {
+	cols    []int
+	Timed   bool // the event time comes first
+	Fields  []arrow.Field
+	encoder *rowkey.Encoder
+	Decoder *rowkey.Decoder
+	codes   rowkey.Column
+	null    []arrow.Array  // those of the columns that have nulls
+	out     *batch.Builder // of the last field; made when it is needed
+}
+
+func NewRowCodes(in *arrow.Schema, timed bool, cols ...int) (RowCodes, error) {
+	c := RowCodes{cols: cols, Timed: timed}
+	for _, i := range cols {
+		c.Fields = append(c.Fields, in.Field(i))
+	}
+	c.Fields = CodeFields(timed, c.Fields...)
+	var err error
+	if c.encoder, err = rowkey.NewEncoder(c.Fields); err != nil {
+		return c, err
+	}
+	c.Decoder, err = rowkey.NewDecoder(c.Fields)
+	return c, err
+}
+
+// CodeFields returns the fields of the keys that encode some columns.
+func CodeFields(timed bool, columns ...arrow.Field) []arrow.Field {
+	if timed {
+		return append([]arrow.Field{{Name: "at", Type: types.Int64}}, columns...)
+	}
+	return columns
+}
+
+func (c *RowCodes) Bind(b *batch.Batch) {
+	var cols []arrow.Array
+	if c.Timed {
+		times := memory.NewBufferBytes(arrow.Int64Traits.CastToBytes(b.Times))
+		data := array.NewData(types.Int64, b.N, []*memory.Buffer{nil, times}, nil, 0, 0)
+		cols = append(cols, array.NewInt64Data(data))
+	}
+	c.null = c.null[:0]
+	for _, i := range c.cols {
+		if cols = append(cols, b.Cols[i]); b.Cols[i].NullN() > 0 {
+			c.null = append(c.null, b.Cols[i])
+		}
+	}
+	c.encoder.Encode(cols, b.N, &c.codes)
+}
+
+// Of returns the code of a row, which is valid until the next batch, or nil if it has none.
+func (c *RowCodes) Of(row int32) []byte {
+	for _, col := range c.null {
+		if col.IsNull(int(row)) {
+			return nil
+		}
+	}
+	return c.codes.At(int(row))
+}
+
+// Last returns a column of the last field of each code.
+func (c *RowCodes) Last(codes []string) arrow.Array {
+	f := len(c.Fields) - 1
+	if c.out == nil {
+		c.out = batch.NewBuilder(arrow.NewSchema(c.Fields[f:], nil))
+	}
+	k := &operator.KeyFields{Out: c.out, At: -f, First: f}
+	for _, code := range codes {
+		if err := c.Decoder.AppendTo(unsafe.Slice(unsafe.StringData(code), len(code)), k); err != nil {
+			panic(err) // impossible in a segment with a valid checksum
+		}
+	}
+	return c.out.Build()[0]
+}

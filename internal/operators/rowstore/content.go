@@ -1,0 +1,131 @@
+package rowstore
+
+import (
+	"math"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+)
+
+// RowContent encodes whole rows as bytes that sort like their values, and decodes them again. The
+// encoding is that of package rowkey, apart from floats: as keys, -0 equals +0 and all NaNs are equal,
+// but a row must keep the value that it had. Floats are therefore encoded as integers in the same
+// order.
+type RowContent struct {
+	encoder *rowkey.Encoder
+	decoder *rowkey.Decoder
+	floats  []bool // by column
+	cols    []arrow.Array
+}
+
+var orderedFloats = arrow.NewSchema([]arrow.Field{{Name: "ordered", Type: arrow.PrimitiveTypes.Uint64, Nullable: true}}, nil)
+
+func NewRowContent(columns []arrow.Field) (*RowContent, error) {
+	c := &RowContent{floats: make([]bool, len(columns)), cols: make([]arrow.Array, len(columns))}
+	fields := make([]arrow.Field, len(columns))
+	for i, f := range columns {
+		fields[i] = f
+		if id := f.Type.ID(); id == arrow.FLOAT32 || id == arrow.FLOAT64 {
+			c.floats[i], fields[i].Type = true, arrow.PrimitiveTypes.Uint64
+		}
+	}
+	var err error
+	if c.encoder, err = rowkey.NewEncoder(fields); err != nil {
+		return nil, err
+	}
+	c.decoder, err = rowkey.NewDecoder(fields)
+	return c, err
+}
+
+// Encode sets dst to the contents of the given rows.
+func (c *RowContent) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) {
+	for i, col := range columns {
+		c.cols[i] = batch.Take(col, rows)
+		if c.floats[i] {
+			floats := c.cols[i]
+			c.cols[i] = ordered(floats)
+			floats.Release()
+		}
+	}
+	c.encoder.Encode(c.cols, len(rows), dst)
+	for i, col := range c.cols {
+		col.Release()
+		c.cols[i] = nil
+	}
+}
+
+// ordered returns a column of floats as integers that sort like them.
+func ordered(floats arrow.Array) arrow.Array {
+	b := batch.NewBuilder(orderedFloats)
+	for i := range floats.Len() {
+		if floats.IsNull(i) {
+			b.AppendNull(0)
+			continue
+		}
+		v := 0.0
+		switch f := floats.(type) {
+		case *array.Float32:
+			v = float64(f.Value(i))
+		case *array.Float64:
+			v = f.Value(i)
+		}
+		bits := int64(math.Float64bits(v))
+		b.AppendInt(0, bits^(bits>>63|math.MinInt64)) // flips all bits of a negative value, and the sign of others
+	}
+	return b.Build()[0]
+}
+
+// Decode appends a row to the columns at of b. It leaves out columns whose place there is negative.
+func (c *RowContent) Decode(row []byte, b *batch.Builder, at []int) error {
+	return c.decoder.AppendTo(row, contentAppender{c, b, at})
+}
+
+// contentAppender implements rowkey.Appender.
+type contentAppender struct {
+	*RowContent
+	to *batch.Builder
+	at []int // by column of the row
+}
+
+func (a contentAppender) AppendNull(col int) {
+	if at := a.at[col]; at >= 0 {
+		a.to.AppendNull(at)
+	}
+}
+
+func (a contentAppender) AppendBool(col int, v bool) {
+	if at := a.at[col]; at >= 0 {
+		a.to.AppendBool(at, v)
+	}
+}
+
+func (a contentAppender) AppendInt(col int, v int64) {
+	switch at := a.at[col]; {
+	case at < 0:
+	case a.floats[col]:
+		// The inverse of ordered: the sign bit is set if the value was not negative.
+		a.to.AppendFloat(at, math.Float64frombits(uint64(v^(^v>>63|math.MinInt64))))
+	default:
+		a.to.AppendInt(at, v)
+	}
+}
+
+func (a contentAppender) AppendFloat(int, float64) {
+	panic("rowContent: floats are encoded as integers")
+}
+
+func (a contentAppender) AppendBytes(col int, v []byte) {
+	if at := a.at[col]; at >= 0 {
+		a.to.AppendBytes(at, v)
+	}
+}
+
+func (a contentAppender) AppendDecimal(col int, v decimal128.Num) {
+	if at := a.at[col]; at >= 0 {
+		a.to.AppendDecimal(at, v)
+	}
+}

@@ -1,0 +1,2 @@
+// Package rowstore stores whole rows in keyed state.
+package rowstore

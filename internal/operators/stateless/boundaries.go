@@ -1,0 +1,121 @@
+package stateless
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// SourceKind is the kind of sources. The only input type of a source holds the columns that its
+// connector has described.
+type SourceKind struct{ operator.Boundary }
+
+// Bind implements Kind.
+func (SourceKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	out := operator.RowType{Columns: in[0].Columns}
+	for _, c := range n.Source.Unique {
+		if _, err := out.ColumnIndex(c); err != nil && !slices.Contains(in[0].All, c) {
+			return out, fmt.Errorf("the unique columns: %w", err)
+		}
+	}
+	if n.Source.Unique != nil {
+		out.Unique = [][]string{n.Source.Unique}
+	}
+	e, ok := n.Source.EventTime()
+	if !ok {
+		return out, nil
+	}
+	out.Timed, out.Reads = true, [][]string{e.Columns()}
+	for _, c := range e.Columns() {
+		if _, err := out.ColumnIndex(c); err != nil {
+			return out, err
+		}
+	}
+	if f, err := out.ColumnIndex(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
+		out.Time = []string{e.Column}
+	}
+	_, err := EventTime(n.Source, out.Columns)
+	return out, err
+}
+
+// EventTime returns the program that computes the event time of a source's rows, as a timestamp, or
+// nil if they have none.
+func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, error) {
+	e, ok := spec.EventTime()
+	if !ok {
+		return nil, nil
+	}
+	p, err := kernel.Compile(e, columns)
+	if err != nil {
+		return nil, fmt.Errorf("the event time: %w", err)
+	}
+	switch t := p.Type(); {
+	case t.ID() == arrow.TIMESTAMP:
+		return p, nil
+	case t.ID() == arrow.DATE32:
+		return kernel.Compile(plan.Cast(e, types.Timestamp), columns)
+	case arrow.IsInteger(t.ID()) || arrow.IsFloating(t.ID()) || arrow.IsDecimal(t.ID()):
+		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
+			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
+	case t.ID() == arrow.STRING:
+		return nil, fmt.Errorf("the event time %s is text: name its format, as in "+
+			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go", TimeName(spec))
+	default:
+		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), types.Name(t))
+	}
+}
+
+// TimeName returns the names of the columns that the event time is computed from, for messages.
+func TimeName(spec *plan.SourceSpec) string {
+	e, _ := spec.EventTime()
+	var names []string
+	for _, c := range e.Columns() {
+		names = append(names, strconv.Quote(c))
+	}
+	return strings.Join(names, ", ")
+}
+
+// KeyByKind is the kind of shuffles, which send rows to the next stage by key.
+type KeyByKind struct{ operator.Boundary }
+
+// Bind implements Kind. Rows that are in the lane of their new key already need no shuffle.
+func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	var bad []error
+	for _, c := range n.Key {
+		f, err := in[0].ColumnIndex(c)
+		if err == nil {
+			_, err = rowkey.NewEncoder([]arrow.Field{f})
+		}
+		if err != nil {
+			bad = append(bad, err)
+		}
+	}
+	out := operator.RowType{
+		Columns: in[0].Columns,
+		Timed:   in[0].Timed,
+		Traits:  in[0].Traits,
+		Key:     n.Key,
+		Reads:   [][]string{n.Key},
+		Passes:  true,
+		Here:    in[0].IsPlaced(n.Key),
+	}
+	if !out.Here {
+		out.Placed = nil
+	}
+	return out, errors.Join(bad...)
+}
+
+// Open implements Kind, for rows that stay in their lane.
+func (KeyByKind) Open(*operator.Node, operator.Lane) (operator.Operator, error) {
+	return operator.PassThrough{}, nil
+}

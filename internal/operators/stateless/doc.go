@@ -1,0 +1,2 @@
+// Package stateless implements filters, projections, unions and row functions.
+package stateless

@@ -1,0 +1,172 @@
+package stateless
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// filter keeps the rows for which an expression is true.
+type filter struct {
+	operator.Forward
+	program *kernel.Program
+	reads   []int // columns
+	all     operator.Selection
+}
+
+// NewFilter returns a filter by an expression. Rows for which the expression fails go to the dead
+// letters.
+func NewFilter(e plan.Expr, in *arrow.Schema) (operator.Operator, error) {
+	p, err := kernel.Compile(e, in)
+	if err != nil {
+		return nil, fmt.Errorf("compile filter: %w", err)
+	}
+	return &filter{program: p, reads: operator.ColumnsAt(in, e.Columns())}, nil
+}
+
+func (f *filter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	sel, err := f.program.Select(b.Cols, b.N, b.Sel, make([]int32, 0, b.Len()))
+	if _, err = operator.DeadLetters(err, b, nil, out); err != nil {
+		return err
+	}
+	return emitSelected(b, sel, out)
+}
+
+// TakesDictionaries implements TakesDictionaries.
+func (f *filter) TakesDictionaries(int) (takes, passes bool) { return true, true }
+
+// ChoosesBy implements Chooser.
+func (f *filter) ChoosesBy() ([]int, bool) { return f.reads, true }
+
+// Choose implements Chooser. Rows for which the expression fails must reach Batch, which reports them.
+func (f *filter) Choose(b *batch.Batch, dst []int32) []int32 {
+	n := len(dst)
+	dst, err := f.program.Select(b.Cols, b.N, b.Sel, dst)
+	if err != nil {
+		return append(dst[:n], f.all.Of(b)...)
+	}
+	return dst
+}
+
+// emitSelected emits the rows sel of b, if there are any. It takes over one reference of b.
+func emitSelected(b *batch.Batch, sel []int32, out operator.Collector) error {
+	if len(sel) == 0 {
+		b.Release()
+		return nil
+	}
+	return out.Emit(batch.Select(b, sel))
+}
+
+// project computes new columns from expressions.
+type project struct {
+	operator.Forward
+	out      *arrow.Schema
+	programs []*kernel.Program
+	reads    []int // columns
+}
+
+// ComputedType returns the type of a column that has the values of an expression. Without any value, it is text, as
+// in batch.Canonical.
+func ComputedType(t arrow.DataType) arrow.DataType {
+	if t != nil && t.ID() == arrow.NULL { // after a mistake, there is none
+		return arrow.BinaryTypes.String
+	}
+	return t
+}
+
+// NewProject returns a projection to schema out, with one expression for each column. A row for
+// which any expression fails goes to the dead letters.
+func NewProject(exprs []plan.Expr, in, out *arrow.Schema) (operator.Operator, error) {
+	p := &project{out: out}
+	for _, e := range exprs {
+		c, err := kernel.Compile(e, in)
+		if err == nil && c.Type().ID() == arrow.NULL {
+			c, err = kernel.Compile(plan.Cast(e, arrow.BinaryTypes.String), in)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("compile column %q: %w", e.Name, err)
+		}
+		p.programs = append(p.programs, c)
+		p.reads = append(p.reads, operator.ColumnsAt(in, e.Columns())...)
+	}
+	slices.Sort(p.reads)
+	p.reads = slices.Compact(p.reads)
+	return p, nil
+}
+
+// TakesDictionaries implements TakesDictionaries.
+func (p *project) TakesDictionaries(int) (takes, passes bool) { return true, true }
+
+func (p *project) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if b.Len() < b.N/2 {
+		return p.few(b, out)
+	}
+	cols, bad, err := p.columns(b, b.Cols, nil, out)
+	if err != nil {
+		return err
+	}
+	d := batch.Derive(b, batch.SchemaOf(p.out, cols), cols)
+	d.Sel = operator.Without(b, bad)
+	return emitSome(d, out)
+}
+
+// few is Batch for a batch of which most rows are not selected. Programs compute all rows, so it picks the selected
+// ones of the columns that they read.
+func (p *project) few(b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	picked := make([]arrow.Array, len(b.Cols))
+	for _, i := range p.reads {
+		picked[i] = batch.Take(b.Cols[i], b.Sel)
+		defer picked[i].Release()
+	}
+	cols, bad, err := p.columns(b, picked, b.Sel, out)
+	if err != nil {
+		return err
+	}
+	d := batch.New(batch.SchemaOf(p.out, cols), cols, len(b.Sel), nil)
+	d.Rows = b.Rows.Take(b.Sel)
+	if len(bad) > 0 {
+		d.Sel = make([]int32, 0, len(b.Sel))
+		for i, row := range b.Sel {
+			if !slices.Contains(bad, row) {
+				d.Sel = append(d.Sel, int32(i))
+			}
+		}
+	}
+	return emitSome(d, out)
+}
+
+// columns computes the new columns from those of b, or from the rows sel that were picked from them. It returns the
+// rows of b for which that fails.
+func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32, out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
+	n := b.N
+	if sel != nil {
+		n = len(sel)
+	}
+	for _, prog := range p.programs {
+		c, err := prog.Eval(from, n)
+		if sel != nil {
+			kernel.Renumber(err, sel)
+		}
+		if bad, err = operator.DeadLetters(err, b, bad, out); err != nil {
+			return nil, nil, err
+		}
+		cols = append(cols, c)
+	}
+	return cols, bad, nil
+}
+
+// emitSome emits b unless no row of it is selected.
+func emitSome(b *batch.Batch, out operator.Collector) error {
+	if b.Len() == 0 {
+		b.Release()
+		return nil
+	}
+	return out.Emit(b)
+}

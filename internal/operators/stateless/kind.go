@@ -1,0 +1,228 @@
+package stateless
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// FilterKind keeps the rows for which an expression is true.
+type FilterKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	t, reads, err := in[0].TypeOf(*n.Filter)
+	if err == nil && t.ID() != arrow.BOOL && t.ID() != arrow.NULL {
+		err = fmt.Errorf("the expression has type %s, but must be bool", types.Name(t))
+	}
+	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{reads}, Passes: true}
+	out.Firings = out.Firings.After(reads)
+	return out, err
+}
+
+// Open implements Kind.
+func (FilterKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+	return NewFilter(*n.Spec.Filter, n.In[0].Columns)
+}
+
+// ProjectKind computes new columns from expressions.
+type ProjectKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	out := operator.RowType{Timed: in[0].Timed}
+	var fields []arrow.Field
+	var reads, panes []string
+	var bad []error
+	names := map[string][]string{}
+	for _, e := range columnsOfProject(n, in[0]) {
+		f, ok := in[0].Columns.FieldsByName(e.Name)
+		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // it is read only if a later operator does
+			fields, names[e.Name] = append(fields, f...), append(names[e.Name], e.Name)
+			out.Copies = append(out.Copies, operator.Copy{Name: e.Name, Column: e.Name})
+			continue
+		}
+		t, cols, err := in[0].TypeOf(e)
+		if err != nil {
+			bad = append(bad, err)
+		}
+		reads = append(reads, cols...)
+		fields = append(fields, arrow.Field{Name: e.Name, Type: ComputedType(t), Nullable: true})
+		if e.Op == plan.OpCol {
+			names[e.Column] = append(names[e.Column], e.Name)
+		} else if in[0].Firings.In(cols) {
+			panes = append(panes, e.Name)
+		}
+	}
+	if n.Others != nil {
+		for _, c := range n.Others.Without {
+			if _, err := in[0].ColumnIndex(c); err != nil && !slices.Contains(in[0].All, c) {
+				bad = append(bad, err)
+			}
+		}
+	}
+	if len(fields) == 0 {
+		bad = append(bad, errors.New("no column is left"))
+	}
+	if err := errors.Join(bad...); err != nil {
+		return operator.RowType{}, err
+	}
+	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{reads}
+	out.Traits = in[0].Copied(func(c string) []string { return names[c] })
+	out.Firings.Columns = append(out.Firings.Columns, panes...)
+	return out, nil
+}
+
+// columnsOfProject returns the expressions of all columns: those of the node, and of the input's others, if they stay.
+// A column that replaces another takes its place.
+func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
+	if n.Others == nil {
+		return n.Project
+	}
+	rest := slices.DeleteFunc(slices.Clone(n.Project), func(e plan.Expr) bool { // it stays anyway
+		return e.Op == plan.OpCol && e.Name == e.Column && slices.Contains(in.All, e.Name)
+	})
+	for _, name := range in.All {
+		if i := slices.IndexFunc(rest, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
+			columns, rest = append(columns, rest[i]), slices.Delete(rest, i, i+1)
+		} else if in.Columns.HasField(name) && !slices.Contains(n.Others.Without, name) {
+			columns = append(columns, plan.Col(name).As(name))
+		}
+	}
+	columns = append(columns, rest...)
+	if len(columns) == 0 && len(in.All) > len(n.Others.Without) {
+		// Later operators only count the rows, but a batch needs a column.
+		return []plan.Expr{plan.Col(in.Columns.Field(0).Name).As(in.Columns.Field(0).Name)}
+	}
+	return columns
+}
+
+// Open implements Kind.
+func (ProjectKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+	return NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns)
+}
+
+// FuncKind runs a Go function on rows or batches.
+type FuncKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (FuncKind) Bind(n *plan.Node, in []operator.RowType) (out operator.RowType, err error) {
+	out = operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: operator.Traits{Changelog: in[0].Changelog}}
+	var reads []string
+	switch f := n.Impl.(type) {
+	case udf.RowFunc:
+		out.Columns, reads, err = f.Bind(in[0].Columns)
+	case udf.FilterFunc:
+		reads, err = f.Bind(in[0].Columns)
+		out.Passes, out.Traits = true, in[0].Traits
+	case udf.BatchFunc:
+		out.Columns, reads = f.Schema(), in[0].Names()
+	}
+	out.Reads = [][]string{reads}
+	if out.Firings = in[0].Firings.After(reads); !out.Passes { // the function makes other columns
+		out.Firings.Columns = nil
+	}
+	return out, err
+}
+
+// Open implements Kind.
+func (FuncKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+	return NewFunc(n.Spec.Name, n.Spec.Impl, n.In[0].Columns, n.Out.Columns)
+}
+
+// UnionKind returns the rows of all inputs.
+type UnionKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	out := operator.RowType{Timed: in[0].Timed, Key: in[0].Key, Reads: make([][]string, len(in)), Passes: true}
+	// Column pruning may leave an input with extra columns that only operators before the union read.
+	shared := func(of operator.RowType) []arrow.Field {
+		return slices.DeleteFunc(of.Columns.Fields(), func(f arrow.Field) bool {
+			return slices.ContainsFunc(in, func(t operator.RowType) bool { return !t.Columns.HasField(f.Name) && slices.Contains(t.All, f.Name) })
+		})
+	}
+	fields := shared(in[0])
+	if len(fields) == 0 {
+		return out, errors.New("no column is read after the union: select one in each of its streams")
+	}
+	out.Changelog = slices.ContainsFunc(in, func(t operator.RowType) bool { return t.Changelog })
+	for _, t := range in {
+		if t.Firings.Window != "" {
+			out.Firings = t.Firings
+		}
+	}
+	for _, t := range in[1:] {
+		others := shared(t)
+		same := len(others) == len(fields)
+		for c := 0; same && c < len(fields); c++ {
+			x := others[c]
+			same = x.Name == fields[c].Name && arrow.TypeEqual(x.Type, fields[c].Type)
+			fields[c].Nullable = fields[c].Nullable || x.Nullable
+		}
+		switch {
+		case !same:
+			return out, fmt.Errorf("the streams have different columns: %q has %s, but %q has %s", in[0].From,
+				in[0].ColumnsWith(types.Name), t.From, t.ColumnsWith(types.Name))
+		case t.Timed != out.Timed:
+			return out, errors.New("some of its streams have an event time, but others do not")
+		case !slices.Equal(t.Key, out.Key):
+			return out, fmt.Errorf("its streams have different keys: %s and %s", strings.Join(out.Key, ", "),
+				strings.Join(t.Key, ", "))
+		}
+	}
+	out.Columns = arrow.NewSchema(fields, nil)
+	return out, nil
+}
+
+// Open implements Kind.
+func (UnionKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+	if slices.ContainsFunc(n.In, func(t operator.RowType) bool { return t.Columns.NumFields() > n.Out.Columns.NumFields() }) {
+		return pruningUnion{node: n}, nil
+	}
+	return operator.PassThrough{}, nil
+}
+
+// pruningUnion is a union whose inputs have more columns than its output.
+type pruningUnion struct {
+	operator.Forward
+	node *operator.Node
+}
+
+// Batch implements Operator.
+func (u pruningUnion) Batch(in int, b *batch.Batch, out operator.Collector) error {
+	var cols []arrow.Array
+	for _, c := range operator.ColumnsAt(u.node.In[in].Columns, u.node.Out.Names()) {
+		b.Cols[c].Retain()
+		cols = append(cols, b.Cols[c])
+	}
+	return out.Emit(batch.Derive(b, u.node.Out.Columns, cols))
+}
+
+// LateKind returns the rows that came too late for its input: a window, or a process function in time
+// order.
+type LateKind struct{ operator.Stateless }
+
+// Bind implements Kind.
+func (LateKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	out := operator.RowType{Late: true, Passes: true}
+	if of := in[0].LateRows; of != nil {
+		out.Columns, out.Timed = of.Columns, of.Timed
+		return out, nil
+	}
+	return out, fmt.Errorf("%q has no late rows: only windows have, and process functions with InTimeOrder", in[0].From)
+}
+
+// Open implements Kind.
+func (LateKind) Open(*operator.Node, operator.Lane) (operator.Operator, error) {
+	return operator.PassThrough{}, nil
+}

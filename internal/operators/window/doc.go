@@ -1,0 +1,2 @@
+// Package window implements windowed aggregation.
+package window

@@ -1,0 +1,97 @@
+package window
+
+import (
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// KeyWindowKind aggregates the rows of each key in windows of which it has one at a time: those of
+// processing time, and those by count. Its results have the columns of other windows.
+type KeyWindowKind struct {
+	WindowKind
+	Clock bool
+}
+
+// Tables implements Kind.
+func (k KeyWindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	w := n.Spec.Window
+	t := operator.TableOf(n, "key window", "", "windows")
+	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
+	part, label := operator.EventTimers, "ends of windows"
+	if k.Clock {
+		t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}}
+		part = operator.ClockTimers
+	}
+	t.Evolution = pb.Evolution_TRUNCATED
+	var err error
+	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.Context{InWindow: true, Timed: n.In[0].Timed}); err != nil {
+		return nil, err
+	}
+	t.Columns = append(t.Columns, operator.ColumnsOf(keyWindowColumns())...)
+	ends := operator.TableOf(n, operator.TimersTable, part, label)
+	ends.Timers = []*pb.Timer{{Name: "end", ProcessingTime: k.Clock}}
+	ends.Needs = t.Name
+	return []*pb.Table{t, ends}, nil
+}
+
+// Open implements Kind.
+func (k KeyWindowKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	if k.Clock {
+		return newClockWindows(windowConfig(n), lane)
+	}
+	return newCountWindows(windowConfig(n), lane)
+}
+
+// View implements Kind.
+func (KeyWindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	s, err := operator.NewStoredTable(t)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case n.Window == nil:
+	case t.Kind == operator.TimersTable:
+		return s.ViewTimers(), nil
+	case t.Kind == "key window":
+		k := keyWindowRows{first: s.ColumnOf("first"), last: s.ColumnOf("last")}
+		if k.aggs, err = aggfunc.ReadAggregates(s, n.Window.Aggs); err != nil {
+			return nil, err
+		}
+		bounds := []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
+		return &operator.View{Values: append(bounds, k.aggs.Fields()...), Rows: k}, nil
+	}
+	return nil, operator.UnknownTable(n, t)
+}
+
+// keyWindowRows shows the open window of each key.
+type keyWindowRows struct {
+	aggs        aggfunc.ShownAggregates
+	first, last int // columns
+}
+
+// Dead implements RowView.
+func (k keyWindowRows) Dead(operator.Instant) base.Time { return base.NoTime }
+
+// Live implements RowView.
+func (k keyWindowRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
+
+// Suffix implements RowView.
+func (k keyWindowRows) Suffix(any) []byte { return nil }
+
+// Show implements RowView.
+func (k keyWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+	b.AppendInt(col, rows.Cols[k.first].Ints[i])
+	b.AppendInt(col+1, rows.Cols[k.last].Ints[i])
+	k.aggs.Show(b, col+2, rows, i)
+	return nil
+}

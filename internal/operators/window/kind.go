@@ -1,0 +1,125 @@
+package window
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// WindowKind aggregates the rows of each key in windows of fixed size.
+type WindowKind struct{}
+
+// Bind implements Kind. The columns of the results are the key, the bounds of the window, the
+// aggregates, and with lateness the number of the pane.
+func (WindowKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	rows := in[0]
+	if !rows.Timed && n.Window.Kind != plan.ClockWindow {
+		return operator.RowType{}, errors.New("windows need an event time: " + operator.NameEventTime)
+	}
+	if err := rows.AppendOnly(); err != nil {
+		return operator.RowType{}, fmt.Errorf("%w. To group changing rows by time, remove the window and add a column such as "+
+			"date_trunc('hour', COLUMN) to the key", err)
+	}
+	results, reads, err := aggfunc.AggregateFields(n.Window.Aggs, rows)
+	for _, a := range n.Window.Aggs {
+		if f, ok := a.Impl.(udf.AggregateFunc); ok && n.Window.Kind == plan.SessionWindow && !f.Merges() {
+			err = errors.Join(err, fmt.Errorf("aggregate %q: sessions may merge: give the aggregator the function Merge", a.Name))
+		}
+	}
+	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
+	fields := append(rows.KeyFields(),
+		arrow.Field{Name: "window_start", Type: types.Timestamp},
+		arrow.Field{Name: "window_end", Type: types.Timestamp})
+	fields = append(fields, results...)
+	if n.Window.Lateness > 0 {
+		fields = append(fields, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})
+	}
+	return operator.RowType{
+		Columns:  arrow.NewSchema(fields, nil),
+		Timed:    n.Window.Kind != plan.ClockWindow,
+		Traits:   windowTraits(n, rows.Key),
+		Reads:    [][]string{append(reads, rows.Key...)},
+		LateRows: &rows,
+	}, errors.Join(err, aggfunc.UniqueNames(fields))
+}
+
+// windowTraits returns the traits of the results of windows. With lateness, a key and window may have
+// several results, and some come after the watermark has passed the window.
+func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
+	w := n.Window
+	if w.Lateness > 0 {
+		t.Firings = operator.Firings{Window: n.Name, Columns: []string{"pane"}}
+		return t
+	}
+	switch w.Kind {
+	case plan.CountWindow: // two windows may have equal times
+		return t
+	case plan.ClockWindow:
+	case plan.TumblingWindow, plan.HoppingWindow:
+		t.Dated = []string{"window_end", "window_start"}
+	default:
+		t.Dated = []string{"window_end"}
+	}
+	t.Unique = append(t.Unique, append(slices.Clone(key), "window_end"))
+	if w.Kind != plan.CumulatingWindow {
+		t.Unique = append(t.Unique, append(slices.Clone(key), "window_start"))
+	}
+	return t
+}
+
+// Tables implements Kind.
+func (WindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	w := n.Spec.Window
+	t := operator.TableOf(n, "window", "", "windows")
+	t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}, {Name: "slide", Value: w.Slide.String()}}
+	if w.Kind == plan.CumulatingWindow {
+		t.Terms = append(t.Terms, &pb.Term{Name: "kind", Value: string(w.Kind)})
+	}
+	t.Evolution = pb.Evolution_TRUNCATED
+	var err error
+	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.InWindows); err != nil {
+		return nil, err
+	}
+	if w.Lateness > 0 {
+		t.Columns = append(t.Columns, &pb.Column{Name: "pane", Type: types.Int64.String(), Nullable: true, Role: pb.Role_PANE})
+	}
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (WindowKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return NewWindow(windowConfig(n), lane)
+}
+
+func windowConfig(n *operator.Node) WindowConfig {
+	return WindowConfig{
+		Name:      n.Spec.Name,
+		Spec:      *n.Spec.Window,
+		In:        n.In[0].Columns,
+		Out:       n.Out.Columns,
+		KeyFields: n.In[0].KeyFields(),
+		Timed:     n.In[0].Timed,
+		Limit:     n.Limit,
+	}
+}
+
+// View implements Kind.
+func (WindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	s, err := operator.NewStoredTable(t)
+	if err != nil {
+		return nil, err
+	}
+	if t.Kind != "window" || n.Window == nil {
+		return nil, operator.UnknownTable(n, t)
+	}
+	return viewWindows(s, n.Window)
+}

@@ -1,0 +1,70 @@
+package window
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// Merge adds the sums of a PreAggregator.
+func (w *window) Merge(b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	w.refired = nil
+	w.panes.beginSums()
+	w.divide(b)
+	from := aggfunc.PartialColumns(b)
+	w.countPartlyLate(from[len(from)-1].Ints, out)
+	w.deal(b)
+	if err := w.mergeChecked(b, from, out); err != nil {
+		return err
+	}
+	for i := range w.targets {
+		x := &w.targets[i]
+		w.aggs.MergeUnchecked(x.t.Cols, x.slots, from, x.rows)
+		w.changed(x, x.slots)
+	}
+	w.panes.end(w.targets)
+	late := int64(0)
+	for _, row := range w.late {
+		late += from[len(from)-1].Ints[row]
+	}
+	out.CountLate(late)
+	return w.refire(out)
+}
+
+// mergeChecked adds the sums in the aggregates that can overflow. Like a row, a sum that does not fit into one of its
+// windows is removed from all of them and becomes a dead letter.
+func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operator.Collector) error {
+	kept := make([]int, len(w.targets))
+	for i := range w.targets {
+		w.targets[i].tried = 0
+	}
+	for k, r := range w.rows {
+		in, overflowing := w.windows[w.in[k]], ""
+		for n, i := range in {
+			x := &w.targets[i]
+			if overflowing = w.aggs.MergeSum(x.t.Cols, x.slots[x.tried], from, uint32(r)); overflowing == "" {
+				continue
+			}
+			for _, i := range in[:n] {
+				x := &w.targets[i]
+				w.aggs.SplitSum(len(w.aggs.All), x.t.Cols, x.slots[x.tried], from, uint32(r))
+			}
+			if err := aggfunc.DeadSum(b, from, r, overflowing, out); err != nil {
+				return err
+			}
+			break
+		}
+		for _, i := range in {
+			x := &w.targets[i]
+			if overflowing == "" {
+				x.rows[kept[i]], x.slots[kept[i]] = r, x.slots[x.tried]
+				kept[i]++
+			}
+			x.tried++
+		}
+	}
+	w.shorten(kept)
+	return nil
+}

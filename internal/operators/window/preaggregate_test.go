@@ -1,0 +1,227 @@
+package window
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/groupagg"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// An operator returns the same results for rows as for their sums.
+func TestSumsForRows(t *testing.T) {
+	in := optest.WindowInput(types.Int64)
+	for _, kind := range []plan.NodeKind{plan.KindWindow, plan.KindAggregate} {
+		merged, late := 0, int64(0)
+		for seed := range optest.Seeds(60) {
+			r := rand.New(rand.NewPCG(seed, 13))
+			w := &optest.RowGenerator{R: r, Feed: optest.NewFeed(t, in, 0), Keys: 4}
+			n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}}, Spec: &plan.Node{Name: "a", Kind: kind}}
+			aggs := summable(r, n)
+			if kind == plan.KindAggregate {
+				n.Spec.Aggregate = &plan.AggregateSpec{Aggs: aggs}
+			} else {
+				n.Spec.Window = &plan.WindowSpec{Kind: plan.HoppingWindow, Slide: 20 * time.Microsecond,
+					Size: time.Duration(20*(1+r.IntN(3))) * time.Microsecond, Aggs: aggs}
+			}
+			var ops []operator.Operator
+			for range 2 {
+				var err error
+				k := aggregations[kind]
+				if n.Out, err = k.Bind(n.Spec, n.In); err != nil {
+					t.Fatal(err)
+				}
+				op, err := k.Open(n, operator.Lane{Store: optest.NewDisk(t, w.Feed.KeyFields()).Resume()})
+				if err != nil {
+					t.Fatal(err)
+				}
+				ops = append(ops, op)
+			}
+			sums := NewPreAggregator(n)
+			if sums == nil {
+				t.Fatalf("seed %d: no sums for %v", seed, aggs)
+			}
+			for step := range 20 {
+				w.At += 15
+				want, got := &optest.Recorder{T: t}, &optest.Recorder{T: t}
+				do := func(err error) {
+					if err != nil {
+						t.Fatalf("%s, seed %d, step %d: %v", kind, seed, step, err)
+					}
+				}
+				for range r.IntN(5) {
+					rows := w.Rows()
+					do(ops[0].Batch(0, w.Feed.Batch(rows, nil), want))
+					if b := w.Feed.Batch(rows, nil); !sums.Add(b) {
+						do(ops[1].Batch(0, b, got))
+					}
+				}
+				for _, b := range sums.Take() {
+					merged += b.N
+					do(ops[1].Batch(0, b, got))
+				}
+				for op, out := range map[operator.Operator]*optest.Recorder{ops[0]: want, ops[1]: got} {
+					do(op.Watermark(base.Time(w.At-40), out))
+					if f, ok := op.(operator.Flusher); ok {
+						do(f.Flush(out))
+					}
+				}
+				at := fmt.Sprintf("%s, seed %d, step %d, %v", kind, seed, step, aggs)
+				optest.Same(t, at, optest.Lines(got.Rows, true), optest.Lines(want.Rows, true))
+				if want.CountedLate+int64(len(want.LateRows)) != got.CountedLate+int64(len(got.LateRows)) {
+					t.Fatalf("%s: %d and %d late rows, want %d", at, got.CountedLate, len(got.LateRows), len(want.LateRows))
+				}
+				late += got.CountedLate
+			}
+			if w.Feed.Open != 0 {
+				t.Fatalf("%s, seed %d: %d batches were not released", kind, seed, w.Feed.Open)
+			}
+		}
+		if merged == 0 || kind == plan.KindWindow && late == 0 {
+			t.Errorf("%s: %d sums were merged and %d late rows counted, so the test proves nothing", kind, merged, late)
+		}
+	}
+}
+
+// Sums that overflow together with earlier rows are a dead letter of their key, and change no result.
+func TestSumsThatOverflow(t *testing.T) {
+	in := optest.WindowInput(types.Int64)
+	w := &optest.RowGenerator{R: rand.New(rand.NewPCG(1, 2)), Feed: optest.NewFeed(t, in, 0), Keys: 1}
+	n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}}, Spec: &plan.Node{Name: "a", Kind: plan.KindAggregate,
+		Aggregate: &plan.AggregateSpec{Aggs: []sabot.Agg{sabot.Sum("j").As("j"), sabot.Count().As("n"), sabot.Sum("i").As("i")}}}}
+	var err error
+	if n.Out, err = aggregations[n.Spec.Kind].Bind(n.Spec, n.In); err != nil {
+		t.Fatal(err)
+	}
+	op, err := aggregations[n.Spec.Kind].Open(n, operator.Lane{Store: optest.NewDisk(t, w.Feed.KeyFields()).Resume()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := func(i int64) optest.Row {
+		r := optest.Row{Vals: make([]any, in.NumFields())}
+		r.Vals[0], r.Vals[1], r.Vals[2] = int64(7), i, int64(1)
+		return r
+	}
+	got, sums := &optest.Recorder{T: t}, NewPreAggregator(n)
+	if sums.Add(w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil)) {
+		t.Error("a large value was added up")
+	}
+	if err := op.Batch(0, w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil), got); err != nil {
+		t.Fatal(err)
+	}
+	sums.Add(w.Feed.Batch([]optest.Row{row(3), row(3)}, nil))
+	for _, b := range sums.Take() {
+		if err := op.Batch(0, b, got); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := op.(operator.Flusher).Flush(got); err != nil {
+		t.Fatal(err)
+	}
+	if len(got.DeadKeys) != 1 || !strings.Contains(got.DeadKeys[0], `column "i" overflows with 2 rows`) {
+		t.Errorf("dead letters %q, want one of 2 rows", got.DeadKeys)
+	}
+	if want := []any{int64(7), int64(1), int64(1), int64(math.MaxInt64 - 5)}; len(got.Rows) != 1 || !slices.Equal(got.Rows[0].Vals, want) {
+		t.Errorf("results %v, want %v", got.Rows, want)
+	}
+}
+
+// A sum that does not fit into one of its windows counts in none of them, and is one dead letter. Rows are treated in
+// the same way, so the results do not depend on the number of workers.
+func TestSumsThatOverflowInOneWindow(t *testing.T) {
+	in := optest.WindowInput(types.Int64)
+	feed := optest.NewFeed(t, in, 0)
+	spec := &plan.WindowSpec{Kind: plan.HoppingWindow, Size: 20 * time.Microsecond, Slide: 10 * time.Microsecond,
+		Aggs: []sabot.Agg{sabot.Count().As("n"), sabot.Sum("i").As("i")}}
+	n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
+		Spec: &plan.Node{Name: "a", Kind: plan.KindWindow, Window: spec}}
+	row := func(at, i int64) optest.Row {
+		r := optest.Row{Time: at, Vals: make([]any, in.NumFields())}
+		r.Vals[0], r.Vals[1], r.Vals[2] = int64(7), i, int64(1)
+		return r
+	}
+	results := map[bool]string{}
+	for _, summed := range []bool{false, true} {
+		op, err := NewWindow(WindowConfig{Name: "a", Spec: *spec, In: in, Out: windowOutput(in, *spec), KeyFields: feed.KeyFields(),
+			Timed: true}, operator.Lane{Store: optest.NewDisk(t, feed.KeyFields()).Resume()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, sums := &optest.Recorder{T: t}, NewPreAggregator(n)
+		small := feed.Batch([]optest.Row{row(15, 9), row(25, 1)}, nil)
+		batches := []*batch.Batch{feed.Batch([]optest.Row{row(5, math.MaxInt64-5)}, nil), small}
+		if summed {
+			if !sums.Add(small) {
+				t.Fatal("small values were not added up")
+			}
+			batches = append(batches[:1], sums.Take()...)
+		}
+		for _, b := range batches {
+			if err := op.Batch(0, b, got); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := op.Watermark(base.EndOfTime, got); err != nil {
+			t.Fatal(err)
+		}
+		if dead := len(got.DeadRows) + len(got.DeadKeys); dead != 1 {
+			t.Errorf("%d dead letters, want one; rows were added up: %t", dead, summed)
+		}
+		results[summed] = fmt.Sprint(optest.Lines(got.Rows, true))
+	}
+	if results[true] != results[false] {
+		t.Errorf("the results are %s, and with sums %s", results[false], results[true])
+	}
+}
+
+// The size of sums includes long texts, or else a worker with a memory limit would not wait.
+func TestSizeOfSums(t *testing.T) {
+	in := arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64}, {Name: "text", Type: arrow.BinaryTypes.String}}, nil)
+	feed := optest.NewFeed(t, in, 0)
+	sums := NewPreAggregator(&operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
+		Spec: &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: []sabot.Agg{sabot.Max("text").As("text")}}}})
+	for key := range int64(10) {
+		if !sums.Add(feed.Batch([]optest.Row{{Vals: []any{key, strings.Repeat("x", 100_000)}}}, nil)) {
+			t.Fatal("rows were not added up")
+		}
+	}
+	if n := sums.Bytes(); n < 1_000_000 || n > 1_100_000 {
+		t.Errorf("10 texts of 100 kB are said to take %d bytes", n)
+	}
+	if sums.Take(); sums.Bytes() != 0 {
+		t.Errorf("no sums are said to take %d bytes", sums.Bytes())
+	}
+}
+
+// summable returns aggregates whose rows can be added up in advance, some with a condition.
+func summable(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
+	for _, a := range optest.EveryAgg(n.In[0].Columns) {
+		agg, err := aggfunc.NewAggregate(a, n.In[0].Columns, aggfunc.Context{Timed: true})
+		if err != nil || aggfunc.CountsOnce(a) {
+			continue
+		}
+		if _, ok := agg.(aggfunc.Commutative); ok {
+			a.Filter = optest.TestFilters()[r.IntN(4)].Expr
+			aggs = append(aggs, a)
+		}
+	}
+	r.Shuffle(len(aggs), func(i, j int) { aggs[i], aggs[j] = aggs[j], aggs[i] })
+	return slices.Clip(aggs[:1+r.IntN(6)])
+}
+
+// aggregations are the kinds that accept partial aggregates.
+var aggregations = map[plan.NodeKind]operator.Kind{plan.KindWindow: WindowKind{}, plan.KindAggregate: groupagg.GroupKind{}}

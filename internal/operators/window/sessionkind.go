@@ -1,0 +1,93 @@
+package window
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// SessionKind aggregates the rows of each key in session windows. Its results have the columns of
+// other windows.
+type SessionKind struct{ WindowKind }
+
+// Tables implements Kind.
+func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	w := n.Spec.Window
+	t := operator.TableOf(n, "session", "", "sessions")
+	t.Terms = []*pb.Term{{Name: "gap", Value: w.Gap.String()}}
+	t.Evolution = pb.Evolution_TRUNCATED
+	var err error
+	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.InWindows); err != nil {
+		return nil, err
+	}
+	t.Columns = append(t.Columns, operator.ColumnsOf(sessionColumns(w.Lateness > 0))...)
+	if w.Lateness > 0 {
+		t.Columns[len(t.Columns)-1].Role = pb.Role_PANE
+	}
+	return []*pb.Table{t}, nil
+}
+
+// Open implements Kind.
+func (SessionKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return newSessions(windowConfig(n), lane)
+}
+
+// View implements Kind.
+func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	s, err := operator.NewStoredTable(t)
+	if err != nil {
+		return nil, err
+	}
+	if t.Kind != "session" || n.Window == nil {
+		return nil, operator.UnknownTable(n, t)
+	}
+	v, err := viewWindows(s, n.Window)
+	if err != nil {
+		return nil, err
+	}
+	// A session's end moves with each row, so it cannot select one.
+	v.More, v.Values = nil, append([]arrow.Field{
+		{Name: "window_start", Type: types.Timestamp},
+		{Name: "window_end", Type: types.Timestamp},
+	}, v.Values[1:]...)
+	v.Rows = sessionRows{
+		windowRows: v.Rows.(windowRows),
+		gap:        base.Time(n.Window.Gap.Microseconds()),
+		first:      s.ColumnOf("first"),
+		last:       s.ColumnOf("last"),
+	}
+	return v, nil
+}
+
+// sessionRows shows open sessions.
+type sessionRows struct {
+	windowRows
+	gap         base.Time
+	first, last int // columns
+}
+
+// Show implements RowView.
+func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, at operator.Instant) error {
+	end := base.Time(rows.Cols[k.last].Ints[i]) + k.gap
+	b.AppendInt(col, rows.Cols[k.first].Ints[i])
+	b.AppendInt(col+1, int64(end))
+	k.aggs.Show(b, col+2, rows, i)
+	if k.pane >= 0 {
+		next := int64(0)
+		if c := &rows.Cols[k.pane]; !operator.IsNull(c, i) {
+			next = c.Ints[i]
+		}
+		if end < at.Watermark { // the result with that number has been emitted
+			next++
+		}
+		b.AppendInt(col+2+len(k.aggs), next)
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package window
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// windowRows shows the open windows of an aggregation.
+type windowRows struct {
+	size, lateness base.Time
+	cumulating     bool
+	aggs           aggfunc.ShownAggregates
+	pane           int // column with the number of the next pane; -1 without lateness
+}
+
+// viewWindows returns the view of a windowed aggregation.
+func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, error) {
+	k := windowRows{
+		size:       base.Time(w.Size.Microseconds()),
+		lateness:   base.Time(w.Lateness.Microseconds()),
+		cumulating: w.Kind == plan.CumulatingWindow,
+		pane:       t.ColumnOf("pane"),
+	}
+	v := &operator.View{
+		More:   []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
+		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
+	}
+	var err error
+	if k.aggs, err = aggfunc.ReadAggregates(t, w.Aggs); err != nil {
+		return nil, err
+	}
+	v.Values = append(v.Values, k.aggs.Fields()...)
+	if k.pane >= 0 {
+		v.Values = append(v.Values, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})
+	}
+	v.Rows = k
+	return v, nil
+}
+
+func (k windowRows) Dead(at operator.Instant) base.Time {
+	if at.Watermark == base.NoTime {
+		return base.NoTime
+	}
+	return objstate.GoneAt(at.Watermark, k.lateness) + 1
+}
+
+func (k windowRows) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
+	return len(suffix) == 8 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Watermark, k.lateness)
+}
+
+func (k windowRows) Suffix(more any) []byte { return objstate.TimeSuffix(base.Time(more.(int64))) }
+
+func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, at operator.Instant) error {
+	end := objstate.SuffixTime(suffix)
+	b.AppendInt(col, int64(end))
+	start := end - k.size
+	if k.cumulating {
+		start = end - 1 - ((end-1)%k.size+k.size)%k.size
+	}
+	b.AppendInt(col+1, int64(start))
+	k.aggs.Show(b, col+2, rows, i)
+	if k.pane >= 0 {
+		b.AppendInt(col+2+len(k.aggs), k.nextPane(&rows.Cols[k.pane], i, end, at))
+	}
+	return nil
+}
+
+// nextPane returns the number of a window's next pane. Firing a window writes nothing, so a stored
+// 0 means 1 if the watermark shows that the window has fired.
+func (k windowRows) nextPane(c *segment.Column, i int, end base.Time, at operator.Instant) (n int64) {
+	if !operator.IsNull(c, i) {
+		n = c.Ints[i]
+	}
+	if n == 0 && at.Watermark != base.NoTime && end <= at.Watermark {
+		n = 1
+	}
+	return n
+}

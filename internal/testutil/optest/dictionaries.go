@@ -1,0 +1,45 @@
+package optest
+
+import (
+	"math/rand/v2"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+)
+
+// WithDictionaries returns a batch whose columns of text are dictionaries, if the operator takes them, or in half of
+// all cases the batch as it is.
+func WithDictionaries(r *rand.Rand, op operator.Operator, in int, b *batch.Batch) *batch.Batch {
+	o, ok := op.(operator.TakesDictionaries)
+	if !ok || b.N == 0 || r.IntN(2) == 0 {
+		return b
+	}
+	if takes, _ := o.TakesDictionaries(in); !takes {
+		return b
+	}
+	cols := make([]arrow.Array, len(b.Cols))
+	for i, c := range b.Cols {
+		if cols[i] = c; operator.IsBytes(c.DataType()) && c.NullN() == 0 {
+			cols[i] = asDictionary(c)
+		} else {
+			c.Retain()
+		}
+	}
+	return batch.Derive(b, batch.SchemaOf(b.Schema, cols), cols)
+}
+
+// asDictionary returns a column without nulls as a dictionary with each text once.
+func asDictionary(c arrow.Array) arrow.Array {
+	known, rows, indexes := map[string]int32{}, []int32(nil), make([]int32, c.Len())
+	for i := range c.Len() {
+		v := c.ValueStr(i)
+		if _, ok := known[v]; !ok {
+			known[v] = int32(len(rows))
+			rows = append(rows, int32(i))
+		}
+		indexes[i] = known[v]
+	}
+	return operator.DictionaryOf(batch.Take(c, rows), indexes)
+}

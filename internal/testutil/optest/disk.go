@@ -1,0 +1,300 @@
+package optest
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// Disk is the committed state of a lane: its segments, the references of its partitions, and its
+// watermark.
+type Disk struct {
+	t       testing.TB
+	fields  []arrow.Field
+	objects map[string][]byte
+	parts   []rowkey.Range
+	Refs    []map[string][]objstate.Ref // by partition and table, oldest first
+	version int                         // increases with each change of refs
+	Low     base.Time
+	Now     *objstate.Store
+	cut     uint64 // last frozen snapshot
+	done    uint64 // last committed snapshot
+
+	folder  bool             // objects are opened, as in a folder; alternates between stores
+	Clock   func() time.Time // processing time; nil if nothing depends on it
+	Memory  *objstate.Memory // nil without a limit
+	Bounded bool             // there has been a limit at some time
+	other   *objstate.Store  // of another lane, which uses some of the memory; may be nil
+	stats   objstate.Stats   // of earlier stores
+}
+
+func NewDisk(t testing.TB, keyFields []arrow.Field) *Disk {
+	return &Disk{t: t, fields: keyFields, objects: map[string][]byte{}, parts: rowkey.Even(1),
+		Refs: []map[string][]objstate.Ref{{}}, Low: base.NoTime}
+}
+
+// Resume returns a store that starts from the committed state.
+func (d *Disk) Resume() *objstate.Store {
+	d.t.Helper()
+	if d.Now != nil {
+		d.stats = d.total()
+		d.Now.Close()
+	}
+	o := objstate.Options{Ranges: d.parts, Watermark: d.Low, KeyFields: d.fields, Refs: d.current,
+		Committed: func() uint64 { return d.done }, Memory: d.Memory, Fetch: d.fetch}
+	if d.folder = !d.folder; d.folder {
+		o.Open = d.open
+	}
+	s, err := objstate.NewStore(o)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.Now = s
+	return s
+}
+
+// total returns the sum of the counts of all stores.
+func (d *Disk) total() objstate.Stats {
+	s := d.Now.Stats()
+	return objstate.Stats{Lookups: d.stats.Lookups + s.Lookups, Blocks: d.stats.Blocks + s.Blocks,
+		Evicted: d.stats.Evicted + s.Evicted}
+}
+
+func (d *Disk) current() objstate.Version {
+	return objstate.Version{ID: d.version, Of: func(table string) (refs []objstate.Ref) {
+		for _, p := range d.Refs {
+			refs = append(refs, p[table]...)
+		}
+		return refs
+	}}
+}
+
+func (d *Disk) fetch(spans []objstate.Span) ([][]byte, error) {
+	out := make([][]byte, len(spans))
+	for i, s := range spans {
+		out[i] = d.objects[s.Object][s.Off : s.Off+s.N]
+	}
+	return out, nil
+}
+
+// opened is an object that is kept open for small reads.
+type opened struct{ *bytes.Reader }
+
+func (opened) Close() error { return nil }
+
+func (d *Disk) open(object string) (objstore.ObjectReader, error) {
+	return opened{bytes.NewReader(d.objects[object])}, nil
+}
+
+// write stores a segment and returns its name.
+func (d *Disk) write(seg []byte) string {
+	name := fmt.Sprint("segment ", len(d.objects))
+	d.objects[name] = bytes.Clone(seg)
+	return name
+}
+
+// Freeze freezes the store at a barrier. The returned function encodes and commits the snapshot; it may
+// be called later.
+func (d *Disk) Freeze(low base.Time) (commit func()) {
+	d.cut++
+	cut, f := d.cut, d.Now.Freeze(low, d.cut)
+	return func() {
+		d.t.Helper()
+		d.done = cut
+		d.version++
+		if err := f.Encode(func(seg []byte, m objstate.Meta) error {
+			name := d.write(seg)
+			for _, r := range m.Ranges {
+				p := d.Refs[slices.Index(d.parts, r)]
+				p[m.Table] = append(p[m.Table],
+					objstate.Ref{Object: name, Length: int64(len(seg)), CRC: m.Info.CRC, Period: m.Period,
+						Clip: r, Rows: int64(m.Info.Rows)})
+			}
+			return nil
+		}); err != nil {
+			d.t.Fatal(err)
+		}
+		for _, x := range f.Expired() {
+			for _, p := range d.Refs {
+				p[x.Table] = slices.DeleteFunc(p[x.Table], func(r objstate.Ref) bool { return r.Period.Hi <= x.Before })
+			}
+		}
+		d.Low = low
+	}
+}
+
+// compact merges a random run of references of one table and period in one partition, as if a
+// coordinator had scheduled the merge and folded its result.
+func (d *Disk) compact(r *rand.Rand) {
+	p := d.Refs[r.IntN(len(d.Refs))]
+	tables := slices.Sorted(maps.Keys(p))
+	if len(tables) == 0 {
+		return
+	}
+	table := tables[r.IntN(len(tables))]
+	refs := p[table]
+	if len(refs) == 0 {
+		return
+	}
+	period := refs[r.IntN(len(refs))].Period
+	var at []int
+	for i, x := range refs {
+		if x.Period == period {
+			at = append(at, i)
+		}
+	}
+	from := r.IntN(len(at))
+	run := at[from : from+1+r.IntN(len(at)-from)]
+	var in []objstate.Ref
+	clip := refs[run[0]].Clip
+	for k, i := range run {
+		if k > 0 && slices.ContainsFunc(refs[run[0]+1:i], func(x objstate.Ref) bool {
+			return x.Period != period && overlaps([]objstate.Ref{x}, refs[i], refs[i].Clip)
+		}) {
+			run = run[:k] // later references would move past an older one
+			break
+		}
+		in = append(in, refs[i])
+		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Clip.Lo), Hi: max(clip.Hi, refs[i].Clip.Hi)}
+	}
+	bottom := !overlaps(refs[:run[0]], in[0], clip)
+	m := objstate.Merging{Inputs: in, Bottom: bottom, Passed: objstate.Passed{Event: d.Low, Wall: base.NoTime}}
+	if d.Clock != nil {
+		m.Passed.Wall = base.TimeOf(d.Clock())
+	}
+	for _, spec := range d.Now.Specs() {
+		if spec.Name == table {
+			m.TTLs = spec.TTLs
+		}
+	}
+	var seg []byte
+	var info segment.Info
+	err := objstate.CompactTo(d.fetch, m, func(b []byte, o objstate.Output) error {
+		seg, info = b, o.Info
+		return nil
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	var out []objstate.Ref
+	for i, x := range refs {
+		if i == run[0] && info.Rows > 0 {
+			out = append(out, objstate.Ref{Object: d.write(seg), Length: int64(len(seg)), CRC: info.CRC, Period: period,
+				Clip: clip, Rows: int64(info.Rows)})
+		}
+		if !slices.Contains(run, i) {
+			out = append(out, x)
+		}
+	}
+	p[table] = out
+	d.version++
+}
+
+// overlaps reports whether any of refs may hold rows with the same keys as like, within a hash
+// range.
+func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
+	return slices.ContainsFunc(refs, func(x objstate.Ref) bool {
+		return !x.Clip.Intersect(in).Empty() &&
+			(x.Period == like.Period || x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi)
+	})
+}
+
+// repartition divides the lane's hash space into new partitions. It copies no state: each partition
+// gets the references that overlap it, clipped to its range. The operator must be opened again
+// afterwards.
+func (d *Disk) repartition(n int) {
+	parts := rowkey.Even(n)
+	refs := make([]map[string][]objstate.Ref, n)
+	for i, to := range parts {
+		refs[i] = map[string][]objstate.Ref{}
+		for _, from := range d.Refs {
+			for table, all := range from {
+				for _, r := range all {
+					if r.Clip = r.Clip.Intersect(to); !r.Clip.Empty() {
+						refs[i][table] = joined(refs[i][table], r)
+					}
+				}
+			}
+		}
+	}
+	d.parts, d.Refs = parts, refs
+	d.version++
+}
+
+// joined appends a reference. If the reference continues the clip of an existing one to the same
+// bytes, and nothing newer follows that, joined widens the clip instead.
+func joined(refs []objstate.Ref, r objstate.Ref) []objstate.Ref {
+	for i, l := range refs {
+		if l.Object == r.Object && l.Offset == r.Offset && l.Clip.Hi == r.Clip.Lo && !overlaps(refs[i+1:], r, r.Clip) {
+			refs[i].Clip.Hi = r.Clip.Hi
+			return refs
+		}
+	}
+	return append(refs, r)
+}
+
+// save returns a function that restores the state that is committed now. The operator must be
+// opened again afterwards.
+func (d *Disk) save() (restore func()) {
+	clone := func(refs []map[string][]objstate.Ref) []map[string][]objstate.Ref {
+		out := make([]map[string][]objstate.Ref, len(refs))
+		for i, p := range refs {
+			out[i] = map[string][]objstate.Ref{}
+			for table, all := range p {
+				out[i][table] = slices.Clone(all)
+			}
+		}
+		return out
+	}
+	parts, refs, low := d.parts, clone(d.Refs), d.Low
+	return func() {
+		d.parts, d.Refs, d.Low, d.done = parts, clone(refs), low, d.cut // snapshot numbers never go back
+		d.version++
+	}
+}
+
+// Bound limits the memory of all lanes, from the next store on; 0 removes the limit.
+func (d *Disk) Bound(limit int64) {
+	if d.Memory, d.other = nil, nil; limit > 0 {
+		d.Memory, d.Bounded = objstate.NewMemory(limit), true
+	}
+}
+
+// press sets how much of the memory another lane uses, by a text that is never committed.
+func (d *Disk) press(bytes int64) {
+	if d.Memory == nil {
+		return
+	}
+	if d.other != nil {
+		d.other.Close()
+	}
+	var err error
+	none := objstate.Version{Of: func(string) []objstate.Ref { return nil }}
+	d.other, err = objstate.NewStore(objstate.Options{
+		KeyFields: d.fields,
+		Refs:      func() objstate.Version { return none },
+		Memory:    d.Memory,
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	keys := d.other.Keys()
+	keys.Values(objstate.Spec{Name: "other", Schema: segment.Schema{{Name: "text", Type: arrow.BinaryTypes.String}}})
+	slots := keys.Slots([]uint64{0}, rowkey.Column{Bytes: []byte{0}, Offsets: []int32{0, 1}}, nil, nil)
+	keys.Cols[0].Texts[slots[0]] = strings.Repeat(" ", int(bytes))
+	keys.Touch(slots...)
+	d.other.Trim()
+}

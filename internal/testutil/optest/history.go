@@ -1,0 +1,134 @@
+package optest
+
+import (
+	"flag"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+var (
+	manySeeds = flag.Uint64("operators.seeds", 0, "number of random histories for each test; 0 runs a few")
+	oneSeed   = flag.Int64("operators.seed", -1, "run only the history with this seed; negative runs many")
+)
+
+// Seeds returns the seeds for a test; n is their number unless flags say otherwise.
+func Seeds(full int) iter.Seq[uint64] {
+	n := uint64(full)
+	switch {
+	case *manySeeds > 0:
+		n = *manySeeds
+	case testing.Short():
+		n = uint64(max(1, full/10))
+	}
+	return func(yield func(uint64) bool) {
+		if *oneSeed >= 0 {
+			yield(uint64(*oneSeed))
+			return
+		}
+		for seed := range n {
+			if !yield(seed) {
+				return
+			}
+		}
+	}
+}
+
+// Rig is an operator together with its model.
+type Rig interface {
+	Open()               // creates the operator from the committed state
+	Mark() (back func()) // back restores the model to its state at mark
+	Step(name string)    // runs a random step on both and compares the results
+	Low() base.Time      // watermark
+}
+
+// history runs a rig through everything that can happen between its steps: snapshots, which may be
+// committed late, restarts, compactions, repartitioning, savepoints and lack of memory.
+type history struct {
+	Rig
+	r         *rand.Rand
+	disk      *Disk
+	unbounded bool   // never limit memory
+	pending   func() // commits the frozen snapshot; nil if there is none
+	frozen    func() // restores the model to the frozen snapshot
+	Kept      func() // restores the model to the committed state
+	Saved     func() // restores a savepoint; nil if there is none
+}
+
+func NewHistory(r *rand.Rand, d *Disk, rig Rig) *history {
+	h := &history{Rig: rig, r: r, disk: d, Kept: rig.Mark()}
+	h.unbounded = h.r.IntN(5) == 0
+	h.limit()
+	rig.Open()
+	return h
+}
+
+// limits are memory limits: too small for anything, enough to read a period whole but no
+// table, and larger ones.
+var limits = []int64{0, 1, 64 << 10, 1 << 20, 8 << 20}
+
+func (h *history) limit() {
+	if !h.unbounded {
+		h.disk.Bound(limits[h.r.IntN(len(limits))])
+	}
+}
+
+func (h *history) Run(name string, steps int) {
+	h.disk.t.Helper()
+	for i := range steps {
+		h.disk.Now.Trim()
+		h.event(fmt.Sprintf("%s, step %d", name, i))
+	}
+}
+
+func (h *history) event(name string) {
+	h.disk.t.Helper()
+	switch x := h.r.IntN(30); {
+	case x < 5:
+		h.Commit()
+		h.frozen, h.pending = h.Mark(), h.disk.Freeze(h.Low())
+	case x < 7:
+		h.Commit()
+	case x < 9:
+		if h.r.IntN(3) > 0 {
+			h.Commit()
+		}
+		h.restart(h.Kept)
+	case x < 12:
+		h.disk.compact(h.r)
+	case x < 13 && h.Saved != nil && h.r.IntN(2) == 0:
+		h.Saved()
+	case x < 13:
+		restore, back := h.disk.save(), h.Kept
+		h.Saved = func() {
+			restore()
+			h.Kept = back
+			h.restart(back)
+		}
+	case x < 15 && h.disk.Memory != nil:
+		h.disk.press(h.disk.Memory.Limit() * h.r.Int64N(4) / 2)
+	default:
+		h.Step(name)
+	}
+}
+
+func (h *history) Commit() {
+	if h.pending != nil {
+		h.pending()
+		h.pending, h.Kept = nil, h.frozen
+	}
+}
+
+// restart creates the operator anew from the committed state.
+func (h *history) restart(back func()) {
+	h.pending = nil
+	if h.r.IntN(2) == 0 {
+		h.disk.repartition(1 + h.r.IntN(5))
+	}
+	h.limit()
+	h.Open()
+	back()
+}
