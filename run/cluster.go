@@ -225,7 +225,7 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})
 	}
 	if manifest != nil {
-		manifest.Together, manifest.Described = graph.Together(), graph.Described()
+		manifest.Together, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
 	}
 	if manifest == nil {
 		res := r.result(old)

@@ -65,7 +65,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	if err != nil {
 		return nil, err
 	}
-	out.More, out.Values, out.rows = v.More, v.Values, v.Rows
+	out.More, out.Values, out.rows = v.Subkey, v.Values, v.Rows
 	if v.Stored != nil {
 		out.stored = v.Stored
 	}

@@ -257,7 +257,7 @@ func (s *version) instant(t *table, p *pb.Partition) operator.Instant {
 // refs returns a partition's references to segments of a table, without those whose periods
 // have expired.
 func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
-	dead := t.rows.Dead(s.instant(t, p))
+	dead := t.rows.ExpiredBefore(s.instant(t, p))
 	for _, r := range p.Refs {
 		b := objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)}
 		if r.Table != t.Name || b != (objstate.Period{}) && b.Hi <= dead {

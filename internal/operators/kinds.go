@@ -35,7 +35,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindSink:      changelog.SinkKind{},
 	plan.KindSinkNow:   changelog.SinkKind{},
-	plan.KindJoin:      join.JoinKind{},
+	plan.KindJoin:      join.Kind{},
 	plan.KindOver:      rank.OverKind{},
 	plan.KindTop:       rank.TopKind{},
 	plan.KindAsOf:      join.AsOfKind{},

@@ -30,7 +30,7 @@ type Node struct {
 }
 
 // Shuffles reports whether the node sends its rows to another stage.
-func (n *Node) Shuffles() bool { return n.Spec.Key != nil && !n.Out.Here }
+func (n *Node) Shuffles() bool { return n.Spec.Key != nil && !n.Out.Local }
 
 // Stage holds the nodes between two shuffles.
 type Stage struct {
@@ -49,10 +49,10 @@ type Input struct {
 	From *Node // the KeyBy, a node of the producing stage
 }
 
-// Together reports whether one group must run the whole job, because rows that may be retracted pass
+// NeedsSingleGroup reports whether one group must run the whole job, because rows that may be retracted pass
 // between stages. Several groups commit independently, so a commit could have the retraction of a row
 // without the row that replaces it. Captured tables that share a change log need one group too.
-func (g *Graph) Together() bool {
+func (g *Graph) NeedsSingleGroup() bool {
 	logs := map[string]bool{}
 	for _, n := range g.Stages[0].Sources {
 		if s, ok := n.Spec.Impl.(connectors.CaptureSource); ok {

@@ -91,8 +91,8 @@ func (s *stager) meet(n *Node) error {
 // They can then meet rows that have been made of them. It returns false if there is none.
 func (s *stager) shuffled(n *Node) bool {
 	for _, in := range n.Spec.Inputs {
-		if k := s.g.Nodes[in]; k.Out.Here {
-			k.Out.Here = false
+		if k := s.g.Nodes[in]; k.Out.Local {
+			k.Out.Local = false
 			return true
 		}
 	}

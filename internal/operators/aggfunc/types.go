@@ -55,7 +55,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if a.Column == "" {
 		return arrow.PrimitiveTypes.Int64, nil
 	}
-	f, err := in.ColumnIndex(a.Column)
+	f, err := in.Field(a.Column)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 		return nil, fmt.Errorf("%s of column %q needs an event time, which its rows do not have", a.Func, a.Column)
 	}
 	if a.By != "" {
-		if by, err := in.ColumnIndex(a.By); err != nil {
+		if by, err := in.Field(a.By); err != nil {
 			return nil, err
 		} else if ResultType(plan.MinAgg, by.Type) == nil {
 			return nil, fmt.Errorf("%s cannot order rows by column %q of type %s", a.Func, a.By, types.Name(by.Type))

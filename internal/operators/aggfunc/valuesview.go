@@ -39,7 +39,7 @@ func ViewSeenValues(t *operator.StoredTable) (*operator.View, error) {
 		return nil, err
 	}
 	v := &operator.View{Values: fields}
-	if t.Schema[0].Name == seenColumn && integerCode(fields[0].Type) != nil && t.ColumnOf(changesColumn) < 0 {
+	if t.Schema[0].Name == seenColumn && integerCode(fields[0].Type) != nil && t.ColumnIndex(changesColumn) < 0 {
 		t.Schema = append(slices.Clone(t.Schema), changesField)
 		v.Stored = t.Schema
 	}
@@ -47,7 +47,7 @@ func ViewSeenValues(t *operator.StoredTable) (*operator.View, error) {
 		decoder: d,
 		fields:  len(fields),
 		counted: t.Schema[0].Name != seenColumn,
-		changes: max(0, t.ColumnOf(changesColumn)),
+		changes: max(0, t.ColumnIndex(changesColumn)),
 	}
 	v.Rows = k
 	if k.counted {
@@ -79,8 +79,8 @@ func aggregatedFields(columns ...string) (out []arrow.Field, err error) {
 	return out, nil
 }
 
-// Dead implements RowView.
-func (k seenValues) Dead(operator.Instant) base.Time { return base.NoTime }
+// ExpiredBefore implements RowView.
+func (k seenValues) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 // Suffix implements RowView.
 func (k seenValues) Suffix(any) []byte { return nil }

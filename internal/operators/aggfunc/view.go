@@ -25,7 +25,7 @@ type groupRows struct {
 
 // ViewGroups returns the view of an aggregation without windows.
 func ViewGroups(t *operator.StoredTable, aggs []plan.Agg) (*operator.View, error) {
-	k := groupRows{rows: t.ColumnOf(RowsColumn)}
+	k := groupRows{rows: t.ColumnIndex(RowsColumn)}
 	var err error
 	if k.aggs, err = ReadAggregates(t, aggs); err != nil {
 		return nil, err
@@ -36,8 +36,8 @@ func ViewGroups(t *operator.StoredTable, aggs []plan.Agg) (*operator.View, error
 	return &operator.View{Values: k.aggs.Fields(), Rows: k}, nil
 }
 
-// Dead implements RowView.
-func (k groupRows) Dead(operator.Instant) base.Time { return base.NoTime }
+// ExpiredBefore implements RowView.
+func (k groupRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 // Suffix implements RowView.
 func (k groupRows) Suffix(any) []byte { return nil }
@@ -104,7 +104,7 @@ func (all ShownAggregates) Show(b *batch.Builder, col int, rows *segment.Rows, i
 // readAggregate finds the accumulators of aggregate i. Their columns are called "<i>.<name>".
 func readAggregate(t *operator.StoredTable, i int, spec plan.Agg) (a shownAggregate, err error) {
 	at := func(name string) int {
-		c := t.ColumnOf(fmt.Sprintf("%d.%s", i, name))
+		c := t.ColumnIndex(fmt.Sprintf("%d.%s", i, name))
 		if c < 0 && err == nil {
 			err = base.WithKind(base.Corrupt,
 				fmt.Errorf("column \"%d.%s\" of aggregate %q is missing", i, name, spec.Name))
@@ -113,10 +113,10 @@ func readAggregate(t *operator.StoredTable, i int, spec plan.Agg) (a shownAggreg
 	}
 	a.name, a.fn, a.counts = spec.Name, spec.Func, spec.Counts()
 	if a.object, a.typ, err = readObject(t, i, spec); a.object != nil || err != nil {
-		a.first = t.ColumnOf(fmt.Sprintf("%d.%s", i, a.object.accumulators()[0].Name))
+		a.first = t.ColumnIndex(fmt.Sprintf("%d.%s", i, a.object.accumulators()[0].Name))
 		return a, err
 	}
-	if c := t.ColumnOf(fmt.Sprintf("%d.upper", i)); c >= 0 {
+	if c := t.ColumnIndex(fmt.Sprintf("%d.upper", i)); c >= 0 {
 		a.first, a.lower = c, at("lower")
 		if spec.Func == plan.SumAgg || spec.Func == plan.AvgAgg {
 			a.second = at("n")
@@ -144,7 +144,7 @@ func readAggregate(t *operator.StoredTable, i int, spec plan.Agg) (a shownAggreg
 		a.first, a.typ = at("n"), arrow.PrimitiveTypes.Int64
 	case plan.SumAgg, plan.AvgAgg:
 		a.first, a.second = at("sum"), at("n")
-		a.special = max(0, t.ColumnOf(fmt.Sprintf("%d.%s", i, specialFloats[0])))
+		a.special = max(0, t.ColumnIndex(fmt.Sprintf("%d.%s", i, specialFloats[0])))
 		if a.typ = arrow.PrimitiveTypes.Float64; err == nil && spec.Func == plan.SumAgg {
 			a.typ = t.Schema[a.first].Type
 		}
@@ -155,7 +155,7 @@ func readAggregate(t *operator.StoredTable, i int, spec plan.Agg) (a shownAggreg
 			err = readRanked(t, &a, c)
 		}
 	default: // the result has the type of the input
-		if c := t.ColumnOf(fmt.Sprintf("%d.best", i)); c >= 0 { // of a changelog
+		if c := t.ColumnIndex(fmt.Sprintf("%d.best", i)); c >= 0 { // of a changelog
 			err = readRanked(t, &a, c)
 			break
 		}
@@ -269,7 +269,7 @@ func (a *shownAggregate) showRanked(b *batch.Builder, col int, best *segment.Col
 // values. Otherwise the function is nil.
 func readObject(t *operator.StoredTable, i int, spec plan.Agg) (*objectAgg, arrow.DataType, error) {
 	for _, name := range []string{objectColumn, timedObjectColumn} {
-		c := t.ColumnOf(fmt.Sprintf("%d.%s", i, name))
+		c := t.ColumnIndex(fmt.Sprintf("%d.%s", i, name))
 		if c < 0 || spec.Func == plan.CustomAgg {
 			continue
 		}

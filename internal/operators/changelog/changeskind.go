@@ -21,7 +21,7 @@ func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	}
 	out := operator.RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}
 	if n.Changes.Key != nil { // it waits for the barrier
-		out.Timed, out.Dated, out.Upserts = false, nil, in[0].Changelog
+		out.Timed, out.TimeKeys, out.Upserts = false, nil, in[0].Changelog
 		out.Collides = !in[0].IsUnique(n.Changes.Key)
 	}
 	if in[0].Changelog { // a row may be inserted, deleted, and inserted again

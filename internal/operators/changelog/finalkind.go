@@ -18,7 +18,7 @@ type FinalKind struct{}
 func (FinalKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{nil}, Passes: true}
 	if in[0].Changelog {
-		out.Changelog, out.Timed, out.Dated = false, false, nil
+		out.Changelog, out.Timed, out.TimeKeys = false, false, nil
 	}
 	return out, nil
 }

@@ -24,7 +24,7 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 	out := operator.RowType{
 		Columns: arrow.NewSchema(fields[:len(fields)-1], nil),
 		Timed:   in[0].Timed,
-		Traits:  operator.Traits{Changelog: true, Time: in[0].Time, Placed: operator.PlacedBy(in[0].Key)},
+		Traits:  operator.Traits{Changelog: true, Time: in[0].Time, Partitioning: operator.PartitionedBy(in[0].Key)},
 		Reads:   [][]string{{connectors.OpColumn}},
 		Passes:  true,
 	}

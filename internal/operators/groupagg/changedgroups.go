@@ -57,10 +57,10 @@ func (c *changedGroups) note(slots []uint32) (many bool) {
 	if n := len(cols[c.of.rows].Ints); len(c.marked) < n {
 		c.marked = append(c.marked, make([]uint32, n-len(c.marked))...)
 	}
-	now, number := c.held.Now()
+	now, number := c.held.Current()
 	first, marked, oldest := len(now.slots), c.marked, c.held.Oldest
 	for _, s := range slots {
-		if m := marked[s]; m < oldest && c.held.Takes(m) {
+		if m := marked[s]; m < oldest && c.held.NeedsEntry(m) {
 			marked[s] = number
 			now.slots = append(now.slots, s)
 		}
@@ -135,7 +135,7 @@ func release(cols []arrow.Array) {
 func (c *changedGroups) compute(slots []uint32) (n int, err error) {
 	k := c.of.keys
 	for n < len(slots) && !operator.BatchFull(n, c.now.Text()) {
-		some, before := slots[n:min(n+c.some.Most(), len(slots))], c.now.Text()
+		some, before := slots[n:min(n+c.some.Next(), len(slots))], c.now.Text()
 		for i, s := range some {
 			if operator.BatchFull(0, c.now.Text()) {
 				some = some[:i]

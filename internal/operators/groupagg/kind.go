@@ -23,7 +23,7 @@ func (GroupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, er
 	fields = append(rows.KeyFields(), fields...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),
-		Traits:  operator.Traits{Changelog: true, Unique: [][]string{rows.Key}, Placed: operator.PlacedBy(rows.Key)},
+		Traits:  operator.Traits{Changelog: true, Unique: [][]string{rows.Key}, Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads:   [][]string{append(reads, rows.Key...)},
 	}, errors.Join(err, aggfunc.UniqueNames(fields))
 }

@@ -22,7 +22,7 @@ type AsOfKind struct{}
 // planAsOf plans an as-of join. It names columns and chooses those of the output as other joins do.
 func planAsOf(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	if !in[0].Timed || !in[1].Timed {
-		return nil, errors.New("an as-of join needs inputs with an event time: " + operator.NameEventTime)
+		return nil, errors.New("an as-of join needs inputs with an event time: " + operator.EventTimeHint)
 	}
 	return planJoin(n, in)
 }
@@ -37,7 +37,7 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Columns: arrow.NewSchema(j.out.fields, nil),
 		Timed:   true,
 		Copies:  j.out.copies,
-		Traits: in[0].Copied(func(column string) (names []string) { // each row of the first input comes once
+		Traits: in[0].Project(func(column string) (names []string) { // each row of the first input comes once
 			for _, c := range j.out.copies {
 				if c.Input == 0 && c.Column == column {
 					names = append(names, c.Name)

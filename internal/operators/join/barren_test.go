@@ -22,7 +22,7 @@ func TestBarrenRows(t *testing.T) {
 			How: plan.InnerJoin, Names: [2]string{"a", "b"}, Where: &where, Select: []plan.Expr{plan.Col("a.note").As("note")},
 		}}}
 		var err error
-		if n.Out, err = (JoinKind{}).Bind(n.Spec, n.In); err != nil {
+		if n.Out, err = (Kind{}).Bind(n.Spec, n.In); err != nil {
 			t.Fatal(err)
 		}
 		return n
@@ -30,7 +30,7 @@ func TestBarrenRows(t *testing.T) {
 	d := optest.NewDisk(t, in.KeyFields())
 	feed := optest.NewFeed(t, in.Columns, 0)
 	send := func(n *operator.Node, in int, rows ...optest.Row) []string {
-		op, err := JoinKind{}.Open(n, operator.Lane{Store: d.Resume(), Now: time.Now})
+		op, err := Kind{}.Open(n, operator.Lane{Store: d.Resume(), Now: time.Now})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -73,7 +73,7 @@ func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
 		default:
 			c := operator.Plain(batch.Take(j.b.Cols[s.column], rows))
 			if s.side == p.repeats && operator.IsBytes(c.DataType()) {
-				c = operator.DictionaryOf(c, operator.NumbersBelow(len(rows)))
+				c = operator.DictionaryOf(c, operator.Iota(len(rows)))
 			}
 			cols[i] = c
 		}

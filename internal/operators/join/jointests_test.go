@@ -38,7 +38,7 @@ func TestPairTests(t *testing.T) {
 			How: plan.InnerJoin, Names: [2]string{"a", "b"}, Where: &where,
 		}}, In: []operator.RowType{in, in}}
 		var err error
-		if n.Out, err = (JoinKind{}).Bind(n.Spec, n.In); err != nil {
+		if n.Out, err = (Kind{}).Bind(n.Spec, n.In); err != nil {
 			t.Fatal(err)
 		}
 		feeds := [2]*optest.Feed{optest.NewFeed(t, schema, 0), optest.NewFeed(t, schema, 0)}

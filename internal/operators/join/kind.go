@@ -18,11 +18,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// JoinKind joins two inputs by their keys.
-type JoinKind struct{}
+// Kind joins two inputs by their keys.
+type Kind struct{}
 
 // Bind implements Kind.
-func (JoinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	j, err := planJoin(n, in)
 	if err != nil {
 		return operator.RowType{}, err
@@ -65,7 +65,7 @@ func (j *joinPlan) traits() operator.Traits {
 		if j.exists() && i == 1 {
 			break
 		}
-		of := in[i].Copied(names(i))
+		of := in[i].Project(names(i))
 		if t.Firings.Window == "" {
 			t.Firings = of.Firings
 		}
@@ -85,15 +85,15 @@ func (j *joinPlan) traits() operator.Traits {
 			}
 		}
 		if held == nil {
-			t.Placed = nil
+			t.Partitioning = nil
 			break
 		}
-		t.Placed = append(t.Placed, held)
+		t.Partitioning = append(t.Partitioning, held)
 	}
 	if j.names.bounds {
 		for _, f := range j.out.exprs {
 			if f.Op == plan.OpCol && (f.Column == startColumn || f.Column == endColumn) {
-				t.Dated = append(t.Dated, f.Name)
+				t.TimeKeys = append(t.TimeKeys, f.Name)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 }
 
 // Tables implements Kind.
-func (JoinKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	j, err := planJoin(n.Spec, n.In)
 	if err != nil {
 		return nil, err
@@ -156,12 +156,12 @@ func (JoinKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Open implements Kind.
-func (JoinKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return newJoin(n, lane)
 }
 
 // View implements Kind.
-func (JoinKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if t.Kind != joinTableKind && t.Kind != timedJoinTable || n.Join == nil {
 		return nil, operator.UnknownTable(n, t)
 	}
@@ -186,8 +186,8 @@ type joinView struct {
 	timed bool // the suffix of a row begins with the time until which it is kept
 }
 
-// Dead implements RowView.
-func (w joinView) Dead(at operator.Instant) base.Time {
+// ExpiredBefore implements RowView.
+func (w joinView) ExpiredBefore(at operator.Instant) base.Time {
 	if !w.timed || at.Watermark == base.NoTime {
 		return base.NoTime
 	}
@@ -208,7 +208,7 @@ func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, 
 // Suffix implements RowView. No column selects rows of a key.
 func (joinView) Suffix(any) []byte { return nil }
 
-func (JoinKind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]string, error) {
 	j, err := planJoin(n.Spec, n.In)
 	if err != nil {
 		return nil, err

@@ -73,7 +73,7 @@ func (l *joinLog) Add(b *batch.Batch, rows []int32) {
 	d := batch.Select(b, slices.Clone(rows))
 	if 4*len(rows) < d.N {
 		d = batch.Compact(d) // frees the memory of the other rows
-		d.Sel = operator.NumbersBelow(d.N)
+		d.Sel = operator.Iota(d.N)
 	}
 	x := &loggedBatch{Batch: d, rows: d.Sel, last: base.NoTime, number: l.s.expires.Reserve(d.N)}
 	for _, r := range x.rows {

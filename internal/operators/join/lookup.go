@@ -104,7 +104,7 @@ func (l *lookupPlan) columnsFor(exprs []plan.Expr) lookupColumns {
 func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, error) {
 	switch t := n.Spec.Impl.(type) {
 	case connectors.WholeTable:
-		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, outside: lane.Outside}
+		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, outside: lane.External}
 		if n.In[0].Changelog {
 			whole.version = p.spec.Version
 		}
@@ -114,7 +114,7 @@ func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, err
 		for i := range key {
 			key[i].Name = p.keys[1][i].Name
 		}
-		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, outside: lane.Outside}, nil
+		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, outside: lane.External}, nil
 	}
 	return nil, fmt.Errorf("the table is of type %T, which is neither a connectors.WholeTable nor a connectors.KeyedTable",
 		n.Spec.Impl)

@@ -42,7 +42,7 @@ func BenchmarkLookup(b *testing.B) {
 		b.Fatal(err)
 	}
 	var shared connectors.SharedClients
-	op, err := newLookup(n, operator.Lane{Outside: func(f func(context.Context, connectors.Env) error) error {
+	op, err := newLookup(n, operator.Lane{External: func(f func(context.Context, connectors.Env) error) error {
 		return f(b.Context(), connectors.Env{Share: shared.Of("t")})
 	}})
 	if err != nil {

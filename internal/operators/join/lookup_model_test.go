@@ -167,7 +167,7 @@ func openLookup(t testing.TB, spec *plan.Node, changelog bool) (operator.Operato
 		return nil, err
 	}
 	var shared connectors.SharedClients
-	return LookupKind{}.Open(n, operator.Lane{Outside: func(f func(context.Context, connectors.Env) error) error {
+	return LookupKind{}.Open(n, operator.Lane{External: func(f func(context.Context, connectors.Env) error) error {
 		return f(t.Context(), connectors.Env{Now: time.Now, Log: slog.New(slog.DiscardHandler), Share: shared.Of("t")})
 	}})
 }

@@ -68,8 +68,8 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 		l.names.in[i].Key = nil
 	}
 	for _, on := range s.On {
-		a, errA := in[0].ColumnIndex(on.Column)
-		b, errB := in[1].ColumnIndex(on.Table)
+		a, errA := in[0].Field(on.Column)
+		b, errB := in[1].Field(on.Table)
 		if errA == nil && errB == nil && !sameKeys(a.Type, b.Type) {
 			errA = fmt.Errorf("column %q has type %s, but column %q of the table has type %s: convert one of them with Cast",
 				a.Name, a.Type, b.Name, b.Type)
@@ -119,7 +119,7 @@ func (LookupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		Columns: arrow.NewSchema(l.out.fields, nil),
 		Timed:   in[0].Timed,
 		Copies:  l.out.copies,
-		Traits: in[0].Copied(func(column string) (names []string) {
+		Traits: in[0].Project(func(column string) (names []string) {
 			for _, c := range l.out.copies {
 				if c.Input == 0 && c.Column == column {
 					names = append(names, c.Name)

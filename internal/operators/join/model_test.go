@@ -77,7 +77,7 @@ func (g *joinRig) noteOf(x *joinRow) any {
 }
 
 func (g *joinRig) Open() {
-	op, err := JoinKind{}.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})
+	op, err := Kind{}.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -432,7 +432,7 @@ func runJoin(t *testing.T, seed uint64, g *joinRig, spec *plan.Node, in [2]opera
 	t.Helper()
 	n := &operator.Node{Spec: spec, In: in[:]}
 	var err error
-	if n.Out, err = (JoinKind{}).Bind(spec, n.In); err != nil {
+	if n.Out, err = (Kind{}).Bind(spec, n.In); err != nil {
 		t.Fatal(err)
 	}
 	g.t, g.node, g.water, g.total, g.disk = t, n, base.NoTime, map[string]int{}, optest.NewDisk(t, n.In[0].KeyFields())

@@ -72,7 +72,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	}
 	timed := in[0].Timed && in[1].Timed
 	if (s.Within != nil || s.Window != nil || s.Keep > 0) && !timed {
-		return nil, errors.New("a join by time needs inputs with an event time: " + operator.NameEventTime)
+		return nil, errors.New("a join by time needs inputs with an event time: " + operator.EventTimeHint)
 	}
 	if err := j.bound(); err != nil {
 		return nil, err
@@ -193,7 +193,7 @@ func (j *joinPlan) expiry(i int) expiry {
 		if slices.Contains(j.names.in[i].Time, b.name) {
 			return expiry{timed: true}
 		}
-		if f, err := j.names.in[i].ColumnIndex(b.name); err == nil && f.Type.ID() == arrow.TIMESTAMP {
+		if f, err := j.names.in[i].Field(b.name); err == nil && f.Type.ID() == arrow.TIMESTAMP {
 			return expiry{until: b.name}
 		}
 	}

@@ -20,7 +20,7 @@ type pairChoice struct {
 
 // Ask implements Asker.
 func (j *join) Ask(next operator.RuntimeFilter) {
-	at, ok := next.ChoosesBy()
+	at, ok := next.FilterColumns()
 	e := j.emitter
 	// A row for which an expression fails does not reach the next operator, which would have left out others in
 	// its favour.
@@ -55,7 +55,7 @@ func (c *pairChoice) of(j *join, pairs []pair) []pair {
 	for k, i := range c.at {
 		b.Cols[i] = cols[k]
 	}
-	c.chosen = c.next.Choose(b, c.chosen[:0])
+	c.chosen = c.next.Prefilter(b, c.chosen[:0])
 	at := 0
 	for k, row := range c.chosen {
 		if !along {

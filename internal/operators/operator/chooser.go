@@ -6,13 +6,13 @@ import "github.com/sabot-stream/sabot/arrow/batch"
 // An operator that copies its output from several inputs, such as a join, asks the next one before it copies
 // the other columns.
 type RuntimeFilter interface {
-	// ChoosesBy returns the columns of the input that Choose reads. If ok is false, the operator needs all
+	// FilterColumns returns the columns of the input that Choose reads. If ok is false, the operator needs all
 	// rows.
-	ChoosesBy() (columns []int, ok bool)
-	// Choose appends those of the selected rows of b to dst that Batch must receive, in ascending order. Batch
+	FilterColumns() (columns []int, ok bool)
+	// Prefilter appends those of the selected rows of b to dst that Batch must receive, in ascending order. Batch
 	// would ignore the others, provided that it receives these rows before Choose is called again. Columns
 	// that Choose does not read are nil.
-	Choose(b *batch.Batch, dst []int32) []int32
+	Prefilter(b *batch.Batch, dst []int32) []int32
 }
 
 // Asker is implemented by operators that can leave out rows which the next one ignores.

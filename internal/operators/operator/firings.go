@@ -13,8 +13,8 @@ type Firings struct {
 	Columns []string // depend on the number of the pane
 }
 
-// copied returns the trait of rows that hold some columns of others; see Traits.copied.
-func (p Firings) copied(names func(column string) []string) Firings {
+// project returns the trait of rows that hold some columns of others; see Traits.copied.
+func (p Firings) project(names func(column string) []string) Firings {
 	out := Firings{Window: p.Window}
 	for _, c := range p.Columns {
 		out.Columns = append(out.Columns, names(c)...)

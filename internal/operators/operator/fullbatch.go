@@ -15,12 +15,12 @@ const emitTogether = 256
 // their number follows from the text of the last ones: a list of values may take a megabyte for each key.
 type ChunkSizer int
 
-// Most returns the number for the next results.
-func (n ChunkSizer) Most() int { return max(1, int(n)) }
+// Next returns the number for the next results.
+func (n ChunkSizer) Next() int { return max(1, int(n)) }
 
 // Built notes how much text the last results have.
 func (n *ChunkSizer) Built(results, text int) {
-	*n = ChunkSizer(min(2*n.Most(), emitTogether, batch.MaxBytes*max(1, results)/max(1, text)))
+	*n = ChunkSizer(min(2*n.Next(), emitTogether, batch.MaxBytes*max(1, results)/max(1, text)))
 }
 
 // WidthEvery is how often a join or lookup estimates the size of the pairs that it has collected.

@@ -20,9 +20,9 @@ type Lane struct {
 	// Latest returns the latest event time of the job's input once it has ended, or base.NoTime if it is not known: with
 	// several groups, each knows only its own splits. nil: as if not known.
 	Latest func() base.Time
-	// Outside calls f with what it needs to reach something outside the job, such as a table in which
+	// External calls f with what it needs to reach something outside the job, such as a table in which
 	// rows are looked up. The context ends when the lane has to stop.
-	Outside func(f func(context.Context, connectors.Env) error) error
+	External func(f func(context.Context, connectors.Env) error) error
 }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.

@@ -42,7 +42,7 @@ func (a *Numbers) Bind(b *batch.Batch) {
 	a.V, a.Null = a.scrap, null
 }
 
-func NumbersBelow(n int) []int32 {
+func Iota(n int) []int32 {
 	all := make([]int32, n)
 	for i := range all {
 		all[i] = int32(i)

@@ -57,8 +57,8 @@ type EmitsBareRows interface {
 	EmitBareRows()
 }
 
-// Closer is implemented by operators whose state the end of input closes for good, such as windows.
-type Closer interface {
+// Finalizer is implemented by operators whose state the end of input closes for good, such as windows.
+type Finalizer interface {
 	// Latest returns the latest event time that the state has covered since the operator was opened,
 	// or base.NoTime. If the input continues after its end, that time becomes Lane.Closed.
 	Latest() base.Time

@@ -39,8 +39,8 @@ func NewRounds[T keyRound](fresh func() T) Rounds[T] {
 	return Rounds[T]{Oldest: 1, since: 1, open: []T{fresh()}, fresh: fresh, Size: roundKeys}
 }
 
-// Now returns the round that takes new changes, and its number.
-func (r *Rounds[T]) Now() (round T, number uint32) {
+// Current returns the round that takes new changes, and its number.
+func (r *Rounds[T]) Current() (round T, number uint32) {
 	last := len(r.open) - 1
 	return r.open[last], r.Oldest + uint32(last)
 }
@@ -48,9 +48,9 @@ func (r *Rounds[T]) Now() (round T, number uint32) {
 // Of returns the open round with a number.
 func (r *Rounds[T]) Of(number uint32) T { return r.open[number-r.Oldest] }
 
-// Takes reports whether a key that changes now must be added to the last round, given the number of the round in
+// NeedsEntry reports whether a key that changes now must be added to the last round, given the number of the round in
 // which it has changed last. Otherwise it is in an open one.
-func (r *Rounds[T]) Takes(last uint32) bool {
+func (r *Rounds[T]) NeedsEntry(last uint32) bool {
 	if last >= r.Oldest {
 		return false
 	}
@@ -79,29 +79,29 @@ func (r *Rounds[T]) Grown(size int) (many bool) {
 // full reports whether there is a round besides the one that takes new changes.
 func (r *Rounds[T]) full() bool { return len(r.open) > 1 }
 
-// settles reports whether emitting changes before a barrier leaves fewer for the barrier. If most keys soon change
+// shouldFlushEarly reports whether emitting changes before a barrier leaves fewer for the barrier. If most keys soon change
 // again, each change would only be followed by another one. Then a preparation emits only rounds that were there when it
 // began, and leaves some for the barrier.
-func (r *Rounds[T]) settles() bool {
+func (r *Rounds[T]) shouldFlushEarly() bool {
 	last := r.Oldest + uint32(len(r.open)) - 1
 	if r.until == 0 {
 		r.until = last
 	}
-	return r.waits == 0 && !r.recur() || r.Oldest+barrierRounds <= r.until
+	return r.waits == 0 && !r.hasHotKeys() || r.Oldest+barrierRounds <= r.until
 }
 
-func (r *Rounds[T]) recur() bool { return 2*r.again > r.emitted }
+func (r *Rounds[T]) hasHotKeys() bool { return 2*r.again > r.emitted }
 
 // Prepare emits the oldest round before a barrier if it is full and that leaves less to do, and reports whether this
 // holds for another one.
 func (r *Rounds[T]) Prepare(emit func(T) error) (more bool, err error) {
-	if !r.settles() {
+	if !r.shouldFlushEarly() {
 		return false, nil
 	}
 	if more, err = r.FlushSome(emit); err != nil {
 		return false, err
 	}
-	return more && r.settles(), nil
+	return more && r.shouldFlushEarly(), nil
 }
 
 // FlushSome emits the oldest round if it is full, and reports whether another one is. Emit must empty it.
@@ -123,7 +123,7 @@ func (r *Rounds[T]) FlushSome(emit func(T) error) (more bool, err error) {
 func (r *Rounds[T]) Flush(emit func(T) error) error {
 	if r.waits > 0 {
 		r.waits--
-	} else if r.recur() {
+	} else if r.hasHotKeys() {
 		r.waits = maxWaits
 	}
 	for r.full() {

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// NameEventTime is the end of errors about rows without an event time.
-const NameEventTime = "name its column in the source (event_time: COLUMN, or EventTime in Go)"
+// EventTimeHint is the end of errors about rows without an event time.
+const EventTimeHint = "name its column in the source (event_time: COLUMN, or EventTime in Go)"
 
 // RowType describes the rows that an operator produces, and which of its input columns it needs.
 type RowType struct {
@@ -34,7 +34,7 @@ type RowType struct {
 	Copies   []Copy     // columns that are read only if a later operator reads their copy
 	Upserts  bool       // the rows are the changes of a changelog by key, for a sink
 	Collides bool       // with Upserts: the plan does not prove that the key identifies the rows
-	Here     bool       // of a KeyBy: the rows are in the right lane already
+	Local    bool       // of a KeyBy: the rows are in the right lane already
 }
 
 // Copy is an output column that holds the values of an input column.
@@ -93,9 +93,9 @@ func (t RowType) ColumnsWith(name func(arrow.DataType) string) string {
 	return strings.Join(parts, ", ")
 }
 
-// ColumnIndex returns a column. It returns an error if there is none, or if jobs do not support its
+// Field returns a column. It returns an error if there is none, or if jobs do not support its
 // type.
-func (t RowType) ColumnIndex(name string) (arrow.Field, error) {
+func (t RowType) Field(name string) (arrow.Field, error) {
 	f, ok := t.Columns.FieldsByName(name)
 	if !ok {
 		return arrow.Field{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(t.Names(), ", "),
@@ -112,7 +112,7 @@ func (t RowType) TypeOf(e plan.Expr) (arrow.DataType, []string, error) {
 	cols := e.Columns()
 	var bad []error
 	for _, c := range cols {
-		if _, err := t.ColumnIndex(c); err != nil {
+		if _, err := t.Field(c); err != nil {
 			bad = append(bad, err)
 		}
 	}

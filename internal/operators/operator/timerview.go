@@ -19,7 +19,7 @@ func (t *StoredTable) ViewTimers() *View {
 		k.names = append(k.names, timer.Name)
 	}
 	return &View{
-		More:   []arrow.Field{{Name: "at", Type: types.Timestamp}},
+		Subkey: []arrow.Field{{Name: "at", Type: types.Timestamp}},
 		Values: []arrow.Field{{Name: "timer", Type: arrow.BinaryTypes.String}},
 		Rows:   k,
 	}
@@ -31,7 +31,7 @@ type timerRows struct {
 	event bool
 }
 
-func (k timerRows) Dead(at Instant) base.Time {
+func (k timerRows) ExpiredBefore(at Instant) base.Time {
 	if k.event {
 		return at.Watermark
 	}
@@ -63,5 +63,5 @@ const (
 	ClockTimers = "ticks"
 )
 
-// RelieveEvery is the number of timers after which state may be evicted.
-const RelieveEvery = 2048
+// EvictEvery is the number of timers after which state may be evicted.
+const EvictEvery = 2048

@@ -16,18 +16,18 @@ type Traits struct {
 	Unique [][]string
 	// Time has columns that hold the event time of a row.
 	Time []string
-	// Dated has columns whose value determines the event time of a row, such as the end of a window.
-	Dated []string
-	// Placed has, for each column of the stage's key, the columns that hold the same value.
-	Placed [][]string
+	// TimeKeys has columns whose value determines the event time of a row, such as the end of a window.
+	TimeKeys []string
+	// Partitioning has, for each column of the stage's key, the columns that hold the same value.
+	Partitioning [][]string
 	// Firings names the window that may return further results, and the columns by which they differ.
 	Firings Firings
 }
 
-// Copied returns the traits of rows that hold some columns of others, one row for each. names returns
+// Project returns the traits of rows that hold some columns of others, one row for each. names returns
 // the names under which they hold a column.
-func (t Traits) Copied(names func(column string) []string) Traits {
-	out := Traits{Changelog: t.Changelog, Firings: t.Firings.copied(names)}
+func (t Traits) Project(names func(column string) []string) Traits {
+	out := Traits{Changelog: t.Changelog, Firings: t.Firings.project(names)}
 	for _, set := range t.Unique {
 		var now []string
 		for _, c := range set {
@@ -42,19 +42,19 @@ func (t Traits) Copied(names func(column string) []string) Traits {
 	for _, c := range t.Time {
 		out.Time = append(out.Time, names(c)...)
 	}
-	for _, c := range t.Dated {
-		out.Dated = append(out.Dated, names(c)...)
+	for _, c := range t.TimeKeys {
+		out.TimeKeys = append(out.TimeKeys, names(c)...)
 	}
-	for _, all := range t.Placed {
+	for _, all := range t.Partitioning {
 		var now []string
 		for _, c := range all {
 			now = append(now, names(c)...)
 		}
 		if len(now) == 0 {
-			out.Placed = nil
+			out.Partitioning = nil
 			break
 		}
-		out.Placed = append(out.Placed, now)
+		out.Partitioning = append(out.Partitioning, now)
 	}
 	return out
 }
@@ -66,14 +66,14 @@ func (t Traits) IsUnique(columns []string) bool {
 	})
 }
 
-// IsPlaced reports whether the columns hold the key of the stage, so that rows with equal values are in
+// IsPartitionedBy reports whether the columns hold the key of the stage, so that rows with equal values are in
 // the same lane.
-func (t Traits) IsPlaced(columns []string) bool {
-	if len(t.Placed) != len(columns) {
+func (t Traits) IsPartitionedBy(columns []string) bool {
+	if len(t.Partitioning) != len(columns) {
 		return false
 	}
 	for i, c := range columns {
-		if !slices.Contains(t.Placed[i], c) {
+		if !slices.Contains(t.Partitioning[i], c) {
 			return false
 		}
 	}
@@ -90,8 +90,8 @@ func (t RowType) AppendOnly() error {
 		"or use a running aggregate, a join or a top-N; a database table of events can be read with inserts_only", t.From, t.From)
 }
 
-// PlacedBy returns the trait Placed of rows that have the columns of their stage's key under these names.
-func PlacedBy(key []string) [][]string {
+// PartitionedBy returns the trait Placed of rows that have the columns of their stage's key under these names.
+func PartitionedBy(key []string) [][]string {
 	out := make([][]string, len(key))
 	for i, c := range key {
 		out[i] = []string{c}

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ShownTTL is the time to live of a value or entry: it expires when it has not been used for length.
-type ShownTTL struct {
+// TTLView is the time to live of a value or entry: it expires when it has not been used for length.
+type TTLView struct {
 	Length time.Duration
 	Wall   bool // measured in processing time
 	Col    int  // column with the time of last use; -1: no TTL
@@ -17,7 +17,7 @@ type ShownTTL struct {
 
 // Expired reports whether the value in row i has expired. By event time, nothing expires before the
 // first watermark.
-func (x ShownTTL) Expired(rows *segment.Rows, i int, at Instant) bool {
+func (x TTLView) Expired(rows *segment.Rows, i int, at Instant) bool {
 	if x.Col < 0 {
 		return false
 	}
@@ -34,17 +34,17 @@ func (x ShownTTL) Expired(rows *segment.Rows, i int, at Instant) bool {
 
 // ValueRows shows the values of a process function, one row per key.
 type ValueRows struct {
-	Cols []int      // stored columns
-	Ttls []ShownTTL // by column
+	Cols []int     // stored columns
+	TTLs []TTLView // by column
 }
 
-func (k ValueRows) Dead(Instant) base.Time { return base.NoTime }
+func (k ValueRows) ExpiredBefore(Instant) base.Time { return base.NoTime }
 
 func (k ValueRows) Suffix(any) []byte { return nil }
 
 func (k ValueRows) Live(_ []byte, rows *segment.Rows, i int, at Instant) bool {
 	for j, c := range k.Cols {
-		if !IsNull(&rows.Cols[c], i) && !k.Ttls[j].Expired(rows, i, at) {
+		if !IsNull(&rows.Cols[c], i) && !k.TTLs[j].Expired(rows, i, at) {
 			return true
 		}
 	}
@@ -53,7 +53,7 @@ func (k ValueRows) Live(_ []byte, rows *segment.Rows, i int, at Instant) bool {
 
 func (k ValueRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, at Instant) error {
 	for j, c := range k.Cols {
-		if k.Ttls[j].Expired(rows, i, at) {
+		if k.TTLs[j].Expired(rows, i, at) {
 			b.AppendNull(col + j)
 		} else {
 			ShowValue(b, col+j, &rows.Cols[c], i)

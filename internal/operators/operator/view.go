@@ -13,7 +13,7 @@ import (
 
 // View shows the stored rows of a table to people.
 type View struct {
-	More   []arrow.Field // at most one column, which distinguishes the rows of a key
+	Subkey []arrow.Field // at most one column, which distinguishes the rows of a key
 	Values []arrow.Field // all other columns
 	Rows   RowView
 	// Stored has the columns in segments, if an earlier version has described the table with fewer. Otherwise it is nil.
@@ -22,8 +22,8 @@ type View struct {
 
 // RowView converts stored rows to those that a View shows.
 type RowView interface {
-	// Dead returns the time up to which periods have expired, or NoTime if none has.
-	Dead(at Instant) base.Time
+	// ExpiredBefore returns the time up to which periods have expired, or NoTime if none has.
+	ExpiredBefore(at Instant) base.Time
 	// Live reports whether a stored row, whose key ends in suffix, has not expired.
 	Live(suffix []byte, rows *segment.Rows, i int, at Instant) bool
 	// Show appends a live row to the columns from col on.
@@ -58,8 +58,8 @@ func NewStoredTable(t *pb.Table) (*StoredTable, error) {
 	return &StoredTable{t, schema}, err
 }
 
-// ColumnOf returns the index of a column, or -1.
-func (t *StoredTable) ColumnOf(name string) int {
+// ColumnIndex returns the index of a column, or -1.
+func (t *StoredTable) ColumnIndex(name string) int {
 	return slices.IndexFunc(t.Schema, func(f arrow.Field) bool { return f.Name == name })
 }
 

@@ -34,7 +34,7 @@ func (ProcessKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	for _, d := range state {
 		if d.TTL > 0 && d.Clock == plan.ByEventTime && !rows.Timed {
 			bad = append(bad, fmt.Errorf("the TTL of %q is measured in event time, but the stream has none: "+
-				operator.NameEventTime+", or give the state the option TTLClock(ByProcessingTime)", d.Name))
+				operator.EventTimeHint+", or give the state the option TTLClock(ByProcessingTime)", d.Name))
 		}
 	}
 	n.Process.State = state
@@ -58,7 +58,7 @@ func (ProcessKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 // reads, and the key.
 func bindTimeOrder(p *plan.ProcessSpec, rows operator.RowType, reads []string) error {
 	if !rows.Timed {
-		return errors.New("InTimeOrder needs an event time: " + operator.NameEventTime)
+		return errors.New("InTimeOrder needs an event time: " + operator.EventTimeHint)
 	}
 	for _, d := range p.State {
 		if d.Name == waitingTable && (d.Kind == plan.MapState || d.Kind == plan.ListState) {

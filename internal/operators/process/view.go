@@ -20,13 +20,13 @@ import (
 
 // storedTTL returns the TTL of a state. prefix begins the name of the column with the times of last
 // use.
-func storedTTL(t *operator.StoredTable, d plan.StateDecl, prefix string) (operator.ShownTTL, error) {
-	x := operator.ShownTTL{Length: d.TTL, Wall: d.Clock == plan.ByProcessingTime, Col: -1}
+func storedTTL(t *operator.StoredTable, d plan.StateDecl, prefix string) (operator.TTLView, error) {
+	x := operator.TTLView{Length: d.TTL, Wall: d.Clock == plan.ByProcessingTime, Col: -1}
 	if d.TTL == 0 {
 		return x, nil
 	}
 	name := prefix + operator.LastUse(d.Clock)
-	if x.Col = t.ColumnOf(name); x.Col < 0 {
+	if x.Col = t.ColumnIndex(name); x.Col < 0 {
 		return x, base.WithKind(base.Corrupt,
 			fmt.Errorf("state %q has a TTL, but column %q is missing", d.Name, name))
 	}
@@ -44,7 +44,7 @@ func viewValues(t *operator.StoredTable, state []plan.StateDecl) (*operator.View
 		if d.Kind == plan.TimerState || d.Kind == plan.MapState || d.Kind == plan.ListState || isNext {
 			continue
 		}
-		col := t.ColumnOf(d.Name)
+		col := t.ColumnIndex(d.Name)
 		if col < 0 {
 			return nil, base.WithKind(base.Corrupt, fmt.Errorf("the column of state %q is missing", d.Name))
 		}
@@ -52,7 +52,7 @@ func viewValues(t *operator.StoredTable, state []plan.StateDecl) (*operator.View
 		if err != nil {
 			return nil, err
 		}
-		k.Cols, k.Ttls = append(k.Cols, col), append(k.Ttls, x)
+		k.Cols, k.TTLs = append(k.Cols, col), append(k.TTLs, x)
 		v.Values = append(v.Values, operator.Shaped(d.Name, t.Schema[col].Type, d.Shape))
 	}
 	v.Rows = k
@@ -61,7 +61,7 @@ func viewValues(t *operator.StoredTable, state []plan.StateDecl) (*operator.View
 
 // entryRows shows the entries of a map or the elements of a list.
 type entryRows struct {
-	ttl     operator.ShownTTL
+	ttl     operator.TTLView
 	decoder *rowkey.Decoder // of suffixes
 	field   arrow.Field     // as shown; floats and bools are stored as strings
 }
@@ -91,7 +91,7 @@ func viewEntries(t *operator.StoredTable, state []plan.StateDecl) (*operator.Vie
 		return nil, err
 	}
 	return &operator.View{
-		More:   []arrow.Field{k.field},
+		Subkey: []arrow.Field{k.field},
 		Values: []arrow.Field{operator.Shaped("value", t.Schema[0].Type, d.Shape)},
 		Rows:   k,
 	}, nil
@@ -121,7 +121,7 @@ func notNull(f arrow.Field) arrow.Field {
 	return f
 }
 
-func (k entryRows) Dead(operator.Instant) base.Time { return base.NoTime }
+func (k entryRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 func (k entryRows) Live(_ []byte, rows *segment.Rows, i int, at operator.Instant) bool {
 	return !k.ttl.Expired(rows, i, at)

@@ -27,7 +27,7 @@ type waitingView struct {
 // viewWaiting returns the view of rows with the given columns.
 func viewWaiting(columns []plan.Column, t *pb.Table) (*operator.View, error) {
 	k := waitingView{}
-	v := &operator.View{More: []arrow.Field{{Name: "event_time", Type: types.Timestamp}}}
+	v := &operator.View{Subkey: []arrow.Field{{Name: "event_time", Type: types.Timestamp}}}
 	var fields []arrow.Field
 	for _, c := range columns {
 		typ, err := types.FromArrowName(c.Type)
@@ -51,8 +51,8 @@ func viewWaiting(columns []plan.Column, t *pb.Table) (*operator.View, error) {
 	return v, nil
 }
 
-// Dead implements RowView.
-func (k waitingView) Dead(at operator.Instant) base.Time {
+// ExpiredBefore implements RowView.
+func (k waitingView) ExpiredBefore(at operator.Instant) base.Time {
 	if at.Watermark == base.NoTime {
 		return base.NoTime
 	}

@@ -97,7 +97,7 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			return err
 		}
 	}
-	if now, _ := l.held.Now(); !l.held.Grown(len(now.changed)) {
+	if now, _ := l.held.Current(); !l.held.Grown(len(now.changed)) {
 		return nil
 	}
 	_, err := l.held.FlushSome(func(r *runsRound) error { return l.emitRound(r, out) })
@@ -174,10 +174,10 @@ func (l *keepLast) near(slot uint32, at int64) (run, before uint32) {
 
 // note saves the runs of a key that is about to change.
 func (l *keepLast) note(slot uint32) {
-	if !l.held.Takes(l.places[slot].round) {
+	if !l.held.NeedsEntry(l.places[slot].round) {
 		return
 	}
-	now, number := l.held.Now()
+	now, number := l.held.Current()
 	l.old = l.old[:0]
 	for run := range l.runs.Of(slot) {
 		l.old = append(l.old, run)

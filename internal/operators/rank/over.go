@@ -271,7 +271,7 @@ func (o *over) emitFrames(out operator.Collector) error {
 // emitResults appends the current row of each frame to the output, with its aggregates.
 func (o *over) emitResults(out operator.Collector) error {
 	for from := 0; from < len(o.frames); {
-		some, before := o.frames[from:min(from+o.some.Most(), len(o.frames))], o.out.Text()
+		some, before := o.frames[from:min(from+o.some.Next(), len(o.frames))], o.out.Text()
 		o.shown, o.results = o.shown[:0], o.results[:0]
 		for k, f := range some {
 			o.shown, o.results = append(o.shown, f.row), append(o.results, uint32(from+k))

@@ -27,7 +27,7 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	results, reads, err := aggfunc.AggregateFields(spec.Aggs, stay)
 	bad := []error{err}
 	for _, o := range spec.By {
-		if _, err := rows.ColumnIndex(o.Column); err != nil {
+		if _, err := rows.Field(o.Column); err != nil {
 			bad = append(bad, err)
 		}
 		reads = append(reads, o.Column)
@@ -43,7 +43,7 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	fields := append(slices.Clone(rows.Columns.Fields()), results...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),
-		Traits:  operator.Traits{Changelog: true, Unique: rows.Unique, Placed: operator.PlacedBy(rows.Key)},
+		Traits:  operator.Traits{Changelog: true, Unique: rows.Unique, Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads:   [][]string{reads},
 		Passes:  true,
 	}, errors.Join(append(bad, aggfunc.UniqueNames(fields))...)

@@ -55,12 +55,12 @@ func (l *leader) of(b *batch.Batch) (rows []int32, leads []int64) {
 	return rows, l.order.Leads
 }
 
-// ChoosesBy implements Chooser.
-func (t *topOne) ChoosesBy() ([]int, bool) { return t.leader.columns(), true }
+// FilterColumns implements Chooser.
+func (t *topOne) FilterColumns() ([]int, bool) { return t.leader.columns(), true }
 
-// Choose implements Chooser. It leaves out rows with a higher lead than the stored row of their key, or than
+// Prefilter implements Chooser. It leaves out rows with a higher lead than the stored row of their key, or than
 // another row of the batch.
-func (t *topOne) Choose(b *batch.Batch, dst []int32) []int32 {
+func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {
@@ -77,11 +77,11 @@ func (t *topOne) Choose(b *batch.Batch, dst []int32) []int32 {
 	return dst
 }
 
-// ChoosesBy implements Chooser.
-func (t *top) ChoosesBy() ([]int, bool) { return t.leader.columns(), !t.retracts }
+// FilterColumns implements Chooser.
+func (t *top) FilterColumns() ([]int, bool) { return t.leader.columns(), !t.retracts }
 
-// Choose implements Chooser. It leaves out rows behind the last one that the key needs.
-func (t *top) Choose(b *batch.Batch, dst []int32) []int32 {
+// Prefilter implements Chooser. It leaves out rows behind the last one that the key needs.
+func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {

@@ -107,7 +107,7 @@ func (t *top) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 
 // isFull reports whether so much has changed that the oldest changes must be emitted.
 func (t *top) isFull() bool {
-	r, _ := t.held.Now()
+	r, _ := t.held.Current()
 	return t.held.Grown(len(r.changed) + len(r.dying))
 }
 

@@ -243,7 +243,7 @@ func TestTopOfWindows(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		spec := randomTop(r)
 		f := optest.NewFeed(t, optest.ChangeSchema, 0)
-		in := operator.RowType{Columns: optest.ChangeSchema, Timed: true, Key: []string{"key"}, Traits: operator.Traits{Dated: []string{"key"}}}
+		in := operator.RowType{Columns: optest.ChangeSchema, Timed: true, Key: []string{"key"}, Traits: operator.Traits{TimeKeys: []string{"key"}}}
 		in.Changelog = r.IntN(2) == 0
 		node := &plan.Node{Name: "top", Kind: plan.KindTop, Top: &spec}
 		out, err := TopKind{}.Bind(node, []operator.RowType{in})

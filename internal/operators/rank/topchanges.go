@@ -43,10 +43,10 @@ func (r *rankedEntries) Add(key uint32, e rankedEntry) {
 
 // note records the result of a key that is about to change.
 func (t *top) note(slot uint32) {
-	if t.dated != nil || !t.held.Takes(t.state[slot].round) {
+	if t.dated != nil || !t.held.NeedsEntry(t.state[slot].round) {
 		return
 	}
-	r, number := t.held.Now()
+	r, number := t.held.Current()
 	t.state[slot].round = number
 	r.old = t.Result(slot, r.old)
 	r.changed, r.ends = append(r.changed, slot), append(r.ends, len(r.old))
@@ -64,7 +64,7 @@ func (t *top) drop(slot, entry uint32) {
 	}
 	if !t.isDying[entry] {
 		t.isDying[entry] = true
-		r, _ := t.held.Now()
+		r, _ := t.held.Current()
 		if number := t.state[slot].round; number >= t.held.Oldest {
 			r = t.held.Of(number)
 		}

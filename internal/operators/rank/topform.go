@@ -28,7 +28,7 @@ func topFormOf(s *plan.TopSpec, in operator.RowType) topForm {
 	switch {
 	case s.N == 1 && s.By == nil && !s.Latest && !s.Ties && s.Rank == "" && !in.Changelog:
 		return firstForm
-	case in.Timed && slices.ContainsFunc(in.Key, func(c string) bool { return slices.Contains(in.Dated, c) }):
+	case in.Timed && slices.ContainsFunc(in.Key, func(c string) bool { return slices.Contains(in.TimeKeys, c) }):
 		return datedForm
 	case s.Within > 0:
 		return lastForm

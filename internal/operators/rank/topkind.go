@@ -20,11 +20,11 @@ type TopKind struct{}
 // Bind implements Kind.
 func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	spec, rows := n.Top, in[0]
-	out := operator.RowType{Columns: rows.Columns, Passes: true, Traits: operator.Traits{Placed: operator.PlacedBy(rows.Key), Unique: rows.Unique}}
+	out := operator.RowType{Columns: rows.Columns, Passes: true, Traits: operator.Traits{Partitioning: operator.PartitionedBy(rows.Key), Unique: rows.Unique}}
 	reads := slices.Clone(rows.Key)
 	var bad []error
 	for _, o := range spec.By {
-		if _, err := rows.ColumnIndex(o.Column); err != nil {
+		if _, err := rows.Field(o.Column); err != nil {
 			bad = append(bad, err)
 		}
 		reads = append(reads, o.Column)
@@ -44,7 +44,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	}
 	switch form := topFormOf(spec, rows); {
 	case form == firstForm || form == datedForm:
-		out.Timed, out.Dated = rows.Timed, rows.Dated
+		out.Timed, out.TimeKeys = rows.Timed, rows.TimeKeys
 	default:
 		out.Changelog = true
 	}
@@ -53,14 +53,14 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	}
 	if !rows.Timed && (spec.Latest || spec.By == nil && topFormOf(spec, rows) != firstForm) {
 		bad = append(bad, errors.New("which row is first or latest depends on the event time, which these rows do not have: "+
-			operator.NameEventTime+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
+			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
 	}
 	if spec.Within > 0 {
 		if err := rows.AppendOnly(); err != nil {
 			bad = append(bad, err)
 		}
 		if !rows.Timed {
-			bad = append(bad, errors.New("a time limit needs an event time: "+operator.NameEventTime))
+			bad = append(bad, errors.New("a time limit needs an event time: "+operator.EventTimeHint))
 		}
 	}
 	return out, errors.Join(bad...)

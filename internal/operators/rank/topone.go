@@ -79,7 +79,7 @@ func (t *topOne) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	t.choose()
 	t.save()
 	t.store(b)
-	if now, _ := t.held.Now(); !t.held.Grown(len(now.keys)) {
+	if now, _ := t.held.Current(); !t.held.Grown(len(now.keys)) {
 		return nil
 	}
 	_, err := t.held.FlushSome(func(r *replacedRows) error { return t.emitRound(r, out) })
@@ -129,9 +129,9 @@ func (t *topOne) recall(slot uint32) {
 // round.
 func (t *topOne) save() {
 	t.replaced = t.replaced[:0]
-	now, number := t.held.Now()
+	now, number := t.held.Current()
 	for _, slot := range t.picked {
-		if !t.held.Takes(t.rounds[slot]) {
+		if !t.held.NeedsEntry(t.rounds[slot]) {
 			continue
 		}
 		t.rounds[slot] = number

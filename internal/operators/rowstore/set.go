@@ -82,7 +82,7 @@ func (s *Set) Prefetch(slots []uint32, rows []int32, hashes []uint64, signs []in
 			add(slots[k], 1)
 		}
 	}
-	s.Entries.EnsureAll(owners, suffixes, operator.NumbersBelow(len(owners)), nil)
+	s.Entries.EnsureAll(owners, suffixes, operator.Iota(len(owners)), nil)
 }
 
 // FindOne is find for a row whose hash is not known yet.

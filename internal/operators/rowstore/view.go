@@ -42,8 +42,8 @@ type shownRows struct {
 	dated  bool
 }
 
-// Dead implements RowView.
-func (k shownRows) Dead(at operator.Instant) base.Time {
+// ExpiredBefore implements RowView.
+func (k shownRows) ExpiredBefore(at operator.Instant) base.Time {
 	if !k.dated || at.Watermark == base.NoTime {
 		return base.NoTime
 	}
@@ -76,12 +76,12 @@ func ViewLast(t *pb.Table) (*operator.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	last := s.ColumnOf(operator.LastColumn.Name)
+	last := s.ColumnIndex(operator.LastColumn.Name)
 	if last < 0 {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("column %q of table %q is missing", operator.LastColumn.Name, t.Name))
 	}
 	return &operator.View{
 		Values: []arrow.Field{{Name: "last", Type: types.Timestamp, Nullable: true}},
-		Rows:   operator.ValueRows{Cols: []int{last}, Ttls: []operator.ShownTTL{{Col: -1}}},
+		Rows:   operator.ValueRows{Cols: []int{last}, TTLs: []operator.TTLView{{Col: -1}}},
 	}, nil
 }

@@ -24,7 +24,7 @@ type SourceKind struct{ operator.Boundary }
 func (SourceKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Columns: in[0].Columns}
 	for _, c := range n.Source.Unique {
-		if _, err := out.ColumnIndex(c); err != nil && !slices.Contains(in[0].All, c) {
+		if _, err := out.Field(c); err != nil && !slices.Contains(in[0].All, c) {
 			return out, fmt.Errorf("the unique columns: %w", err)
 		}
 	}
@@ -37,11 +37,11 @@ func (SourceKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	}
 	out.Timed, out.Reads = true, [][]string{e.Columns()}
 	for _, c := range e.Columns() {
-		if _, err := out.ColumnIndex(c); err != nil {
+		if _, err := out.Field(c); err != nil {
 			return out, err
 		}
 	}
-	if f, err := out.ColumnIndex(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
+	if f, err := out.Field(e.Column); e.Op == plan.OpCol && err == nil && f.Type.ID() == arrow.TIMESTAMP {
 		out.Time = []string{e.Column}
 	}
 	_, err := EventTime(n.Source, out.Columns)
@@ -92,7 +92,7 @@ type KeyByKind struct{ operator.Boundary }
 func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	var bad []error
 	for _, c := range n.Key {
-		f, err := in[0].ColumnIndex(c)
+		f, err := in[0].Field(c)
 		if err == nil {
 			_, err = rowkey.NewEncoder([]arrow.Field{f})
 		}
@@ -107,10 +107,10 @@ func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, er
 		Key:     n.Key,
 		Reads:   [][]string{n.Key},
 		Passes:  true,
-		Here:    in[0].IsPlaced(n.Key),
+		Local:   in[0].IsPartitionedBy(n.Key),
 	}
-	if !out.Here {
-		out.Placed = nil
+	if !out.Local {
+		out.Partitioning = nil
 	}
 	return out, errors.Join(bad...)
 }

@@ -41,11 +41,11 @@ func (f *filter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 // TakesDictionaries implements TakesDictionaries.
 func (f *filter) TakesDictionaries(int) (takes, passes bool) { return true, true }
 
-// ChoosesBy implements Chooser.
-func (f *filter) ChoosesBy() ([]int, bool) { return f.reads, true }
+// FilterColumns implements Chooser.
+func (f *filter) FilterColumns() ([]int, bool) { return f.reads, true }
 
-// Choose implements Chooser. Rows for which the expression fails must reach Batch, which reports them.
-func (f *filter) Choose(b *batch.Batch, dst []int32) []int32 {
+// Prefilter implements Chooser. Rows for which the expression fails must reach Batch, which reports them.
+func (f *filter) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	n := len(dst)
 	dst, err := f.program.Select(b.Cols, b.N, b.Sel, dst)
 	if err != nil {

@@ -65,7 +65,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	}
 	if n.Others != nil {
 		for _, c := range n.Others.Without {
-			if _, err := in[0].ColumnIndex(c); err != nil && !slices.Contains(in[0].All, c) {
+			if _, err := in[0].Field(c); err != nil && !slices.Contains(in[0].All, c) {
 				bad = append(bad, err)
 			}
 		}
@@ -77,7 +77,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		return operator.RowType{}, err
 	}
 	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{reads}
-	out.Traits = in[0].Copied(func(c string) []string { return names[c] })
+	out.Traits = in[0].Project(func(c string) []string { return names[c] })
 	out.Firings.Columns = append(out.Firings.Columns, panes...)
 	return out, nil
 }

@@ -30,12 +30,12 @@ func TestFilterChooses(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := optest.NewFeed(t, schema, 1).Batch(rows, nil)
-		reads, _ := f.(operator.RuntimeFilter).ChoosesBy()
+		reads, _ := f.(operator.RuntimeFilter).FilterColumns()
 		if !slices.Equal(reads, []int{1}) {
 			t.Errorf("%s: it reads the columns %v", c.name, reads)
 		}
 		b.Cols[0] = nil
-		if got := f.(operator.RuntimeFilter).Choose(b, nil); !slices.Equal(got, c.want) {
+		if got := f.(operator.RuntimeFilter).Prefilter(b, nil); !slices.Equal(got, c.want) {
 			t.Errorf("%s: rows %v, want %v", c.name, got, c.want)
 		}
 	}

@@ -89,7 +89,7 @@ func (w *keyWindow) end(slot uint32, out operator.Collector) error {
 // due ends the windows whose timers are due before now.
 func (w *keyWindow) due(now base.Time, out operator.Collector) error {
 	for n := 1; ; n++ {
-		if n%operator.RelieveEvery == 0 {
+		if n%operator.EvictEvery == 0 {
 			if err := w.keys.Relieve(); err != nil {
 				return err
 			}

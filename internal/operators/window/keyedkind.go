@@ -63,7 +63,7 @@ func (KeyWindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	case t.Kind == operator.TimersTable:
 		return s.ViewTimers(), nil
 	case t.Kind == "key window":
-		k := keyWindowRows{first: s.ColumnOf("first"), last: s.ColumnOf("last")}
+		k := keyWindowRows{first: s.ColumnIndex("first"), last: s.ColumnIndex("last")}
 		if k.aggs, err = aggfunc.ReadAggregates(s, n.Window.Aggs); err != nil {
 			return nil, err
 		}
@@ -79,8 +79,8 @@ type keyWindowRows struct {
 	first, last int // columns
 }
 
-// Dead implements RowView.
-func (k keyWindowRows) Dead(operator.Instant) base.Time { return base.NoTime }
+// ExpiredBefore implements RowView.
+func (k keyWindowRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 // Live implements RowView.
 func (k keyWindowRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }

@@ -23,7 +23,7 @@ type WindowKind struct{}
 func (WindowKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	if !rows.Timed && n.Window.Kind != plan.ClockWindow {
-		return operator.RowType{}, errors.New("windows need an event time: " + operator.NameEventTime)
+		return operator.RowType{}, errors.New("windows need an event time: " + operator.EventTimeHint)
 	}
 	if err := rows.AppendOnly(); err != nil {
 		return operator.RowType{}, fmt.Errorf("%w. To group changing rows by time, remove the window and add a column such as "+
@@ -65,9 +65,9 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 		return t
 	case plan.ClockWindow:
 	case plan.TumblingWindow, plan.HoppingWindow:
-		t.Dated = []string{"window_end", "window_start"}
+		t.TimeKeys = []string{"window_end", "window_start"}
 	default:
-		t.Dated = []string{"window_end"}
+		t.TimeKeys = []string{"window_end"}
 	}
 	t.Unique = append(t.Unique, append(slices.Clone(key), "window_end"))
 	if w.Kind != plan.CumulatingWindow {

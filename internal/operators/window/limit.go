@@ -21,7 +21,7 @@ func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.L
 		return nil
 	}
 	for _, c := range key {
-		if !slices.Contains(window.Out.Dated, c) { // results of one window may have different keys
+		if !slices.Contains(window.Out.TimeKeys, c) { // results of one window may have different keys
 			return nil
 		}
 	}

@@ -59,7 +59,7 @@ func (r *windowResults) Add(key []byte, hash uint64, w windowBounds, at base.Tim
 // AddAll is add for many keys of a window. Slots are those of the keys and of their accumulators.
 func (r *windowResults) addAll(t *objstate.Table, w windowBounds, slots []uint32, panes []int64, out operator.Collector) error {
 	for len(slots) > 0 {
-		n, most, before := 0, min(len(slots), r.some.Most(), operator.EmitRows-len(r.rows.Times)), r.out.Text()
+		n, most, before := 0, min(len(slots), r.some.Next(), operator.EmitRows-len(r.rows.Times)), r.out.Text()
 		for n < most && (n == 0 || !operator.BatchFull(0, r.out.Text())) {
 			if err := r.addKey(t.Key(slots[n]), t.Hash(slots[n]), w.end-1); err != nil {
 				return err

@@ -53,15 +53,15 @@ func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, err
 	}
 	// A session's end moves with each row, so it cannot select one.
-	v.More, v.Values = nil, append([]arrow.Field{
+	v.Subkey, v.Values = nil, append([]arrow.Field{
 		{Name: "window_start", Type: types.Timestamp},
 		{Name: "window_end", Type: types.Timestamp},
 	}, v.Values[1:]...)
 	v.Rows = sessionRows{
 		windowRows: v.Rows.(windowRows),
 		gap:        base.Time(n.Window.Gap.Microseconds()),
-		first:      s.ColumnOf("first"),
-		last:       s.ColumnOf("last"),
+		first:      s.ColumnIndex("first"),
+		last:       s.ColumnIndex("last"),
 	}
 	return v, nil
 }

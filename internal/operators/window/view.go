@@ -27,10 +27,10 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 		size:       base.Time(w.Size.Microseconds()),
 		lateness:   base.Time(w.Lateness.Microseconds()),
 		cumulating: w.Kind == plan.CumulatingWindow,
-		pane:       t.ColumnOf("pane"),
+		pane:       t.ColumnIndex("pane"),
 	}
 	v := &operator.View{
-		More:   []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
+		Subkey: []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
 		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
 	}
 	var err error
@@ -45,7 +45,7 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 	return v, nil
 }
 
-func (k windowRows) Dead(at operator.Instant) base.Time {
+func (k windowRows) ExpiredBefore(at operator.Instant) base.Time {
 	if at.Watermark == base.NoTime {
 		return base.NoTime
 	}

@@ -17,7 +17,7 @@ func Needed(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
 	if !ok || r.IntN(2) == 0 {
 		return b
 	}
-	reads, ok := c.ChoosesBy()
+	reads, ok := c.FilterColumns()
 	if !ok {
 		return b
 	}
@@ -25,7 +25,7 @@ func Needed(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
 	for _, i := range reads {
 		part.Cols[i] = b.Cols[i]
 	}
-	return batch.Select(b, c.Choose(part, []int32{}))
+	return batch.Select(b, c.Prefilter(part, []int32{}))
 }
 
 // Ignoring is a Chooser that ignores the rows with a 1 in one column.
@@ -35,9 +35,9 @@ type Ignoring struct {
 	T      testing.TB
 }
 
-func (g Ignoring) ChoosesBy() ([]int, bool) { return []int{g.Column}, true }
+func (g Ignoring) FilterColumns() ([]int, bool) { return []int{g.Column}, true }
 
-func (g Ignoring) Choose(b *batch.Batch, dst []int32) []int32 {
+func (g Ignoring) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	for _, c := range g.Rest {
 		if b.Cols[c] != nil {
 			g.T.Errorf("column %d was copied, but is not needed", c)

@@ -36,12 +36,12 @@ func (n *node) ask() {
 	}
 }
 
-// Choose implements operators.Chooser.
-func (c *chooser) Choose(b *batch.Batch, dst []int32) []int32 {
+// Prefilter implements operators.Chooser.
+func (c *chooser) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	before := len(dst)
 	last := c.path[len(c.path)-1]
 	leave := last.scope.enter(last.call(nil))
-	dst = c.RuntimeFilter.Choose(b, dst)
+	dst = c.RuntimeFilter.Prefilter(b, dst)
 	leave()
 	ignored := int64(b.Len() - (len(dst) - before))
 	for _, n := range c.path {

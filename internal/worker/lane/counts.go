@@ -34,7 +34,7 @@ func (c counts) plus(d counts) counts {
 func (n *node) take() counts {
 	c := n.counts
 	n.counts = counts{}
-	if w, ok := n.op.(operator.Closer); ok {
+	if w, ok := n.op.(operator.Finalizer); ok {
 		if latest := w.Latest(); latest != base.NoTime {
 			c.latest = &latest
 		}

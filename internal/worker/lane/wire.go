@@ -110,7 +110,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Now:    b.opt.Clock.Now,
 		Closed: checkpoint.ClosedOf(b.manifest, spec.Name),
 		Latest: b.latest,
-		Outside: func(f func(context.Context, connectors.Env) error) error {
+		External: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
 			env.Share = b.set.shared.Of(spec.Name)
 			return f(ctx, env)
