@@ -3,7 +3,7 @@
 //
 //	func main() { lambda.Main(flights) }
 //
-// Each invocation is a turn (run.Turn): it continues the job from its last checkpoint, reads the input
+// Each invocation calls run.Invoke, which continues the job from its last checkpoint, reads the input
 // that there is, takes a last checkpoint before the function's timeout, and returns a Reply. Results are
 // those of a process that runs all day, however often Lambda kills, freezes or repeats an invocation.
 //

@@ -42,13 +42,13 @@ func Main[P any](build func(P) *sabot.Job, opts ...run.Option[P]) {
 // perProcessor is the memory in MB with which a function gets one processor.
 const perProcessor = 1769
 
-// function runs the turns of a job in one process.
+// function runs the invocations of a job in one process.
 type function struct {
 	job func() *sabot.Job
 	opt run.Options
 	err error // of the configuration; each invocation returns it, so that it shows where people look
 
-	busy sync.Mutex // held during a turn
+	busy sync.Mutex // held during an invocation
 }
 
 // prepare sets the options that follow from the function's own configuration, and checks the others.
@@ -77,7 +77,7 @@ func (f *function) prepare() error {
 }
 
 // serve handles invocations until Lambda ends the process. SIGTERM announces that end, half a second
-// before: a turn that is running then tries to take its last checkpoint.
+// before: an invocation that is running then tries to take its last checkpoint.
 func (f *function) serve() {
 	ctx, stop := context.WithCancelCause(context.Background())
 	awslambda.StartWithOptions(f.invoke, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
@@ -95,7 +95,7 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 		return Reply{}, reported(f.err)
 	}
 	job, mail := f.job(), &connectors.Mail{Messages: messagesOf(event)}
-	res, err := run.Turn(connectors.WithMail(ctx, mail), job, f.opt)
+	res, err := run.Invoke(connectors.WithMail(ctx, mail), job, f.opt)
 	if err != nil {
 		return Reply{}, reported(err)
 	}
@@ -105,7 +105,7 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 	}
 	if mail.Lost() {
 		return Reply{}, reported(sabot.WithKind(sabot.Retry, fmt.Errorf(
-			"the turn has ended (%s) before a checkpoint had the %d messages of the event: they must be sent again",
+			"the invocation has ended (%s) before a checkpoint had the %d messages of the event: they must be sent again",
 			res.End, len(mail.Messages))))
 	}
 	return reply, nil

@@ -126,12 +126,12 @@ func (f *function) put(t *testing.T, name string, minute, minutes int) {
 	}
 }
 
-// turn takes a turn, which must be successful.
-func (f *function) turn(t *testing.T, timeout time.Duration) (r lambda.Reply) {
+// mustInvoke takes an invocation, which must be successful.
+func (f *function) mustInvoke(t *testing.T, timeout time.Duration) (r lambda.Reply) {
 	t.Helper()
 	got, ok := f.invoke("{}", timeout)
 	if !ok || got.failed != (functionError{}) {
-		t.Fatalf("the turn failed: %+v, in time: %v", got.failed, ok)
+		t.Fatalf("the invocation failed: %+v, in time: %v", got.failed, ok)
 	}
 	if err := json.Unmarshal([]byte(got.reply), &r); err != nil {
 		t.Fatal(err)
@@ -139,22 +139,22 @@ func (f *function) turn(t *testing.T, timeout time.Duration) (r lambda.Reply) {
 	return r
 }
 
-// A function reads the files that have come since its last turn, and keeps windows open in between.
-func TestTurns(t *testing.T) {
+// A function reads the files that have come since its last invocation, and keeps windows open in between.
+func TestInvocations(t *testing.T) {
 	f := startFunction(t)
-	if r := f.turn(t, time.Minute); r != (lambda.Reply{Why: "idle"}) {
+	if r := f.mustInvoke(t, time.Minute); r != (lambda.Reply{Why: "idle"}) {
 		t.Errorf("without input, the reply is %+v", r)
 	}
 	f.put(t, "a.jsonl", 0, 2)
-	first := f.turn(t, time.Minute)
+	first := f.mustInvoke(t, time.Minute)
 	if first.Rows != 120 || first.Epoch == 0 || first.Why != "idle" {
 		t.Errorf("after the first file, the reply is %+v", first)
 	}
-	if r := f.turn(t, time.Minute); r != first {
+	if r := f.mustInvoke(t, time.Minute); r != first {
 		t.Errorf("without new input, the reply is %+v, want %+v", r, first)
 	}
 	f.put(t, "b.jsonl", 2, 2)
-	if r := f.turn(t, time.Minute); r.Rows != 240 || r.Why != "idle" {
+	if r := f.mustInvoke(t, time.Minute); r.Rows != 240 || r.Why != "idle" {
 		t.Errorf("after the second file, the reply is %+v", r)
 	}
 	if n := f.published(t); n != 3 { // the last minute may get more clicks
@@ -183,11 +183,11 @@ func (f *function) published(t *testing.T) (minutes int) {
 	return minutes
 }
 
-// metrics checks that everything logged is JSON, and that each turn has logged its lag in the format
+// metrics checks that everything logged is JSON, and that each invocation has logged its lag in the format
 // from which CloudWatch takes metrics.
-func (f *function) metrics(t *testing.T, turns int) {
+func (f *function) metrics(t *testing.T, invocations int) {
 	t.Helper()
-	for end := time.Now().Add(tier.Timeout); strings.Count(f.logged(), "_aws") < turns && time.Now().Before(end); {
+	for end := time.Now().Add(tier.Timeout); strings.Count(f.logged(), "_aws") < invocations && time.Now().Before(end); {
 		time.Sleep(time.Millisecond) // the log comes through a pipe
 	}
 	for line := range strings.Lines(f.logged()) {
@@ -209,28 +209,28 @@ func (f *function) metrics(t *testing.T, turns int) {
 		if len(l.AWS.CloudWatchMetrics) == 0 {
 			continue
 		}
-		turns--
+		invocations--
 		m := l.AWS.CloudWatchMetrics[0]
 		if m.Namespace != "Sabot" || fmt.Sprint(m.Dimensions) != "[[Job]]" || l.Job != "clicks" || l.LagSeconds == nil ||
 			(l.CommitAgeSeconds == nil) != (len(m.Metrics) == 1) {
 			t.Errorf("the metrics are %s", line)
 		}
 	}
-	if turns != 0 {
-		t.Errorf("%d turns lack their metrics", turns)
+	if invocations != 0 {
+		t.Errorf("%d invocations lack their metrics", invocations)
 	}
 }
 
-// A turn ends before the timeout of the function, and reports its lag.
-func TestTurnBeforeTimeout(t *testing.T) {
+// An invocation ends before the timeout of the function, and reports its lag.
+func TestInvocationBeforeTimeout(t *testing.T) {
 	f := startFunction(t, "SABOT_RATE=200")
 	f.put(t, "a.jsonl", 0, 60)
-	r := f.turn(t, 4*time.Second)
+	r := f.mustInvoke(t, 4*time.Second)
 	if r.Why != "deadline" || r.Rows == 0 || r.Rows > 800 || r.Finished {
 		t.Errorf("the reply is %+v", r)
 	}
-	if next := f.turn(t, 4*time.Second); next.Rows <= r.Rows {
-		t.Errorf("the next turn replied %+v after %+v", next, r)
+	if next := f.mustInvoke(t, 4*time.Second); next.Rows <= r.Rows {
+		t.Errorf("the next invocation replied %+v after %+v", next, r)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// Lambda sends SIGTERM before it ends a process. A turn then commits the rows that it has read.
+// Lambda sends SIGTERM before it ends a process. An invocation then commits the rows that it has read.
 func TestTerminated(t *testing.T) {
 	tier.Full(t)
 	f := startFunction(t, "SABOT_RATE=500", "SABOT_CHECKPOINT=1h")
@@ -266,7 +266,7 @@ func TestTerminated(t *testing.T) {
 		t.Fatalf("the process ended with %v", err)
 	}
 	f.restart(t, "SABOT_RATE=10") // too slow to read as much itself
-	if r := f.turn(t, 3*time.Second); r.Rows < 500 {
-		t.Errorf("after the next turn, %d rows have been read: the first one was lost", r.Rows)
+	if r := f.mustInvoke(t, 3*time.Second); r.Rows < 500 {
+		t.Errorf("after the next invocation, %d rows have been read: the first one was lost", r.Rows)
 	}
 }

@@ -10,12 +10,12 @@ import (
 
 // Reply is the result of an invocation.
 type Reply struct {
-	Rows       int64       `json:"rows"`        // that the job has read so far, in all turns
-	Epoch      uint64      `json:"epoch"`       // number of the last checkpoint
-	LagRows    int64       `json:"lag_rows"`    // rows that the turn has left to the next one, as far as known
-	LagSeconds float64     `json:"lag_seconds"` // for how long the oldest of them has waited
-	Finished   bool        `json:"finished"`    // the input has ended for good
-	Why        run.TurnEnd `json:"why"`         // reason why the turn has ended
+	Rows       int64             `json:"rows"`        // that the job has read so far, in all invocations
+	Epoch      uint64            `json:"epoch"`       // number of the last checkpoint
+	LagRows    int64             `json:"lag_rows"`    // rows that the invocation has left to the next one, as far as known
+	LagSeconds float64           `json:"lag_seconds"` // for how long the oldest of them has waited
+	Finished   bool              `json:"finished"`    // the input has ended for good
+	Why        run.InvocationEnd `json:"why"`         // reason why the invocation has ended
 
 	LateRows       int64 `json:"late_rows"`        // in all invocations
 	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
@@ -43,11 +43,11 @@ func replyOf(res run.Result) Reply {
 }
 
 // record logs the reply as one line of JSON, from which CloudWatch also takes the metrics LagSeconds and
-// CommitAgeSeconds of the job. A turn that was busy knows neither.
+// CommitAgeSeconds of the job. An invocation that was busy knows neither.
 func (r Reply) record(to io.Writer, job string, committed time.Time) error {
 	var metrics []cloudwatch.Metric
 	now := time.Now()
-	if r.Why != run.TurnBusy {
+	if r.Why != run.InvocationBusy {
 		metrics = append(metrics, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: r.LagSeconds})
 		if !committed.IsZero() {
 			age := max(0, now.Sub(committed).Seconds())

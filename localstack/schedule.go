@@ -11,13 +11,13 @@ import (
 )
 
 // schedule invokes a function at an interval, as EventBridge Scheduler does. Only one invocation runs at
-// a time, as with a reserved concurrency of 1: ticks that come during a turn are left out.
+// a time, as with a reserved concurrency of 1: ticks that come during an invocation are left out.
 type schedule struct {
 	every time.Duration
 	url   string
 }
 
-// begin takes the first turn, as soon as the function answers.
+// begin takes the first invocation, as soon as the function answers.
 func (s schedule) begin(ctx context.Context) error {
 	for began := time.Now(); ; {
 		err := s.invoke(ctx)
@@ -32,7 +32,7 @@ func (s schedule) begin(ctx context.Context) error {
 	}
 }
 
-// run takes turns until ctx ends.
+// run takes invocations until ctx ends.
 func (s schedule) run(ctx context.Context) error {
 	ticks := time.NewTicker(s.every)
 	defer ticks.Stop()
@@ -42,13 +42,13 @@ func (s schedule) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-ticks.C:
 			if err := s.invoke(ctx); err != nil && ctx.Err() == nil {
-				fmt.Fprintln(os.Stderr, "the turn failed:", err)
+				fmt.Fprintln(os.Stderr, "the invocation failed:", err)
 			}
 		}
 	}
 }
 
-// invoke takes a turn.
+// invoke invokes the function.
 func (s schedule) invoke(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout+grace)
 	defer cancel()

@@ -36,7 +36,7 @@ func TestLaggingInputOfStage(t *testing.T) {
 		*to = append(*to, []measure{{time.Unix(1_700_000_000+second, 0), key, value}})
 	}
 	bucket := mem.New()
-	turn := func() {
+	invocation := func() {
 		t.Helper()
 		job := sabot.NewJob("trips")
 		keyed := func(name string, in days) *sabot.Keyed {
@@ -48,23 +48,23 @@ func TestLaggingInputOfStage(t *testing.T) {
 			sabot.Columns(sabot.Col("a.meter").As("meter"), sabot.Col("a.value").As("a"), sabot.Col("b.value").As("b"))).
 			KeyBy("meter").LeftJoin("abc", third, within, sabot.Columns(sabot.Col("a"), sabot.Col("b"), sabot.Col("c.value").As("c"))).
 			Sink("out", out)
-		if _, err := Turn(t.Context(), job, Options{Store: bucket}); err != nil {
+		if _, err := Invoke(t.Context(), job, Options{Store: bucket}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	add(&a, 0, "x", 1)
 	add(&b, 0, "y", 2)
 	add(&c, 0, "x", 3)
-	turn()
+	invocation()
 	for i := range int64(3) { // row 1 can have no match any more
 		add(&a, 20+i, "y", 4+i)
 		add(&b, 20+i, "z", 0)
-		turn()
+		invocation()
 	}
 	for _, in := range []*days{&a, &b, &c} {
 		add(in, 1000, "end", 7)
 	}
-	turn()
+	invocation()
 	var got []string
 	for _, rows := range published {
 		for _, r := range rows {

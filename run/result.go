@@ -32,9 +32,9 @@ type Result struct {
 	Started  time.Time
 	Ended    time.Time
 	DeadAt   string // where the dead letters are: a folder, a URL or the name of a sink
-	// End is the reason why a Turn has ended, and Lag and LagRows are the input that it has left, as far
+	// End is the reason why an invocation has ended, and Lag and LagRows are the input that it has left, as far
 	// as known. Otherwise they are zero.
-	End     TurnEnd
+	End     InvocationEnd
 	Lag     time.Duration
 	LagRows int64
 	Sources []SourceResult

@@ -109,10 +109,10 @@ type Options struct {
 	role    role
 	program bool // this package has the process to itself
 	// tokenFile has the token for the page's actions; empty: $SABOT_TOKEN. Without a token, there are no actions.
-	tokenFile string
-	metrics   io.Writer // receives a coordinator's metrics for CloudWatch; nil: none
-	turn      *turn     // nil: the run has no deadline
-	unread    int64     // limit of bytes in transit between workers; 0: the engine's default
+	tokenFile  string
+	metrics    io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
+	invocation *invocation // nil: the run has no deadline
+	unread     int64       // limit of bytes in transit between workers; 0: the engine's default
 
 	// ask asks the coordinator at one of the addresses whether it holds the leadership. If nil,
 	// only the lease in the bucket decides.
@@ -205,7 +205,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	defer done()
 	r.opt.boundMemory()
 	defer r.openFetcher()()
-	if o.turn != nil { // terms keep the results right; a lease would make the next turn wait after a crash
+	if o.invocation != nil { // terms keep the results right; a lease would make the next invocation wait after a crash
 		return r.run(ctx, nil)
 	}
 	leader, err := r.lead(ctx)
@@ -294,7 +294,7 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		Discoveries: r.discoveries(),
 		UntilIdle:   r.opt.UntilIdle,
 		Flow:        lane.FlowOf(graph),
-		Turn:        r.opt.turn != nil && r.resumes && !r.archived,
+		Invocation:  r.opt.invocation != nil && r.resumes && !r.archived,
 		Interval:    r.opt.Checkpoint,
 		Log:         r.opt.Log,
 		Clock:       r.opt.Clock,
@@ -309,8 +309,8 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 	defer stop(nil)
 	r.worker.Store(w)
 	r.driver.Store(driver)
-	if r.opt.turn != nil {
-		r.opt.turn.driver.Store(driver)
+	if r.opt.invocation != nil {
+		r.opt.invocation.driver.Store(driver)
 	}
 	if r.opt.Drain {
 		driver.RequestDrain()

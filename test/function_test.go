@@ -83,15 +83,15 @@ func (s *sandbox) start(t *testing.T) {
 	}
 }
 
-// turn is the reply of a turn.
-type turn struct {
+// invocation is the reply of an invocation.
+type invocation struct {
 	Rows  int64
 	Why   string
 	Error string `json:"errorMessage"`
 }
 
-// invoke takes a turn. It returns an error if the function was killed, frozen or too slow.
-func (s *sandbox) invoke() (got turn, err error) {
+// invoke invokes the function. It returns an error if the function was killed, frozen or too slow.
+func (s *sandbox) invoke() (got invocation, err error) {
 	client := http.Client{Timeout: 2 * time.Minute}
 	answer, err := client.Post(s.url, "application/json", strings.NewReader("{}"))
 	if err != nil {
@@ -146,7 +146,7 @@ func (s *sandbox) torment(r *rand.Rand) string {
 	return "killed"
 }
 
-// Functions take turns at the same time, are killed and frozen, and time out. The output is that of an
+// Functions are invoked at the same time, are killed and frozen, and time out. The output is that of an
 // undisturbed run, and nothing in the bucket is missing or damaged.
 func TestFunctionsAreTormented(t *testing.T) {
 	tier.Full(t)
@@ -180,7 +180,7 @@ func TestFunctionsAreTormented(t *testing.T) {
 	}
 }
 
-// tormented takes turns in all sandboxes until all rows have been read. It returns how often each thing
+// tormented invokes the function in all sandboxes until all rows have been read. It returns how often each thing
 // has happened.
 func tormented(t *testing.T, boxes []*sandbox, r *rand.Rand) map[string]int {
 	t.Helper()
@@ -192,17 +192,17 @@ func tormented(t *testing.T, boxes []*sandbox, r *rand.Rand) map[string]int {
 		count[what]++
 	}
 	var done atomic.Bool
-	var turns sync.WaitGroup
+	var invocations sync.WaitGroup
 	end := time.Now().Add(3*time.Minute + 10**functionFreeze)
 	for i, b := range boxes {
 		b.start(t)
-		turns.Go(func() {
+		invocations.Go(func() {
 			for !done.Load() && time.Now().Before(end) {
 				got, err := b.invoke()
 				if err != nil {
-					note("failed turns")
+					note("failed invocations")
 				} else {
-					note("turns: " + got.Why)
+					note("invocations: " + got.Why)
 				}
 				if err == nil && got.Why == "idle" && got.Rows == 150_000 {
 					done.Store(true)
@@ -217,14 +217,14 @@ func tormented(t *testing.T, boxes []*sandbox, r *rand.Rand) map[string]int {
 			note(boxes[r.IntN(len(boxes))].torment(r))
 		}
 	}
-	turns.Wait()
+	invocations.Wait()
 	if !done.Load() {
 		t.Fatalf("the job has not read everything: %v", count)
 	}
 	return count
 }
 
-// With one processor, a turn with new input sends at most five requests to the job's bucket, and one without
+// With one processor, an invocation with new input sends at most five requests to the job's bucket, and one without
 // sends two reads.
 func TestRequestsOfFunction(t *testing.T) {
 	tier.Full(t)
@@ -267,7 +267,7 @@ func TestRequestsOfFunction(t *testing.T) {
 		mu.Unlock()
 		got, err := b.invoke()
 		if err != nil || got.Why != "idle" || got.Rows != rows {
-			t.Fatalf("the turn ended with %+v, %v, want %d rows", got, err, rows)
+			t.Fatalf("the invocation ended with %+v, %v, want %d rows", got, err, rows)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -280,10 +280,10 @@ func TestRequestsOfFunction(t *testing.T) {
 		busy, idle := take(), take()
 		t.Logf("file %d: %d requests, then %d", n, len(busy), len(idle))
 		if n > 1 && len(busy) > 5 {
-			t.Errorf("a turn with new input sent %d requests, want 5 at most:\n%s", len(busy), strings.Join(busy, "\n"))
+			t.Errorf("an invocation with new input sent %d requests, want 5 at most:\n%s", len(busy), strings.Join(busy, "\n"))
 		}
 		if len(idle) > 2 {
-			t.Errorf("a turn without new input sent %d requests, want 2 at most:\n%s", len(idle), strings.Join(idle, "\n"))
+			t.Errorf("an invocation without new input sent %d requests, want 2 at most:\n%s", len(idle), strings.Join(idle, "\n"))
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	b.cmd.Dir = j.dir // on Lambda, the folder of the package
 	b.start(t)
 	if got, err := b.invoke(); err != nil || got.Rows != 150_000 {
-		t.Fatalf("the turn ended with %+v, %v", got, err)
+		t.Fatalf("the invocation ended with %+v, %v", got, err)
 	}
 	j.published(j.output(), oracle.Closed(mustFlights(t, slice)))
 }

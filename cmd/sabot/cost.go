@@ -16,7 +16,7 @@ type costCmd struct {
 	Rate       amount.Rate   `help:"Events per second." required:"" placeholder:"N"`
 	On         string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
 	PerCPU     amount.Rate   `name:"per-cpu" help:"Events per second that one processor handles (default ${default}). Measure your job for this number." default:"200k" placeholder:"N"`
-	Every      time.Duration `help:"Time between two turns on Lambda (default ${default})." default:"1m" placeholder:"DURATION"`
+	Every      time.Duration `help:"Time between two invocations on Lambda (default ${default})." default:"1m" placeholder:"DURATION"`
 	Checkpoint time.Duration `help:"Time between two checkpoints of a cluster (default ${default})." default:"5s" placeholder:"DURATION"`
 	JSON       bool          `name:"json" help:"Print JSON."`
 }
@@ -34,7 +34,7 @@ func (c costCmd) Run(w io.Writer) error {
 	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint <= 0 {
 		return errors.New("--per-cpu and --checkpoint must be positive, and --every is at least 1m")
 	}
-	job := cost.Job{Rate: float64(c.Rate), PerCPU: float64(c.PerCPU), Turns: c.Every, Checkpoint: c.Checkpoint}
+	job := cost.Job{Rate: float64(c.Rate), PerCPU: float64(c.PerCPU), Interval: c.Every, Checkpoint: c.Checkpoint}
 	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
 	var err error
 	if all[0].Items, err = job.Lambda(); err != nil {

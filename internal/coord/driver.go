@@ -40,9 +40,9 @@ type Options struct {
 	// UntilIdle ends the job once it has caught up with its input and published all outputs.
 	UntilIdle bool
 	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
-	// Turn is for a process that runs the job for a short time. It commits its takeover together with its
+	// Invocation is for a process that runs the job for a short time. It commits its takeover together with its
 	// first checkpoint, and does not list the bucket for garbage each time.
-	Turn bool
+	Invocation bool
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
 	// Trouble returns a problem with the bucket and how long it has lasted, for Status. It may be
@@ -229,9 +229,9 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	now := d.opt.Clock.Now()
 	ends := checkpoint.Finish(body, now)
 	// Only earlier terms can have left garbage behind.
-	d.list = body.Term > 1 && !(d.opt.Turn && now.Sub(time.UnixMicro(body.ListedUs)) < listEvery)
+	d.list = body.Term > 1 && !(d.opt.Invocation && now.Sub(time.UnixMicro(body.ListedUs)) < listEvery)
 	d.version = expected
-	if d.opt.Turn && !ends {
+	if d.opt.Invocation && !ends {
 		d.manifest.Store(body)
 	} else if err := d.commit(ctx, body); err != nil {
 		return nil, fmt.Errorf("start job %s: %w", body.Job, err)
@@ -261,7 +261,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	}, d.opt.Clock.Now()), nil
 }
 
-// listEvery is how often turns list the bucket for the garbage of earlier ones.
+// listEvery is how often invocations list the bucket for the garbage of earlier ones.
 const listEvery = time.Hour
 
 // commit commits body on top of the previous commit.

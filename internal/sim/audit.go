@@ -304,7 +304,7 @@ func (j *job) final() {
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {
 		term, _, ok := j.paths.ParsePack(k)
-		return j.turns && ok && term > j.current.Term // of a turn that was too late; the next term removes them
+		return j.invocations && ok && term > j.current.Term // of an invocation that was too late; the next term removes them
 	})
 	if len(left) > 0 {
 		j.fail("garbage is left: %q", left)

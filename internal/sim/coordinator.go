@@ -36,7 +36,7 @@ type coordinator struct {
 	dead     bool                // the process was killed
 	ended    bool                // the Machine has ended
 	skips    bool                // it goes on without rows that are lost
-	until    int                 // Turns: the step at which it stops
+	until    int                 // Invocations: the step at which it stops
 	claimed  bool                // it has committed the term that it leads
 }
 
@@ -94,7 +94,7 @@ func (j *job) startCoordinator() {
 	// The commit decides which coordinator leads the new term: of several that take over together,
 	// one succeeds.
 	if ends := checkpoint.Finish(body, j.now); // the previous coordinator may have died just before it finished the job
-	!j.turns || ends || old == nil || body.Run != old.Run {
+	!j.invocations || ends || old == nil || body.Run != old.Run {
 		if c.version, err = c.commit(body, version); err != nil {
 			return
 		}
@@ -115,9 +115,9 @@ func (j *job) startCoordinator() {
 		Listed:            j.listed,
 		SkipLost:          map[string]bool{"src": c.skips},
 	}
-	if j.turns {
+	if j.invocations {
 		settings.Settle, settings.Silence = 0, 0
-		j.takeTurn(c)
+		j.startInvocation(c)
 	}
 	c.m = coord.NewMachine(body, settings, j.now)
 	c.m.ApplyWith(c.apply)
@@ -129,10 +129,10 @@ func (j *job) startCoordinator() {
 	c.act()
 }
 
-// takeTurn gives a coordinator a worker of its own, and an end.
-func (j *job) takeTurn(c *coordinator) {
+// startInvocation gives a coordinator a worker of its own, and an end.
+func (j *job) startInvocation(c *coordinator) {
 	if slices.ContainsFunc(j.coords, func(x *coordinator) bool { return !x.over() }) {
-		j.stats["turns that overlap"]++
+		j.stats["invocations that overlap"]++
 	}
 	c.until = j.step + 100 + j.intn(1500)
 	if j.quiet {
@@ -268,7 +268,7 @@ func (c *coordinator) turn() {
 		c.act()
 	case x == 10:
 		c.writeCopy()
-	case j.turns && (j.step > c.until || j.quiet && c.manifest.Term < j.current.Term):
+	case j.invocations && (j.step > c.until || j.quiet && c.manifest.Term < j.current.Term):
 		c.until = math.MaxInt
 		if j.intn(2) == 0 {
 			c.m.RequestDrain(c.now(), c.now().Add(2*time.Second))
@@ -276,7 +276,7 @@ func (c *coordinator) turn() {
 			c.m.RequestStop(c.now(), c.now().Add(2*time.Second))
 		}
 		c.act()
-	case !j.turns && c.manifest.Term < j.current.Term && (j.quiet || j.intn(3) == 2): // it has lost its lease
+	case !j.invocations && c.manifest.Term < j.current.Term && (j.quiet || j.intn(3) == 2): // it has lost its lease
 		c.dead = true
 		c.hangUp()
 		j.stats["coordinators that lost their lease"]++
@@ -366,7 +366,7 @@ func (c *coordinator) doCommit() {
 	c.busy = false
 	if err != nil {
 		if !c.claimed {
-			c.j.stats["turns that were too late"]++
+			c.j.stats["invocations that were too late"]++
 		} else if base.KindOf(err) == base.Fenced && c.j.current.Term == body.Term {
 			c.j.fail("the coordinator of term %d is deposed by its own commit", body.Term)
 		}

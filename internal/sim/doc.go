@@ -20,7 +20,7 @@
 // A random history (TestSeeds) is a list of choices; the first decides how many faults there are.
 // To replay a failing seed, pass -sim.seed. The history is then shrunk: choices are removed, or set
 // to 0, as long as it fails in the same way. In a live history (TestLiveSeeds), splits also appear,
-// end and disappear, in some cases before they have been read. In a history of turns (TestTurns), one
+// end and disappear, in some cases before they have been read. In a history of invocations (TestInvocations), one
 // process after the other runs the job for a while. Nothing keeps them apart, and each commits its term
 // only with its first checkpoint.
 //

@@ -48,9 +48,9 @@ type voided struct {
 	listed    map[string]bool // names of the outputs that were open in the restored manifest
 }
 
-// newJob adds a job with a number of workers. In Turns, each process brings its own.
+// newJob adds a job with a number of workers. In Invocations, each process brings its own.
 func (w *world) newJob(name string, workers int) *job {
-	if w.turns {
+	if w.invocations {
 		workers = 0
 	}
 	j := &job{
@@ -79,7 +79,7 @@ func (j *job) turn() {
 	if j.current != nil && j.current.FinishedUs != 0 {
 		leads = true // a finished job needs no new coordinator
 	}
-	if !leads && j.intn(2) == 0 || j.fault(400) || j.turns && j.fault(300) || j.exhausted() && j.current.Sources[0].Live {
+	if !leads && j.intn(2) == 0 || j.fault(400) || j.invocations && j.fault(300) || j.exhausted() && j.current.Sources[0].Live {
 		j.startCoordinator()
 		return
 	}

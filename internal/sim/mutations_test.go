@@ -46,9 +46,9 @@ func mutations() []mutation {
 		{rules: []string{EarlySuccessors}, kind: Live},
 		{rules: []string{Unsettled}, kind: Live, seed: 136},
 		{rules: []string{SilentLoss}, kind: Live},
-		{rules: []string{EarlySweep}, kind: Turns},
-		{rules: []string{RebaseOn412}, kind: Turns},
-		{rules: []string{ReuseNames}, kind: Turns},
+		{rules: []string{EarlySweep}, kind: Invocations},
+		{rules: []string{RebaseOn412}, kind: Invocations},
+		{rules: []string{ReuseNames}, kind: Invocations},
 	}
 	for _, rule := range []string{
 		HalfReport, GoesOn, AnyClaim, NoRowClip, ForgetsRead, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,

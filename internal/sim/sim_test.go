@@ -65,19 +65,19 @@ func TestLiveSeeds(t *testing.T) {
 	runSeeds(t, n, Live, wantedLive)
 }
 
-// wantedTurns lists the events that must occur in histories of turns.
-var wantedTurns = []string{
-	"takeovers", "takeovers that were not committed", "turns that were too late", "turns that overlap", "coordinators killed",
+// wantedInvocations lists the events that must occur in histories of invocations.
+var wantedInvocations = []string{
+	"takeovers", "takeovers that were not committed", "invocations that were too late", "invocations that overlap", "coordinators killed",
 	"swept", "fresh", "savepoints",
 }
 
-// TestTurns runs random histories in which one process after the other runs the job for a while.
-func TestTurns(t *testing.T) {
+// TestInvocations runs random histories in which one process after the other runs the job for a while.
+func TestInvocations(t *testing.T) {
 	n := 300
 	if testing.Short() {
 		n = 60
 	}
-	runSeeds(t, n, Turns, wantedTurns)
+	runSeeds(t, n, Invocations, wantedInvocations)
 }
 
 // runSeeds runs n random histories, or those that the flags ask for.

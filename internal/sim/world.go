@@ -34,9 +34,9 @@ type world struct {
 	names  int            // number of names given out
 	stats  map[string]int // number of events by name
 
-	arrived [allSplits]arrivals // by split
-	comings *comings            // when splits appear and disappear; nil: the history is not live
-	turns   bool                // the history is one of Turns
+	arrived     [allSplits]arrivals // by split
+	comings     *comings            // when splits appear and disappear; nil: the history is not live
+	invocations bool                // the history is one of Invocations
 }
 
 // Kind is a kind of random history.
@@ -46,9 +46,9 @@ type Kind uint8
 const (
 	Steady Kind = iota // the splits of the source are fixed
 	Live               // splits come and go
-	// Turns are processes that run the whole job for a while, one after the other. Nothing keeps them from
+	// Invocations are processes that run the whole job for a while, one after the other. Nothing keeps them from
 	// overlapping, and each commits its takeover together with its first checkpoint.
-	Turns
+	Invocations
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
@@ -59,8 +59,8 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 	switch kind {
 	case Live:
 		w.newComings()
-	case Turns:
-		w.turns = true
+	case Invocations:
+		w.invocations = true
 	}
 	w.newJob("job", workers)
 	return w
@@ -170,7 +170,7 @@ func (w *world) settle() {
 	w.note("faults end")
 	for _, j := range w.jobs {
 		for _, c := range j.coords {
-			if c.frozen = 0; w.turns && !c.over() { // the last turn is a new one
+			if c.frozen = 0; w.invocations && !c.over() { // the last invocation is a new one
 				c.die()
 			}
 		}

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Requests of a turn to the bucket of its job. run.TestRequestsOfTurns holds them.
+// Requests of an invocation to the bucket of its job. run.TestRequestsOfInvocations holds them.
 const (
-	TurnReads  = 2 // the root and the state
-	TurnWrites = 3 // the rows, the root, and the root again when the output is published
-	IdleReads  = 1 // the root
+	InvocationReads  = 2 // the root and the state
+	InvocationWrites = 3 // the rows, the root, and the root again when the output is published
+	IdleReads        = 1 // the root
 )
 
 // Prices in dollars, as listed for us-east-1 on 17 December 2026. Those marked "from memory" were not looked up.
@@ -34,8 +34,8 @@ const (
 
 const (
 	month = 730 * time.Hour
-	// turnStart is the time that a turn takes without any input.
-	turnStart = 250 * time.Millisecond
+	// invocationStart is the time that an invocation takes without any input.
+	invocationStart = 250 * time.Millisecond
 	// most is the share of its time for which a worker is meant to be busy, as in package scaling.
 	most = 0.75
 	// lambdaProcessors is the highest number of processors that a function can have.
@@ -46,7 +46,7 @@ const (
 type Job struct {
 	Rate       float64       // events per second
 	PerCPU     float64       // events that one processor handles per second
-	Turns      time.Duration // between the starts of two turns, on Lambda
+	Interval   time.Duration // between the starts of two invocations, on Lambda
 	Checkpoint time.Duration // between two checkpoints of a cluster
 }
 
@@ -64,21 +64,21 @@ func Total(items []Item) (sum float64) {
 	return sum
 }
 
-// Lambda returns the costs of a job that runs in turns. It returns an error if turns cannot keep up.
+// Lambda returns the costs of a job that runs on Lambda. It returns an error if invocations cannot keep up.
 func (j Job) Lambda() ([]Item, error) {
-	turns := month.Seconds() / j.Turns.Seconds()
-	busy := j.Rate * j.Turns.Seconds() / j.PerCPU // seconds of one processor for each turn
-	if busy > lambdaProcessors*j.Turns.Seconds()*most {
+	invocations := month.Seconds() / j.Interval.Seconds()
+	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // seconds of one processor for each invocation
+	if busy > lambdaProcessors*j.Interval.Seconds()*most {
 		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d processors",
 			j.Rate, lambdaProcessors)
 	}
-	requests := turns * (TurnReads*readRequest + TurnWrites*writeRequest)
+	requests := invocations * (InvocationReads*readRequest + InvocationWrites*writeRequest)
 	if j.Rate == 0 {
-		requests = turns * IdleReads * readRequest
+		requests = invocations * IdleReads * readRequest
 	}
 	return []Item{
-		{"Lambda: processor time", turns * (busy + turnStart.Seconds()) * lambdaSecond},
-		{"Lambda: invocations", turns * lambdaCall},
+		{"Lambda: processor time", invocations * (busy + invocationStart.Seconds()) * lambdaSecond},
+		{"Lambda: invocations", invocations * lambdaCall},
 		{"S3: requests for state", requests},
 	}, nil
 }

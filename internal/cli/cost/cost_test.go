@@ -7,7 +7,7 @@ import (
 )
 
 func job(rate float64) Job {
-	return Job{Rate: rate, PerCPU: 200_000, Turns: time.Minute, Checkpoint: 5 * time.Second}
+	return Job{Rate: rate, PerCPU: 200_000, Interval: time.Minute, Checkpoint: 5 * time.Second}
 }
 
 // The totals are those of docs/cost.md. They were computed by hand from the price lists.

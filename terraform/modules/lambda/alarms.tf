@@ -1,5 +1,5 @@
 locals {
-  # A turn reports when it ends. Even if each takes all its time, one ends in every period of this length.
+  # An invocation reports when it ends. Even if each takes all its time, one ends in every period of this length.
   period = 60 * (var.every + ceil(var.timeout / 60) + 1)
 }
 
@@ -15,12 +15,12 @@ resource "aws_cloudwatch_metric_alarm" "lag" {
   evaluation_periods  = 1
   comparison_operator = "GreaterThanThreshold"
   threshold           = var.alarms.lag
-  treat_missing_data  = "notBreaching" # the alarm on turns covers a job that does not run
+  treat_missing_data  = "notBreaching" # the alarm on invocations covers a job that does not run
   alarm_actions       = var.alarms.actions
   ok_actions          = var.alarms.actions
 }
 
-# A turn without new input commits nothing, so only the age of a commit behind which input waits is a problem.
+# An invocation without new input commits nothing, so only the age of a commit behind which input waits is a problem.
 resource "aws_cloudwatch_metric_alarm" "commit_age" {
   count               = var.alarms.commit_age > 0 ? 1 : 0
   alarm_name          = "${local.name}-commit-age"
@@ -53,9 +53,9 @@ resource "aws_cloudwatch_metric_alarm" "commit_age" {
   }
 }
 
-resource "aws_cloudwatch_metric_alarm" "turns" {
-  alarm_name          = "${local.name}-turns"
-  alarm_description   = "Job ${var.job} has completed no turn for ${local.period / 60} minutes."
+resource "aws_cloudwatch_metric_alarm" "invocations" {
+  alarm_name          = "${local.name}-invocations"
+  alarm_description   = "Job ${var.job} has completed no invocation for ${local.period / 60} minutes."
   evaluation_periods  = 1
   comparison_operator = "LessThanThreshold"
   threshold           = 1
@@ -65,7 +65,7 @@ resource "aws_cloudwatch_metric_alarm" "turns" {
 
   metric_query {
     id          = "completed"
-    label       = "Completed turns"
+    label       = "Completed invocations"
     expression  = "invocations - errors"
     return_data = true
   }

@@ -14,10 +14,10 @@ run "defaults" {
   }
   assert {
     condition     = aws_lambda_function.job.reserved_concurrent_executions == 1
-    error_message = "two turns could run at the same time"
+    error_message = "two invocations could run at the same time"
   }
   assert {
-    condition     = aws_scheduler_schedule.turn.schedule_expression == "rate(1 minute)"
+    condition     = aws_scheduler_schedule.invocation.schedule_expression == "rate(1 minute)"
     error_message = "the schedule is not valid"
   }
 }
@@ -33,19 +33,19 @@ run "parameters_are_flags" {
   }
 }
 
-run "alarms_wait_for_a_turn" {
+run "alarms_wait_for_an_invocation" {
   command = plan
   variables {
     every  = 5
     alarms = { commit_age = 0, actions = ["arn:aws:sns:us-east-1:123456789012:oncall"] }
   }
   assert {
-    condition     = aws_scheduler_schedule.turn.schedule_expression == "rate(5 minutes)"
+    condition     = aws_scheduler_schedule.invocation.schedule_expression == "rate(5 minutes)"
     error_message = "the schedule is not valid"
   }
   assert {
     condition     = aws_cloudwatch_metric_alarm.lag[0].period >= 5 * 60 + var.timeout
-    error_message = "the alarm would go off while a turn runs"
+    error_message = "the alarm would go off while an invocation runs"
   }
   assert {
     condition     = length(aws_cloudwatch_metric_alarm.commit_age) == 0

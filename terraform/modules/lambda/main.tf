@@ -1,4 +1,4 @@
-# A job as a Lambda function. Each invocation is a turn: it continues the job from its last checkpoint, processes the
+# A job as a Lambda function. Each invocation continues the job from its last checkpoint, processes the
 # input that there is, and ends with a checkpoint.
 
 terraform {
@@ -55,7 +55,7 @@ resource "aws_lambda_function" "job" {
   memory_size      = var.memory
   timeout          = var.timeout
 
-  # Two turns at a time would not change results, but take the job from each other again and again.
+  # Two invocations at a time would not change results, but take the job from each other again and again.
   reserved_concurrent_executions = var.reserve ? 1 : -1
 
   ephemeral_storage {
@@ -76,7 +76,7 @@ resource "aws_lambda_function" "job" {
   depends_on = [aws_iam_role_policy.logs]
 }
 
-# Drop an invocation that has to wait for the end of a turn: the schedule makes new ones.
+# Drop an invocation that has to wait for the previous one: the schedule makes new ones.
 resource "aws_lambda_function_event_invoke_config" "job" {
   function_name                = aws_lambda_function.job.function_name
   maximum_event_age_in_seconds = 60

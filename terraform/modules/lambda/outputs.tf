@@ -1,5 +1,5 @@
 output "function" {
-  description = "Name of the function. Invoke it for a turn outside the schedule."
+  description = "Name of the function. Invoke it to run the job outside the schedule."
   value       = aws_lambda_function.job.function_name
 }
 

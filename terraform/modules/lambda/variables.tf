@@ -71,7 +71,7 @@ variable "disk" {
 }
 
 variable "timeout" {
-  description = "Longest duration of a turn in seconds."
+  description = "Longest duration of an invocation in seconds."
   type        = number
   default     = 900
   validation {
@@ -81,17 +81,17 @@ variable "timeout" {
 }
 
 variable "every" {
-  description = "Minutes between the starts of two turns."
+  description = "Minutes between the starts of two invocations."
   type        = number
   default     = 1
   validation {
     condition     = var.every >= 1 && var.every <= 720 && floor(var.every) == var.every
-    error_message = "Turns start every 1 to 720 whole minutes."
+    error_message = "Invocations start every 1 to 720 whole minutes."
   }
 }
 
 variable "reserve" {
-  description = "Whether to reserve one execution, so that turns never overlap. New AWS accounts cannot reserve any."
+  description = "Whether to reserve one execution, so that invocations never overlap. New AWS accounts cannot reserve any."
   type        = bool
   default     = true
 }

@@ -13,54 +13,54 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// TurnEnd is the reason why a turn has ended.
-type TurnEnd string
+// InvocationEnd is the reason why an invocation has ended.
+type InvocationEnd string
 
 // The reasons.
 const (
-	TurnIdle     TurnEnd = "idle"     // all input that existed has been read
-	TurnDeadline TurnEnd = "deadline" // the time is up; the next turn continues
-	TurnFinished TurnEnd = "finished" // the input has ended for good
-	TurnBusy     TurnEnd = "busy"     // another process has taken the job over, or had it already
+	InvocationIdle     InvocationEnd = "idle"     // all input that existed has been read
+	InvocationDeadline InvocationEnd = "deadline" // the time is up; the next invocation continues
+	InvocationFinished InvocationEnd = "finished" // the input has ended for good
+	InvocationBusy     InvocationEnd = "busy"     // another process has taken the job over, or had it already
 )
 
 const (
-	// A turn stops reading this long before its deadline, or three times as long as its slowest
+	// An invocation stops reading this long before its deadline, or three times as long as its slowest
 	// checkpoint has taken, if that is more. It uses at most a third of its time for that.
 	leastMargin = 2 * time.Second
 	mostMargin  = time.Minute
-	// afterwards is left for the caller once the turn has returned.
+	// afterwards is left for the caller once the invocation has returned.
 	afterwards = 200 * time.Millisecond
 )
 
-// Turn runs a job until it has caught up with its input, and publishes what is final, as with
+// Invoke runs a job until it has caught up with its input, and publishes what is final, as with
 // Options.UntilIdle. Shortly before the deadline of ctx it takes a last checkpoint and returns, in any
 // case before the deadline. It suits functions that are called on a schedule.
 //
-// Turns need no lease. If two overlap, one of them ends with TurnBusy, and its work is repeated. Results
+// Invocations need no lease. If two overlap, one of them ends with InvocationBusy, and its work is repeated. Results
 // are the same as those of a single process.
-func Turn(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
+func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	o.UntilIdle = true
-	o.turn = newTurn(ctx, &o)
+	o.invocation = newInvocation(ctx, &o)
 	soft, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	go o.turn.watch(soft, stop)
+	go o.invocation.watch(soft, stop)
 	res, err := Run(soft, job, o)
-	res.Lag, res.LagRows = time.Duration(o.turn.lag.Load()), o.turn.lagRows.Load()
+	res.Lag, res.LagRows = time.Duration(o.invocation.lag.Load()), o.invocation.lagRows.Load()
 	switch none := (*noInputError)(nil); {
 	case errors.As(err, &none):
 		if o.Notice != nil {
 			o.Notice("The job waits for its first input: " + err.Error())
 		}
-		res.End, err = TurnIdle, nil
-	case errors.Is(err, errTurnOver):
-		res.End, err = TurnDeadline, nil
+		res.End, err = InvocationIdle, nil
+	case errors.Is(err, errInvocationOver):
+		res.End, err = InvocationDeadline, nil
 	case sabot.KindOf(err) == sabot.Fenced:
-		res.End, err = TurnBusy, nil
+		res.End, err = InvocationBusy, nil
 	case err == nil && res.Finished:
-		res.End = TurnFinished
+		res.End = InvocationFinished
 	case err == nil:
-		res.End = TurnIdle
+		res.End = InvocationIdle
 	}
 	return res, err
 }
@@ -71,19 +71,19 @@ type noInputError struct{ error }
 // Unwrap returns the errors of the sources.
 func (e *noInputError) Unwrap() error { return e.error }
 
-var errTurnOver = errors.New("the time of the turn is up")
+var errInvocationOver = errors.New("the invocation has reached its deadline")
 
-// turn bounds the time of a run.
-type turn struct {
+// invocation bounds the time of a run.
+type invocation struct {
 	began, deadline time.Time // deadline is zero if there is none
 	slowest         atomic.Int64
 	snapshot        atomic.Int64 // time that the present checkpoint has taken so far
 	driver          atomic.Pointer[coord.Driver]
-	lag, lagRows    atomic.Int64 // when the turn stopped reading
+	lag, lagRows    atomic.Int64 // when the invocation stopped reading
 }
 
-func newTurn(ctx context.Context, o *Options) *turn {
-	t := &turn{began: time.Now()}
+func newInvocation(ctx context.Context, o *Options) *invocation {
+	t := &invocation{began: time.Now()}
 	t.deadline, _ = ctx.Deadline()
 	seen := o.OnSnapshot
 	o.OnSnapshot = func(phase string, took time.Duration) {
@@ -98,14 +98,14 @@ func newTurn(ctx context.Context, o *Options) *turn {
 	return t
 }
 
-// margin returns how long before the deadline the turn stops reading.
-func (t *turn) margin() time.Duration {
+// margin returns how long before the deadline the invocation stops reading.
+func (t *invocation) margin() time.Duration {
 	m := min(max(leastMargin, 3*time.Duration(t.slowest.Load())), mostMargin)
 	return min(m, t.deadline.Sub(t.began)/3)
 }
 
 // watch ends the run when its time is up.
-func (t *turn) watch(ctx context.Context, stop context.CancelCauseFunc) {
+func (t *invocation) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	if t.deadline.IsZero() {
 		return
 	}
@@ -121,12 +121,12 @@ func (t *turn) watch(ctx context.Context, stop context.CancelCauseFunc) {
 		}
 	}
 	t.measure(ctx)
-	stop(errTurnOver)
+	stop(errInvocationOver)
 }
 
-// measure records the lag. A coordinator that waits for the bucket does not answer, and must not keep the turn
+// measure records the lag. A coordinator that waits for the bucket does not answer, and must not keep the invocation
 // from ending.
-func (t *turn) measure(ctx context.Context) {
+func (t *invocation) measure(ctx context.Context) {
 	d := t.driver.Load()
 	if d == nil {
 		return
@@ -142,17 +142,17 @@ func (t *turn) measure(ctx context.Context) {
 
 // last returns how long the last checkpoint of a run may take.
 func (r *localRun) last() time.Duration {
-	if r.opt.turn == nil || r.opt.turn.deadline.IsZero() {
+	if r.opt.invocation == nil || r.opt.invocation.deadline.IsZero() {
 		return drainTimeout
 	}
-	return max(0, time.Until(r.opt.turn.deadline)-afterwards)
+	return max(0, time.Until(r.opt.invocation.deadline)-afterwards)
 }
 
 // overtaken returns the error of a run that has failed, or a Fenced one if another process has committed in
-// the meantime: a turn that has committed nothing may have read state that was replaced. The run began with
+// the meantime: an invocation that has committed nothing may have read state that was replaced. The run began with
 // a version of CURRENT and ended with a manifest.
 func (r *localRun) overtaken(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
-	if err == nil || r.opt.turn == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
+	if err == nil || r.opt.invocation == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
 		return err
 	}
 	if now, v, e := r.store.Read(ctx); e == nil && v != began && now.Nonce != last.GetNonce() {

@@ -42,8 +42,8 @@ func (f *faults) decide(c fault.Call) fault.Fault {
 	return []fault.Fault{{Before: err}, {After: err}, {Wait: f.never}}[f.rand.IntN(3)]
 }
 
-// Turns end before their deadlines however the bucket fails, and no result is lost or repeated.
-func TestTurnsWithFaults(t *testing.T) {
+// Invocations end before their deadlines however the bucket fails, and no result is lost or repeated.
+func TestInvocationsWithFaults(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -65,9 +65,9 @@ func TestTurnsWithFaults(t *testing.T) {
 					d.add(rows)
 					f.renew()
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(500+r.IntN(10_000))*time.Millisecond)
-					res, err := Turn(ctx, job(), Options{Store: bucket, Rate: 1000, Checkpoint: 100 * time.Millisecond, Lanes: 2})
+					res, err := Invoke(ctx, job(), Options{Store: bucket, Rate: 1000, Checkpoint: 100 * time.Millisecond, Lanes: 2})
 					if ctx.Err() != nil {
-						t.Errorf("turn %d ended after its deadline with %+v, %v", day, res, err)
+						t.Errorf("invocation %d ended after its deadline with %+v, %v", day, res, err)
 					}
 					cancel()
 				}

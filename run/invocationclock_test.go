@@ -12,9 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// Timers and windows that have come due by the clock since the last turn fire in the next one, also if there is
+// Timers and windows that have come due by the clock since the last invocation fire in the next one, also if there is
 // no new input.
-func TestClockBetweenTurns(t *testing.T) {
+func TestClockBetweenInvocations(t *testing.T) {
 	type result struct {
 		Meter string
 		Sum   int64
@@ -44,7 +44,7 @@ func TestClockBetweenTurns(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				outputs, bucket := map[connectors.OutputID][]result{}, mem.New()
 				var input days
-				turn := func(want int) {
+				invocation := func(want int) {
 					t.Helper()
 					job := sabot.NewJob("clock")
 					build(job.Source("days", input, sabot.EventTime("at")).KeyBy("meter")).
@@ -52,8 +52,8 @@ func TestClockBetweenTurns(t *testing.T) {
 							outputs[id] = rows
 							return nil
 						}))
-					if res, err := Turn(t.Context(), job, Options{Store: bucket}); err != nil || res.End != TurnIdle {
-						t.Fatalf("the turn ended with %+v, %v", res, err)
+					if res, err := Invoke(t.Context(), job, Options{Store: bucket}); err != nil || res.End != InvocationIdle {
+						t.Fatalf("the invocation ended with %+v, %v", res, err)
 					}
 					sum := int64(0)
 					for _, rows := range outputs {
@@ -67,9 +67,9 @@ func TestClockBetweenTurns(t *testing.T) {
 				}
 				for day := range 5 {
 					input = append(input, []measure{{time.Now(), "a", 1}, {time.Now(), "b", 1}})
-					turn(2 * day)
+					invocation(2 * day)
 					time.Sleep(40 * time.Minute)
-					turn(2*day + 2)
+					invocation(2*day + 2)
 				}
 			})
 		})

@@ -20,24 +20,24 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// A busy turn sends five requests to the job's bucket, and an idle one reads the manifest. Estimates of costs rely
+// A busy invocation sends five requests to the job's bucket, and an idle one reads the manifest. Estimates of costs rely
 // on these numbers.
-func TestRequestsOfTurns(t *testing.T) {
+func TestRequestsOfInvocations(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)
 	outputs := &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 	var input days
 	var rows int64
-	turn := func(want TurnEnd) (calls []string) {
+	invocation := func(want InvocationEnd) (calls []string) {
 		t.Helper()
 		before, running := len(bucket.Calls()), runtime.NumGoroutine()
-		res, err := Turn(t.Context(), dailyJob(input, sabot.Tumbling(time.Hour), time.Minute, outputs), Options{Store: bucket, Lanes: 1})
+		res, err := Invoke(t.Context(), dailyJob(input, sabot.Tumbling(time.Hour), time.Minute, outputs), Options{Store: bucket, Lanes: 1})
 		if err != nil || res.End != want || res.RowsRead != rows {
-			t.Fatalf("the turn ended with %+v, %v, want %s and %d rows", res, err, want, rows)
+			t.Fatalf("the invocation ended with %+v, %v, want %s and %d rows", res, err, want, rows)
 		}
 		for began := time.Now(); runtime.NumGoroutine() > running; time.Sleep(time.Millisecond) {
 			if time.Since(began) > tier.Timeout {
 				buf := make([]byte, 1<<16)
-				t.Fatalf("%d goroutines have survived the turn:\n%s", runtime.NumGoroutine()-running, buf[:runtime.Stack(buf, true)])
+				t.Fatalf("%d goroutines have survived the invocation:\n%s", runtime.NumGoroutine()-running, buf[:runtime.Stack(buf, true)])
 			}
 		}
 		for _, c := range bucket.Calls()[before:] {
@@ -66,15 +66,15 @@ func TestRequestsOfTurns(t *testing.T) {
 				t.Errorf("%s of day %d sent more requests than internal/cli/cost says:\n%s", what, day, strings.Join(calls, "\n"))
 			}
 		}
-		if calls := turn(TurnIdle); day > 1 { // before, there is no state to read, and the bucket is new
-			check("the turn", calls, cost.TurnReads, cost.TurnWrites)
+		if calls := invocation(InvocationIdle); day > 1 { // before, there is no state to read, and the bucket is new
+			check("the invocation", calls, cost.InvocationReads, cost.InvocationWrites)
 		}
-		check("the idle turn", turn(TurnIdle), cost.IdleReads, 0)
+		check("the idle invocation", invocation(InvocationIdle), cost.IdleReads, 0)
 	}
 }
 
-// A turn returns before its deadline although there is more to read, and the next one continues.
-func TestTurnEndsInTime(t *testing.T) {
+// An invocation returns before its deadline although there is more to read, and the next one continues.
+func TestInvocationEndsInTime(t *testing.T) {
 	bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
 	var rows []measure
 	for i := range 3000 {
@@ -83,18 +83,18 @@ func TestTurnEndsInTime(t *testing.T) {
 	read := int64(0)
 	for range 2 {
 		ctx, cancel := context.WithTimeout(t.Context(), 900*time.Millisecond)
-		res, err := Turn(ctx, dailyJob(days{rows}, sabot.Tumbling(time.Hour), time.Minute, outputs), Options{Store: bucket, Rate: 1000})
-		if err != nil || res.End != TurnDeadline || res.RowsRead <= read || ctx.Err() != nil {
-			t.Fatalf("the turn ended with %+v, %v, %v after %d rows", res, err, ctx.Err(), read)
+		res, err := Invoke(ctx, dailyJob(days{rows}, sabot.Tumbling(time.Hour), time.Minute, outputs), Options{Store: bucket, Rate: 1000})
+		if err != nil || res.End != InvocationDeadline || res.RowsRead <= read || ctx.Err() != nil {
+			t.Fatalf("the invocation ended with %+v, %v, %v after %d rows", res, err, ctx.Err(), read)
 		}
 		read = res.RowsRead
 		cancel()
 	}
 }
 
-// Turns overlap, and some are killed. The results are those of a single process.
-func TestTurnsOverlap(t *testing.T) {
-	ends := map[TurnEnd]int{}
+// Invocations overlap, and some are killed. The results are those of a single process.
+func TestInvocationsOverlap(t *testing.T) {
+	ends := map[InvocationEnd]int{}
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		bucket, outputs := mem.New(), &sumsByOutput{of: map[connectors.OutputID][]sum{}}
@@ -108,11 +108,11 @@ func TestTurnsOverlap(t *testing.T) {
 			return dailyJob(days{rows[:2000], rows[2000:]}, sabot.Tumbling(time.Hour), neverLate, outputs)
 		}
 		var mu sync.Mutex
-		var turns sync.WaitGroup
+		var invocations sync.WaitGroup
 		for range 12 {
 			abort := make(chan struct{})
-			turns.Go(func() {
-				res, err := Turn(t.Context(), job(), Options{Store: bucket, Rate: 20_000, Checkpoint: 10 * time.Millisecond, Abort: abort})
+			invocations.Go(func() {
+				res, err := Invoke(t.Context(), job(), Options{Store: bucket, Rate: 20_000, Checkpoint: 10 * time.Millisecond, Abort: abort})
 				if err != nil && !errors.Is(err, ErrAborted) {
 					t.Errorf("seed %d: %v", seed, err)
 				}
@@ -125,21 +125,21 @@ func TestTurnsOverlap(t *testing.T) {
 				close(abort)
 			}
 		}
-		turns.Wait()
+		invocations.Wait()
 		if res, err := Run(t.Context(), job(), Options{Store: bucket}); err != nil || !res.Finished {
 			t.Fatalf("seed %d: %+v, %v", seed, res, err)
 		}
 		d.end()
 		d.check(t, 0, outputs)
 	}
-	if ends[TurnBusy] == 0 || ends[""] == 0 {
-		t.Errorf("the turns ended with %v, want some that were busy, and some that were killed", ends)
+	if ends[InvocationBusy] == 0 || ends[""] == 0 {
+		t.Errorf("the invocations ended with %v, want some that were busy, and some that were killed", ends)
 	}
 }
 
-// A turn is over before an idle timeout can pass, so the time between turns counts. Otherwise windows would wait for a
+// An invocation is over before an idle timeout can pass, so the time between invocations counts. Otherwise windows would wait for a
 // silent split for ever.
-func TestSilenceBetweenTurns(t *testing.T) {
+func TestSilenceBetweenInvocations(t *testing.T) {
 	for name, c := range map[string]struct {
 		apart bool // the silent split is one of another source
 		open  bool
@@ -153,7 +153,7 @@ func TestSilenceBetweenTurns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			busy, quiet, p := newLibrary(), newLibrary(), &pages{out: map[string][]measure{}}
 			bucket := mem.New()
-			turn := func(want string) {
+			invocation := func(want string) {
 				t.Helper()
 				job := sabot.NewJob("meters")
 				at := sabot.EventTime("at", sabot.IdleAfter(300*time.Millisecond))
@@ -165,8 +165,8 @@ func TestSilenceBetweenTurns(t *testing.T) {
 					books = books.Union(job.Source("quiet", other, at))
 				}
 				countPages(books, p)
-				if res, err := Turn(t.Context(), job, Options{Store: bucket}); err != nil || res.End != TurnIdle {
-					t.Fatalf("the turn ended with %+v, %v", res, err)
+				if res, err := Invoke(t.Context(), job, Options{Store: bucket}); err != nil || res.End != InvocationIdle {
+					t.Fatalf("the invocation ended with %+v, %v", res, err)
 				}
 				if got := p.text(); got != want {
 					t.Errorf("published %q, want %q", got, want)
@@ -177,26 +177,26 @@ func TestSilenceBetweenTurns(t *testing.T) {
 				quiet = busy
 			}
 			quiet.add("q", 1, c.open)
-			turn("")
+			invocation("")
 			busy.add("b1", 1, true)
-			turn("") // too early to say that it is silent
+			invocation("") // too early to say that it is silent
 			time.Sleep(300 * time.Millisecond)
 			busy.add("b2", 1, true)
-			turn("b0:1 b1:1 q:1")
+			invocation("b0:1 b1:1 q:1")
 		})
 	}
 }
 
-// A turn does not wait for the first file of a source, nor for an idle timeout.
-func TestTurnBeforeFirstFile(t *testing.T) {
+// An invocation does not wait for the first file of a source, nor for an idle timeout.
+func TestInvocationBeforeFirstFile(t *testing.T) {
 	busy, p, job := newLibrary(), &pages{out: map[string][]measure{}}, sabot.NewJob("meters")
 	busy.add("b", 3, false)
 	books := job.Source("busy", busy, sabot.EventTime("at", sabot.IdleAfter(time.Hour)))
 	countPages(books.Union(job.Source("empty", newLibrary(), sabot.EventTime("at"))), p)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if res, err := Turn(ctx, job, Options{Store: mem.New()}); err != nil || res.End != TurnIdle || res.RowsRead != 3 {
-		t.Errorf("the turn ended with %+v, %v", res, err)
+	if res, err := Invoke(ctx, job, Options{Store: mem.New()}); err != nil || res.End != InvocationIdle || res.RowsRead != 3 {
+		t.Errorf("the invocation ended with %+v, %v", res, err)
 	}
 	if got := p.text(); got != "" {
 		t.Errorf("published %q before all sources had rows", got)
@@ -207,8 +207,8 @@ func TestTurnBeforeFirstFile(t *testing.T) {
 // in time would otherwise be late.
 func TestSilenceBegins(t *testing.T) {
 	for name, c := range map[string]struct {
-		empty int // the turn before which an empty split appears; -1: none
-		timed int // the first turn with an idle timeout of an hour
+		empty int // the invocation before which an empty split appears; -1: none
+		timed int // the first invocation with an idle timeout of an hour
 		want  []string
 	}{
 		"with the split":   {1, 0, []string{"", "", "", "b0:1 b1:1"}},
@@ -229,11 +229,11 @@ func TestSilenceBegins(t *testing.T) {
 					}
 					job := sabot.NewJob("meters")
 					countPages(job.Source("books", books, sabot.EventTime("at", opts...)), p)
-					if res, err := Turn(t.Context(), job, Options{Store: bucket}); err != nil || res.End != TurnIdle {
-						t.Fatalf("the turn ended with %+v, %v", res, err)
+					if res, err := Invoke(t.Context(), job, Options{Store: bucket}); err != nil || res.End != InvocationIdle {
+						t.Fatalf("the invocation ended with %+v, %v", res, err)
 					}
 					if got := p.text(); got != want {
-						t.Errorf("turn %d published %q, want %q", i, got, want)
+						t.Errorf("invocation %d published %q, want %q", i, got, want)
 					}
 					time.Sleep(40 * time.Minute)
 				}
