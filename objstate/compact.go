@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Merging describes a merge of segments.
-type Merging struct {
+// Compaction describes a merge of segments.
+type Compaction struct {
 	// Inputs are the segments from oldest to newest. Of each, only the rows within its clip are
 	// merged.
 	Inputs []Ref
@@ -20,7 +20,7 @@ type Merging struct {
 	Bottom bool
 	// TTLs and Passed determine which rows have expired.
 	TTLs   []TTL
-	Passed Passed
+	Clocks Clocks
 	// Target is the size in bytes at which an output is closed, before the next hash32, and a new
 	// one begins. If it is 0, there is a single output.
 	Target int64
@@ -34,10 +34,10 @@ type Merging struct {
 var ErrLargeKey = errors.New("the rows of one key are too large to merge in memory")
 
 // clip returns the smallest range that contains the clips of all inputs.
-func (m Merging) clip() rowkey.Range {
-	c := m.Inputs[0].Clip
+func (m Compaction) clip() rowkey.Range {
+	c := m.Inputs[0].Bounds
 	for _, r := range m.Inputs {
-		c = rowkey.Range{Lo: min(c.Lo, r.Clip.Lo), Hi: max(c.Hi, r.Clip.Hi)}
+		c = rowkey.Range{Lo: min(c.Lo, r.Bounds.Lo), Hi: max(c.Hi, r.Bounds.Hi)}
 	}
 	return c
 }
@@ -45,14 +45,14 @@ func (m Merging) clip() rowkey.Range {
 // Output describes a segment that a merge has written. The clips of a merge's outputs, in order,
 // cover the range of the inputs' clips without gaps.
 type Output struct {
-	Clip rowkey.Range
-	Info segment.Info
+	Bounds rowkey.Range
+	Info   segment.Info
 }
 
 // Compact merges segments into one. The newest row of each key wins, and at the bottom deletes are
 // dropped. The result has the columns of all inputs. If no rows are left, seg is empty.
 func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.Info, err error) {
-	err = CompactTo(fetch, Merging{Inputs: inputs, Bottom: bottom}, func(b []byte, o Output) error {
+	err = CompactTo(fetch, Compaction{Inputs: inputs, Bottom: bottom}, func(b []byte, o Output) error {
 		seg, info = b, o.Info
 		return nil
 	})
@@ -62,13 +62,13 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 // CompactTo merges segments into one or more outputs. It passes each output to write as soon as it
 // is full; write owns the bytes. At any time, memory holds the current output and up to m.Whole bytes of
 // each input.
-func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) error {
+func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error) error {
 	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
 	// width only if all inputs agree on it.
 	w := outputs{target: m.Target, clip: m.clip(), write: write}
 	segs := make([]*segment.Reader, len(m.Inputs))
 	for i, r := range m.Inputs {
-		seg, err := openRef(fetch, r, m.Whole())
+		seg, err := openRef(fetch, r, m.ReadSize())
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
@@ -81,10 +81,10 @@ func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) e
 	}
 	cursors := make([]*segment.Cursor, len(m.Inputs))
 	for i, r := range m.Inputs {
-		cursors[i] = segs[i].Cursor(w.schema, r.Clip.Lo, r.Clip.Hi, m.Whole()/2)
+		cursors[i] = segs[i].Cursor(w.schema, r.Bounds.Lo, r.Bounds.Hi, m.ReadSize()/2)
 	}
 	w.expect = expected(segs, m.Inputs)
-	expiry := newExpiry(w.schema, m.TTLs, m.Passed)
+	expiry := newExpiry(w.schema, m.TTLs, m.Clocks)
 	// Merge in runs of rows, not row by row, so that a block whose keys no other input overlaps can
 	// be copied as it is stored.
 	err := segment.MergeRuns(cursors, func(x segment.Run) error {
@@ -109,7 +109,7 @@ func CompactTo(fetch Fetch, m Merging, write func(seg []byte, o Output) error) e
 func expected(segs []*segment.Reader, inputs []Ref) (n int64) {
 	for i, s := range segs {
 		for _, b := range s.Blocks() {
-			if inputs[i].Clip.Contains(binary.BigEndian.Uint32(b.First)) {
+			if inputs[i].Bounds.Contains(binary.BigEndian.Uint32(b.First)) {
 				n += b.Length()
 			}
 		}
@@ -204,16 +204,16 @@ func (o *outputs) end(before uint64) error {
 	return o.write(seg, Output{clip, info})
 }
 
-// CompactWhole is the size up to which a merge reads a segment with a single request. Larger
+// CompactReadSize is the size up to which a merge reads a segment with a single request. Larger
 // segments are read piece by piece.
-const CompactWhole = 1 << 20
+const CompactReadSize = 1 << 20
 
-// Whole returns CompactWhole, or less if memory is short.
-func (m Merging) Whole() int64 {
+// ReadSize returns CompactReadSize, or less if memory is short.
+func (m Compaction) ReadSize() int64 {
 	if m.Limit == 0 {
-		return CompactWhole
+		return CompactReadSize
 	}
-	return min(CompactWhole, m.Limit/96)
+	return min(CompactReadSize, m.Limit/96)
 }
 
 // openRef opens the segment that a reference names, for a merge.

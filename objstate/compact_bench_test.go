@@ -69,7 +69,7 @@ func BenchmarkCompact(b *testing.B) {
 					Object: fmt.Sprint(i),
 					Length: int64(len(s)),
 					CRC:    segment.Checksum(s),
-					Clip:   rowkey.Even(1)[0],
+					Bounds: rowkey.Even(1)[0],
 				}
 			}
 			fetch := func(spans []Span) ([][]byte, error) {

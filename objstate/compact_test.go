@@ -89,7 +89,7 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 	}
 	name := fmt.Sprint(len(m.objects))
 	m.objects[name] = seg
-	m.in = append(m.in, Ref{Object: name, Length: info.Length, CRC: info.CRC, Clip: clip, Rows: int64(info.Rows)})
+	m.in = append(m.in, Ref{Object: name, Length: info.Length, CRC: info.CRC, Bounds: clip, Rows: int64(info.Rows)})
 }
 
 func (m *merging) fetch(spans []Span) ([][]byte, error) {
@@ -113,17 +113,17 @@ func (m *merging) keys(n int, lo, hi uint32) []uint32 {
 func (m *merging) compare(t *testing.T, bottom bool, target int64) (outputs int) {
 	t.Helper()
 	got := map[string]string{}
-	at, last := m.in[0].Clip.Lo, []byte(nil)
-	end := m.in[0].Clip.Hi
+	at, last := m.in[0].Bounds.Lo, []byte(nil)
+	end := m.in[0].Bounds.Hi
 	for _, r := range m.in {
-		at, end = min(at, r.Clip.Lo), max(end, r.Clip.Hi)
+		at, end = min(at, r.Bounds.Lo), max(end, r.Bounds.Hi)
 	}
-	err := CompactTo(m.fetch, Merging{Inputs: m.in, Bottom: bottom, Target: target}, func(b []byte, o Output) error {
+	err := CompactTo(m.fetch, Compaction{Inputs: m.in, Bottom: bottom, Target: target}, func(b []byte, o Output) error {
 		outputs++
-		if o.Clip.Lo != at || o.Clip.Hi <= at || int64(len(b)) != o.Info.Length || segment.Checksum(b) != o.Info.CRC {
-			return fmt.Errorf("output %d has clip %v and %d bytes, want a clip from %d on", outputs, o.Clip, len(b), at)
+		if o.Bounds.Lo != at || o.Bounds.Hi <= at || int64(len(b)) != o.Info.Length || segment.Checksum(b) != o.Info.CRC {
+			return fmt.Errorf("output %d has clip %v and %d bytes, want a clip from %d on", outputs, o.Bounds, len(b), at)
 		}
-		at = o.Clip.Hi
+		at = o.Bounds.Hi
 		seg, err := segment.OpenBytes(b)
 		if err != nil {
 			return err
@@ -139,8 +139,8 @@ func (m *merging) compare(t *testing.T, bottom bool, target int64) (outputs int)
 					return fmt.Errorf("key %x comes after %x", x.Key(i), last)
 				}
 				h := binary.BigEndian.Uint32(x.Key(i))
-				if !o.Clip.Contains(h) || !f.Has(h) {
-					return fmt.Errorf("key %x is outside of clip %v, or not in the filter", x.Key(i), o.Clip)
+				if !o.Bounds.Contains(h) || !f.Has(h) {
+					return fmt.Errorf("key %x is outside of clip %v, or not in the filter", x.Key(i), o.Bounds)
 				}
 				last = bytes.Clone(x.Key(i))
 				rows++

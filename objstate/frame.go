@@ -15,7 +15,7 @@ type Frame struct {
 	rows  segment.Rows
 	times []int64 // by row; only for parts with periods
 	timed bool
-	loose []func() LooseRows
+	loose []func() ExternalRows
 
 	copying  []*Table // tables with rows that are not copied yet
 	expected int      // number of rows that tables have listed
@@ -34,11 +34,11 @@ type deletedRows struct {
 }
 
 func newFrame(p *part) *Frame {
-	f := &Frame{rows: *segment.New(p.Columns()), timed: p.Base > 0}
+	f := &Frame{rows: *segment.New(p.Columns()), timed: p.PeriodWidth > 0}
 	f.rows.Packing = p.packing()
 	for i := range f.rows.Cols {
 		if c := &f.rows.Cols[i]; c.Offsets != nil { // strings never change, so there is no need to copy them
-			c.Offsets, c.Texts = nil, []string{}
+			c.Offsets, c.Strings = nil, []string{}
 		}
 	}
 	return f
@@ -89,8 +89,8 @@ func (f *Frame) expect(n, key int) {
 			c.Floats = withRoom(c.Floats, n)
 		case c.Bools != nil:
 			c.Bools = withRoom(c.Bools, n)
-		case c.Texts != nil:
-			c.Texts = slices.Grow(c.Texts, n)
+		case c.Strings != nil:
+			c.Strings = slices.Grow(c.Strings, n)
 		default:
 			c.Ints = withRoom(c.Ints, n)
 		}
@@ -158,13 +158,13 @@ func gather(c *segment.Column, before int, from *Column, slots []uint32) {
 		c.Floats = gathered(c.Floats, from.Floats, slots)
 	case from.Bools != nil:
 		c.Bools = gathered(c.Bools, from.Bools, slots)
-	case from.Texts != nil:
+	case from.Strings != nil:
 		if len(from.objects) == 0 {
-			c.Texts = gathered(c.Texts, from.Texts, slots)
+			c.Strings = gathered(c.Strings, from.Strings, slots)
 			break
 		}
 		for _, slot := range slots {
-			c.Texts = append(c.Texts, from.text(slot))
+			c.Strings = append(c.Strings, from.text(slot))
 		}
 	default:
 		c.Ints = gathered(c.Ints, from.Ints, slots)
@@ -215,7 +215,7 @@ func (f *Frame) delete(hash uint64, key, suffix []byte, at int64) {
 	for i := range f.rows.Cols {
 		c := &f.rows.Cols[i]
 		if f.rows.Packing != nil && i == len(f.rows.Cols)-1 {
-			c.Texts = append(c.Texts, "")
+			c.Strings = append(c.Strings, "")
 			continue
 		}
 		c.Null(len(f.rows.Ops) - 1)

@@ -77,8 +77,8 @@ func (p *part) deadAt(w base.Time) base.Time {
 	switch {
 	case p.Earliest != nil && p.touched:
 		return p.Earliest()
-	case p.Before != nil && w != base.NoTime:
-		return p.Before(w)
+	case p.ExpiredBefore != nil && w != base.NoTime:
+		return p.ExpiredBefore(w)
 	}
 	return base.NoTime
 }
@@ -140,7 +140,7 @@ func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte,
 	if deletes {
 		order = withoutReplaced(&fr.rows, order)
 	}
-	if p.Base == 0 {
+	if p.PeriodWidth == 0 {
 		return f.encode(p, Period{}, &fr.rows, order, add)
 	}
 	// Forget expired periods: deletes in them need not be written, and new periods may
@@ -235,7 +235,7 @@ func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Per
 	if reference == base.NoTime || reference == base.EndOfTime {
 		reference = base.Time(slices.Min(fr.times))
 	}
-	b = periodOf(t, reference, p.Base, p.live[k])
+	b = periodOf(t, reference, p.PeriodWidth, p.live[k])
 	p.live[k] = append(p.live[k], b)
 	return b, true
 }

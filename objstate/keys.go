@@ -21,16 +21,16 @@ type Keys struct {
 	parts   []handle // values and entries
 	entries []*Entries
 	timers  []*Timers
-	beside  []Beside
+	beside  []Sidecar
 	tail    *Tail // nil: no entries have one
 	content []int // columns of values that are not times of last use
 	cursors []int // by column: the slot swept last
 	blind   bool  // see WriteOnly
 	begun   bool
-	loose   []uint32 // slots that may have no state; tidy frees them
-	leaving []uint32 // slots without state whose deletion is not committed; may contain duplicates
-	settled uint64   // the committed snapshot that settle has handled
-	wants   []Want   // scratch of read
+	loose   []uint32    // slots that may have no state; tidy frees them
+	leaving []uint32    // slots without state whose deletion is not committed; may contain duplicates
+	settled uint64      // the committed snapshot that settle has handled
+	wants   []LookupKey // scratch of read
 }
 
 // Keys adds the state of an operator. Its tables must be added before the first batch.
@@ -53,13 +53,13 @@ func (k *Keys) Values(spec Spec) {
 	k.Cols, k.packing = values.Cols, values.packing
 	k.cursors = make([]int, len(k.Cols))
 	for i, f := range spec.Columns() {
-		if !slices.ContainsFunc(spec.TTLs, func(t TTL) bool { return t.Used == f.Name }) {
+		if !slices.ContainsFunc(spec.TTLs, func(t TTL) bool { return t.LastUsed == f.Name }) {
 			k.content = append(k.content, i)
 		}
 	}
 	// Segments that were written before a column was added lack it.
 	spec.Schema = nullable(spec.Schema)
-	spec.Single = true
+	spec.SingleRow = true
 	k.parts = append(k.parts, k.s.register(spec, (*valueRows)(k)))
 }
 

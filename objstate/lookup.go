@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Want is a key to look up, or a prefix of keys.
-type Want struct {
+// LookupKey is a key to look up, or a prefix of keys.
+type LookupKey struct {
 	Hash   uint64 // of Key
 	Key    []byte // the stream's key
 	Suffix []byte // nil: any suffix
@@ -22,7 +22,7 @@ type Want struct {
 
 // compare compares a row's key, without its hash32, with w. It returns 0 if w is a prefix of the
 // key.
-func (w *Want) compare(rest []byte) int {
+func (w *LookupKey) compare(rest []byte) int {
 	n := min(len(rest), len(w.Key))
 	if c := bytes.Compare(rest[:n], w.Key[:n]); c != 0 || n < len(w.Key) {
 		return cmp.Or(c, -1)
@@ -36,7 +36,7 @@ func (w *Want) compare(rest []byte) int {
 }
 
 // compareRow compares a row's whole key, as segments hold it, with w.
-func (w *Want) compareRow(key []byte) int {
+func (w *LookupKey) compareRow(key []byte) int {
 	if h := rowkey.Hash32(w.Hash); binary.BigEndian.Uint32(key) != h {
 		return cmp.Compare(binary.BigEndian.Uint32(key), h)
 	}
@@ -50,7 +50,7 @@ const maxWants = 4096
 // Rows of one key come oldest first; if the part has a single row per key, only the newest one is
 // loaded. At selects the period; base.NoTime selects all. lookup panics with a
 // *StorageError if segments cannot be read.
-func (h handle) lookup(wants []Want, at base.Time) {
+func (h handle) lookup(wants []LookupKey, at base.Time) {
 	for len(wants) > 0 {
 		n := min(len(wants), maxWants)
 		h.s.query.sort(wants[:n])
@@ -61,12 +61,12 @@ func (h handle) lookup(wants []Want, at base.Time) {
 
 // query is a lookup in progress. Its memory is reused by the next one.
 type query struct {
-	wants  []Want   // in order of key
-	hashes []uint32 // hash32 of each want
-	found  []bool   // wants that need no older rows
-	left   int      // number of wants that are not found yet
-	order  []uint64 // scratch of sort
-	likely []int32  // wants that the filter of a level lets pass
+	wants  []LookupKey // in order of key
+	hashes []uint32    // hash32 of each want
+	found  []bool      // wants that need no older rows
+	left   int         // number of wants that are not found yet
+	order  []uint64    // scratch of sort
+	likely []int32     // wants that the filter of a level lets pass
 	needs  []need
 	spans  []Span
 	picks  []pick
@@ -85,7 +85,7 @@ type pick struct{ want, row int }
 
 // sort copies the wants in order of key. Hashes decide nearly always, so they are sorted first, as
 // integers.
-func (q *query) sort(wants []Want) {
+func (q *query) sort(wants []LookupKey) {
 	q.order = q.order[:0]
 	for i := range wants {
 		q.order = append(q.order, uint64(rowkey.Hash32(wants[i].Hash))<<32|uint64(i))
@@ -100,7 +100,7 @@ func (q *query) sort(wants []Want) {
 			to++
 		}
 		if to-from > 1 {
-			slices.SortFunc(q.wants[from:to], func(v, w Want) int {
+			slices.SortFunc(q.wants[from:to], func(v, w LookupKey) int {
 				return cmp.Or(bytes.Compare(v.Key, w.Key), bytes.Compare(v.Suffix, w.Suffix))
 			})
 		}
@@ -124,10 +124,10 @@ func (s *Store) lookup(p *part, at base.Time) error {
 	q.needs = q.needs[:0]
 	for k := range levels {
 		i := k
-		if p.Single { // newest first: a row that is found hides all older ones
+		if p.SingleRow { // newest first: a row that is found hides all older ones
 			i = len(levels) - 1 - k
 		}
-		if l := &levels[i]; p.Base > 0 && at != base.NoTime && !l.Period.Contains(at) {
+		if l := &levels[i]; p.PeriodWidth > 0 && at != base.NoTime && !l.Period.Contains(at) {
 			continue
 		}
 		q.plan(i, &levels[i])
@@ -147,9 +147,9 @@ func (s *Store) lookup(p *part, at base.Time) error {
 // plan adds the blocks of a level that may hold wanted keys, in order of key.
 func (q *query) plan(number int, l *level) {
 	// Narrow the wants to the level's clip, and then by its filter.
-	from := sort.Search(len(q.hashes), func(j int) bool { return uint64(q.hashes[j]) >= l.Clip.Lo })
-	to := from + sort.Search(len(q.hashes)-from, func(j int) bool { return uint64(q.hashes[from+j]) >= l.Clip.Hi })
-	q.likely = l.seg.filter.Sift(q.hashes[from:to], from, q.likely[:0])
+	from := sort.Search(len(q.hashes), func(j int) bool { return uint64(q.hashes[j]) >= l.Bounds.Lo })
+	to := from + sort.Search(len(q.hashes)-from, func(j int) bool { return uint64(q.hashes[from+j]) >= l.Bounds.Hi })
+	q.likely = l.seg.filter.Select(q.hashes[from:to], from, q.likely[:0])
 	blocks := l.seg.Blocks()
 	// Wants and blocks both ascend, so the search for a want's block starts at the previous one.
 	b := 0
@@ -159,7 +159,7 @@ func (q *query) plan(number int, l *level) {
 			continue
 		}
 		w := &q.wants[j]
-		if b = l.seg.Ahead(q.hashes[j], b); b < len(blocks) && w.compareRow(blocks[b].Last) < 0 {
+		if b = l.seg.SeekBlock(q.hashes[j], b); b < len(blocks) && w.compareRow(blocks[b].Last) < 0 {
 			b += sort.Search(len(blocks)-b, func(k int) bool { return w.compareRow(blocks[b+k].Last) >= 0 })
 		}
 		for k := b; k < len(blocks) && w.compareRow(blocks[k].First) <= 0; k++ {
@@ -281,7 +281,7 @@ func (q *query) pick(p *part, l *level, n need, block []byte) (*segment.Rows, er
 		}
 		for ; i < keys.Len() && q.compare(w, keys, i) == 0; i++ {
 			q.picks, q.rows = append(q.picks, pick{j, i}), append(q.rows, i)
-			if p.Single {
+			if p.SingleRow {
 				q.found[j] = true
 				q.left--
 			}
@@ -294,7 +294,7 @@ func (q *query) pick(p *part, l *level, n need, block []byte) (*segment.Rows, er
 }
 
 // compare compares key i of a block with w. A malformed key sorts before all others.
-func (q *query) compare(w *Want, keys *segment.Keys, i int) int {
+func (q *query) compare(w *LookupKey, keys *segment.Keys, i int) int {
 	if key := keys.At(i); len(key) >= 4 {
 		return w.compareRow(key)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// LooseRows is rows of a TimedEntries that are not in its memory, because the operator keeps them elsewhere.
+// ExternalRows is rows of a TimedEntries that are not in its memory, because the operator keeps them elsewhere.
 // A snapshot writes them as if they were.
-type LooseRows struct {
+type ExternalRows struct {
 	Hashes []uint64      // of the keys
 	Keys   rowkey.Column // of the stream
 	Rows   []int32       // the keys that rows have, by row
@@ -29,23 +29,23 @@ func (t *TimedEntries) Reserve(n int) uint64 {
 	return first
 }
 
-// LooseLog holds the loose rows of a complete table.
-type LooseLog interface {
+// ExternalLog holds the loose rows of a complete table.
+type ExternalLog interface {
 	// Freeze is called at each barrier. It returns functions whose rows the snapshot writes. They are called
 	// while the lane continues, so the rows must not change any more.
-	Freeze() []func() LooseRows
+	Freeze() []func() ExternalRows
 	// Bytes returns the memory that the rows take.
 	Bytes() int64
 	// Drop releases all rows. It is called when the table turns partial, and reads them from segments.
 	Drop()
 }
 
-// Loose adds the rows of a log to the table.
-func (t *TimedEntries) Loose(log LooseLog) { t.loose = log }
+// AttachLog adds the rows of a log to the table.
+func (t *TimedEntries) AttachLog(log ExternalLog) { t.loose = log }
 
-// Recall returns a loose row as one in memory, after a snapshot has written it, or NoSlot if it is gone. Its values
+// Adopt returns a loose row as one in memory, after a snapshot has written it, or NoSlot if it is gone. Its values
 // must be set to those written.
-func (t *TimedEntries) Recall(slot uint32, at base.Time, number uint64) (row uint32) {
+func (t *TimedEntries) Adopt(slot uint32, at base.Time, number uint64) (row uint32) {
 	if t.isGone(at) {
 		return NoSlot
 	}
@@ -82,8 +82,8 @@ func (f *Frame) addLoose() {
 	f.loose = nil
 }
 
-// Whole reports whether all keys with state are in memory. It is known after the first call of Slots or Find.
-func (k *Keys) Whole() bool {
+// Complete reports whether all keys with state are in memory. It is known after the first call of Slots or Find.
+func (k *Keys) Complete() bool {
 	if !k.begun {
 		k.begin()
 	}

@@ -26,8 +26,8 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Used returns the number of bytes in use.
 func (m *Memory) Used() int64 { return m.used.Load() }
 
-// Wants reports whether uncommitted changes take so much memory that a snapshot should be taken at once.
-func (m *Memory) Wants() bool { return m != nil && m.busy.Load() > m.limit/6 }
+// NeedsSnapshot reports whether uncommitted changes take so much memory that a snapshot should be taken at once.
+func (m *Memory) NeedsSnapshot() bool { return m != nil && m.busy.Load() > m.limit/6 }
 
 // Full reports whether uncommitted changes take so much memory that sources must wait for a commit.
 func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/3 }
@@ -76,7 +76,7 @@ func (s *Store) Trim() {
 		return
 	}
 	// Measuring visits every table, so it is skipped most of the time while memory is plentiful.
-	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.Wants() && m.limit/2-m.used.Load() > plentiful {
+	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.NeedsSnapshot() && m.limit/2-m.used.Load() > plentiful {
 		return
 	}
 	before := s.share.live
@@ -224,7 +224,7 @@ func withGarbage(held, live int64) usage { return usage{held: held, live: min(he
 
 // bytes returns the memory of the column's slots.
 func (c *Column) bytes() int64 {
-	return 8*int64(cap(c.Ints)+cap(c.Floats)) + int64(cap(c.Bools)+cap(c.Valid)) + 16*int64(cap(c.Texts)+cap(c.objects))
+	return 8*int64(cap(c.Ints)+cap(c.Floats)) + int64(cap(c.Bools)+cap(c.Valid)) + 16*int64(cap(c.Strings)+cap(c.objects))
 }
 
 // sampleSize is the number of strings from which the size of all strings in a column is estimated.
@@ -235,8 +235,8 @@ func (c *Column) strings() usage {
 	if c.rows != nil {
 		return withGarbage(c.rows.bytes(), int64(c.rows.live))
 	}
-	step, sum := max(1, len(c.Texts)/sampleSize), int64(0)
-	for i := 0; i < len(c.Texts); i += step {
+	step, sum := max(1, len(c.Strings)/sampleSize), int64(0)
+	for i := 0; i < len(c.Strings); i += step {
 		sum += int64(c.size(i)) * int64(step)
 	}
 	return usage{held: sum, live: sum}

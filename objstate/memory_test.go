@@ -90,11 +90,11 @@ func TestSpillingBoundsChanges(t *testing.T) {
 	r.store.SpillWith(spill)
 	for i := range 200 {
 		r.change(i*step, (i+1)*step)
-		if err := r.store.Relieve(); err != nil {
+		if err := r.store.Reclaim(); err != nil {
 			t.Fatal(err)
 		}
-		if n := r.store.Bytes(); n > limit*3/2 || r.keys.Whole() != (written == 0) {
-			t.Fatalf("step %d: %d bytes in memory, %d rows spilled, complete: %t", i, n, written, r.keys.Whole())
+		if n := r.store.Bytes(); n > limit*3/2 || r.keys.Complete() != (written == 0) {
+			t.Fatalf("step %d: %d bytes in memory, %d rows spilled, complete: %t", i, n, written, r.keys.Complete())
 		}
 	}
 	if err := spill(); err != nil || written != 2*200*step {

@@ -23,10 +23,10 @@ func (c *Column) Object(slot uint32) Object {
 // SetObject replaces the value of a slot by an object. The operator may change it later, and must then
 // touch the slot.
 func (c *Column) SetObject(slot uint32, o Object) {
-	if len(c.objects) < len(c.Texts) {
-		c.objects = append(c.objects, make([]Object, len(c.Texts)-len(c.objects))...)
+	if len(c.objects) < len(c.Strings) {
+		c.objects = append(c.objects, make([]Object, len(c.Strings)-len(c.objects))...)
 	}
-	c.objects[slot], c.Texts[slot] = o, ""
+	c.objects[slot], c.Strings[slot] = o, ""
 }
 
 // dropObject removes the object of a slot, if it has one.
@@ -47,7 +47,7 @@ func (c *Column) text(slot uint32) string {
 	if o := c.Object(slot); o != nil {
 		return string(o.Append(nil))
 	}
-	return c.Texts[slot]
+	return c.Strings[slot]
 }
 
 // size returns the approximate memory of the text or object in a slot.
@@ -55,7 +55,7 @@ func (c *Column) size(slot int) int {
 	if o := c.Object(uint32(slot)); o != nil {
 		return o.Size()
 	}
-	return len(c.Texts[slot])
+	return len(c.Strings[slot])
 }
 
 // OneSlot returns a column with a single slot, which holds a zero value. It is for results that are

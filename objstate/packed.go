@@ -64,8 +64,8 @@ func (m *rowMemory) bytes() int64 {
 	return int64(m.held)
 }
 
-// Room returns memory with arbitrary content for a packed row.
-func (c *Column) Room(n int) []byte {
+// AllocRow returns memory with arbitrary content for a packed row.
+func (c *Column) AllocRow(n int) []byte {
 	m := c.rows
 	if n > len(m.free) {
 		block := min(max(firstRowBlock, m.held/8), rowBlock)
@@ -90,8 +90,8 @@ func (c *Column) SetRow(slot uint32, row []byte) {
 }
 
 func (c *Column) setRow(slot uint32, row string) {
-	c.rows.live += len(row) - len(c.Texts[slot])
-	c.Texts[slot] = row
+	c.rows.live += len(row) - len(c.Strings[slot])
+	c.Strings[slot] = row
 }
 
 // copyRows copies the rows of the next slots to new blocks. Whoever has the old ones may keep them.
@@ -101,14 +101,14 @@ func (c *Column) copyRows() {
 		m.held, m.free = 0, nil
 	}
 	for range rowsAside {
-		if m.next == len(c.Texts) {
+		if m.next == len(c.Strings) {
 			m.next = 0
 			return
 		}
-		if row := c.Texts[m.next]; row != "" {
-			to := c.Room(len(row))
+		if row := c.Strings[m.next]; row != "" {
+			to := c.AllocRow(len(row))
 			copy(to, row)
-			c.Texts[m.next] = unsafe.String(unsafe.SliceData(to), len(to))
+			c.Strings[m.next] = unsafe.String(unsafe.SliceData(to), len(to))
 		}
 		m.next++
 	}

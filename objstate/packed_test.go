@@ -40,9 +40,9 @@ func TestPackedRows(t *testing.T) {
 			want[slot] = want[other]
 			continue
 		case 2:
-			earlier[string(want[slot])] = col.Texts[slot] // as the frame of a snapshot does
+			earlier[string(want[slot])] = col.Strings[slot] // as the frame of a snapshot does
 		}
-		row := col.Room(r.IntN(1 + 200*r.IntN(2)*r.IntN(30)))
+		row := col.AllocRow(r.IntN(1 + 200*r.IntN(2)*r.IntN(30)))
 		for i := range row {
 			row[i] = byte(step)
 		}
@@ -54,8 +54,8 @@ func TestPackedRows(t *testing.T) {
 	}
 	live := 0
 	for slot, row := range want {
-		if live += len(row); col.Texts[slot] != string(row) {
-			t.Fatalf("slot %d has another row of %d bytes, want one of %d", slot, len(col.Texts[slot]), len(row))
+		if live += len(row); col.Strings[slot] != string(row) {
+			t.Fatalf("slot %d has another row of %d bytes, want one of %d", slot, len(col.Strings[slot]), len(row))
 		}
 	}
 	if live != col.rows.live {
@@ -108,9 +108,9 @@ func TestPacking(t *testing.T) {
 	}
 	packed := *columns
 	packed.Packing = spec.packing()
-	packed.Cols = []segment.Column{columns.Cols[0], {Texts: []string{}}}
+	packed.Cols = []segment.Column{columns.Cols[0], {Strings: []string{}}}
 	for i := range columns.Len() {
-		packed.Cols[1].Texts = append(packed.Cols[1].Texts, string(packed.Packing.Append(nil, columns.Cols[1:], i)))
+		packed.Cols[1].Strings = append(packed.Cols[1].Strings, string(packed.Packing.Append(nil, columns.Cols[1:], i)))
 	}
 	o := segment.Options{Codec: segment.LZ4, BlockRows: 100}
 	want, _, err := segment.Encode(nil, schema, columns, segment.Sort(columns), o)

@@ -14,10 +14,10 @@ func (t *Table) want(slot uint32) {
 }
 
 // wanted returns the lookups for the missing slots. It reuses the memory of wants.
-func (t *Table) wanted(wants []Want, suffix []byte) []Want {
+func (t *Table) wanted(wants []LookupKey, suffix []byte) []LookupKey {
 	wants = wants[:0]
 	for _, slot := range t.missing {
-		wants = append(wants, Want{t.Hash(slot), t.Key(slot), suffix})
+		wants = append(wants, LookupKey{t.Hash(slot), t.Key(slot), suffix})
 	}
 	return wants
 }

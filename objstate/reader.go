@@ -22,7 +22,7 @@ func (s *Store) Reader(spec Spec) *Reader {
 // Find yields the committed rows of the wanted keys, including deletes. Rows of one key come oldest
 // first; if the table has a single row for each key, only the newest one is yielded. Find reorders
 // wants. The rows are valid during the call of yield only.
-func (r *Reader) Find(wants []Want, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
+func (r *Reader) Find(wants []LookupKey, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
 	defer recoverStorage(&err)
 	r.yield = yield
 	r.h.lookup(wants, base.NoTime)

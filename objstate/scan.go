@@ -108,15 +108,15 @@ func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cur
 	}
 	var in []level
 	for _, l := range levels {
-		l.Clip = l.Clip.Intersect(rng)
-		if !l.Clip.Empty() && (h.p.Base == 0 || l.Period.Lo <= last && first < l.Period.Hi) {
+		l.Bounds = l.Bounds.Intersect(rng)
+		if !l.Bounds.Empty() && (h.p.PeriodWidth == 0 || l.Period.Lo <= last && first < l.Period.Hi) {
 			in = append(in, l)
 		}
 	}
 	total := min(scanBytes/128, h.s.RowBudget()) * 128
 	cursors := make([]*segment.Cursor, len(in))
 	for i, l := range in {
-		cursors[i] = l.seg.Cursor(h.p.Schema, l.Clip.Lo, l.Clip.Hi, max(minScanBytes, total/int64(len(in))))
+		cursors[i] = l.seg.Cursor(h.p.Schema, l.Bounds.Lo, l.Bounds.Hi, max(minScanBytes, total/int64(len(in))))
 	}
 	return cursors, nil
 }

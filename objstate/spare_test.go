@@ -24,7 +24,7 @@ func snapshotOf(t *testing.T, s *Store, p *plain, snapshot uint64, keys int) {
 	for k := range keys {
 		key := rowkey.AppendString(nil, fmt.Sprintf("key-%06d", k))
 		slot, _ := tab.upsert(rowkey.HashOf(key), key)
-		tab.Cols[0].Ints[slot], tab.Cols[1].Texts[slot], tab.Cols[1].Valid[slot] = int64(snapshot), "text", true
+		tab.Cols[0].Ints[slot], tab.Cols[1].Strings[slot], tab.Cols[1].Valid[slot] = int64(snapshot), "text", true
 		tab.Touch(slot)
 	}
 	rows := 0

@@ -16,8 +16,8 @@ import (
 // table must have no lateness, and Advance must change no row.
 func (e *Entries) Sparse() { e.sparse, e.t.fill = true, e.readRows }
 
-// ReadsRows reports whether a sparse table has begun to read rows one by one.
-func (e *Entries) ReadsRows() bool { return e.t.partial }
+// Paged reports whether a sparse table has begun to read rows one by one.
+func (e *Entries) Paged() bool { return e.t.partial }
 
 // pageRows stops loading entries together with their keys, where the operator allows it.
 func (k *Keys) pageRows() {
@@ -32,7 +32,7 @@ func (e *Entries) readRows() {
 	wants := e.k.wants[:0]
 	for _, row := range e.t.missing {
 		hash, key, suffix := e.t.expanded(row)
-		wants = append(wants, Want{hash, key, suffix})
+		wants = append(wants, LookupKey{hash, key, suffix})
 	}
 	e.k.wants = wants
 	e.h.lookup(wants, base.NoTime)

@@ -33,9 +33,9 @@ func (s *Store) SpillWith(spill func() error) {
 	}
 }
 
-// Relieve calls Trim, and spills if eviction alone cannot keep the limit. The operator must not hold
+// Reclaim calls Trim, and spills if eviction alone cannot keep the limit. The operator must not hold
 // any slot, unless the spill function makes it release the slot.
-func (s *Store) Relieve() error {
+func (s *Store) Reclaim() error {
 	if s.Trim(); s.spill == nil {
 		return s.check()
 	}
@@ -124,7 +124,7 @@ func (s *Store) adapt(grown int64) {
 
 // LoadsEntries reports whether using a key may read any number of its rows from segments.
 func (s *Store) LoadsEntries() bool {
-	return slices.ContainsFunc(s.keys, func(k *Keys) bool { return len(k.entries) > 0 && !k.Whole() })
+	return slices.ContainsFunc(s.keys, func(k *Keys) bool { return len(k.entries) > 0 && !k.Complete() })
 }
 
 // page implements managed.

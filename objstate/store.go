@@ -20,7 +20,7 @@ type Ref struct {
 	Offset, Length int64
 	CRC            uint32
 	Period         Period
-	Clip           rowkey.Range
+	Bounds         rowkey.Range
 	Rows           int64
 	Tail           int64 // bytes at the segment's end with its filter, index and footer; 0: unknown
 }
@@ -79,20 +79,20 @@ type Spec struct {
 	Schema segment.Schema
 	// Packed is the number of the first column that memory holds in one string with those after it; 0: none. The last
 	// of the table's Cols has these strings, see segment.Packing. It suits wide rows that are read as a whole.
-	Packed int
-	Base   int64 // width of the narrowest period in microseconds; 0: no periods
-	// Before returns the time up to which periods have expired at watermark w. It is nil if
+	Packed      int
+	PeriodWidth int64 // width of the narrowest period in microseconds; 0: no periods
+	// ExpiredBefore returns the time up to which periods have expired at watermark w. It is nil if
 	// the table does not expire by event time.
-	Before func(w base.Time) (dead base.Time)
+	ExpiredBefore func(w base.Time) (dead base.Time)
 	// Earliest returns, at a barrier, a time before which the part has no live row, or NoTime if it
 	// does not know. Periods that end at or before it have expired. It is for tables that
 	// expire by another clock than event time; if it is nil, Before decides.
 	Earliest func() base.Time
 	// Time returns the time of the row with this suffix, for tables with periods.
 	Time func(suffix []byte) (t base.Time)
-	// Single states that each key has a single row without a suffix, and the table has no
+	// SingleRow states that each key has a single row without a suffix, and the table has no
 	// periods. The newest row of a key is then all there is to read.
-	Single bool
+	SingleRow bool
 	// TTLs of the columns. Compaction drops rows in which everything has expired.
 	TTLs []TTL
 }
@@ -210,10 +210,10 @@ func (h handle) touch() bool {
 	h.p.touched = true
 	// New rows must go to the periods that already exist, since periods of a partition must
 	// not overlap.
-	if h.p.Base > 0 {
+	if h.p.PeriodWidth > 0 {
 		for _, r := range h.s.o.Refs().Of(h.p.Name) {
 			for k, rng := range h.s.o.Ranges {
-				if !r.Clip.Intersect(rng).Empty() && !slices.Contains(h.p.live[k], r.Period) {
+				if !r.Bounds.Intersect(rng).Empty() && !slices.Contains(h.p.live[k], r.Period) {
 					h.p.live[k] = append(h.p.live[k], r.Period)
 				}
 			}
@@ -224,10 +224,10 @@ func (h handle) touch() bool {
 
 // dead returns the time up to which periods and rows had expired when the store was opened.
 func (h handle) dead() base.Time {
-	if h.p.Before == nil || h.s.o.Watermark == base.NoTime {
+	if h.p.ExpiredBefore == nil || h.s.o.Watermark == base.NoTime {
 		return base.NoTime
 	}
-	return h.p.Before(h.s.o.Watermark)
+	return h.p.ExpiredBefore(h.s.o.Watermark)
 }
 
 // periods returns the part's periods that have not expired, in ascending order.
@@ -275,7 +275,7 @@ func (h handle) load(periods ...Period) {
 	dead := h.dead()
 	h.readOnce(func() error {
 		refs := slices.DeleteFunc(slices.Clone(h.s.o.Refs().Of(h.p.Name)), func(r Ref) bool {
-			return len(periods) > 0 && !slices.Contains(periods, r.Period) || h.p.Base > 0 && r.Period.Hi <= dead
+			return len(periods) > 0 && !slices.Contains(periods, r.Period) || h.p.PeriodWidth > 0 && r.Period.Hi <= dead
 		})
 		return h.s.load(h.p, refs, dead)
 	})
@@ -318,7 +318,7 @@ func (s *Store) loadRef(p *part, r Ref, b []byte, dead base.Time) error {
 		return err
 	}
 	for _, rng := range s.o.Ranges {
-		clip := r.Clip.Intersect(rng)
+		clip := r.Bounds.Intersect(rng)
 		if clip.Empty() {
 			continue
 		}
@@ -343,7 +343,7 @@ func (s *Store) apply(p *part, rows *segment.Rows, dead base.Time) error {
 		if err != nil {
 			return err
 		}
-		if p.Base > 0 && p.Time(k[n:]) < dead {
+		if p.PeriodWidth > 0 && p.Time(k[n:]) < dead {
 			continue
 		}
 		p.Load(rowkey.HashOf(k[:n]), k[:n], k[n:], rows, i)

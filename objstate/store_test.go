@@ -92,10 +92,10 @@ func TestBornAndDeadWritesNothing(t *testing.T) {
 }
 
 // expiredLog has one batch of loose rows, which have all expired.
-type expiredLog struct{ LooseLog }
+type expiredLog struct{ ExternalLog }
 
-func (expiredLog) Freeze() []func() LooseRows {
-	return []func() LooseRows{func() LooseRows { return LooseRows{Release: func() {}} }}
+func (expiredLog) Freeze() []func() ExternalRows {
+	return []func() ExternalRows{func() ExternalRows { return ExternalRows{Release: func() {}} }}
 }
 
 // TestExpiredLooseRowsWriteNothing checks a snapshot whose only changes are loose rows that have all expired.
@@ -106,7 +106,7 @@ func TestExpiredLooseRowsWriteNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := s.Keys().TimedEntries(Spec{Name: "rows", Schema: schema}, 1, 0)
-	rows.Loose(expiredLog{})
+	rows.AttachLog(expiredLog{})
 	rows.h.touch()
 	written := func([]byte, Meta) error { return errors.New("a segment was written") }
 	if err := s.Freeze(5, 1).Encode(written); err != nil {

@@ -14,12 +14,12 @@ import (
 // Column is a value column of a table, indexed by slot. The field's type determines the slice in
 // use.
 type Column struct {
-	Field  arrow.Field
-	Ints   []int64 // int64, timestamp[us]
-	Floats []float64
-	Bools  []bool
-	Texts  []string // utf8, binary
-	Valid  []bool   // nullable columns only
+	Field   arrow.Field
+	Ints    []int64 // int64, timestamp[us]
+	Floats  []float64
+	Bools   []bool
+	Strings []string // utf8, binary
+	Valid   []bool   // nullable columns only
 
 	objects []Object   // by slot, up to the last one that has had any
 	rows    *rowMemory // of packed rows; nil: the column has none
@@ -33,12 +33,12 @@ func (c *Column) extend(n, room int) {
 	case arrow.BOOL:
 		c.Bools = extended(c.Bools, n, room)
 	case arrow.STRING, arrow.BINARY:
-		old := len(c.Texts)
-		if n > cap(c.Texts) { // memory with pointers must be clear
-			c.Texts = append(make([]string, 0, max(n, room)), c.Texts...)
+		old := len(c.Strings)
+		if n > cap(c.Strings) { // memory with pointers must be clear
+			c.Strings = append(make([]string, 0, max(n, room)), c.Strings...)
 		}
-		c.Texts = c.Texts[:n]
-		clear(c.Texts[old:])
+		c.Strings = c.Strings[:n]
+		clear(c.Strings[old:])
 	default:
 		c.Ints = extended(c.Ints, n, room)
 	}
@@ -68,8 +68,8 @@ func (c *Column) zero(slot uint32) {
 		c.Bools[slot] = false
 	case c.rows != nil:
 		c.setRow(slot, "")
-	case c.Texts != nil:
-		c.Texts[slot] = ""
+	case c.Strings != nil:
+		c.Strings[slot] = ""
 		c.dropObject(slot)
 	default:
 		c.Ints[slot] = 0
@@ -87,9 +87,9 @@ func (c *Column) copy(to, from uint32) {
 	case c.Bools != nil:
 		c.Bools[to] = c.Bools[from]
 	case c.rows != nil:
-		c.setRow(to, c.Texts[from])
-	case c.Texts != nil:
-		c.Texts[to] = c.Texts[from]
+		c.setRow(to, c.Strings[from])
+	case c.Strings != nil:
+		c.Strings[to] = c.Strings[from]
 		if o := c.Object(from); o != nil {
 			c.SetObject(to, o)
 		} else {
@@ -108,7 +108,7 @@ func (c *Column) reset() {
 	if c.rows != nil {
 		*c.rows = rowMemory{}
 	}
-	c.Ints, c.Floats, c.Bools, c.Texts, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Texts[:0], c.Valid[:0]
+	c.Ints, c.Floats, c.Bools, c.Strings, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Strings[:0], c.Valid[:0]
 }
 
 // load sets a slot's value from row i of a segment's column.
@@ -118,8 +118,8 @@ func (c *Column) load(slot uint32, from *segment.Column, i int) {
 		c.Floats[slot] = from.Floats[i]
 	case c.Bools != nil:
 		c.Bools[slot] = from.Bools[i]
-	case c.Texts != nil:
-		c.Texts[slot] = string(from.Bytes[from.Offsets[i]:from.Offsets[i+1]])
+	case c.Strings != nil:
+		c.Strings[slot] = string(from.Bytes[from.Offsets[i]:from.Offsets[i+1]])
 		c.dropObject(slot)
 	default:
 		c.Ints[slot] = from.Ints[i]
@@ -284,13 +284,13 @@ func (t *Table) TouchOne(slot uint32) {
 	}
 }
 
-// Know marks a slot for Known. It is for operators that keep something beside the table which follows from
+// MarkCached marks a slot for Known. It is for operators that keep something beside the table which follows from
 // the state of a key.
-func (t *Table) Know(slot uint32) { t.flags[slot] |= flagKnown }
+func (t *Table) MarkCached(slot uint32) { t.flags[slot] |= flagKnown }
 
-// Known reports whether the key of a slot has been in memory since Know. If it has not, its rows may be in
+// Cached reports whether the key of a slot has been in memory since Know. If it has not, its rows may be in
 // other slots now.
-func (t *Table) Known(slot uint32) bool { return t.flags[slot]&flagKnown != 0 }
+func (t *Table) Cached(slot uint32) bool { return t.flags[slot]&flagKnown != 0 }
 
 // Has reports whether a slot has a row: it has been touched, or read from segments.
 func (t *Table) Has(slot uint32) bool { return t.flags[slot]&(flagDirty|flagStored) != 0 }
@@ -420,7 +420,7 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 	t.flags[slot] |= flagStored
 	for c := range t.Cols {
 		if t.packing != nil && c == len(t.Cols)-1 {
-			row := t.Cols[c].Room(t.packing.Size(rows.Cols[c:], i))
+			row := t.Cols[c].AllocRow(t.packing.Size(rows.Cols[c:], i))
 			t.packing.Append(row[:0], rows.Cols[c:], i)
 			t.Cols[c].SetRow(slot, row)
 			break

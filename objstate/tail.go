@@ -53,7 +53,7 @@ func (e *Entries) Tail(spec TailSpec) *Tail {
 }
 
 // Active reports whether keys may lack some of their rows.
-func (t *Tail) Active() bool { return !t.e.k.Whole() && t.e.h.p.lazy }
+func (t *Tail) Active() bool { return !t.e.k.Complete() && t.e.h.p.lazy }
 
 func (t *Tail) of(slot uint32) *keyTail {
 	if n := int(slot) + 1 - len(t.keys); n > 0 {
@@ -69,8 +69,8 @@ func (t *Tail) reset(slots []uint32) {
 	}
 }
 
-// Want announces changes at ranks[i] of the keys in slots[i]. It returns the keys that Load will read.
-func (t *Tail) Want(slots []uint32, ranks []int64) []uint32 {
+// Request announces changes at ranks[i] of the keys in slots[i]. It returns the keys that Load will read.
+func (t *Tail) Request(slots []uint32, ranks []int64) []uint32 {
 	for i, slot := range slots {
 		switch k := t.of(slot); {
 		case k.wanted:
@@ -88,7 +88,7 @@ func (t *Tail) Load() {
 	keys := t.e.k
 	keys.wants = keys.wants[:0]
 	for _, slot := range t.slots {
-		keys.wants = append(keys.wants, Want{Hash: keys.Hash(slot), Key: keys.Key(slot)})
+		keys.wants = append(keys.wants, LookupKey{Hash: keys.Hash(slot), Key: keys.Key(slot)})
 	}
 	t.e.h.lookup(keys.wants, base.NoTime)
 	for _, slot := range t.slots {

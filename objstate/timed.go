@@ -23,7 +23,7 @@ type TimedEntries struct {
 	events  *timers.Set
 	times   []base.Time // by row
 	behind  []uint32    // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
-	loose   LooseLog    // nil: there are none
+	loose   ExternalLog // nil: there are none
 	suffix  []byte      // scratch of Put
 	ahead   rowsAhead
 }
@@ -39,19 +39,19 @@ const (
 // periods: a fraction of the time for which rows stay, such as an eighth of a session's gap.
 func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
 	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: timers.NewSet()}
-	spec.Base, spec.Time = int64(width), SuffixTime
-	spec.Before = func(low base.Time) base.Time { return GoneAt(low, lateness) + 1 }
+	spec.PeriodWidth, spec.Time = int64(width), SuffixTime
+	spec.ExpiredBefore = func(low base.Time) base.Time { return ExpiredAt(low, lateness) + 1 }
 	t.Entries = k.Entries(spec)
 	t.Entries.timed = t
 	return t
 }
 
-// OutliveInput keeps the stored rows at the end of the input, for a later run that finds more input.
+// RetainAtEnd keeps the stored rows at the end of the input, for a later run that finds more input.
 // The caller must not advance the table to base.EndOfTime. If that run resumes at a lower watermark,
 // rows that had expired may reappear.
-func (t *TimedEntries) OutliveInput() {
-	before := t.h.p.Before
-	t.h.p.Before = func(low base.Time) base.Time {
+func (t *TimedEntries) RetainAtEnd() {
+	before := t.h.p.ExpiredBefore
+	t.h.p.ExpiredBefore = func(low base.Time) base.Time {
 		if low == base.EndOfTime {
 			return base.NoTime
 		}
@@ -172,7 +172,7 @@ func (t *TimedEntries) catchUp() {
 	t.behind = t.behind[:0]
 }
 
-func (t *TimedEntries) isGone(at base.Time) bool { return at <= GoneAt(t.passed, t.lateness) }
+func (t *TimedEntries) isGone(at base.Time) bool { return at <= ExpiredAt(t.passed, t.lateness) }
 
 // fire handles the events up to a watermark, in order of time.
 func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) error {

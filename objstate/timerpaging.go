@@ -119,10 +119,10 @@ func (t *Timers) readUntil(until base.Time) (next frontier) {
 	return next
 }
 
-// Relieve is Store.Relieve, for an operator that is firing many timers.
-func (k *Keys) Relieve() error {
+// Reclaim is Store.Relieve, for an operator that is firing many timers.
+func (k *Keys) Reclaim() error {
 	if k.s.spill == nil {
 		return nil
 	}
-	return k.s.Relieve()
+	return k.s.Reclaim()
 }

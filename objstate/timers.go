@@ -44,14 +44,14 @@ const timerBase = 60_000_000
 func (k *Keys) Timers(name string, wall bool) *Timers {
 	t := &Timers{k: k, wall: wall, set: timers.NewSet()}
 	spec := Spec{
-		Name: name,
-		Base: timerBase,
-		Time: func(suffix []byte) base.Time { return timerTime(SuffixTime(suffix)) },
+		Name:        name,
+		PeriodWidth: timerBase,
+		Time:        func(suffix []byte) base.Time { return timerTime(SuffixTime(suffix)) },
 	}
 	if wall {
 		spec.Earliest = t.earliest
 	} else {
-		spec.Before = func(low base.Time) base.Time { return low }
+		spec.ExpiredBefore = func(low base.Time) base.Time { return low }
 	}
 	t.h = k.s.register(spec, (*timerRows)(t))
 	t.passed = t.h.dead()
@@ -171,7 +171,7 @@ func soonAfter(at, now base.Time) base.Time {
 func (t *Timers) readDue(x timers.Timer, now base.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
 		if t.front != nil { // in firing order, or keys would be evicted again before their turn
-			t.set.Coming(maxAhead, func(y timers.Timer) {
+			t.set.Peek(maxAhead, func(y timers.Timer) {
 				if y.At <= now {
 					want(y.Slot)
 				}
@@ -258,7 +258,7 @@ func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 			if !deleted {
 				r.set.Load(x)
 			} else if !written {
-				r.set.Renew(x)
+				r.set.MarkUnstored(x)
 			}
 			return
 		}

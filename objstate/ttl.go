@@ -11,15 +11,15 @@ import (
 
 // TTL states that a column's values expire when they have not been used for some time.
 type TTL struct {
-	Value  string // name of the column that expires
-	Used   string // name of the column with the time of its last use, in microseconds
-	Length base.Time
-	Wall   bool // measured in processing time, not event time
+	Value    string // name of the column that expires
+	LastUsed string // name of the column with the time of its last use, in microseconds
+	Length   base.Time
+	Wall     bool // measured in processing time, not event time
 }
 
-// Passed holds the time that has passed by each clock: all later reads of the state happen at or
+// Clocks holds the time that has passed by each clock: all later reads of the state happen at or
 // after it. If a time is unknown (NoTime) or the end of time, nothing expires by that clock.
-type Passed struct{ Event, Wall base.Time }
+type Clocks struct{ Event, Wall base.Time }
 
 // expiry decides which rows hold nothing but expired values.
 type expiry struct {
@@ -29,7 +29,7 @@ type expiry struct {
 }
 
 // newExpiry returns nil if no row can have expired.
-func newExpiry(schema segment.Schema, ttls []TTL, p Passed) *expiry {
+func newExpiry(schema segment.Schema, ttls []TTL, p Clocks) *expiry {
 	if len(ttls) == 0 {
 		return nil
 	}
@@ -38,7 +38,7 @@ func newExpiry(schema segment.Schema, ttls []TTL, p Passed) *expiry {
 	}
 	e, any := &expiry{}, false
 	for c, f := range schema {
-		if slices.ContainsFunc(ttls, func(t TTL) bool { return t.Used == f.Name }) {
+		if slices.ContainsFunc(ttls, func(t TTL) bool { return t.LastUsed == f.Name }) {
 			continue
 		}
 		e.values, e.used, e.dead = append(e.values, c), append(e.used, -1), append(e.dead, 0)
@@ -47,11 +47,11 @@ func newExpiry(schema segment.Schema, ttls []TTL, p Passed) *expiry {
 			if t.Wall {
 				now = p.Wall
 			}
-			if t.Value != f.Name || at(t.Used) < 0 || now == base.NoTime || now == base.EndOfTime {
+			if t.Value != f.Name || at(t.LastUsed) < 0 || now == base.NoTime || now == base.EndOfTime {
 				continue
 			}
 			n := len(e.used) - 1
-			e.used[n], e.dead[n], any = at(t.Used), int64(now-t.Length), true
+			e.used[n], e.dead[n], any = at(t.LastUsed), int64(now-t.Length), true
 		}
 	}
 	if !any {

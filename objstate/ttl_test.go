@@ -60,27 +60,27 @@ func TestCompactDropsWhatHasExpired(t *testing.T) {
 		}
 		return out, nil
 	}
-	in := []Ref{{Object: "o", Length: int64(len(seg)), CRC: info.CRC, Clip: rowkey.Even(1)[0]}}
+	in := []Ref{{Object: "o", Length: int64(len(seg)), CRC: info.CRC, Bounds: rowkey.Even(1)[0]}}
 	ttls := []TTL{{"a", "a.used", 10, false}, {"b", "b.used.clock", 20, true}}
 	for _, c := range []struct {
 		name   string
 		bottom bool
 		ttls   []TTL
-		passed Passed
+		passed Clocks
 		left   []uint32
 	}{
-		{"both clocks", true, ttls, Passed{100, 1000}, []uint32{1, 3, 5, 6}},
-		{"not at the bottom", false, ttls, Passed{100, 1000}, []uint32{0, 1, 2, 3, 4, 5, 6}},
-		{"unknown event time", true, ttls, Passed{base.NoTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
-		{"end of time", true, ttls, Passed{base.EndOfTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
-		{"one column", true, ttls[:1], Passed{100, 1000}, []uint32{1, 2, 3, 4, 5, 6}},
-		{"missing columns", true, []TTL{{"a", "x", 10, false}, {"y", "a.used", 10, false}}, Passed{1000, 1000},
+		{"both clocks", true, ttls, Clocks{100, 1000}, []uint32{1, 3, 5, 6}},
+		{"not at the bottom", false, ttls, Clocks{100, 1000}, []uint32{0, 1, 2, 3, 4, 5, 6}},
+		{"unknown event time", true, ttls, Clocks{base.NoTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
+		{"end of time", true, ttls, Clocks{base.EndOfTime, 1000}, []uint32{0, 1, 3, 4, 5, 6}},
+		{"one column", true, ttls[:1], Clocks{100, 1000}, []uint32{1, 2, 3, 4, 5, 6}},
+		{"missing columns", true, []TTL{{"a", "x", 10, false}, {"y", "a.used", 10, false}}, Clocks{1000, 1000},
 			[]uint32{0, 1, 2, 3, 4, 5, 6}},
-		{"no TTLs", true, nil, Passed{1000, 1000}, []uint32{0, 1, 2, 3, 4, 5, 6}},
+		{"no TTLs", true, nil, Clocks{1000, 1000}, []uint32{0, 1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var left []uint32
-			m := Merging{Inputs: in, Bottom: c.bottom, TTLs: c.ttls, Passed: c.passed}
+			m := Compaction{Inputs: in, Bottom: c.bottom, TTLs: c.ttls, Clocks: c.passed}
 			err := CompactTo(fetch, m, func(b []byte, _ Output) error {
 				r, err := segment.OpenBytes(b)
 				if err != nil {

@@ -21,7 +21,7 @@ func (t *TimedEntries) warm() {
 		return
 	}
 	a.rows, a.slots = a.rows[:0], a.slots[:0]
-	t.events.Coming(warmRows, func(x timers.Timer) {
+	t.events.Peek(warmRows, func(x timers.Timer) {
 		if x.ID != keyDue && int(x.Slot) < t.t.limit() {
 			a.rows = append(a.rows, x.Slot)
 		}
@@ -59,9 +59,9 @@ func (c *Column) warm(slots []uint32) (sum uint64) {
 		for _, s := range slots {
 			sum += uint64(c.Floats[s])
 		}
-	case c.Texts != nil:
+	case c.Strings != nil:
 		for _, s := range slots {
-			sum += uint64(len(c.Texts[s]))
+			sum += uint64(len(c.Strings[s]))
 		}
 	case c.Ints != nil:
 		for _, s := range slots {

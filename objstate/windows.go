@@ -25,7 +25,7 @@ type Windows struct {
 	ends    []base.Time      // of open windows, ascending
 	spare   []*Table         // empty tables for new windows
 	stored  []*storedWindows // windows that were in segments at the start, ascending
-	wants   []Want           // scratch of fill
+	wants   []LookupKey      // scratch of fill
 	scratch *Table           // holds a row that is due but not kept in memory
 	slots   []uint32         // scratch of rows
 }
@@ -52,8 +52,8 @@ func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 		open:     map[base.Time]*Table{},
 		scratch:  newTable(spec.Schema),
 	}
-	spec.Base, spec.Time = int64(slide), SuffixTime
-	spec.Before = func(low base.Time) base.Time { return w.closed(low) + 1 }
+	spec.PeriodWidth, spec.Time = int64(slide), SuffixTime
+	spec.ExpiredBefore = func(low base.Time) base.Time { return w.closed(low) + 1 }
 	w.h = s.register(spec, (*windowRows)(w))
 	return w
 }
@@ -67,10 +67,10 @@ func SuffixTime(suffix []byte) base.Time {
 }
 
 // closed returns the greatest end of a window that is gone at a watermark.
-func (w *Windows) closed(low base.Time) base.Time { return GoneAt(low, w.lateness) }
+func (w *Windows) closed(low base.Time) base.Time { return ExpiredAt(low, w.lateness) }
 
-// GoneAt returns the greatest time whose rows are gone at a watermark.
-func GoneAt(low, lateness base.Time) base.Time {
+// ExpiredAt returns the greatest time whose rows are gone at a watermark.
+func ExpiredAt(low, lateness base.Time) base.Time {
 	switch low {
 	case base.NoTime:
 		return base.NoTime

@@ -169,13 +169,13 @@ func (w *world) lanes(n int) []*lane {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		l.hv = l.store.register(Spec{Name: "values", Schema: schema, Single: w.r == nil || w.r.IntN(2) == 0}, l.values)
+		l.hv = l.store.register(Spec{Name: "values", Schema: schema, SingleRow: w.r == nil || w.r.IntN(2) == 0}, l.values)
 		l.ht = l.store.register(Spec{
-			Name:   "timed",
-			Schema: schema,
-			Base:   10,
-			Time:   suffixTime,
-			Before: func(low base.Time) base.Time { return low },
+			Name:          "timed",
+			Schema:        schema,
+			PeriodWidth:   10,
+			Time:          suffixTime,
+			ExpiredBefore: func(low base.Time) base.Time { return low },
 		}, l.timed)
 		out = append(out, l)
 	}
@@ -211,9 +211,9 @@ func (w *world) change(lanes []*lane) {
 	n := w.r.Int64N(1000)
 	t.Cols[0].Ints[slot] = n
 	t.Cols[1].Valid[slot] = n%3 > 0
-	t.Cols[1].Texts[slot] = ""
+	t.Cols[1].Strings[slot] = ""
 	if n%3 > 0 {
-		t.Cols[1].Texts[slot] = fmt.Sprint("text", n)
+		t.Cols[1].Strings[slot] = fmt.Sprint("text", n)
 	}
 	t.Touch(slot)
 	w.now[id] = valueOf(t, slot)
@@ -221,7 +221,7 @@ func (w *world) change(lanes []*lane) {
 
 // valueOf returns the values of a slot as the model holds them.
 func valueOf(t *Table, slot uint32) string {
-	return fmt.Sprint(t.Cols[0].Ints[slot], t.Cols[1].Valid[slot], t.Cols[1].Texts[slot])
+	return fmt.Sprint(t.Cols[0].Ints[slot], t.Cols[1].Valid[slot], t.Cols[1].Strings[slot])
 }
 
 // timeOf returns the window end in an id of the model; 0: none.
@@ -276,7 +276,7 @@ func (w *world) commit(lanes []*lane) {
 					Length: int64(len(seg)),
 					CRC:    m.Info.CRC,
 					Period: m.Period,
-					Clip:   r,
+					Bounds: r,
 					Rows:   int64(m.Info.Rows),
 				})
 			}
@@ -326,9 +326,9 @@ func (w *world) compact(n int) {
 	for _, i := range at[from:to] {
 		in = append(in, refs[i])
 	}
-	clip := in[0].Clip
+	clip := in[0].Bounds
 	for _, r := range in {
-		clip = rowkey.Range{Lo: min(clip.Lo, r.Clip.Lo), Hi: max(clip.Hi, r.Clip.Hi)}
+		clip = rowkey.Range{Lo: min(clip.Lo, r.Bounds.Lo), Hi: max(clip.Hi, r.Bounds.Hi)}
 	}
 	seg, info, err := Compact(w.fetch, in, from == 0)
 	if err != nil {
@@ -345,7 +345,7 @@ func (w *world) compact(n int) {
 				Length: int64(len(seg)),
 				CRC:    info.CRC,
 				Period: period,
-				Clip:   clip,
+				Bounds: clip,
 				Rows:   int64(info.Rows),
 			})
 		}
@@ -365,7 +365,7 @@ func (w *world) repartition(parts []rowkey.Range) {
 		for _, from := range w.parts {
 			for table, all := range w.refs[from] {
 				for _, r := range all {
-					if r.Clip = r.Clip.Intersect(to); !r.Clip.Empty() {
+					if r.Bounds = r.Bounds.Intersect(to); !r.Bounds.Empty() {
 						refs[to][table] = append(refs[to][table], r)
 					}
 				}

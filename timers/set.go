@@ -144,10 +144,10 @@ func (s *Set) Within(lo, hi base.Time, visit func(t Timer, inStore bool)) {
 	}
 }
 
-// Renew marks a timer as missing from the stored state again. It is for a timer that was added
+// MarkUnstored marks a timer as missing from the stored state again. It is for a timer that was added
 // since the last Changes, and then marked as stored by Load; for other timers, the next Changes
 // might miss it.
-func (s *Set) Renew(t Timer) {
+func (s *Set) MarkUnstored(t Timer) {
 	if v, at, is := s.find(t); is == stored {
 		v.entries[at] = itemOf(t) | item(fresh)
 	}
@@ -196,9 +196,9 @@ func (s *Set) Pop(w base.Time) (t Timer, inStore, ok bool) {
 	return t, inStore, true
 }
 
-// Coming calls visit for up to n of the timers that Pop returns next, and perhaps for some that are no longer set. The
+// Peek calls visit for up to n of the timers that Pop returns next, and perhaps for some that are no longer set. The
 // caller can then load their data into the processor's cache.
-func (s *Set) Coming(n int, visit func(Timer)) {
+func (s *Set) Peek(n int, visit func(Timer)) {
 	v := s.first()
 	if v == nil {
 		return

@@ -105,7 +105,7 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 				want.add(x)
 				want.stored[x] = true
 				if renew {
-					s.Renew(x)
+					s.MarkUnstored(x)
 					delete(want.stored, x)
 				}
 			case 9:
@@ -262,14 +262,14 @@ func TestManyTimersFireInOrder(t *testing.T) {
 // Coming visits the timers that Pop returns next, as far as they are in the earliest interval.
 func TestComing(t *testing.T) {
 	s := NewSet()
-	s.Coming(5, func(x Timer) { t.Errorf("an empty set has %v", x) })
+	s.Peek(5, func(x Timer) { t.Errorf("an empty set has %v", x) })
 	const n = 100
 	for i := range n {
 		s.Add(Timer{At: base.Time(i * 37 % n), Slot: uint32(i)})
 	}
 	for left := n; left > 0; left-- {
 		var coming []Timer
-		s.Coming(10, func(x Timer) { coming = append(coming, x) })
+		s.Peek(10, func(x Timer) { coming = append(coming, x) })
 		got, _, _ := s.Pop(base.EndOfTime)
 		if len(coming) != min(10, left) || coming[0] != got {
 			t.Fatalf("with %d timers, Coming has %v, and Pop %v", left, coming, got)

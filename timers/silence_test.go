@@ -20,9 +20,9 @@ func TestSilence(t *testing.T) {
 		"a pause, and one answer":  {[]time.Duration{0, time.Hour}, false},
 		"pauses, and many answers": {every(time.Minute, 9), true},
 	} {
-		var s Silence
+		var s IdleDetector
 		for _, at := range c.asked {
-			s.Nothing(start.Add(at), timeout)
+			s.RecordEmpty(start.Add(at), timeout)
 		}
 		if s.Idle(timeout) != c.idle {
 			t.Errorf("%s: idle is %t", name, !c.idle)

@@ -85,7 +85,7 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 type get struct {
 	*table
 	snap  *version
-	wants []objstate.Want
+	wants []objstate.LookupKey
 	out   [][]Row
 }
 
@@ -113,7 +113,7 @@ func (g *get) shares() (out []*share) {
 
 // read looks up a share's keys in its partition, and builds their rows.
 func (g *get) read(p *part, s *share) error {
-	wants := make([]objstate.Want, len(s.wants))
+	wants := make([]objstate.LookupKey, len(s.wants))
 	for i, n := range s.wants {
 		wants[i] = g.wants[n]
 	}

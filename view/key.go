@@ -22,9 +22,9 @@ import (
 
 // wantsOf returns the lookups for keys. Each key has a value for each column of Table.Key, and
 // optionally one for Table.More.
-func (t *table) wantsOf(keys [][]any) ([]objstate.Want, error) {
+func (t *table) wantsOf(keys [][]any) ([]objstate.LookupKey, error) {
 	b := batch.NewBuilder(arrow.NewSchema(t.Key, nil))
-	wants := make([]objstate.Want, len(keys))
+	wants := make([]objstate.LookupKey, len(keys))
 	for n, key := range keys {
 		if len(key) < len(t.Key) || len(key) > len(t.Key)+len(t.More) {
 			return nil, t.badKey("has %d values, want %s", len(key), t.keyText())

@@ -99,7 +99,7 @@ func newPart(t *table, m *pb.Partition, partitions int) (*part, error) {
 func (p *part) use(s *version, m *pb.Partition, f objstate.Fetch) { p.snap, p.meta, p.fetch = s, m, f }
 
 // lookup reads the newest rows of the wanted keys, including deletes, into p.found.
-func (p *part) lookup(wants []objstate.Want) error { return p.reader.Find(wants, p.found.add) }
+func (p *part) lookup(wants []objstate.LookupKey) error { return p.reader.Find(wants, p.found.add) }
 
 // reader adapts a fetcher's method to objstate.Fetch.
 func reader(ctx context.Context, read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {

@@ -271,7 +271,7 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 			Length: r.Length,
 			CRC:    r.Crc,
 			Period: b,
-			Clip:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
+			Bounds: rowkey.Range{Lo: r.Lo, Hi: r.Hi},
 			Rows:   r.Rows,
 			Tail:   r.Tail,
 		})

@@ -269,8 +269,8 @@ func (j *job) compact(ctx context.Context) {
 // batch removes the tasks from the queue that run together next.
 func (j *job) batch(c *compactor) (tasks []*pb.CompactionTask) {
 	dead := int64(math.MinInt64)
-	if j.spec.Before != nil {
-		dead = int64(j.spec.Before(base.Time(j.manifest.Stages[0].Partitions[0].WatermarkUs)))
+	if j.spec.ExpiredBefore != nil {
+		dead = int64(j.spec.ExpiredBefore(base.Time(j.manifest.Stages[0].Partitions[0].WatermarkUs)))
 	}
 	for len(c.waiting) > 0 {
 		t := c.waiting[0]

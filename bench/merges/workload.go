@@ -128,11 +128,11 @@ type appends struct {
 
 func (a *appends) spec() objstate.Spec {
 	return objstate.Spec{
-		Name:   "t",
-		Schema: schemaOf("count", "sum", "last", "time"),
-		Base:   int64(a.o.retention() / 10),
-		Before: func(w base.Time) base.Time { return w },
-		Time:   func(suffix []byte) base.Time { return base.Time(binary.BigEndian.Uint64(suffix)) },
+		Name:          "t",
+		Schema:        schemaOf("count", "sum", "last", "time"),
+		PeriodWidth:   int64(a.o.retention() / 10),
+		ExpiredBefore: func(w base.Time) base.Time { return w },
+		Time:          func(suffix []byte) base.Time { return base.Time(binary.BigEndian.Uint64(suffix)) },
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *sessions) ttl() base.Time { return s.o.retention() / 2 }
 func (s *sessions) spec() objstate.Spec {
 	spec := objstate.Spec{Name: "t", Schema: schemaOf("count", "sum", "last", "used")}
 	for _, f := range spec.Schema[:3] {
-		spec.TTLs = append(spec.TTLs, objstate.TTL{Value: f.Name, Used: "used", Length: s.ttl()})
+		spec.TTLs = append(spec.TTLs, objstate.TTL{Value: f.Name, LastUsed: "used", Length: s.ttl()})
 	}
 	return spec
 }

@@ -70,7 +70,7 @@ func newLane(ctx context.Context, bucket objstore.Bucket, fetcher *fetch.Fetcher
 	}
 	l.Keys = l.store.Keys()
 	l.Values(objstate.Spec{Name: "t", Schema: schema})
-	l.reader = l.store.Reader(objstate.Spec{Name: "t", Schema: schema, Single: true})
+	l.reader = l.store.Reader(objstate.Spec{Name: "t", Schema: schema, SingleRow: true})
 	return l, nil
 }
 
@@ -114,7 +114,7 @@ func (l *Lane) Put(hashes []uint64, keys rowkey.Column, value int64) {
 }
 
 // Find looks up keys in the segments, and counts the rows found.
-func (l *Lane) Find(wants []objstate.Want) error {
+func (l *Lane) Find(wants []objstate.LookupKey) error {
 	return l.reader.Find(wants, func(_, _ []byte, rows *segment.Rows, i int) {
 		l.Found++
 		l.Sum += rows.Cols[0].Ints[i]
@@ -151,7 +151,7 @@ func (l *Lane) put(seg []byte, info segment.Info) error {
 		Size:   info.Length,
 		Length: info.Length,
 		CRC:    info.CRC,
-		Clip:   rowkey.Range{Hi: rowkey.Space},
+		Bounds: rowkey.Range{Hi: rowkey.Space},
 		Rows:   int64(info.Rows),
 	})
 	return nil

@@ -76,11 +76,11 @@ func multigets(quick bool, bucket objstore.Bucket, remove func() error) (*Race, 
 }
 
 // Wants returns the keys of random rows below n.
-func Wants(r *rand.Rand, n int64, count int) []objstate.Want {
-	wants := make([]objstate.Want, count)
+func Wants(r *rand.Rand, n int64, count int) []objstate.LookupKey {
+	wants := make([]objstate.LookupKey, count)
 	for i := range wants {
 		key := AppendKey(nil, r.Int64N(n))
-		wants[i] = objstate.Want{Hash: rowkey.HashOf(key), Key: key}
+		wants[i] = objstate.LookupKey{Hash: rowkey.HashOf(key), Key: key}
 	}
 	return wants
 }

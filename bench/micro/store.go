@@ -174,7 +174,7 @@ func resumes(quick bool) (*Race, error) {
 		return nil, errors.Join(err, remove())
 	}
 	r := rand.New(rand.NewPCG(1, 6))
-	begin := func(find func(*Lane, []objstate.Want) (int, error)) Side {
+	begin := func(find func(*Lane, []objstate.LookupKey) (int, error)) Side {
 		return func(ctx context.Context) ([]float64, error) {
 			wants := Wants(r, n, wantRows)
 			return Milliseconds(func() error {
@@ -190,11 +190,11 @@ func resumes(quick bool) (*Race, error) {
 	}
 	return &Race{
 		Close: func() error { full.Close(); return remove() },
-		Sabot: begin(func(l *Lane, wants []objstate.Want) (int, error) {
+		Sabot: begin(func(l *Lane, wants []objstate.LookupKey) (int, error) {
 			err := l.Find(wants)
 			return l.Found, err
 		}),
-		Baseline: begin(func(l *Lane, wants []objstate.Want) (found int, err error) {
+		Baseline: begin(func(l *Lane, wants []objstate.LookupKey) (found int, err error) {
 			all, err := l.ReadWhole()
 			for _, w := range wants {
 				if _, ok := all[string(w.Key)]; ok {

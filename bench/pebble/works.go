@@ -212,11 +212,11 @@ func positive(sum int64) error {
 	return nil
 }
 
-func wants(rows []int64) []objstate.Want {
+func wants(rows []int64) []objstate.LookupKey {
 	keys, hashes := micro.Keys(rows)
-	out := make([]objstate.Want, len(rows))
+	out := make([]objstate.LookupKey, len(rows))
 	for i := range out {
-		out[i] = objstate.Want{Hash: hashes[i], Key: keys.At(i)}
+		out[i] = objstate.LookupKey{Hash: hashes[i], Key: keys.At(i)}
 	}
 	return out
 }

@@ -54,7 +54,7 @@ func (w *world) mayBeLate(r row) bool {
 // silence measures how long a split has had no rows. The field since is only used if the rule
 // UnaskedIdle is switched off.
 type silence struct {
-	timers.Silence
+	timers.IdleDetector
 	since time.Time // time of the first read that returned no rows
 }
 
@@ -65,7 +65,7 @@ func (g *group) nothing(split int) {
 		s.since = g.j.now
 	}
 	was := s.Idle(idleAfter)
-	s.Nothing(g.j.now, idleAfter)
+	s.RecordEmpty(g.j.now, idleAfter)
 	g.silent[split] = s
 	if !was && s.Idle(idleAfter) {
 		g.news = true

@@ -286,7 +286,7 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	}
 	for i := range r.Cols {
 		if r.Packing != nil && i == len(r.Cols)-1 {
-			nulls = append(nulls, w.packed(r.Packing, r.Cols[i].Texts, rows, add)...)
+			nulls = append(nulls, w.packed(r.Packing, r.Cols[i].Strings, rows, add)...)
 			break
 		}
 		nulls = append(nulls, w.column(&r.Cols[i], kindOf(w.schema[i].Type), rows, add))

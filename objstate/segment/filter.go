@@ -56,10 +56,10 @@ func (f Filter) missing(hash uint32) uint64 {
 		m[2]&^binary.LittleEndian.Uint64(b[16:]) | m[3]&^binary.LittleEndian.Uint64(b[24:])
 }
 
-// Sift appends the numbers of the hashes that the segment may contain to dst. Hashes are numbered
+// Select appends the numbers of the hashes that the segment may contain to dst. Hashes are numbered
 // from first on. The loop has no branch that depends on the filter, so that many cache misses are
 // in flight at a time.
-func (f Filter) Sift(hashes []uint32, first int, dst []int32) []int32 {
+func (f Filter) Select(hashes []uint32, first int, dst []int32) []int32 {
 	n := len(dst)
 	dst = slices.Grow(dst, len(hashes))[:n+len(hashes)]
 	for i, h := range hashes {

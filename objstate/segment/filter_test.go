@@ -40,7 +40,7 @@ func TestFilter(t *testing.T) {
 				want = append(want, int32(7+i))
 			}
 		}
-		if got := f.Sift(some, 7, nil); !slices.Equal(got, want) {
+		if got := f.Select(some, 7, nil); !slices.Equal(got, want) {
 			t.Errorf("with %d hashes, %d pass Sift and %d pass Has", n, len(got), len(want))
 		}
 		if n >= 1000 && passed > asked/50 {
@@ -76,7 +76,7 @@ func BenchmarkFilter(b *testing.B) {
 	b.Run("sift", func(b *testing.B) {
 		var dst []int32
 		for i := 0; i < b.N; i += 4096 {
-			dst = f.Sift(hashes[i&(n-1):][:4096], 0, dst[:0])
+			dst = f.Select(hashes[i&(n-1):][:4096], 0, dst[:0])
 			found += len(dst)
 		}
 	})

@@ -58,10 +58,10 @@ func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, p
 	case kindBool:
 		add(w.bits(c.Bools, rows), part)
 	case kindBytes:
-		if c.Texts != nil {
-			offsets, size := w.textOffsets(c.Texts, rows)
+		if c.Strings != nil {
+			offsets, size := w.textOffsets(c.Strings, rows)
 			add(offsets, part)
-			add(w.texts(c.Texts, rows, size), w.savedPart(true))
+			add(w.texts(c.Strings, rows, size), w.savedPart(true))
 			break
 		}
 		offsets, size := w.offsets(c.Offsets, rows)

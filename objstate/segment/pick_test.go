@@ -86,7 +86,7 @@ func TestAhead(t *testing.T) {
 		for h := range uint32(61) {
 			from := src.IntN(n + 1)
 			want := from + sort.Search(n-from, func(i int) bool { return r.lasts[from+i] >= h })
-			if got := r.Ahead(h, from); got != want {
+			if got := r.SeekBlock(h, from); got != want {
 				t.Fatalf("Ahead(%d, %d) in %v returned %d, want %d", h, from, r.lasts, got, want)
 			}
 		}

@@ -262,9 +262,9 @@ func (r *Reader) Rows() int { return r.rows }
 // Blocks returns the blocks in order of key.
 func (r *Reader) Blocks() []BlockInfo { return r.blocks }
 
-// Ahead returns the first block, from block b on, whose last key has at least the given hash32. It
+// SeekBlock returns the first block, from block b on, whose last key has at least the given hash32. It
 // searches exponentially, and so is fast if that block is near.
-func (r *Reader) Ahead(hash uint32, b int) int {
+func (r *Reader) SeekBlock(hash uint32, b int) int {
 	lasts := r.lasts[b:]
 	end := 1
 	for end < len(lasts) && lasts[end-1] < hash {

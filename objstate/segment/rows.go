@@ -38,8 +38,8 @@ func (r *Rows) Bytes() int64 {
 	n := len(r.KeyBytes) + r.Len()
 	for i := range r.Cols {
 		c := &r.Cols[i]
-		n += 8*(len(c.Ints)+len(c.Floats)) + len(c.Bools) + 4*(len(c.Offsets)+len(c.Texts)) + len(c.Bytes)
-		for _, text := range c.Texts {
+		n += 8*(len(c.Ints)+len(c.Floats)) + len(c.Bools) + 4*(len(c.Offsets)+len(c.Strings)) + len(c.Bytes)
+		for _, text := range c.Strings {
 			n += len(text)
 		}
 	}
@@ -52,8 +52,8 @@ func (r *Rows) Reset() {
 	for i := range r.Cols {
 		c := &r.Cols[i]
 		c.Ints, c.Floats, c.Bools, c.Bytes, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Bytes[:0], nil
-		clear(c.Texts) // others may own them
-		c.Texts = c.Texts[:0]
+		clear(c.Strings) // others may own them
+		c.Strings = c.Strings[:0]
 		if c.Offsets != nil {
 			c.Offsets = c.Offsets[:1]
 		}
@@ -74,10 +74,10 @@ type Column struct {
 	Bools   []bool
 	Offsets []uint32
 	Bytes   []byte
-	// Texts may replace Offsets and Bytes in rows that are encoded, which saves a copy of the values.
+	// Strings may replace Offsets and Bytes in rows that are encoded, which saves a copy of the values.
 	// Readers never return it.
-	Texts []string
-	Valid []bool // nil: no nulls
+	Strings []string
+	Valid   []bool // nil: no nulls
 }
 
 // Schema lists the table's own columns. Their names are unique, and neither "key" nor "op".
@@ -120,8 +120,8 @@ func (c *Column) Null(n int) {
 		c.Floats = append(c.Floats, 0)
 	case c.Bools != nil:
 		c.Bools = append(c.Bools, false)
-	case c.Texts != nil:
-		c.Texts = append(c.Texts, "")
+	case c.Strings != nil:
+		c.Strings = append(c.Strings, "")
 	case c.Offsets != nil:
 		c.Offsets = append(c.Offsets, uint32(len(c.Bytes)))
 	default:

@@ -58,8 +58,8 @@ func floatResult(t *testing.T, a plan.Agg, of Context, values, gone []float64) f
 func twoSlots(f arrow.Field, x, y objstate.Column) objstate.Column {
 	c := objstate.Column{Field: f}
 	c.Ints, c.Floats = slices.Concat(x.Ints, y.Ints), slices.Concat(x.Floats, y.Floats)
-	if x.Texts != nil {
-		c.Texts = make([]string, 2)
+	if x.Strings != nil {
+		c.Strings = make([]string, 2)
 		c.SetObject(0, x.Object(0))
 		c.SetObject(1, y.Object(0))
 	}
@@ -133,7 +133,7 @@ func TestSketches(t *testing.T) {
 		}
 	}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: types.Float64}}, nil)
-	codes, err := rowstore.NewRowCodes(schema, false, 0)
+	codes, err := rowstore.NewKeyEncoder(schema, false, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

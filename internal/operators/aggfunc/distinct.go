@@ -145,7 +145,7 @@ func (d *distinctValues) Update(g *List, cols []objstate.Column, rows []int32, s
 			d.change(slots[f.k], rows[f.k], f.flags)
 		}
 	case d.changelog:
-		if d.values.ReadsRows() { // all together, instead of one by one
+		if d.values.Paged() { // all together, instead of one by one
 			d.at = d.values.EnsureAll(slots, d.codes, rows, d.at)
 		}
 		for k, slot := range slots {

@@ -102,8 +102,8 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 	}
 	sums := &exactSums{}
 	switch first, n := acc[0].Floats[slot], acc[a.count].Ints[slot]; {
-	case c.Texts[slot] != "":
-		sums.Decode([]byte(c.Texts[slot]))
+	case c.Strings[slot] != "":
+		sums.Decode([]byte(c.Strings[slot]))
 	case n == 0:
 	case first-first != 0:
 		return nil

@@ -37,7 +37,7 @@ func TestRetractionIsExact(t *testing.T) {
 					b.Release()
 				}
 				if c := &acc[len(acc)-1]; c.Object(0) != nil {
-					c.Texts[0] = string(c.Object(0).Append(nil))
+					c.Strings[0] = string(c.Object(0).Append(nil))
 					c.DropObjects()
 				}
 			}

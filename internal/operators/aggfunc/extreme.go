@@ -190,7 +190,7 @@ func (a *textExtreme) Bind(b *batch.Batch) {
 }
 
 func (a *textExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32) {
-	values, valid, times := acc[0].Texts, acc[0].Valid, acc[1].Ints
+	values, valid, times := acc[0].Strings, acc[0].Valid, acc[1].Ints
 	for k, s := range slots {
 		r := rows[k]
 		if a.null != nil && a.null.IsNull(int(r)) {
@@ -207,9 +207,9 @@ func (a *textExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32
 }
 
 func (a *textExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	v, old, at := from[0].Texts[j], acc[0].Texts[i], from[1].Ints[j]
+	v, old, at := from[0].Strings[j], acc[0].Strings[i], from[1].Ints[j]
 	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], strings.Compare(v, old))) {
-		acc[0].Texts[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
+		acc[0].Strings[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
 	}
 	return true
 }
@@ -219,5 +219,5 @@ func (a *textExtreme) Emit(acc []objstate.Column, slot uint32, out *batch.Builde
 		out.AppendNull(col)
 		return
 	}
-	out.AppendString(col, acc[0].Texts[slot])
+	out.AppendString(col, acc[0].Strings[slot])
 }

@@ -64,9 +64,9 @@ func NewAggregate(a plan.Agg, in *arrow.Schema, of Context) (Aggregate, error) {
 	case plan.ArgMinAgg, plan.ArgMaxAgg:
 		return newRanked(a, in, of.Changelog)
 	case plan.CollectAgg, plan.ApproxDistinctAgg:
-		codes, err := rowstore.NewRowCodes(in, of.Timed && a.Func == plan.CollectAgg && !a.Distinct, idx[0])
+		codes, err := rowstore.NewKeyEncoder(in, of.Timed && a.Func == plan.CollectAgg && !a.Distinct, idx[0])
 		if a.Func == plan.CollectAgg {
-			return &objectAgg{f: &collect{RowCodes: codes}, timed: codes.Timed}, err
+			return &objectAgg{f: &collect{KeyEncoder: codes}, timed: codes.Timed}, err
 		}
 		return &objectAgg{f: &approxDistinct{codes}}, err
 	case plan.CustomAgg:
@@ -106,7 +106,7 @@ func newExtreme(a plan.Agg, col int, t arrow.DataType) Aggregate {
 // newDistinctInWindow returns the implementation of an aggregate with distinct in windows.
 func newDistinctInWindow(a plan.Agg, in *arrow.Schema) (Aggregate, error) {
 	col := in.FieldIndices(a.Column)[0]
-	codes, err := rowstore.NewRowCodes(in, false, col)
+	codes, err := rowstore.NewKeyEncoder(in, false, col)
 	if err != nil {
 		return nil, err
 	}

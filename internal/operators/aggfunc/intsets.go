@@ -239,7 +239,7 @@ func (x *intSets) run(row uint32) run {
 		return *r
 	}
 	if text.Valid[row] {
-		return run(text.Texts[row])
+		return run(text.Strings[row])
 	}
 	return run{0}.append(x.code(x.runs.Suffix(row)), 0, uint64(x.runs.Cols[0].Ints[row]), false)
 }

@@ -87,7 +87,7 @@ func (r *intSetsRig) Open() {
 	r.sets = &intSets{code: integerCode(types.Int64), all: 1<<5 - 1, barrier: 1}
 	d := &distinctValues{Sets: r.sets, of: make([][]int, 1)}
 	d.open(r.keys.Entries(objstate.Spec{Name: "values", Schema: d.schema()}))
-	r.keys.KeepBeside(r.sets)
+	r.keys.AddSidecar(r.sets)
 }
 
 // slots returns the slots of all keys, whose state has changed.

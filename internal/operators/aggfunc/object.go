@@ -66,7 +66,7 @@ func (a *objectAgg) at(acc []objstate.Column, slot uint32) accumulator {
 	if o := acc[0].Object(slot); o != nil {
 		return o.(accumulator)
 	}
-	o := a.f.Decode(acc[0].Texts[slot])
+	o := a.f.Decode(acc[0].Strings[slot])
 	acc[0].SetObject(slot, o)
 	return o
 }

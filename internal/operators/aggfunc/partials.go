@@ -91,14 +91,14 @@ func PartialColumns(b *batch.Batch) []objstate.Column {
 				c.Bools[row] = a.Value(row)
 			}
 		case interface{ Value(int) string }:
-			c.Texts = make([]string, b.N)
-			for row := range c.Texts {
-				c.Texts[row] = strings.Clone(a.Value(row)) // state keeps it
+			c.Strings = make([]string, b.N)
+			for row := range c.Strings {
+				c.Strings[row] = strings.Clone(a.Value(row)) // state keeps it
 			}
 		case interface{ Value(int) []byte }:
-			c.Texts = make([]string, b.N)
-			for row := range c.Texts {
-				c.Texts[row] = string(a.Value(row))
+			c.Strings = make([]string, b.N)
+			for row := range c.Strings {
+				c.Strings[row] = string(a.Value(row))
 			}
 		}
 	}

@@ -19,12 +19,12 @@ import (
 // Over a changelog, all values are kept with their number, since the best one may be retracted. The next
 // one is then searched among them when the result is emitted.
 type ranked struct {
-	rowstore.RowCodes // of the columns that decide, and of the value to return
-	greatest          bool
-	keepAll           bool               // the rows are a changelog
-	value             operator.KeyFields // passes on the last field of a code
-	signs             []int8
-	values            *objstate.Entries // nil unless keepAll
+	rowstore.KeyEncoder // of the columns that decide, and of the value to return
+	greatest            bool
+	keepAll             bool               // the rows are a changelog
+	value               operator.KeyFields // passes on the last field of a code
+	signs               []int8
+	values              *objstate.Entries // nil unless keepAll
 }
 
 // newRanked returns the implementation of a function for input with the given schema.
@@ -39,7 +39,7 @@ func newRanked(a plan.Agg, in *arrow.Schema, changelog bool) (*ranked, error) {
 	}
 	cols = append(cols, in.FieldIndices(a.Column)[0])
 	var err error
-	r.RowCodes, err = rowstore.NewRowCodes(in, a.Func == plan.FirstAgg || a.Func == plan.LastAgg, cols...)
+	r.KeyEncoder, err = rowstore.NewKeyEncoder(in, a.Func == plan.FirstAgg || a.Func == plan.LastAgg, cols...)
 	r.value.First = len(r.Fields) - 1
 	return r, err
 }
@@ -50,7 +50,7 @@ func (a *ranked) accumulators() []arrow.Field {
 }
 
 func (a *ranked) Bind(b *batch.Batch) {
-	a.RowCodes.Bind(b)
+	a.KeyEncoder.Bind(b)
 	a.signs = b.Signs
 }
 
@@ -63,9 +63,9 @@ func (a *ranked) better(code []byte, old string) bool {
 }
 
 func (a *ranked) Update(acc []objstate.Column, rows []int32, slots []uint32) {
-	best, valid := acc[0].Texts, acc[0].Valid
+	best, valid := acc[0].Strings, acc[0].Valid
 	for k, s := range slots {
-		code := a.RowCodes.Of(rows[k])
+		code := a.KeyEncoder.Of(rows[k])
 		if code == nil {
 			continue
 		}
@@ -79,7 +79,7 @@ func (a *ranked) Update(acc []objstate.Column, rows []int32, slots []uint32) {
 
 // count changes the number of rows with a value.
 func (a *ranked) count(acc []objstate.Column, slot uint32, code []byte, sign int64) {
-	best, valid := acc[0].Texts, acc[0].Valid
+	best, valid := acc[0].Strings, acc[0].Valid
 	first := a.values.Count(slot) == 0
 	x := a.values.Put(slot, code)
 	n := &a.values.Cols[0].Ints[x]
@@ -96,8 +96,8 @@ func (a *ranked) count(acc []objstate.Column, slot uint32, code []byte, sign int
 }
 
 func (a *ranked) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	best, valid := acc[0].Texts, acc[0].Valid
-	if other := from[0].Texts[j]; from[0].Valid[j] && (!valid[i] || a.better([]byte(other), best[i])) {
+	best, valid := acc[0].Strings, acc[0].Valid
+	if other := from[0].Strings[j]; from[0].Valid[j] && (!valid[i] || a.better([]byte(other), best[i])) {
 		best[i], valid[i] = other, true
 	}
 	return true
@@ -114,7 +114,7 @@ func (a *ranked) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, co
 		return
 	}
 	a.value.Out, a.value.At = out, col-a.value.First
-	if err := a.Decoder.AppendTo([]byte(acc[0].Texts[slot]), &a.value); err != nil {
+	if err := a.Decoder.AppendTo([]byte(acc[0].Strings[slot]), &a.value); err != nil {
 		panic(err) // impossible in a segment with a valid checksum
 	}
 }
@@ -129,6 +129,6 @@ func (a *ranked) search(acc []objstate.Column, slot uint32) {
 		}
 	}
 	if best != nil {
-		acc[0].Texts[slot], acc[0].Valid[slot] = string(best), true
+		acc[0].Strings[slot], acc[0].Valid[slot] = string(best), true
 	}
 }

@@ -92,7 +92,7 @@ func decodeList(text string, distinct bool) *valueList {
 // collect returns the values of a column as a JSON list, in order of event time and then of value, or
 // without an event time in order of value.
 type collect struct {
-	rowstore.RowCodes
+	rowstore.KeyEncoder
 	all  []string // scratch of results: codes
 	text []byte
 }
@@ -145,7 +145,7 @@ func (c *collect) results(of []accumulator, out *batch.Builder, col int) {
 // distinctInWindow is an aggregate with distinct in a window. The window keeps the values, and the
 // function is applied to them when the result is due.
 type distinctInWindow struct {
-	rowstore.RowCodes
+	rowstore.KeyEncoder
 	of     Aggregate // over a single column with the different values
 	schema *arrow.Schema
 }
@@ -153,7 +153,7 @@ type distinctInWindow struct {
 func (d *distinctInWindow) Decode(text string) accumulator { return decodeList(text, true) }
 
 func (d *distinctInWindow) Add(to accumulator, row int32, _ int64) {
-	if v := d.RowCodes.Of(row); v != nil {
+	if v := d.KeyEncoder.Of(row); v != nil {
 		l := to.(*valueList)
 		if _, ok := l.seen[string(v)]; !ok { // does not allocate
 			l.Add(string(v))

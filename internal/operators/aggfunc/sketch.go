@@ -14,7 +14,7 @@ import (
 )
 
 // approxDistinct counts the different values of a column with an error of about 0.8 %, in at most 16 KiB.
-type approxDistinct struct{ rowstore.RowCodes }
+type approxDistinct struct{ rowstore.KeyEncoder }
 
 // distinctSketch estimates the number of different hashes that were inserted.
 type distinctSketch struct{ *hyperloglog.Sketch }

@@ -64,7 +64,7 @@ func rankedBy(of *pb.Aggregate) ([]arrow.Field, error) {
 	}
 	fields, err := aggregatedFields(columns...)
 	f := plan.AggFunc(of.GetFunction())
-	return rowstore.CodeFields(f == plan.FirstAgg || f == plan.LastAgg, fields...), err
+	return rowstore.KeyFields(f == plan.FirstAgg || f == plan.LastAgg, fields...), err
 }
 
 // aggregatedFields returns columns, given their names and types in turn.

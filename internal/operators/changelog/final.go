@@ -45,7 +45,7 @@ func (f *final) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	f.slots = f.keys.Slots(b.Hashes, b.Keys, b.Sel, f.slots)
 	f.rows.BindRows(b)
 	f.hashes = f.rows.Hashes(f.sel, f.hashes)
-	if f.due.ReadsRows() {
+	if f.due.Paged() {
 		f.rows.Prefetch(f.slots, f.sel, f.hashes, b.Signs)
 	}
 	for k, row := range f.sel {

@@ -179,7 +179,7 @@ func duplicateKey(result string, key []string, rows *rowstore.Rows, row rowstore
 	for i, name := range key {
 		k := slices.IndexFunc(rows.Fields, func(f rowstore.Field) bool { return f.Name == name })
 		switch v := rows.Value(row, k); {
-		case v.Kind == rowstore.TextValue:
+		case v.Kind == rowstore.StringValue:
 			values[i] += fmt.Sprintf(" = %q", v.S)
 		case v.Kind == rowstore.IntValue && arrow.IsSignedInteger(rows.Fields[k].Type.ID()):
 			values[i] += fmt.Sprintf(" = %d", v.I)

@@ -75,14 +75,14 @@ func (c *keyChanges) spill() error {
 
 func (c *keyChanges) block(changes []uint32) changeBlock {
 	b := changeBlock{
-		Signs:     rowstore.AppendAt(nil, c.signs, changes),
-		RowHashes: rowstore.AppendAt(nil, c.hash, changes),
-		KeyHashes: rowstore.AppendAt(nil, c.of, changes),
+		Signs:     rowstore.Gather(nil, c.signs, changes),
+		RowHashes: rowstore.Gather(nil, c.hash, changes),
+		KeyHashes: rowstore.Gather(nil, c.of, changes),
 	}
 	rows := rowstore.NewBuffer(c.rows.Schema())
 	rows.Add(c.held.Cols, changes)
 	for _, x := range rows.Cols {
-		b.Columns = append(b.Columns, blockColumn{x.Ints, x.Floats, x.Bools, x.Valid, x.Texts})
+		b.Columns = append(b.Columns, blockColumn{x.Ints, x.Floats, x.Bools, x.Valid, x.Strings})
 	}
 	for _, i := range changes {
 		b.Keys = append(b.Keys, c.keys.At(int(i)))
@@ -94,7 +94,7 @@ func (c *keyChanges) block(changes []uint32) changeBlock {
 func (c *keyChanges) restore(b changeBlock) {
 	cols := make([]objstate.Column, len(b.Columns))
 	for i, x := range b.Columns {
-		cols[i] = objstate.Column{Ints: x.Ints, Floats: x.Floats, Bools: x.Bools, Valid: x.Valid, Texts: x.Texts}
+		cols[i] = objstate.Column{Ints: x.Ints, Floats: x.Floats, Bools: x.Bools, Valid: x.Valid, Strings: x.Texts}
 	}
 	c.slots = c.slots[:0]
 	for i, key := range b.Keys {

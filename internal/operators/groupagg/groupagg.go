@@ -40,7 +40,7 @@ func newRunning(n *operator.Node, lane operator.Lane) (operator.Operator, error)
 	}
 	for _, d := range aggs.Values {
 		if d.Sets != nil {
-			r.keys.KeepBeside(d.Sets)
+			r.keys.AddSidecar(d.Sets)
 		}
 	}
 	r.changed, err = newChangedGroups(n, r)

@@ -81,7 +81,7 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		return nil, err
 	}
 	if a.latest.timed != nil {
-		a.latest.timed.OutliveInput()
+		a.latest.timed.RetainAtEnd()
 	}
 	a.order = rowstore.NewOrder(nil, t.right.rows, -1, false)
 	a.due.columns = batch.NewBuilder(arrow.NewSchema(p.sides[0].fields, nil))
@@ -130,7 +130,7 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 			continue // nothing is equal to null
 		}
 		at := base.Time(b.Times[row]) + 1 // when the watermark has passed the row
-		if at <= objstate.GoneAt(a.low, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
+		if at <= objstate.ExpiredAt(a.low, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
 			late = append(late, row)
 			continue
 		}
@@ -236,8 +236,8 @@ func copyValue(to *objstate.Column, at uint32, from *objstate.Column, e uint32) 
 		to.Floats[at] = from.Floats[e]
 	case from.Bools != nil:
 		to.Bools[at] = from.Bools[e]
-	case from.Texts != nil:
-		to.Texts[at] = from.Texts[e]
+	case from.Strings != nil:
+		to.Strings[at] = from.Strings[e]
 	default:
 		to.Ints[at] = from.Ints[e]
 	}
@@ -321,7 +321,7 @@ func (a *asOf) Emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *dat
 	if len(rows) == 0 {
 		return nil
 	}
-	kept := from.TakeSome(a.columns.stored(1), from.entries.Cols, matches)
+	kept := from.TakeFields(a.columns.stored(1), from.entries.Cols, matches)
 	pairs := make([]arrow.Array, len(a.columns.from))
 	for i, c := range a.columns.from {
 		if c.side == 0 {

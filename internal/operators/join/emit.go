@@ -85,7 +85,7 @@ func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
 func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 	s, fields := j.state[1-j.in], p.stored(1-j.in)
 	if p.repeats != 1-j.in {
-		return s.rows.TakeSome(fields, s.table.Cols, rows)
+		return s.rows.TakeFields(fields, s.table.Cols, rows)
 	}
 	distinct, numbers := j.distinct.Of(rows)
 	var texts, others []int
@@ -96,7 +96,7 @@ func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 			others = append(others, f)
 		}
 	}
-	values, rest := s.rows.TakeSome(texts, s.table.Cols, distinct), s.rows.TakeSome(others, s.table.Cols, rows)
+	values, rest := s.rows.TakeFields(texts, s.table.Cols, distinct), s.rows.TakeFields(others, s.table.Cols, rows)
 	out := make([]arrow.Array, len(fields))
 	for i, f := range fields {
 		if operator.IsBytes(s.fields[f].Type) {

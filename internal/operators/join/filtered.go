@@ -42,7 +42,7 @@ func (b *barrenRows) store(
 		b.rows, b.slots = append(b.rows, row), append(b.slots, slots[k])
 	}
 	b.layout.PutNumbers(cols, b.rows, b.slots)
-	texts := cols[b.layout.Texts].Texts
+	texts := cols[b.layout.Texts].Strings
 	for _, slot := range b.slots {
 		texts[slot] = ""
 	}
@@ -54,6 +54,6 @@ func (b *barrenRows) without(pairs []pair, cols []objstate.Column) []pair {
 	if b == nil {
 		return pairs
 	}
-	texts := cols[b.layout.Texts].Texts
+	texts := cols[b.layout.Texts].Strings
 	return slices.DeleteFunc(pairs, func(p pair) bool { return p.stored != objstate.NoSlot && texts[p.stored] == "" })
 }

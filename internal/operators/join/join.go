@@ -146,7 +146,7 @@ func (j *join) take(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
 	other := j.state[1-in]
-	if j.logs = j.state[in].log != nil && j.keys.Whole(); j.logs {
+	if j.logs = j.state[in].log != nil && j.keys.Complete(); j.logs {
 		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 	} else {
 		j.slots = j.keys.Slots(b.Hashes, b.Keys, b.Sel, j.slots)
@@ -222,7 +222,7 @@ func (j *join) visit(out operator.Collector) error {
 	if me.expiry.until != "" {
 		until = batch.Int64s(b.Cols[me.until])
 	}
-	isNull, gone, e := nullKeys(b, me.key), objstate.GoneAt(j.low, 0), &me.expiry
+	isNull, gone, e := nullKeys(b, me.key), objstate.ExpiredAt(j.low, 0), &me.expiry
 	horizon := j.horizon()
 	for k, slot := range j.slots {
 		row := int32(k)
@@ -353,7 +353,7 @@ func (s *joinState) timeOf(e uint32) base.Time {
 // width returns the bytes of the strings in a stored row.
 func (s *joinState) width(e uint32) (n int64) {
 	for i := range s.table.Cols {
-		if strings := s.table.Cols[i].Texts; strings != nil {
+		if strings := s.table.Cols[i].Strings; strings != nil {
 			n += int64(len(strings[e]))
 		}
 	}

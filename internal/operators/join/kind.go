@@ -169,7 +169,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	for own < len(t.Columns) && (t.Columns[own].Name == timeOfJoined || t.Columns[own].Name == matchesOfJoined) {
 		own++
 	}
-	rows, err := rowstore.FromFields(t.Columns[own:], own)
+	rows, err := rowstore.FromColumns(t.Columns[own:], own)
 	if err != nil {
 		return nil, err
 	}
@@ -191,12 +191,12 @@ func (w joinView) ExpiredBefore(at operator.Instant) base.Time {
 	if !w.timed || at.Watermark == base.NoTime {
 		return base.NoTime
 	}
-	return objstate.GoneAt(at.Watermark, 0) + 1
+	return objstate.ExpiredAt(at.Watermark, 0) + 1
 }
 
 // Live implements RowView.
 func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
-	return !w.timed || len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Watermark, 0)
+	return !w.timed || len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
 }
 
 // Show implements RowView.

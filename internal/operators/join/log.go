@@ -55,7 +55,7 @@ func newJoinLog(j *join, i int) *joinLog {
 		return nil
 	}
 	l := &joinLog{s: s, after: s.expiry.after, low: j.low, patient: s.once}
-	s.expires.Loose(l)
+	s.expires.AttachLog(l)
 	return l
 }
 
@@ -87,7 +87,7 @@ func (l *joinLog) ask(keys *objstate.Keys, b *batch.Batch) {
 	n := b.Len()
 	for _, x := range l.batches {
 		if l.patient {
-			if x.asked++; x.asked > maxTries || x.written || !keys.Whole() {
+			if x.asked++; x.asked > maxTries || x.written || !keys.Complete() {
 				l.enter(keys, x, x.rows)
 			}
 			continue
@@ -137,7 +137,7 @@ func (l *joinLog) retry(j *join, out operator.Collector) error {
 
 // live returns the rows of a batch that have not expired.
 func (l *joinLog) live(x *loggedBatch, low base.Time) []int32 {
-	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.GoneAt(low, 0) })
+	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.ExpiredAt(low, 0) })
 }
 
 // enter makes entries of rows of a batch.
@@ -147,7 +147,7 @@ func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 	for k, r := range rows {
 		e := uint32(0)
 		if x.written {
-			e = s.expires.Recall(l.slots[k], l.until(x, r), x.number+uint64(r))
+			e = s.expires.Adopt(l.slots[k], l.until(x, r), x.number+uint64(r))
 		} else {
 			e = s.expires.Add(l.slots[k], l.until(x, r))
 		}
@@ -171,7 +171,7 @@ func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 // advance drops the batches whose rows have all expired.
 func (l *joinLog) advance(low base.Time) {
 	l.low = low
-	l.drop(func(x *loggedBatch) bool { return x.last <= objstate.GoneAt(low, 0) })
+	l.drop(func(x *loggedBatch) bool { return x.last <= objstate.ExpiredAt(low, 0) })
 }
 
 // drop drops the batches for which done returns true.
@@ -185,10 +185,10 @@ func (l *joinLog) drop(done func(*loggedBatch) bool) {
 	})
 }
 
-// Drop implements objstate.LooseLog.
+// Drop implements objstate.ExternalLog.
 func (l *joinLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
 
-// Bytes implements objstate.LooseLog. It allows for the entries that the rows may become at any time.
+// Bytes implements objstate.ExternalLog. It allows for the entries that the rows may become at any time.
 func (l *joinLog) Bytes() (n int64) {
 	for _, x := range l.batches {
 		n += x.Bytes() + int64(len(x.Keys.Bytes)) + 128*int64(len(x.rows))
@@ -196,8 +196,8 @@ func (l *joinLog) Bytes() (n int64) {
 	return n
 }
 
-// Freeze implements objstate.LooseLog. It returns the rows that no snapshot has written yet.
-func (l *joinLog) Freeze() (out []func() objstate.LooseRows) {
+// Freeze implements objstate.ExternalLog. It returns the rows that no snapshot has written yet.
+func (l *joinLog) Freeze() (out []func() objstate.ExternalRows) {
 	for _, x := range l.batches {
 		if x.written {
 			continue
@@ -205,14 +205,14 @@ func (l *joinLog) Freeze() (out []func() objstate.LooseRows) {
 		x.written = true
 		x.Retain()
 		b, low := *x, l.low
-		out = append(out, func() objstate.LooseRows { return l.loose(&b, low) })
+		out = append(out, func() objstate.ExternalRows { return l.loose(&b, low) })
 	}
 	return out
 }
 
 // loose returns rows as columns of state. They refer to the keys of the batch, so the caller releases it. The lane runs
 // at the same time, so loose reads nothing that the lane may change.
-func (l *joinLog) loose(b *loggedBatch, low base.Time) objstate.LooseRows {
+func (l *joinLog) loose(b *loggedBatch, low base.Time) objstate.ExternalRows {
 	rows := l.live(b, low)
 	fields := make([]arrow.Field, 0, len(l.s.rows.Fields))
 	for _, f := range l.s.rows.Fields {
@@ -222,7 +222,7 @@ func (l *joinLog) loose(b *loggedBatch, low base.Time) objstate.LooseRows {
 	saved := rowstore.NewBuffer(layout.Schema())
 	saved.Extend(len(rows))
 	layout.Bind(l.s.columnsOf(b.Batch))
-	out := objstate.LooseRows{Hashes: b.Hashes, Keys: b.Keys, Rows: rows, Number: b.number, Cols: saved.Cols,
+	out := objstate.ExternalRows{Hashes: b.Hashes, Keys: b.Keys, Rows: rows, Number: b.number, Cols: saved.Cols,
 		Release: b.Release}
 	slots := make([]uint32, len(rows))
 	for i, r := range rows {

@@ -223,7 +223,7 @@ func (j *join) horizon() base.Time {
 		slide := base.Time(j.spec.Window.Slide.Microseconds())
 		closed = operator.AddSaturating(j.closed-(j.closed%slide+slide)%slide, base.Time(j.spec.Window.Size.Microseconds()))
 	}
-	return max(closed, objstate.GoneAt(j.low, 0))
+	return max(closed, objstate.ExpiredAt(j.low, 0))
 }
 
 // countMissed counts the rows of the batch that may have missed a match as late. It runs after the

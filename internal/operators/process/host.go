@@ -55,10 +55,10 @@ func (h host) KeyInt(i int) int64 { return rowkey.Int(h.field(i)) }
 // KeyNumber implements udf.Host. The number is the slot of the key.
 func (h host) KeyNumber() (number uint32, same bool) {
 	slot, keys := h.p.slot, h.p.keys
-	if keys.Known(slot) {
+	if keys.Cached(slot) {
 		return slot, true
 	}
-	keys.Know(slot)
+	keys.MarkCached(slot)
 	return slot, false
 }
 
@@ -102,9 +102,9 @@ func (h host) Value(d plan.StateDecl) any {
 	case arrow.BOOL:
 		return newCell(base, func(c *objstate.Column) *[]bool { return &c.Bools })
 	case arrow.STRING:
-		return newCell(base, func(c *objstate.Column) *[]string { return &c.Texts })
+		return newCell(base, func(c *objstate.Column) *[]string { return &c.Strings })
 	case arrow.BINARY:
-		return bytesCell{newCell(base, func(c *objstate.Column) *[]string { return &c.Texts })}
+		return bytesCell{newCell(base, func(c *objstate.Column) *[]string { return &c.Strings })}
 	}
 	return newCell(base, func(c *objstate.Column) *[]int64 { return &c.Ints })
 }

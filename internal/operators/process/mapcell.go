@@ -51,9 +51,9 @@ func mapOf[K any](e *entries, t arrow.DataType, encode func([]byte, K) []byte, d
 	case arrow.BOOL:
 		return newMapCell(e, encode, decode, &col.Bools)
 	case arrow.STRING:
-		return newMapCell(e, encode, decode, &col.Texts)
+		return newMapCell(e, encode, decode, &col.Strings)
 	case arrow.BINARY:
-		return bytesMap[K]{newMapCell(e, encode, decode, &col.Texts)}
+		return bytesMap[K]{newMapCell(e, encode, decode, &col.Strings)}
 	}
 	return newMapCell(e, encode, decode, &col.Ints)
 }

@@ -15,7 +15,7 @@ import (
 // rowSorter sorts rows by event time. Those of a key that have the same time are sorted by their content, so that they
 // always come in the same order.
 type rowSorter struct {
-	content *rowstore.RowContent
+	content *rowstore.Codec
 	rows    []int32
 	words   []uint64
 	seen    []uint32 // by slot of a key: the number of its last row

@@ -29,11 +29,11 @@ func (p *process) overdue(out operator.Collector) error {
 // caller holds no slots, so state may be evicted along the way.
 func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out operator.Collector) error {
 	for n := 1; ; n++ {
-		if evict && n%operator.EvictEvery == 0 && !p.keys.Whole() {
+		if evict && n%operator.EvictEvery == 0 && !p.keys.Complete() {
 			if err := p.finish(out); err != nil {
 				return err
 			}
-			if err := p.keys.Relieve(); err != nil {
+			if err := p.keys.Reclaim(); err != nil {
 				return err
 			}
 		}

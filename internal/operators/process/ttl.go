@@ -77,5 +77,5 @@ func (t ttl) expired(used int64, now base.Time) bool {
 // of returns the rule by which compaction drops expired values; used is the column with their times
 // of last use.
 func (t ttl) of(value, used string) objstate.TTL {
-	return objstate.TTL{Value: value, Used: used, Length: t.length, Wall: t.wall}
+	return objstate.TTL{Value: value, LastUsed: used, Length: t.length, Wall: t.wall}
 }

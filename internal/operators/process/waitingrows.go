@@ -22,7 +22,7 @@ import (
 type waitingRows struct {
 	*objstate.TimedEntries
 	keys    *objstate.Keys
-	content *rowstore.RowContent
+	content *rowstore.Codec
 	slots   []uint32
 	encoded rowkey.Column
 	id      [8]byte
@@ -31,7 +31,7 @@ type waitingRows struct {
 // waitingTable is the kind of table that holds them, and its name behind that of the operator.
 const waitingTable = "waiting"
 
-// waitingSchema is the columns of an entry: the row as RowContent encodes it, and how many of them
+// waitingSchema is the columns of an entry: the row as Codec encodes it, and how many of them
 // there are.
 var waitingSchema = segment.Schema{{Name: "row", Type: arrow.BinaryTypes.Binary}, {Name: "copies", Type: types.Int64}}
 
@@ -40,7 +40,7 @@ var waitingSchema = segment.Schema{{Name: "row", Type: arrow.BinaryTypes.Binary}
 const waitingWidth = 60_000_000
 
 func newWaitingRows(keys *objstate.Keys, operator string, columns []arrow.Field) (*waitingRows, error) {
-	content, err := rowstore.NewRowContent(columns)
+	content, err := rowstore.NewCodec(columns)
 	return &waitingRows{
 		TimedEntries: keys.TimedEntries(objstate.Spec{Name: operator + "." + waitingTable, Schema: waitingSchema},
 			waitingWidth, 0),
@@ -62,8 +62,8 @@ func (w *waitingRows) Add(b *batch.Batch) {
 			binary.BigEndian.PutUint64(w.id[:], id)
 			x := w.Put(slot, base.Time(b.Times[b.Sel[k]])+1, w.id[:])
 			if copies.Ints[x] == 0 {
-				rows.Texts[x] = string(row)
-			} else if rows.Texts[x] != string(row) {
+				rows.Strings[x] = string(row)
+			} else if rows.Strings[x] != string(row) {
 				continue
 			}
 			copies.Ints[x]++
@@ -92,7 +92,7 @@ func newRowBuilder(w *waitingRows, schema *arrow.Schema) *rowBuilder {
 // Add appends the rows of an entry.
 func (b *rowBuilder) Add(slot, x uint32) error {
 	w := b.waiting
-	row, at := []byte(w.Cols[0].Texts[x]), w.Time(x)-1
+	row, at := []byte(w.Cols[0].Strings[x]), w.Time(x)-1
 	for range w.Cols[1].Ints[x] {
 		if err := w.content.Decode(row, b.columns, b.places); err != nil {
 			return fmt.Errorf("a row that waits for the watermark at %s: %w", at.UTC(), err)

@@ -19,7 +19,7 @@ import (
 // waitingView shows the rows that wait for the watermark, with their event time and the number of equal
 // rows.
 type waitingView struct {
-	content *rowstore.RowContent
+	content *rowstore.Codec
 	places  []int // by column of the row: its place behind the event time; -1: it belongs to the key
 	shown   int
 }
@@ -44,7 +44,7 @@ func viewWaiting(columns []plan.Column, t *pb.Table) (*operator.View, error) {
 	}
 	v.Values = append(v.Values, arrow.Field{Name: "copies", Type: types.Int64})
 	var err error
-	if k.content, err = rowstore.NewRowContent(fields); err != nil {
+	if k.content, err = rowstore.NewCodec(fields); err != nil {
 		return nil, err
 	}
 	v.Rows = k
@@ -56,12 +56,12 @@ func (k waitingView) ExpiredBefore(at operator.Instant) base.Time {
 	if at.Watermark == base.NoTime {
 		return base.NoTime
 	}
-	return objstate.GoneAt(at.Watermark, 0) + 1
+	return objstate.ExpiredAt(at.Watermark, 0) + 1
 }
 
 // Live implements RowView.
 func (k waitingView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
-	return len(suffix) == 16 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Watermark, 0)
+	return len(suffix) == 16 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
 }
 
 // Suffix implements RowView.

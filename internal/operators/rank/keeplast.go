@@ -108,7 +108,7 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 func (l *keepLast) Add(slot uint32, row int32, at int64, out operator.Collector) {
 	run, before := l.near(slot, at)
 	due := min(base.Time(at), operator.LastDue-1-l.within) + l.within + 1
-	if run == objstate.NoSlot && due <= objstate.GoneAt(l.low, 0) {
+	if run == objstate.NoSlot && due <= objstate.ExpiredAt(l.low, 0) {
 		l.late = append(l.late, row)
 		return
 	}

@@ -67,7 +67,7 @@ func newOver(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	o.retracts = true // no row ever leaves the result of its own accord
 	if o.before > 0 || o.within > 0 {
 		o.tail = o.rows.Entries.Tail(objstate.TailSpec{
-			Rank:       func(entry uint32) int64 { return o.order.Lead(o.row(entry)) },
+			Rank:       func(entry uint32) int64 { return o.order.AbbreviatedKey(o.row(entry)) },
 			Rows:       o.before,
 			Span:       int64(o.within),
 			AppendOnly: !in.Changelog,
@@ -89,8 +89,8 @@ func (o *over) loadFrames(b *batch.Batch) {
 	// A key with pending changes has an old list, which must get the earlier rows too. Otherwise they
 	// would look like inserts.
 	pending := map[uint32]int{} // by slot: number of rows before loading
-	for _, slot := range o.tail.Want(o.slots, o.order.Leads) {
-		if o.keys.Known(slot) && o.state[slot].round >= o.held.Oldest {
+	for _, slot := range o.tail.Request(o.slots, o.order.AbbreviatedKeys) {
+		if o.keys.Cached(slot) && o.state[slot].round >= o.held.Oldest {
 			o.now = o.Result(slot, o.now[:0])
 			pending[slot] = len(o.now)
 		}
@@ -275,7 +275,7 @@ func (o *over) emitResults(out operator.Collector) error {
 		o.shown, o.results = o.shown[:0], o.results[:0]
 		for k, f := range some {
 			o.shown, o.results = append(o.shown, f.row), append(o.results, uint32(from+k))
-			o.out.Note(f.sign, 0, o.keys.Hash(f.key), o.keys.Key(f.key))
+			o.out.AddMetadata(f.sign, 0, o.keys.Hash(f.key), o.keys.Key(f.key))
 		}
 		o.rows.AppendTo(o.out.Builder, 0, o.rows.Entries.Cols, o.shown)
 		o.aggs.Emit(o.acc.Cols, o.results, o.out.Builder, len(o.rows.Fields))
@@ -303,7 +303,7 @@ func (o *over) bindMembers(out operator.Collector) (*batch.Batch, error) {
 	}
 	cols := o.rows.Entries.Cols
 	b := batch.New(o.columns, o.rows.Rows.Take(cols, o.entries), len(o.entries), nil)
-	b.Times = rowstore.AppendAt(nil, cols[timeOfRow].Ints, o.entries)
+	b.Times = rowstore.Gather(nil, cols[timeOfRow].Ints, o.entries)
 	return o.aggs.Bind(b, silent{out})
 }
 

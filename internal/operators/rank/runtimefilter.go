@@ -52,7 +52,7 @@ func (l *leader) of(b *batch.Batch) (rows []int32, leads []int64) {
 	l.order.Rows.Bind(l.cols)
 	rows = l.all.Of(b)
 	l.order.Bind(b, rows)
-	return rows, l.order.Leads
+	return rows, l.order.AbbreviatedKeys
 }
 
 // FilterColumns implements Chooser.
@@ -64,7 +64,7 @@ func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {
-		if !t.keys.Known(slot) {
+		if !t.keys.Cached(slot) {
 			t.recall(slot)
 		}
 		t.leads[slot] = min(t.leads[slot], leads[k]) // a row with this lead is chosen, and about to be stored
@@ -85,7 +85,7 @@ func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {
-		if !t.keys.Known(slot) {
+		if !t.keys.Cached(slot) {
 			t.recall(slot)
 		}
 		if leads[k] <= t.state[slot].bar {

@@ -119,8 +119,8 @@ func (t *top) take(b *batch.Batch, out operator.Collector) error {
 	t.rows.BindRows(b)
 	t.order.Bind(b, t.sel)
 	for k, slot := range t.slots {
-		row, lead := t.sel[k], t.order.Leads[k]
-		if !t.keys.Known(slot) {
+		row, lead := t.sel[k], t.order.AbbreviatedKeys[k]
+		if !t.keys.Cached(slot) {
 			t.recall(slot)
 		}
 		if lead > t.state[slot].bar {
@@ -152,7 +152,7 @@ func (t *top) recall(slot uint32) {
 	if n := int(slot) + 1; n > len(t.state) {
 		t.state = operator.Resized(t.state, n+n/2)
 	}
-	t.keys.Know(slot)
+	t.keys.MarkCached(slot)
 	t.state[slot] = topKey{bar: math.MaxInt64}
 	t.refill(slot, t.room())
 }
@@ -300,7 +300,7 @@ func (t *top) retract(slot uint32, row int32) error {
 		return nil
 	}
 	list := t.best.of(slot)
-	if at, found := t.search(list, t.row(entry), t.order.Lead(t.row(entry))); found {
+	if at, found := t.search(list, t.row(entry), t.order.AbbreviatedKey(t.row(entry))); found {
 		t.best.remove(slot, at)
 	}
 	t.drop(slot, entry)
@@ -326,7 +326,7 @@ func (t *top) refill(slot uint32, n int) {
 	slices.SortFunc(found, order)
 	t.best.cut(slot, 0)
 	for i, entry := range found {
-		t.list(slot, i, entry, t.order.Lead(t.row(entry)))
+		t.list(slot, i, entry, t.order.AbbreviatedKey(t.row(entry)))
 	}
 	t.found, t.state[slot].part = found, part
 	if !t.retracts {
@@ -372,7 +372,7 @@ func (t *top) Watermark(low base.Time, out operator.Collector) error {
 		return nil
 	}
 	err := t.dated.Advance(low, func(slot, _ uint32) error {
-		if !t.keys.Known(slot) {
+		if !t.keys.Cached(slot) {
 			t.recall(slot)
 		}
 		// The first entry of a key that is due brings out the whole result, for the others are due too.

@@ -90,8 +90,8 @@ func (t *topOne) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 func (t *topOne) choose() {
 	t.picked = t.picked[:0]
 	for k, slot := range t.slots {
-		lead := t.order.Leads[k]
-		if !t.keys.Known(slot) {
+		lead := t.order.AbbreviatedKeys[k]
+		if !t.keys.Cached(slot) {
 			t.recall(slot)
 		}
 		if lead > t.leads[slot] {
@@ -118,10 +118,10 @@ func (t *topOne) recall(slot uint32) {
 		n += n / 2
 		t.leads, t.picks, t.rounds = operator.Resized(t.leads, n), operator.Resized(t.picks, n), operator.Resized(t.rounds, n)
 	}
-	t.keys.Know(slot)
+	t.keys.MarkCached(slot)
 	t.rounds[slot], t.leads[slot] = 0, 1<<63-1
 	if t.keys.Has(slot) {
-		t.leads[slot] = t.order.Lead(rowstore.Ref{Cols: t.keys.Cols, At: slot})
+		t.leads[slot] = t.order.AbbreviatedKey(rowstore.Ref{Cols: t.keys.Cols, At: slot})
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// RowCodes encodes some columns of each row as a key whose bytes sort like their values. Rows in which
+// KeyEncoder encodes some columns of each row as a key whose bytes sort like their values. Rows in which
 // one of the columns is null have none.
-type RowCodes struct {
+type KeyEncoder struct {
 	cols    []int
 	Timed   bool // the event time comes first
 	Fields  []arrow.Field
@@ -26,12 +26,12 @@ type RowCodes struct {
 	out     *batch.Builder // of the last field; made when it is needed
 }
 
-func NewRowCodes(in *arrow.Schema, timed bool, cols ...int) (RowCodes, error) {
-	c := RowCodes{cols: cols, Timed: timed}
+func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error) {
+	c := KeyEncoder{cols: cols, Timed: timed}
 	for _, i := range cols {
 		c.Fields = append(c.Fields, in.Field(i))
 	}
-	c.Fields = CodeFields(timed, c.Fields...)
+	c.Fields = KeyFields(timed, c.Fields...)
 	var err error
 	if c.encoder, err = rowkey.NewEncoder(c.Fields); err != nil {
 		return c, err
@@ -40,15 +40,15 @@ func NewRowCodes(in *arrow.Schema, timed bool, cols ...int) (RowCodes, error) {
 	return c, err
 }
 
-// CodeFields returns the fields of the keys that encode some columns.
-func CodeFields(timed bool, columns ...arrow.Field) []arrow.Field {
+// KeyFields returns the fields of the keys that encode some columns.
+func KeyFields(timed bool, columns ...arrow.Field) []arrow.Field {
 	if timed {
 		return append([]arrow.Field{{Name: "at", Type: types.Int64}}, columns...)
 	}
 	return columns
 }
 
-func (c *RowCodes) Bind(b *batch.Batch) {
+func (c *KeyEncoder) Bind(b *batch.Batch) {
 	var cols []arrow.Array
 	if c.Timed {
 		times := memory.NewBufferBytes(arrow.Int64Traits.CastToBytes(b.Times))
@@ -65,7 +65,7 @@ func (c *RowCodes) Bind(b *batch.Batch) {
 }
 
 // Of returns the code of a row, which is valid until the next batch, or nil if it has none.
-func (c *RowCodes) Of(row int32) []byte {
+func (c *KeyEncoder) Of(row int32) []byte {
 	for _, col := range c.null {
 		if col.IsNull(int(row)) {
 			return nil
@@ -75,7 +75,7 @@ func (c *RowCodes) Of(row int32) []byte {
 }
 
 // Last returns a column of the last field of each code.
-func (c *RowCodes) Last(codes []string) arrow.Array {
+func (c *KeyEncoder) Last(codes []string) arrow.Array {
 	f := len(c.Fields) - 1
 	if c.out == nil {
 		c.out = batch.NewBuilder(arrow.NewSchema(c.Fields[f:], nil))

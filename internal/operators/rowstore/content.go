@@ -11,11 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// RowContent encodes whole rows as bytes that sort like their values, and decodes them again. The
+// Codec encodes whole rows as bytes that sort like their values, and decodes them again. The
 // encoding is that of package rowkey, apart from floats: as keys, -0 equals +0 and all NaNs are equal,
 // but a row must keep the value that it had. Floats are therefore encoded as integers in the same
 // order.
-type RowContent struct {
+type Codec struct {
 	encoder *rowkey.Encoder
 	decoder *rowkey.Decoder
 	floats  []bool // by column
@@ -24,8 +24,8 @@ type RowContent struct {
 
 var orderedFloats = arrow.NewSchema([]arrow.Field{{Name: "ordered", Type: arrow.PrimitiveTypes.Uint64, Nullable: true}}, nil)
 
-func NewRowContent(columns []arrow.Field) (*RowContent, error) {
-	c := &RowContent{floats: make([]bool, len(columns)), cols: make([]arrow.Array, len(columns))}
+func NewCodec(columns []arrow.Field) (*Codec, error) {
+	c := &Codec{floats: make([]bool, len(columns)), cols: make([]arrow.Array, len(columns))}
 	fields := make([]arrow.Field, len(columns))
 	for i, f := range columns {
 		fields[i] = f
@@ -42,7 +42,7 @@ func NewRowContent(columns []arrow.Field) (*RowContent, error) {
 }
 
 // Encode sets dst to the contents of the given rows.
-func (c *RowContent) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) {
+func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) {
 	for i, col := range columns {
 		c.cols[i] = batch.Take(col, rows)
 		if c.floats[i] {
@@ -80,13 +80,13 @@ func ordered(floats arrow.Array) arrow.Array {
 }
 
 // Decode appends a row to the columns at of b. It leaves out columns whose place there is negative.
-func (c *RowContent) Decode(row []byte, b *batch.Builder, at []int) error {
+func (c *Codec) Decode(row []byte, b *batch.Builder, at []int) error {
 	return c.decoder.AppendTo(row, contentAppender{c, b, at})
 }
 
 // contentAppender implements rowkey.Appender.
 type contentAppender struct {
-	*RowContent
+	*Codec
 	to *batch.Builder
 	at []int // by column of the row
 }

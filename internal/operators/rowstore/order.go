@@ -20,12 +20,12 @@ import (
 // Order is a total order of rows: by some columns, then by event time, then by all columns, so that a
 // result never depends on the order in which rows arrive. Nulls come last in either direction.
 type Order struct {
-	Rows   *Rows
-	by     []orderedColumn
-	Time   int  // column of the table with the event time; -1: the rows have none
-	latest bool // of two rows that by does not tell apart, the later one comes first
-	times  []int64
-	Leads  []int64 // by selected row of the batch
+	Rows            *Rows
+	by              []orderedColumn
+	Time            int  // column of the table with the event time; -1: the rows have none
+	latest          bool // of two rows that by does not tell apart, the later one comes first
+	times           []int64
+	AbbreviatedKeys []int64 // by selected row of the batch
 
 	// If the lead is the value of an integer column without nulls, plain is that column of the table, and
 	// the bits of the value are flipped by flip. Otherwise plain is -1.
@@ -82,10 +82,10 @@ func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
 // with equal leads may differ all the same.
 func (o *Order) Bind(b *batch.Batch, rows []int32) {
 	o.times = b.Times
-	o.Leads = slices.Grow(o.Leads[:0], len(rows))[:len(rows)]
+	o.AbbreviatedKeys = slices.Grow(o.AbbreviatedKeys[:0], len(rows))[:len(rows)]
 	if len(o.by) == 0 && o.Time >= 0 {
 		for k, row := range rows {
-			o.Leads[k] = o.timeLead(b.Times[row])
+			o.AbbreviatedKeys[k] = o.timeLead(b.Times[row])
 		}
 		return
 	}
@@ -97,20 +97,20 @@ func (o *Order) Bind(b *batch.Batch, rows []int32) {
 			flip = -1
 		}
 		for k, row := range rows {
-			o.Leads[k] = x.ints[row] ^ flip
+			o.AbbreviatedKeys[k] = x.ints[row] ^ flip
 		}
 		return
 	}
 	for k, row := range rows {
-		o.Leads[k] = LeadOf(o.Rows.Value(Ref{Cols: nil, At: uint32(row)}, field), descending)
+		o.AbbreviatedKeys[k] = AbbreviatedKey(o.Rows.Value(Ref{Cols: nil, At: uint32(row)}, field), descending)
 	}
 }
 
-// Lead returns the lead of a row in a table.
-func (o *Order) Lead(r Ref) int64 {
+// AbbreviatedKey returns the lead of a row in a table.
+func (o *Order) AbbreviatedKey(r Ref) int64 {
 	switch {
 	case o.at > 0:
-		return int64(segment.PackedValue(r.Cols[o.Rows.First].Texts[r.At], o.at)) ^ o.flip
+		return int64(segment.PackedValue(r.Cols[o.Rows.First].Strings[r.At], o.at)) ^ o.flip
 	case o.plain >= 0:
 		return r.Cols[o.plain].Ints[r.At] ^ o.flip
 	}
@@ -118,7 +118,7 @@ func (o *Order) Lead(r Ref) int64 {
 		return o.timeLead(r.Cols[o.Time].Ints[r.At])
 	}
 	field, descending := o.first()
-	return LeadOf(o.Rows.Value(r, field), descending)
+	return AbbreviatedKey(o.Rows.Value(r, field), descending)
 }
 
 // first returns the column that decides first, if it is not the event time.
@@ -187,7 +187,7 @@ const (
 	IntValue
 	FloatValue
 	decimalValue
-	TextValue
+	StringValue
 )
 
 // CompareValues compares two values of one column. NaN is greater than all other numbers.
@@ -201,7 +201,7 @@ func CompareValues(a, b Value, descending bool) int {
 		d = operator.CompareFloats(a.F, b.F)
 	case decimalValue:
 		d = a.d.Cmp(b.d)
-	case TextValue:
+	case StringValue:
 		d = strings.Compare(a.S, b.S)
 	default:
 		d = cmp.Compare(a.I, b.I)
@@ -212,8 +212,8 @@ func CompareValues(a, b Value, descending bool) int {
 	return d
 }
 
-// LeadOf returns the lead of a row whose first value is c.
-func LeadOf(c Value, descending bool) int64 {
+// AbbreviatedKey returns the lead of a row whose first value is c.
+func AbbreviatedKey(c Value, descending bool) int64 {
 	lead := c.I
 	switch c.Kind {
 	case noValue:
@@ -225,7 +225,7 @@ func LeadOf(c Value, descending bool) int64 {
 		}
 	case decimalValue:
 		lead = c.d.HighBits()
-	case TextValue:
+	case StringValue:
 		var first [8]byte
 		copy(first[:], c.S)
 		lead = int64(binary.BigEndian.Uint64(first[:]) ^ 1<<63)
@@ -246,7 +246,7 @@ func (s *Rows) Value(r Ref, field int) Value {
 	case s.Fields[field].Type.ID() == arrow.NULL || x.null != nil && x.null.IsNull(int(r.At)):
 		return Value{}
 	case x.IsText:
-		return Value{Kind: TextValue, S: x.Text(int(r.At))}
+		return Value{Kind: StringValue, S: x.Text(int(r.At))}
 	case x.floats != nil:
 		return Value{Kind: FloatValue, F: x.floats[r.At]}
 	case x.decs != nil:
@@ -269,9 +269,9 @@ func OneIf(v bool) int8 {
 // storedText returns all text of a row in a table.
 func (s *Rows) storedText(r Ref) string {
 	if s.packing == nil {
-		return r.Cols[s.Texts].Texts[r.At]
+		return r.Cols[s.Texts].Strings[r.At]
 	}
-	if row := r.Cols[s.First].Texts[r.At]; row != "" {
+	if row := r.Cols[s.First].Strings[r.At]; row != "" {
 		return row[s.packing.Fixed():]
 	}
 	return ""
@@ -287,10 +287,10 @@ func (s *Rows) storedValue(r Ref, f *Field) Value {
 		if null {
 			return Value{}
 		}
-		return Value{Kind: TextValue, S: v}
+		return Value{Kind: StringValue, S: v}
 	}
 	if s.packing != nil {
-		return s.packedValue(r.Cols[s.First].Texts[r.At], f)
+		return s.packedValue(r.Cols[s.First].Strings[r.At], f)
 	}
 	if id == arrow.NULL || r.Cols[f.Col].Valid != nil && !r.Cols[f.Col].Valid[r.At] {
 		return Value{}

@@ -47,7 +47,7 @@ func (s *Rows) pack(to *objstate.Column, rows []int32, slots []uint32) {
 		n := min(len(rows), packChunk)
 		s.packed = s.packed[:0]
 		for _, row := range rows[:n] {
-			s.packed = append(s.packed, to.Room(s.packing.Fixed()+s.textLength(row)))
+			s.packed = append(s.packed, to.AllocRow(s.packing.Fixed()+s.textLength(row)))
 		}
 		s.packFixed(rows[:n])
 		for k, row := range rows[:n] {

@@ -123,8 +123,8 @@ func (s *Rows) Schema() segment.Schema {
 	return fields
 }
 
-// FromFields returns the layout that columns describes, which the method columns has made.
-func FromFields(columns []*pb.Column, first int) (*Rows, error) {
+// FromColumns returns the layout that columns describes, which the method columns has made.
+func FromColumns(columns []*pb.Column, first int) (*Rows, error) {
 	var fields []arrow.Field
 	for _, c := range columns {
 		if strings.HasSuffix(c.Name, lowerHalf) {
@@ -167,7 +167,7 @@ func (s *Rows) Put(cols []objstate.Column, rows []int32, slots []uint32) {
 	}
 	s.PutNumbers(cols, rows, slots)
 	if s.Texts >= 0 {
-		to := cols[s.Texts].Texts
+		to := cols[s.Texts].Strings
 		for k, slot := range slots {
 			to[slot] = s.textOf(rows[k])
 		}
@@ -212,7 +212,7 @@ func (s *Rows) PutNumbers(cols []objstate.Column, rows []int32, slots []uint32) 
 // Same reports whether a slot holds the given row of the bound columns.
 func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	if s.packing != nil {
-		return s.samePacked(cols[s.First].Texts[slot], row)
+		return s.samePacked(cols[s.First].Strings[slot], row)
 	}
 	for i, f := range s.Fields {
 		x := &s.In[i]
@@ -240,14 +240,14 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 			return false
 		}
 	}
-	return s.Texts < 0 || s.sameText(cols[s.Texts].Texts[slot], row)
+	return s.Texts < 0 || s.sameText(cols[s.Texts].Strings[slot], row)
 }
 
 // AppendTo appends the rows in the given slots to a builder, whose columns from at on are those of the
 // layout. NoSlot stands for a row of nulls.
 func (s *Rows) AppendTo(out *batch.Builder, at int, cols []objstate.Column, slots []uint32) {
 	if s.packing != nil {
-		s.unpack(out, at, cols[s.First].Texts, slots)
+		s.unpack(out, at, cols[s.First].Strings, slots)
 		return
 	}
 	for i, f := range s.Fields {
@@ -284,7 +284,7 @@ func (s *Rows) AppendTo(out *batch.Builder, at int, cols []objstate.Column, slot
 	for _, slot := range slots {
 		text := ""
 		if slot != objstate.NoSlot {
-			text = cols[s.Texts].Texts[slot]
+			text = cols[s.Texts].Strings[slot]
 		}
 		s.appendText(out, at, text, slot == objstate.NoSlot)
 	}
@@ -300,11 +300,11 @@ func (s *Rows) Take(cols []objstate.Column, slots []uint32) []arrow.Array {
 	for i := range all {
 		all[i] = i
 	}
-	return s.TakeSome(all, cols, slots)
+	return s.TakeFields(all, cols, slots)
 }
 
-// TakeSome returns some of the columns that take does, given their positions among the fields.
-func (s *Rows) TakeSome(fields []int, cols []objstate.Column, slots []uint32) []arrow.Array {
+// TakeFields returns some of the columns that take does, given their positions among the fields.
+func (s *Rows) TakeFields(fields []int, cols []objstate.Column, slots []uint32) []arrow.Array {
 	out := make([]arrow.Array, len(fields))
 	texts := false
 	for k, i := range fields {
@@ -316,7 +316,7 @@ func (s *Rows) TakeSome(fields []int, cols []objstate.Column, slots []uint32) []
 		}
 	}
 	if texts {
-		s.takeTexts(fields, cols[s.Texts].Texts, slots, out)
+		s.takeTexts(fields, cols[s.Texts].Strings, slots, out)
 	}
 	return out
 }

@@ -100,7 +100,7 @@ func TestStoredRows(t *testing.T) {
 		}
 	}
 	check("from the table", s.Take(entries.Cols, slots))
-	described, err := FromFields(kept.Columns[1:], 1)
+	described, err := FromColumns(kept.Columns[1:], 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,11 +135,11 @@ func segmentOf(cols []objstate.Column, slots []uint32) *segment.Rows {
 		to := &rows.Cols[i]
 		for _, slot := range slots {
 			switch {
-			case c.Texts != nil:
+			case c.Strings != nil:
 				if to.Offsets == nil {
 					to.Offsets = []uint32{0}
 				}
-				to.Bytes = append(to.Bytes, c.Texts[slot]...)
+				to.Bytes = append(to.Bytes, c.Strings[slot]...)
 				to.Offsets = append(to.Offsets, uint32(len(to.Bytes)))
 			case c.Floats != nil:
 				to.Floats = append(to.Floats, c.Floats[slot])

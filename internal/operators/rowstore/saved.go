@@ -29,21 +29,21 @@ func (s *Buffer) Add(cols []objstate.Column, slots []uint32) {
 		to, from := &s.Cols[i], &cols[i]
 		switch {
 		case from.Floats != nil:
-			to.Floats = AppendAt(to.Floats, from.Floats, slots)
+			to.Floats = Gather(to.Floats, from.Floats, slots)
 		case from.Bools != nil:
-			to.Bools = AppendAt(to.Bools, from.Bools, slots)
-		case from.Texts != nil:
-			to.Texts = AppendAt(to.Texts, from.Texts, slots)
+			to.Bools = Gather(to.Bools, from.Bools, slots)
+		case from.Strings != nil:
+			to.Strings = Gather(to.Strings, from.Strings, slots)
 		default:
-			to.Ints = AppendAt(to.Ints, from.Ints, slots)
+			to.Ints = Gather(to.Ints, from.Ints, slots)
 		}
 		if from.Valid != nil {
-			to.Valid = AppendAt(to.Valid, from.Valid, slots)
+			to.Valid = Gather(to.Valid, from.Valid, slots)
 		}
 	}
 }
 
-func AppendAt[T any](to, from []T, slots []uint32) []T {
+func Gather[T any](to, from []T, slots []uint32) []T {
 	for _, slot := range slots {
 		to = append(to, from[slot])
 	}
@@ -55,9 +55,9 @@ func (s *Buffer) Reset() {
 	s.N = 0
 	for i := range s.Cols {
 		c := &s.Cols[i]
-		clear(c.Texts) // so that the text can be freed
+		clear(c.Strings) // so that the text can be freed
 		c.DropObjects()
-		c.Ints, c.Floats, c.Bools, c.Texts, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Texts[:0], c.Valid[:0]
+		c.Ints, c.Floats, c.Bools, c.Strings, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Strings[:0], c.Valid[:0]
 	}
 }
 
@@ -78,7 +78,7 @@ func (s *Buffer) Extend(n int) {
 		case arrow.BOOL:
 			c.Bools = append(c.Bools, make([]bool, n)...)
 		case arrow.STRING, arrow.BINARY:
-			c.Texts = append(c.Texts, make([]string, n)...)
+			c.Strings = append(c.Strings, make([]string, n)...)
 		default:
 			c.Ints = append(c.Ints, make([]int64, n)...)
 		}
@@ -101,8 +101,8 @@ func SameRow(a []objstate.Column, i uint32, b []objstate.Column, j uint32, first
 			same = floatBits(x.Floats[i]) == floatBits(y.Floats[j])
 		case x.Bools != nil:
 			same = x.Bools[i] == y.Bools[j]
-		case x.Texts != nil:
-			same = x.Texts[i] == y.Texts[j]
+		case x.Strings != nil:
+			same = x.Strings[i] == y.Strings[j]
 		default:
 			same = x.Ints[i] == y.Ints[j]
 		}

@@ -146,5 +146,5 @@ func (s *Set) Remove(slot, entry uint32) {
 func (s *Set) SetDue(at int64, low base.Time) bool {
 	due := min(base.Time(at), operator.LastDue-1) + 1
 	copy(s.suffix, objstate.TimeSuffix(due))
-	return due > objstate.GoneAt(low, 0)
+	return due > objstate.ExpiredAt(low, 0)
 }

@@ -24,12 +24,12 @@ func NewChangeBuilder(out operator.RowType) *ChangeBuilder {
 
 // Add completes a row. If there is a full batch then, add passes it on.
 func (r *ChangeBuilder) Add(sign int8, time int64, hash uint64, key []byte, out operator.Collector) error {
-	r.Note(sign, time, hash, key)
+	r.AddMetadata(sign, time, hash, key)
 	return r.FlushFull(out)
 }
 
-// Note adds the data of a row whose values may follow.
-func (r *ChangeBuilder) Note(sign int8, time int64, hash uint64, key []byte) {
+// AddMetadata adds the data of a row whose values may follow.
+func (r *ChangeBuilder) AddMetadata(sign int8, time int64, hash uint64, key []byte) {
 	r.data.Add(time, hash, key)
 	r.data.Signs = append(r.data.Signs, sign)
 	r.minus = r.minus || sign < 0
@@ -38,7 +38,7 @@ func (r *ChangeBuilder) Note(sign int8, time int64, hash uint64, key []byte) {
 // AddAll completes rows of the given keys, which have no event time.
 func (r *ChangeBuilder) AddAll(keys *objstate.Keys, slots []uint32, sign int8, out operator.Collector) error {
 	for _, slot := range slots {
-		r.Note(sign, 0, keys.Hash(slot), keys.Key(slot))
+		r.AddMetadata(sign, 0, keys.Hash(slot), keys.Key(slot))
 	}
 	return r.FlushFull(out)
 }

@@ -106,7 +106,7 @@ type textPart struct {
 	wanted bool
 }
 
-// takeTexts sets the columns of text among those of TakeSome. All text of a row is in one place, and is
+// takeTexts sets the columns of text among those of TakeFields. All text of a row is in one place, and is
 // divided once for all columns.
 func (s *Rows) takeTexts(fields []int, all []string, slots []uint32, out []arrow.Array) {
 	n := s.beginTexts(fields, len(slots))

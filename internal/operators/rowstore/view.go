@@ -18,7 +18,7 @@ import (
 // first is not 0 and there is a column before it with the copies of a row, the view shows it too. dated
 // rows belong to a time.
 func ViewRows(t *pb.Table, first int, dated bool) (*operator.View, error) {
-	rows, err := FromFields(t.Columns[first:], first)
+	rows, err := FromColumns(t.Columns[first:], first)
 	if err != nil {
 		return nil, err
 	}
@@ -47,12 +47,12 @@ func (k shownRows) ExpiredBefore(at operator.Instant) base.Time {
 	if !k.dated || at.Watermark == base.NoTime {
 		return base.NoTime
 	}
-	return objstate.GoneAt(at.Watermark, 0) + 1
+	return objstate.ExpiredAt(at.Watermark, 0) + 1
 }
 
 // Live implements RowView.
 func (k shownRows) Live(suffix []byte, rows *segment.Rows, i int, at operator.Instant) bool {
-	if k.dated && (len(suffix) < 8 || objstate.SuffixTime(suffix) <= objstate.GoneAt(at.Watermark, 0)) {
+	if k.dated && (len(suffix) < 8 || objstate.SuffixTime(suffix) <= objstate.ExpiredAt(at.Watermark, 0)) {
 		return false
 	}
 	return k.copies < 0 || rows.Cols[k.copies].Ints[i] != 0

@@ -90,7 +90,7 @@ func (w *keyWindow) end(slot uint32, out operator.Collector) error {
 func (w *keyWindow) due(now base.Time, out operator.Collector) error {
 	for n := 1; ; n++ {
 		if n%operator.EvictEvery == 0 {
-			if err := w.keys.Relieve(); err != nil {
+			if err := w.keys.Reclaim(); err != nil {
 				return err
 			}
 		}

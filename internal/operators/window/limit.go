@@ -97,7 +97,7 @@ func leadsOf(a aggfunc.Comparable, acc []objstate.Column, slots []uint32, descen
 		return dst
 	}
 	for k, s := range slots {
-		dst[k] = rowstore.LeadOf(a.Result(acc, s), descending)
+		dst[k] = rowstore.AbbreviatedKey(a.Result(acc, s), descending)
 	}
 	return dst
 }

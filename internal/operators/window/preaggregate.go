@@ -216,6 +216,6 @@ func appendStored(b *batch.Builder, col int, c objstate.Column, slot int) {
 	case c.Bools != nil:
 		b.AppendBool(col, c.Bools[slot])
 	default:
-		b.AppendString(col, c.Texts[slot])
+		b.AppendString(col, c.Strings[slot])
 	}
 }

@@ -49,11 +49,11 @@ func (k windowRows) ExpiredBefore(at operator.Instant) base.Time {
 	if at.Watermark == base.NoTime {
 		return base.NoTime
 	}
-	return objstate.GoneAt(at.Watermark, k.lateness) + 1
+	return objstate.ExpiredAt(at.Watermark, k.lateness) + 1
 }
 
 func (k windowRows) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
-	return len(suffix) == 8 && objstate.SuffixTime(suffix) > objstate.GoneAt(at.Watermark, k.lateness)
+	return len(suffix) == 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, k.lateness)
 }
 
 func (k windowRows) Suffix(more any) []byte { return objstate.TimeSuffix(base.Time(more.(int64))) }

@@ -121,7 +121,7 @@ func (d *Disk) Freeze(low base.Time) (commit func()) {
 				p := d.Refs[slices.Index(d.parts, r)]
 				p[m.Table] = append(p[m.Table],
 					objstate.Ref{Object: name, Length: int64(len(seg)), CRC: m.Info.CRC, Period: m.Period,
-						Clip: r, Rows: int64(m.Info.Rows)})
+						Bounds: r, Rows: int64(m.Info.Rows)})
 			}
 			return nil
 		}); err != nil {
@@ -159,21 +159,21 @@ func (d *Disk) compact(r *rand.Rand) {
 	from := r.IntN(len(at))
 	run := at[from : from+1+r.IntN(len(at)-from)]
 	var in []objstate.Ref
-	clip := refs[run[0]].Clip
+	clip := refs[run[0]].Bounds
 	for k, i := range run {
 		if k > 0 && slices.ContainsFunc(refs[run[0]+1:i], func(x objstate.Ref) bool {
-			return x.Period != period && overlaps([]objstate.Ref{x}, refs[i], refs[i].Clip)
+			return x.Period != period && overlaps([]objstate.Ref{x}, refs[i], refs[i].Bounds)
 		}) {
 			run = run[:k] // later references would move past an older one
 			break
 		}
 		in = append(in, refs[i])
-		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Clip.Lo), Hi: max(clip.Hi, refs[i].Clip.Hi)}
+		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Bounds.Lo), Hi: max(clip.Hi, refs[i].Bounds.Hi)}
 	}
 	bottom := !overlaps(refs[:run[0]], in[0], clip)
-	m := objstate.Merging{Inputs: in, Bottom: bottom, Passed: objstate.Passed{Event: d.Low, Wall: base.NoTime}}
+	m := objstate.Compaction{Inputs: in, Bottom: bottom, Clocks: objstate.Clocks{Event: d.Low, Wall: base.NoTime}}
 	if d.Clock != nil {
-		m.Passed.Wall = base.TimeOf(d.Clock())
+		m.Clocks.Wall = base.TimeOf(d.Clock())
 	}
 	for _, spec := range d.Now.Specs() {
 		if spec.Name == table {
@@ -193,7 +193,7 @@ func (d *Disk) compact(r *rand.Rand) {
 	for i, x := range refs {
 		if i == run[0] && info.Rows > 0 {
 			out = append(out, objstate.Ref{Object: d.write(seg), Length: int64(len(seg)), CRC: info.CRC, Period: period,
-				Clip: clip, Rows: int64(info.Rows)})
+				Bounds: clip, Rows: int64(info.Rows)})
 		}
 		if !slices.Contains(run, i) {
 			out = append(out, x)
@@ -207,7 +207,7 @@ func (d *Disk) compact(r *rand.Rand) {
 // range.
 func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
 	return slices.ContainsFunc(refs, func(x objstate.Ref) bool {
-		return !x.Clip.Intersect(in).Empty() &&
+		return !x.Bounds.Intersect(in).Empty() &&
 			(x.Period == like.Period || x.Period.Lo < like.Period.Hi && like.Period.Lo < x.Period.Hi)
 	})
 }
@@ -223,7 +223,7 @@ func (d *Disk) repartition(n int) {
 		for _, from := range d.Refs {
 			for table, all := range from {
 				for _, r := range all {
-					if r.Clip = r.Clip.Intersect(to); !r.Clip.Empty() {
+					if r.Bounds = r.Bounds.Intersect(to); !r.Bounds.Empty() {
 						refs[i][table] = joined(refs[i][table], r)
 					}
 				}
@@ -238,8 +238,8 @@ func (d *Disk) repartition(n int) {
 // bytes, and nothing newer follows that, joined widens the clip instead.
 func joined(refs []objstate.Ref, r objstate.Ref) []objstate.Ref {
 	for i, l := range refs {
-		if l.Object == r.Object && l.Offset == r.Offset && l.Clip.Hi == r.Clip.Lo && !overlaps(refs[i+1:], r, r.Clip) {
-			refs[i].Clip.Hi = r.Clip.Hi
+		if l.Object == r.Object && l.Offset == r.Offset && l.Bounds.Hi == r.Bounds.Lo && !overlaps(refs[i+1:], r, r.Bounds) {
+			refs[i].Bounds.Hi = r.Bounds.Hi
 			return refs
 		}
 	}
@@ -294,7 +294,7 @@ func (d *Disk) press(bytes int64) {
 	keys := d.other.Keys()
 	keys.Values(objstate.Spec{Name: "other", Schema: segment.Schema{{Name: "text", Type: arrow.BinaryTypes.String}}})
 	slots := keys.Slots([]uint64{0}, rowkey.Column{Bytes: []byte{0}, Offsets: []int32{0, 1}}, nil, nil)
-	keys.Cols[0].Texts[slots[0]] = strings.Repeat(" ", int(bytes))
+	keys.Cols[0].Strings[slots[0]] = strings.Repeat(" ", int(bytes))
 	keys.Touch(slots...)
 	d.other.Trim()
 }

@@ -63,7 +63,7 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 		}
 		current = append(current, t)
 		for _, r := range t.Compaction.Inputs {
-			if r.Length <= (objstate.Merging{Limit: x.Limit}).Whole() {
+			if r.Length <= (objstate.Compaction{Limit: x.Limit}).ReadSize() {
 				reads = append(reads, span{t.Objects[r.Object].Key, r.Offset, r.Offset + r.Length})
 			}
 		}
@@ -111,14 +111,14 @@ type sharedObject struct {
 
 func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 	d := &Done{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
-	m := objstate.Merging{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
+	m := objstate.Compaction{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
 	if m.Target == 0 {
 		m.Target = outputBytes
 	}
 	wide := widest(d.Task.Inputs)
 	if b.TTLs != nil {
 		m.TTLs = b.TTLs(wide.Table)
-		m.Passed = objstate.Passed{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.manifest, d.Task.Stage)), Wall: b.Now() - slack}
+		m.Clocks = objstate.Clocks{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.manifest, d.Task.Stage)), Wall: b.Now() - slack}
 	}
 	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
 		ref := &pb.Reference{
@@ -129,8 +129,8 @@ func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 			Tail:     o.Info.Tail,
 			PeriodLo: wide.PeriodLo,
 			PeriodHi: wide.PeriodHi,
-			Lo:       o.Clip.Lo,
-			Hi:       o.Clip.Hi,
+			Lo:       o.Bounds.Lo,
+			Hi:       o.Bounds.Hi,
 			Rows:     int64(o.Info.Rows),
 			Snapshot: d.Task.Snapshot,
 		}
@@ -256,7 +256,7 @@ func Ref(r *pb.Reference, objects []*pb.Object) objstate.Ref {
 		Length: r.Length,
 		CRC:    r.Crc,
 		Period: objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)},
-		Clip:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
+		Bounds: rowkey.Range{Lo: r.Lo, Hi: r.Hi},
 		Rows:   r.Rows,
 		Tail:   r.Tail,
 	}

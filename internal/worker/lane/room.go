@@ -36,7 +36,7 @@ func (r *room) exhausted() bool { return r.full.Load() || r.spilled.Load() || r.
 
 // wantsSnapshot reports whether so much is held that a snapshot should be taken before the interval ends.
 func (r *room) wantsSnapshot() bool {
-	return r.memory.Wants() || r.held.wantsSnapshot() || r.stalled.Load() > 0
+	return r.memory.NeedsSnapshot() || r.held.wantsSnapshot() || r.stalled.Load() > 0
 }
 
 // update re-evaluates the memory for state, and reports whether sources that waited for it may

@@ -75,7 +75,7 @@ func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
 		return nil
 	}
 	if n > 0 {
-		s.silence = timers.Silence{}
+		s.silence = timers.IdleDetector{}
 		if s.in.spec.Idle > 0 {
 			s.readUs = now.UnixMicro()
 		}

@@ -79,17 +79,17 @@ type splitRun struct {
 	log      *changeLog // reads a captured table in place of reader
 	deferred base.Time  // watermark of unordered rows, which applies once they end
 	splitState
-	dictionaries bool           // its chunks may have dictionaries of text
-	waits        bool           // for the end of other splits
-	settled      bool           // it has ended, and its successors are known
-	caught       bool           // it has had no rows left to read, at least once
-	from         int64          // rows before this event time are ignored
-	until        int64          // and so are rows from this one on
-	lastRead     uint64         // number of the lane's read that was the last one of this split
-	silence      timers.Silence // how long the reader has had no rows
-	retry        time.Time      // the reader is not asked earlier than this
-	parked       bool           // closed to free its place; will be reopened at its position
-	notifies     bool           // the reader announces new rows by setting poked
+	dictionaries bool                // its chunks may have dictionaries of text
+	waits        bool                // for the end of other splits
+	settled      bool                // it has ended, and its successors are known
+	caught       bool                // it has had no rows left to read, at least once
+	from         int64               // rows before this event time are ignored
+	until        int64               // and so are rows from this one on
+	lastRead     uint64              // number of the lane's read that was the last one of this split
+	silence      timers.IdleDetector // how long the reader has had no rows
+	retry        time.Time           // the reader is not asked earlier than this
+	parked       bool                // closed to free its place; will be reopened at its position
+	notifies     bool                // the reader announces new rows by setting poked
 	poked        atomic.Bool
 	listener     atomic.Pointer[connectors.CommitListener]
 	lagger       atomic.Pointer[connectors.Lagger]
@@ -110,16 +110,16 @@ func (s *splitRun) noteEmpty(now time.Time) (nothing bool) {
 		lag = (*l).Lag()
 	}
 	if nothing = lag.Empty(); nothing && !lag.Uncommitted {
-		s.silence.Nothing(now, idle)
+		s.silence.RecordEmpty(now, idle)
 	} else {
-		s.silence.Unsure(now)
+		s.silence.RecordUnknown(now)
 	}
 	wait := pollInterval
 	if s.notifies {
 		wait = notifyInterval
 	}
 	if idle > 0 { // often enough to become idle in time
-		wait = min(wait, max(time.Millisecond, idle/timers.IdleAnswers))
+		wait = min(wait, max(time.Millisecond, idle/timers.IdlePolls))
 	}
 	s.retry = now.Add(wait)
 	return nothing
@@ -222,7 +222,7 @@ func resumed(in *sourceInput, s *pb.Split) *splitRun {
 		readUs:   s.ReadUs,
 	}
 	r.problem, r.interrupted = s.Problem, s.Interrupted
-	r.silence = timers.SilentFor(time.Duration(s.SilentUs) * time.Microsecond)
+	r.silence = timers.ResumeIdleDetector(time.Duration(s.SilentUs) * time.Microsecond)
 	return r
 }
 

@@ -41,7 +41,7 @@ func (s *operatorState) attach(n *node) {
 // relieve evicts or spills state if memory is short. The operator must not be running.
 func (s *operatorState) relieve() error {
 	s.fed = false
-	return s.Relieve()
+	return s.Reclaim()
 }
 
 // feed passes b to the operator, and takes ownership of one reference. If the state for all its rows

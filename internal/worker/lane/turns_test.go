@@ -81,11 +81,11 @@ func TestTurns(t *testing.T) {
 	if turns.done(s); turns.same != s {
 		t.Error("a split that has given its last row is not read to its end")
 	}
-	s.silence.Nothing(time.Now(), 0)
+	s.silence.RecordEmpty(time.Now(), 0)
 	if turns.done(s); turns.same != nil {
 		t.Error("the lane stays with a split that has nothing to give")
 	}
-	s.silence, s.ended = timers.Silence{}, true
+	s.silence, s.ended = timers.IdleDetector{}, true
 	if turns.done(s); turns.same != nil {
 		t.Error("the lane stays with a split that has ended")
 	}
