@@ -12,52 +12,51 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// asOf adds to each row of the first input the latest row of the second that is not later. Rows of both
-// inputs wait until the watermark has passed them. Those of the first then meet their match and are
-// emitted. Of those of the second, each key keeps the latest, which is the oldest one that a row can
-// still meet.
+// asOf is a temporal join: each left row gets the right row of its key that was current at the left
+// row's event time. Both inputs are buffered until the watermark passes them, because only then is
+// that version known. Of the versions behind the watermark, each key keeps only the latest.
 type asOf struct {
 	*joinPlan
-	keys   *objstate.Keys
-	low    base.Time // watermark
-	inputs [2]datedRows
-	latest datedRows
-	order  *rowstore.Order // of rows of equal time
-	age    base.Time       // -1: no limit
-	key    []int           // columns of the key in the second input
-	// Reached is the time up to which results are final or matches may have expired. closed is its
+	keys      *objstate.Keys
+	watermark base.Time
+	inputs    [2]asOfState
+	latest    asOfState
+	order     *rowstore.Order // breaks ties between versions with the same time
+	age       base.Time       // maximum age of a match; -1: no limit
+	key       []int           // key columns of the right input
+	// reached is the time up to which results are final or versions may have expired. closed is its
 	// value when earlier input ended, or base.NoTime.
-	Reached, closed base.Time
+	reached, closed base.Time
 
 	due     dueRows
 	columns pairColumns
 	project operator.Operator
-	cursors []cursor // by slot of the key
-	serial  uint32   // of the rows that are matched together
+	cursors []cursor // by key slot
+	serial  uint32   // number of the current call of match; invalidates the cursors
 	slots   []uint32
 	one     [1]uint32
 }
 
-// datedRows is a table of rows.
-type datedRows struct {
+// asOfState is one state table of an as-of join.
+type asOfState struct {
 	*rowstore.Rows
 	entries *objstate.Entries
-	timed   *objstate.TimedEntries // nil: the rows stay
-	input   []int                  // by stored column: that of the batches
+	timed   *objstate.TimedEntries // nil if the rows never expire
+	input   []int                  // maps stored columns to batch columns
 }
 
-// dueRows are copies of rows of the first input that the watermark has passed, in order of time.
+// dueRows holds copies of left rows that the watermark has passed, in time order.
 type dueRows struct {
 	columns *batch.Builder
 	meta    batch.Rows
-	slots   []uint32 // of their keys
+	slots   []uint32 // key slots
 }
 
-// cursor is the place in the rows of a key of the second input up to which rows have been matched.
+// cursor is a position in a key's versions, which are listed from newest to oldest.
 type cursor struct {
 	serial uint32
 	row    uint32
-	best   bool // row has been chosen among those of equal time
+	best   bool // row has already won the tie among versions with its time
 }
 
 func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
@@ -65,9 +64,9 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &asOf{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), age: p.age(),
+	a := &asOf{joinPlan: p, keys: lane.Store.Keys(), watermark: lane.Store.Watermark(), age: p.age(),
 		key: operator.ColumnsAt(n.In[1].Columns, n.In[1].Key)}
-	a.Reached, a.closed = base.NoTime+1, lane.ClosedAt() // an end counts even if the first input was empty
+	a.reached, a.closed = base.NoTime+1, lane.ClosedAt() // an end counts even if the first input was empty
 	t := p.asOfTables(n)
 	for i, table := range []joinTable{t.left, t.right} {
 		if a.inputs[i], err = a.open(table, true, 0); err != nil {
@@ -90,9 +89,9 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return a, err
 }
 
-// open returns a table. The rows of a timed one stay for about the given time.
-func (a *asOf) open(t joinTable, timed bool, stay base.Time) (datedRows, error) {
-	out := datedRows{Rows: t.rows}
+// open opens a table. If it is timed, stay is the expected lifetime of its rows.
+func (a *asOf) open(t joinTable, timed bool, stay base.Time) (asOfState, error) {
+	out := asOfState{Rows: t.rows}
 	stored, err := operator.NewStoredTable(t.Table)
 	if err != nil {
 		return out, err
@@ -107,7 +106,7 @@ func (a *asOf) open(t joinTable, timed bool, stay base.Time) (datedRows, error) 
 	return out, nil
 }
 
-// Batch implements Operator. It only stores the rows.
+// Batch implements Operator. It only buffers the rows; Watermark joins them.
 func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	if err := operator.RefuseRetractions(b); err != nil {
@@ -121,21 +120,22 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	if in == 1 {
 		isNull = nullKeys(b, a.key)
 	}
+	// Create the entries first, so that the values can be copied column by column afterwards.
 	for k, slot := range a.slots {
 		row := int32(k)
 		if b.Sel != nil {
 			row = b.Sel[k]
 		}
 		if isNull != nil && isNull(row) {
-			continue // nothing is equal to null
+			continue // a null key matches nothing
 		}
-		at := base.Time(b.Times[row]) + 1 // when the watermark has passed the row
-		if at <= objstate.ExpiredAt(a.low, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
+		at := base.Time(b.Times[row]) + 1 // the first watermark that is past the row
+		if at <= objstate.ExpiredAt(a.watermark, 0) || a.closed != base.NoTime && a.behindEnd(in, slot, at-1) {
 			late = append(late, row)
 			continue
 		}
 		if in == 0 {
-			a.Reached = max(a.Reached, at-1)
+			a.reached = max(a.reached, at-1)
 		}
 		rows, entries = append(rows, row), append(entries, to.timed.Add(slot, at))
 	}
@@ -167,14 +167,14 @@ func (a *asOf) behindEnd(in int, slot uint32, at base.Time) bool {
 }
 
 // Latest implements Closer.
-func (a *asOf) Latest() base.Time { return a.Reached }
+func (a *asOf) Latest() base.Time { return a.reached }
 
-// Watermark implements Operator. The order matters: rows of the first input need the earlier ones of the
-// second, of which only the latest remains afterwards.
-func (a *asOf) Watermark(low base.Time, out operator.Collector) error {
-	a.low = low
+// Watermark implements Operator.
+func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
+	a.watermark = watermark
 	left, right := &a.inputs[0], &a.inputs[1]
-	err := left.timed.AdvanceHolding(low, func(slot, e uint32) error {
+	// Emit the due left rows first: they may need versions that the next phase discards.
+	err := left.timed.AdvanceHolding(watermark, func(slot, e uint32) error {
 		a.one[0] = e
 		left.AppendTo(a.due.columns, 0, left.entries.Cols, a.one[:])
 		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
@@ -187,25 +187,27 @@ func (a *asOf) Watermark(low base.Time, out operator.Collector) error {
 	if err == nil {
 		err = a.match(out)
 	}
+	// Collapse the versions behind the watermark to the latest of each key.
 	if err == nil {
-		err = right.timed.Advance(low, func(slot, e uint32) error {
+		err = right.timed.Advance(watermark, func(slot, e uint32) error {
 			a.keepLatest(slot, e)
 			return nil
 		})
 	}
-	if err == nil && a.latest.timed != nil && low != base.EndOfTime {
-		a.Reached = max(a.Reached, low-1)
-		err = a.latest.timed.Advance(low, func(uint32, uint32) error { return nil })
+	// Expire versions that exceed the maximum age. They survive the end of input, which may resume.
+	if err == nil && a.latest.timed != nil && watermark != base.EndOfTime {
+		a.reached = max(a.reached, watermark-1)
+		err = a.latest.timed.Advance(watermark, func(uint32, uint32) error { return nil })
 	}
 	return err
 }
 
-// keepLatest replaces the latest row of a key by one of the second input that the watermark has passed.
+// keepLatest makes right row e, which the watermark has passed, the latest version of its key.
 func (a *asOf) keepLatest(slot, e uint32) {
 	from, to := &a.inputs[1], &a.latest
 	at := from.timed.Time(e) - 1
 	if was := to.entries.First(slot); was != objstate.NoSlot {
-		if a.timeOfLatest(was) == at && a.later(rowstore.Ref{to.entries.Cols[1:], was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
+		if a.timeOfLatest(was) == at && a.later(rowstore.Ref{Cols: to.entries.Cols[1:], At: was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
 			return
 		}
 		if to.timed != nil {
@@ -216,7 +218,7 @@ func (a *asOf) keepLatest(slot, e uint32) {
 	if to.timed == nil {
 		row = to.entries.Put(slot, nil)
 	} else if row = to.timed.Put(slot, at+a.age+1, nil); row == objstate.NoSlot {
-		return // too old for any row to come
+		return // too old for any future row
 	}
 	to.entries.Cols[0].Ints[row] = int64(at)
 	for i := range from.entries.Cols {
@@ -226,7 +228,7 @@ func (a *asOf) keepLatest(slot, e uint32) {
 
 func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entries.Cols[0].Ints[e]) }
 
-// later reports whether x comes after y in the order of rows of equal time.
+// later reports whether x wins the tie against y, which has the same time.
 func (a *asOf) later(x, y rowstore.Ref) bool { return a.order.Compare(x, y) > 0 }
 
 // copyValue copies a value from one table to another.
@@ -246,10 +248,10 @@ func copyValue(to *objstate.Column, at uint32, from *objstate.Column, e uint32) 
 	}
 }
 
-// Find returns the match of a row: one that is still among those of the second input, or the latest one
-// of those that the watermark had passed before. It is called for rows in descending order of time, so
-// that it passes each row of the second input once.
-func (a *asOf) Find(slot uint32, at base.Time) (pending, latest uint32) {
+// find returns the version that was current at a time: either a buffered right row (pending) or the
+// key's latest version behind the watermark. At least one result is NoSlot. Callers must pass
+// descending times, which makes this a merge join that scans each version once.
+func (a *asOf) find(slot uint32, at base.Time) (pending, latest uint32) {
 	right := &a.inputs[1]
 	for int(slot) >= len(a.cursors) {
 		a.cursors = append(a.cursors, make([]cursor, len(a.cursors)+16)...)
@@ -261,6 +263,7 @@ func (a *asOf) Find(slot uint32, at base.Time) (pending, latest uint32) {
 	for c.row != objstate.NoSlot && right.timed.Time(c.row)-1 > at {
 		c.row, c.best = right.entries.Next(c.row), false
 	}
+	// No buffered version is old enough, so fall back to the one behind the watermark.
 	if c.row == objstate.NoSlot {
 		e := a.latest.entries.First(slot)
 		if e != objstate.NoSlot && a.age >= 0 && at-a.timeOfLatest(e) > a.age {
@@ -268,6 +271,7 @@ func (a *asOf) Find(slot uint32, at base.Time) (pending, latest uint32) {
 		}
 		return objstate.NoSlot, e
 	}
+	// Break ties by value, so that the result does not depend on arrival order.
 	if t := right.timed.Time(c.row); !c.best {
 		for e := right.entries.Next(c.row); e != objstate.NoSlot && right.timed.Time(e) == t; e = right.entries.Next(e) {
 			if a.later(rowstore.Ref{Cols: right.entries.Cols, At: e}, rowstore.Ref{Cols: right.entries.Cols, At: c.row}) {
@@ -282,7 +286,7 @@ func (a *asOf) Find(slot uint32, at base.Time) (pending, latest uint32) {
 	return c.row, objstate.NoSlot
 }
 
-// match emits the rows that are due with their matches.
+// match joins and emits the due rows.
 func (a *asOf) match(out operator.Collector) error {
 	n := len(a.due.slots)
 	if n == 0 {
@@ -291,7 +295,7 @@ func (a *asOf) match(out operator.Collector) error {
 	a.serial++
 	pending, latest := make([]uint32, n), make([]uint32, n)
 	for i := n - 1; i >= 0; i-- {
-		pending[i], latest[i] = a.Find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
+		pending[i], latest[i] = a.find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
 	}
 	cols, meta := a.due.columns.Build(), a.due.meta
 	defer func() {
@@ -300,6 +304,7 @@ func (a *asOf) match(out operator.Collector) error {
 		}
 	}()
 	a.due.meta, a.due.slots = batch.Rows{}, a.due.slots[:0]
+	// Matches come from two tables, so the output is built as two batches.
 	var now, before []int32
 	var nows, befores []uint32
 	for i := range int32(n) {
@@ -310,14 +315,14 @@ func (a *asOf) match(out operator.Collector) error {
 			before, befores = append(before, i), append(befores, latest[i])
 		}
 	}
-	if err := a.Emit(cols, meta, before, &a.latest, befores, out); err != nil {
+	if err := a.emit(cols, meta, before, &a.latest, befores, out); err != nil {
 		return err
 	}
-	return a.Emit(cols, meta, now, &a.inputs[1], nows, out)
+	return a.emit(cols, meta, now, &a.inputs[1], nows, out)
 }
 
-// Emit emits some of the rows that are due, each with a row of a table of the second input, or with nulls.
-func (a *asOf) Emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *datedRows, matches []uint32, out operator.Collector) error {
+// emit emits due rows with their matches in one table. A match of NoSlot yields nulls.
+func (a *asOf) emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *asOfState, matches []uint32, out operator.Collector) error {
 	if len(rows) == 0 {
 		return nil
 	}

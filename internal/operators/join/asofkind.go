@@ -16,10 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// AsOfKind adds to each row of the first input the latest row of the second that is not later.
+// AsOfKind is the temporal join; see asOf.
 type AsOfKind struct{}
 
-// planAsOf plans an as-of join. It names columns and chooses those of the output as other joins do.
+// planAsOf plans an as-of join. It resolves columns like any other join.
 func planAsOf(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	if !in[0].Timed || !in[1].Timed {
 		return nil, errors.New("an as-of join needs inputs with an event time: " + operator.EventTimeHint)
@@ -37,7 +37,7 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Columns: arrow.NewSchema(j.out.fields, nil),
 		Timed:   true,
 		Copies:  j.out.copies,
-		Traits: in[0].Project(func(column string) (names []string) { // each row of the first input comes once
+		Traits: in[0].Project(func(column string) (names []string) { // each left row is emitted at most once
 			for _, c := range j.out.copies {
 				if c.Input == 0 && c.Column == column {
 					names = append(names, c.Name)
@@ -52,17 +52,17 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	return out, nil
 }
 
-// asOfTables are the tables of an as-of join. The suffixes of a dated one begin with the time at which the
-// watermark has passed a row.
+// asOfTables describes the state of an as-of join. In a timed table, each key suffix starts with
+// the watermark at which the row is due.
 type asOfTables struct {
 	left   joinTable // rows that wait for the watermark
-	right  joinTable // rows that are not older than the watermark
-	latest joinTable // the latest row of each key that is; dated if matches have a greatest age
+	right  joinTable // versions that the watermark has not passed
+	latest joinTable // each key's latest version behind the watermark; timed if there is a maximum age
 }
 
 func (j *joinPlan) asOfTables(n *operator.Node) (t asOfTables) {
 	table := func(side int, kind, part, rule string, own ...arrow.Field) joinTable {
-		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[side]), time: -1, matches: -1}
+		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[side]), time: -1, degree: -1}
 		t.Columns = operator.ColumnsOf(own)
 		t.rows = rowstore.NewColumnar(j.sides[side].fields, len(own))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
@@ -75,12 +75,12 @@ func (j *joinPlan) asOfTables(n *operator.Node) (t asOfTables) {
 	if age := j.age(); age >= 0 {
 		kind, rule = timedJoinTable, fmt.Sprintf("%s, for %s", rule, time.Duration(age)*time.Microsecond)
 	}
-	t.latest = table(1, kind, "latest", rule, arrow.Field{Name: timeOfJoined, Type: types.Int64})
+	t.latest = table(1, kind, "latest", rule, arrow.Field{Name: timeColumn, Type: types.Int64})
 	t.latest.time = 0
 	return t
 }
 
-// age returns how much older a match may be, or -1 if there is no limit.
+// age returns the maximum age of a match, or -1 if there is no limit.
 func (j *joinPlan) age() base.Time {
 	if j.spec.Within == nil {
 		return -1
@@ -109,7 +109,7 @@ func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0
-	if len(t.Columns) > 0 && t.Columns[0].Name == timeOfJoined {
+	if len(t.Columns) > 0 && t.Columns[0].Name == timeColumn {
 		own = 1
 	}
 	return rowstore.ViewRows(t, own, t.Kind == timedJoinTable)

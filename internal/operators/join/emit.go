@@ -18,14 +18,14 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// columnsFor returns the columns that expressions with full names read.
+// columnsFor locates the columns that the expressions read. Column names must be qualified.
 func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 	schema, columns := j.names.read(exprs)
-	p := pairColumns{schema: schema, repeats: -1}
+	p := pairColumns{schema: schema, dictionarySide: -1}
 	for _, c := range columns {
 		s := pairSource{side: c.side}
 		switch {
-		case c.side < 2:
+		case c.side != windowBound:
 			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
 			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
 		case c.name == startColumn:
@@ -36,7 +36,8 @@ func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 	return p
 }
 
-// stored returns the columns that come from an input, as positions among its stored columns.
+// stored returns the indices, among a side's stored columns, of the columns that come from that
+// side.
 func (p *pairColumns) stored(side int) (out []int) {
 	for _, s := range p.from {
 		if s.side == side {
@@ -46,8 +47,8 @@ func (p *pairColumns) stored(side int) (out []int) {
 	return out
 }
 
-// of returns the columns for pairs of the current batch.
-func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
+// gather materializes the columns for pairs of the current batch. The caller releases them.
+func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 	rows, slots, ends := j.rows[:0], j.stored[:0], []int64(nil)
 	missing := false
 	for _, x := range pairs {
@@ -55,11 +56,12 @@ func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
 		missing = missing || x.row < 0
 	}
 	j.rows, j.stored = rows, slots
+	// Take all build-side columns in one call, because a stored row's strings are decoded together.
 	kept := j.takeStored(p, slots)
 	cols := make([]arrow.Array, len(p.from))
 	for i, s := range p.from {
 		switch {
-		case s.side == 2:
+		case s.side == windowBound:
 			if ends == nil {
 				for _, x := range pairs {
 					ends = append(ends, x.end)
@@ -72,7 +74,7 @@ func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
 			cols[i] = takeOrNull(j.b.Cols[s.column], rows)
 		default:
 			c := operator.Plain(batch.Take(j.b.Cols[s.column], rows))
-			if s.side == p.repeats && operator.IsBytes(c.DataType()) {
+			if s.side == p.dictionarySide && operator.IsBytes(c.DataType()) {
 				c = operator.DictionaryOf(c, operator.Iota(len(rows)))
 			}
 			cols[i] = c
@@ -81,22 +83,23 @@ func (p *pairColumns) of(j *join, pairs []pair) []arrow.Array {
 	return cols
 }
 
-// takeStored returns the columns of stored rows of the other input.
+// takeStored materializes the build-side columns of p for the given entries.
 func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 	s, fields := j.state[1-j.in], p.stored(1-j.in)
-	if p.repeats != 1-j.in {
+	if p.dictionarySide != 1-j.in {
 		return s.rows.TakeFields(fields, s.table.Cols, rows)
 	}
+	// Copy the strings of each distinct entry once, as the values of a dictionary.
 	distinct, numbers := j.distinct.Of(rows)
-	var texts, others []int
+	var strs, others []int
 	for _, f := range fields {
 		if operator.IsBytes(s.fields[f].Type) {
-			texts = append(texts, f)
+			strs = append(strs, f)
 		} else {
 			others = append(others, f)
 		}
 	}
-	values, rest := s.rows.TakeFields(texts, s.table.Cols, distinct), s.rows.TakeFields(others, s.table.Cols, rows)
+	values, rest := s.rows.TakeFields(strs, s.table.Cols, distinct), s.rows.TakeFields(others, s.table.Cols, rows)
 	out := make([]arrow.Array, len(fields))
 	for i, f := range fields {
 		if operator.IsBytes(s.fields[f].Type) {
@@ -116,7 +119,7 @@ func (j *join) UseDictionaries() {
 	if side < 0 || j.sides[1-side].unique || j.spec.How != plan.InnerJoin || j.emitter.project != nil {
 		return
 	}
-	c.repeats, j.emitter.spreads[side] = side, false // spread would keep the batch's texts as they are
+	c.dictionarySide, j.emitter.spreads[side] = side, false // spread would keep the batch's texts as they are
 	fields := slices.Clone(c.schema.Fields())
 	for i, s := range c.from {
 		if s.side == side && operator.IsBytes(fields[i].Type) {
@@ -129,7 +132,7 @@ func (j *join) UseDictionaries() {
 // TakesDictionaries implements TakesDictionaries.
 func (j *join) TakesDictionaries(int) (takes, passes bool) { return true, false }
 
-// timesBefore returns a column of times that are earlier than others by a distance.
+// timesBefore returns a timestamp column of times[i] - distance, in microseconds.
 func timesBefore(times []int64, distance int64) arrow.Array {
 	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "time", Type: types.Timestamp}}, nil))
 	for _, t := range times {
@@ -181,16 +184,16 @@ func (j *join) numbers(from pairSource) (values []int64, null func(i int) bool) 
 	return c.Ints, null
 }
 
-// match returns the pairs that meet the join's condition. If it cannot be computed for a pair, the row of
-// the batch becomes a dead letter.
-func (j *join) match(pairs []pair, out operator.Collector) ([]pair, error) {
+// applyCondition filters pairs in place by the residual predicate. If it cannot be evaluated for a
+// pair, the probe row becomes a dead letter.
+func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, error) {
 	switch {
 	case j.condition == nil || len(pairs) == 0:
 		return pairs, nil
 	case j.tests != nil:
 		return j.tests.match(j.in, j.numbers, pairs), nil
 	}
-	cols := j.tested.of(j, pairs)
+	cols := j.conditionColumns.gather(j, pairs)
 	defer func() {
 		for _, c := range cols {
 			c.Release()
@@ -213,11 +216,11 @@ func (j *join) match(pairs []pair, out operator.Collector) ([]pair, error) {
 	return pairs[:len(j.passed)], err
 }
 
-// pairEmitter emits pairs as rows of the join's output.
+// pairEmitter turns pairs into output batches.
 type pairEmitter struct {
 	columns pairColumns
 	out     *arrow.Schema
-	project operator.Operator // nil: the columns are those of the output
+	project operator.Operator // nil if the gathered columns are the output
 	chosen  pairChoice
 	spreads [2]bool // by input: see canSpread
 }
@@ -238,8 +241,8 @@ func newPairEmitter(j *joinPlan, out *arrow.Schema) (*pairEmitter, error) {
 	return e, err
 }
 
-// Emit emits pairs of the current batch.
-func (e *pairEmitter) Emit(j *join, pairs []pair, out operator.Collector) error {
+// emit materializes and emits pairs of the current batch.
+func (e *pairEmitter) emit(j *join, pairs []pair, out operator.Collector) error {
 	if pairs = e.chosen.of(j, pairs); len(pairs) == 0 {
 		return nil
 	}
@@ -249,7 +252,7 @@ func (e *pairEmitter) Emit(j *join, pairs []pair, out operator.Collector) error 
 		d.Rows, d.Sel = j.rowsAlong(pairs)
 		return e.send(d, out)
 	}
-	d := batch.New(e.columns.schema, e.columns.of(j, pairs), len(pairs), nil)
+	d := batch.New(e.columns.schema, e.columns.gather(j, pairs), len(pairs), nil)
 	d.Rows = j.rowsOf(pairs)
 	return e.send(d, out)
 }
@@ -259,7 +262,7 @@ func (j *join) rowsOf(pairs []pair) batch.Rows {
 	times, retracts := make([]int64, len(pairs)), false
 	rows := j.rows[:0]
 	for k, x := range pairs {
-		rows, times[k] = append(rows, j.visits[x.visit].row), x.time
+		rows, times[k] = append(rows, j.probes[x.probe].row), x.time
 		retracts = retracts || x.sign < 0
 	}
 	j.rows = rows
@@ -285,11 +288,11 @@ func (e *pairEmitter) send(d *batch.Batch, out operator.Collector) error {
 	return out.Emit(d)
 }
 
-// unmatchedRows collects rows that have waited for a match in vain.
+// unmatchedRows buffers outer rows that have expired without a match.
 type unmatchedRows struct {
 	rows    *rowstore.Rows
 	columns *batch.Builder
-	ends    []int64 // the time until which each row was kept
+	ends    []int64 // expiry times
 	meta    batch.Rows
 	one     [1]uint32
 }
@@ -302,16 +305,16 @@ func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
 	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(fields, nil))}
 }
 
-// Add adds a stored row, which is about to be dropped.
-func (w *unmatchedRows) Add(s *joinState, e uint32, hash uint64, key []byte) {
+// add copies entry e, which is about to be deleted.
+func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
 	w.one[0] = e
 	w.rows.AppendTo(w.columns, 0, s.table.Cols, w.one[:])
 	at := int64(s.expires.Time(e))
 	w.ends = append(w.ends, at)
-	w.meta.Add(at-1, hash, key) // the last time at which a match could have come
+	w.meta.Add(at-1, hash, key) // the last time at which it could have matched
 }
 
-// emitUnmatched emits the rows of an input that have waited in vain, with nulls for the other one.
+// emitUnmatched emits the buffered outer rows of a side, padded with nulls.
 func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) error {
 	w := j.state[side].unmatched
 	n := len(w.ends)
@@ -324,7 +327,7 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 		case side:
 			stored[s.stored].Retain()
 			cols[i] = stored[s.stored]
-		case 2:
+		case windowBound:
 			cols[i] = timesBefore(w.ends, s.before)
 		default:
 			cols[i] = array.MakeArrayOfNull(memory.DefaultAllocator, e.columns.schema.Field(i).Type, n)

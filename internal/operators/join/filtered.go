@@ -30,11 +30,11 @@ func (b *barrenRows) store(
 	}
 	b.pairs, b.rows, b.slots = b.pairs[:0], b.rows[:0], b.slots[:0]
 	for k, row := range rows {
-		b.pairs = append(b.pairs, pair{visit: int32(k), row: row})
+		b.pairs = append(b.pairs, pair{probe: int32(k), row: row})
 	}
 	others, n := b.tests.match(in, numbers, b.pairs), 0
 	for k, row := range rows {
-		if n < len(others) && others[n].visit == int32(k) {
+		if n < len(others) && others[n].probe == int32(k) {
 			rows[n], slots[n] = row, slots[k]
 			n++
 			continue
@@ -42,9 +42,9 @@ func (b *barrenRows) store(
 		b.rows, b.slots = append(b.rows, row), append(b.slots, slots[k])
 	}
 	b.layout.PutNumbers(cols, b.rows, b.slots)
-	texts := cols[b.layout.Texts].Strings
+	strs := cols[b.layout.Texts].Strings
 	for _, slot := range b.slots {
-		texts[slot] = ""
+		strs[slot] = ""
 	}
 	return rows[:n], slots[:n]
 }
@@ -54,6 +54,6 @@ func (b *barrenRows) without(pairs []pair, cols []objstate.Column) []pair {
 	if b == nil {
 		return pairs
 	}
-	texts := cols[b.layout.Texts].Strings
-	return slices.DeleteFunc(pairs, func(p pair) bool { return p.stored != objstate.NoSlot && texts[p.stored] == "" })
+	strs := cols[b.layout.Texts].Strings
+	return slices.DeleteFunc(pairs, func(p pair) bool { return p.stored != objstate.NoSlot && strs[p.stored] == "" })
 }

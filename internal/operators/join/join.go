@@ -14,74 +14,76 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// join pairs the rows of two inputs that have equal keys. After each batch it has emitted the join of all
-// rows received. A row that arrives meets the stored rows of the other input, and is stored itself if
-// others can still meet it.
+// join is a symmetric hash join. Each batch probes the other side's table and is then inserted into
+// its own. The package comment describes the algorithm.
 type join struct {
 	*joinPlan
 	keys      *objstate.Keys
 	state     [2]*joinState
-	timed     bool      // the rows have an event time
-	low       base.Time // watermark
-	tested    pairColumns
-	condition *kernel.Program // nil: equal keys are enough
-	tests     *pairTests      // the same condition, if it only compares numbers
-	emitter   *pairEmitter
-	closed    base.Time // see Lane.Closed
-	latest    base.Time // see Closer
+	timed     bool // the rows have an event time
+	watermark base.Time
+	// the columns that condition reads
+	conditionColumns pairColumns
+	condition        *kernel.Program // the residual predicate; nil for a pure equi-join
+	tests            *pairTests      // the same condition, if it only compares numbers
+	emitter          *pairEmitter
+	closed           base.Time // see Lane.Closed
+	latest           base.Time // see operator.Finalizer
 
-	// The current batch.
-	in      int
-	b       *batch.Batch
-	slots   []uint32
-	visits  []visit
-	tries   []pair   // to be tested with the condition
-	ready   []pair   // to be emitted
-	gone    []uint32 // stored rows of the other input that no later row needs
-	late    []int32
-	retried bool     // its rows come from the log, so they have been checked for lateness
-	logs    bool     // its rows go to the log
-	logged  []int32  // these rows
-	serial  uint32   // number of the batch
-	seen    []uint32 // by slot of a unique key: the last batch with a row of it
+	// the probe side: 0 or 1
+	in int
+	b  *batch.Batch
+	// key slots of the selected rows
+	slots      []uint32
+	probes     []probeRow
+	candidates []pair   // equal keys; not yet checked by condition
+	ready      []pair   // not yet emitted
+	obsolete   []uint32 // build-side entries to delete after the batch
+	late       []int32
+	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
+	logs       bool     // new rows go to the log instead of the table
+	logged     []int32  // the rows for the log
+	serial     uint32   // number of the batch
+	seen       []uint32 // by key slot: the last batch with that key, to detect duplicates
 
 	rows, passed []int32 // scratch
 	stored       []uint32
 	distinct     operator.RepeatedRows
 }
 
-// joinState is the stored rows of an input.
+// joinState is the hash table of one side.
 type joinState struct {
 	*joinSide
-	rows      *rowstore.Rows
-	table     *objstate.Entries
-	expires   *objstate.TimedEntries // nil: rows stay until they are deleted
-	time      int                    // column with the event time; -1: it follows from the time until which the row is kept
-	matches   int                    // column with the number of matches; -1: not counted
-	input     []int                  // by stored column: that of the batches
-	key       []int                  // columns of the key in the batches
-	until     int                    // column of the batches with the time until which a row is kept
-	log       *joinLog               // nil: all rows are in the table
-	unmatched *unmatchedRows         // rows that have expired without a match
-	barren    *barrenRows            // nil: the output needs all rows
-	newRows   []int32                // rows of the batch to be stored
-	newAt     []uint32               // their slots
+	rows       *rowstore.Rows
+	table      *objstate.Entries
+	expires    *objstate.TimedEntries // nil if rows do not expire
+	time       int                    // state column of the event time; -1 if the expiry time implies it
+	degree     int                    // state column of the degree; -1 if it is not tracked
+	input      []int                  // maps stored columns to batch columns
+	key        []int                  // key columns in the batch
+	until      int                    // batch column with the expiry time; see expiry.until
+	log        *batchLog              // nil if all rows go to the table
+	unmatched  *unmatchedRows         // outer rows that have expired
+	barren     *barrenRows            // nil if no predicate was pushed down to this side
+	newRows    []int32                // batch rows whose values are not written yet
+	newEntries []uint32               // their entries
 }
 
-// visit is a row of a batch, once for each window in which it lies.
-type visit struct {
-	row   int32
-	slot  uint32
-	at    base.Time // until which the row is kept, or the end of the window
-	found int32     // number of matches
-	met   bool      // the other input has a row of the key
-	null  bool      // part of the key is null, so nothing is equal to it
+// probeRow is a row of the probe batch. A window join has one for each window of the row.
+type probeRow struct {
+	row int32
+	// of the key
+	slot     uint32
+	at       base.Time // expiry time, or the end of the window
+	degree   int32     // number of matches
+	keyFound bool      // the build side has a row with this key, matching or not
+	null     bool      // the key contains a null, so it matches nothing
 }
 
-// The names of the columns that a join stores beside those of its input.
+// The state columns that precede a side's own columns.
 const (
-	timeOfJoined    = ":time"
-	matchesOfJoined = ":matches"
+	timeColumn   = ":time"
+	degreeColumn = ":matches"
 )
 
 func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
@@ -89,7 +91,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &join{joinPlan: p, keys: lane.Store.Keys(), low: lane.Store.Watermark(), timed: n.Out.Timed}
+	j := &join{joinPlan: p, keys: lane.Store.Keys(), watermark: lane.Store.Watermark(), timed: n.Out.Timed}
 	j.closed, j.latest = lane.ClosedAt(), base.NoTime
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
@@ -97,14 +99,14 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		}
 	}
 	for i, s := range j.state {
-		s.log = newJoinLog(j, i)
+		s.log = newBatchLog(j, i)
 	}
 	if p.spec.Where != nil {
-		j.tested = p.columnsFor(p.where)
-		if j.condition, err = kernel.Compile(p.where, j.tested.schema); err != nil {
+		j.conditionColumns = p.columnsFor(p.where)
+		if j.condition, err = kernel.Compile(p.where, j.conditionColumns.schema); err != nil {
 			return nil, err
 		}
-		j.tests = newPairTests(p.where, j.tested)
+		j.tests = newPairTests(p.where, j.conditionColumns)
 	}
 	for i, s := range j.state {
 		if p.spec.How != plan.InnerJoin || s.rows.Texts < 0 {
@@ -123,74 +125,78 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	mine, others := j.state[in].log, j.state[1-in].log
+	// Logged rows are invisible to the probe, so index any that this batch may match.
 	if others != nil {
-		others.ask(j.keys, b)
+		others.promoteMatches(j.keys, b)
 	}
-	if err := j.take(in, b, out); err != nil {
+	if err := j.process(in, b, out); err != nil {
 		return err
 	}
 	if j.logs {
-		mine.Add(b, j.logged)
+		mine.add(b, j.logged)
 	}
-	if others != nil && others.patient {
-		if err := others.retry(j, out); err != nil {
+	// Rows that wait for a unique partner stayed in the log. They now probe the rows just inserted.
+	if others != nil && others.replays {
+		if err := others.replay(j, out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// take lets the selected rows of a batch meet the stored rows of the other input, and stores them or leaves them in
-// logged.
-func (j *join) take(in int, b *batch.Batch, out operator.Collector) error {
+// process joins one batch: it probes, emits, and inserts the rows or lists them in j.logged.
+func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
 	other := j.state[1-in]
+	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are
+	// in memory.
 	if j.logs = j.state[in].log != nil && j.keys.Complete(); j.logs {
 		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 	} else {
 		j.slots = j.keys.Slots(b.Hashes, b.Keys, b.Sel, j.slots)
 	}
-	if err := j.visit(out); err != nil {
+	if err := j.prepareProbes(out); err != nil {
 		return err
 	}
 	bounded := j.spec.Window != nil || j.bounded
-	for v := range j.visits {
-		x := &j.visits[v]
+	for v := range j.probes {
+		x := &j.probes[v]
 		if x.null {
 			continue
 		}
 		for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
-			x.met = true
-			if bounded && !j.inReach(x, e) {
+			x.keyFound = true
+			if bounded && !j.inTimeBounds(x, e) {
 				continue
 			}
-			j.tries = append(j.tries, pair{})
-			p := &j.tries[len(j.tries)-1] // filled in place, as in see
-			p.visit, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
-			if n := len(j.tries); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, other.width(e)) {
-				if err := j.meet(out); err != nil {
+			j.candidates = append(j.candidates, pair{})
+			p := &j.candidates[len(j.candidates)-1] // filled in place; see addProbe
+			p.probe, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
+			if n := len(j.candidates); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, other.width(e)) {
+				if err := j.emitMatches(out); err != nil {
 					return err
 				}
 			}
 			if other.unique {
-				break // reading that there is no other row takes as long as reading this one
+				break // avoids a cache miss on the next link
 			}
 		}
 	}
-	if err := j.meet(out); err != nil {
+	// Degrees must be complete before lateness is judged and outer rows are emitted.
+	if err := j.emitMatches(out); err != nil {
 		return err
 	}
 	j.countMissed(out)
-	if err := j.settle(out); err != nil || len(j.late) == 0 {
+	if err := j.build(out); err != nil || len(j.late) == 0 {
 		return err
 	}
 	b.Retain()
 	return out.Late(batch.Select(b, j.late))
 }
 
-// nullKeys returns a function that reports whether part of a row's key is null, or nil if none is. Grouping
-// treats nulls as equal, but a comparison with null is never true, so joins find no match for them.
+// nullKeys returns a predicate for rows whose key contains a null, or nil if there are none.
+// Grouping treats nulls as equal, but a join must not.
 func nullKeys(b *batch.Batch, key []int) func(row int32) bool {
 	var nullable []arrow.Array
 	for _, c := range key {
@@ -213,16 +219,16 @@ func (j *join) sign(row int32) int8 {
 	return j.b.Signs[row]
 }
 
-// visit lists the selected rows of the batch with their keys and the time until which they are kept. It
-// drops the rows that have already expired. For other late rows, see countMissed.
-func (j *join) visit(out operator.Collector) error {
-	j.visits, j.late = j.visits[:0], nil
+// prepareProbes fills j.probes with the selected rows and their expiry times. Rows that have
+// already expired go to j.late; for other late rows, see countMissed.
+func (j *join) prepareProbes(out operator.Collector) error {
+	j.probes, j.late = j.probes[:0], nil
 	me, b := j.state[j.in], j.b
 	var until []int64
 	if me.expiry.until != "" {
 		until = batch.Int64s(b.Cols[me.until])
 	}
-	isNull, gone, e := nullKeys(b, me.key), objstate.ExpiredAt(j.low, 0), &me.expiry
+	isNull, gone, e := nullKeys(b, me.key), objstate.ExpiredAt(j.watermark, 0), &me.expiry
 	horizon := j.horizon()
 	for k, slot := range j.slots {
 		row := int32(k)
@@ -230,7 +236,8 @@ func (j *join) visit(out operator.Collector) error {
 			row = b.Sel[k]
 		}
 		null := isNull != nil && isNull(row)
-		if me.unique && !null && j.repeats(me, slot) {
+		// Retention relies on uniqueness, so a duplicate would silently miss matches.
+		if me.unique && !null && j.isDuplicate(me, slot) {
 			if err := out.Dead(b, int(row), "another row has the same key, although the column is declared as unique"); err != nil {
 				return err
 			}
@@ -239,50 +246,50 @@ func (j *join) visit(out operator.Collector) error {
 		at := base.Time(0)
 		switch {
 		case e.window:
-			j.visitWindows(row, slot, null, horizon, out)
+			j.addWindowProbes(row, slot, null, horizon, out)
 			continue
 		case e.timed:
 			at = base.Time(b.Times[row]) + e.after + 1
 		case e.until != "":
-			// A row whose time has passed before its own event time is not late: it just has no match.
+			// A row that expires before its own event time is not late: it just has no match.
 			at = max(base.Time(until[row]), base.Time(b.Times[row])) + 1
 		}
 		if me.expires != nil && at <= gone {
 			j.late = append(j.late, row)
 			continue
 		}
-		j.see(row, slot, at, null)
+		j.addProbe(row, slot, at, null)
 	}
 	return nil
 }
 
-// see adds a visit. It fills it in place: the copy of a struct that has just been put together waits until the
-// processor has stored all its fields, which took longer than the rest of the loop.
-func (j *join) see(row int32, slot uint32, at base.Time, null bool) {
-	j.visits = append(j.visits, visit{})
-	x := &j.visits[len(j.visits)-1]
+// addProbe appends to j.probes. It fills the element in place, because copying a freshly built
+// struct causes a store-forwarding stall that dominates the loop.
+func (j *join) addProbe(row int32, slot uint32, at base.Time, null bool) {
+	j.probes = append(j.probes, probeRow{})
+	x := &j.probes[len(j.probes)-1]
 	x.row, x.slot, x.at, x.null = row, slot, at, null
 }
 
-// visitWindows lists a row once for each of its windows that end after the horizon.
-func (j *join) visitWindows(row int32, slot uint32, null bool, horizon base.Time, out operator.Collector) {
+// addWindowProbes adds a probe for each of the row's windows that ends after the horizon.
+func (j *join) addWindowProbes(row int32, slot uint32, null bool, horizon base.Time, out operator.Collector) {
 	size, slide := j.spec.Window.Size.Microseconds(), j.spec.Window.Slide.Microseconds()
-	n, t := len(j.visits), j.b.Times[row]
+	n, t := len(j.probes), j.b.Times[row]
 	start := t - (t%slide+slide)%slide // of the last window
 	for end := start + slide; end <= start+size; end += slide {
 		if base.Time(end) > horizon {
-			j.see(row, slot, base.Time(end), null)
+			j.addProbe(row, slot, base.Time(end), null)
 		}
 	}
-	if len(j.visits) == n {
+	if len(j.probes) == n {
 		j.late = append(j.late, row)
 	} else if base.Time(start+slide) <= horizon {
 		out.CountLate(1)
 	}
 }
 
-// repeats reports whether a row of a unique key is not the first one.
-func (j *join) repeats(me *joinState, slot uint32) bool {
+// isDuplicate reports whether a unique side has seen the key before, in this batch or in its table.
+func (j *join) isDuplicate(me *joinState, slot uint32) bool {
 	for int(slot) >= len(j.seen) {
 		j.seen = append(j.seen, make([]uint32, len(j.seen)+16)...)
 	}
@@ -291,14 +298,15 @@ func (j *join) repeats(me *joinState, slot uint32) bool {
 	return again
 }
 
-// inReach reports whether the times of a row and a stored one allow them to meet.
-func (j *join) inReach(x *visit, e uint32) bool {
+// inTimeBounds reports whether a probe row and build entry e share a window or satisfy the
+// interval.
+func (j *join) inTimeBounds(x *probeRow, e uint32) bool {
 	other := j.state[1-j.in]
 	switch {
 	case j.spec.Window != nil:
 		return other.expires.Time(e) == x.at
 	case j.bounded:
-		after := other.timeOf(e) - base.Time(j.b.Times[x.row]) // from this row to the other
+		after := other.timeOf(e) - base.Time(j.b.Times[x.row]) // from the probe row to the entry
 		if j.in == 1 {
 			after = -after
 		}
@@ -307,9 +315,9 @@ func (j *join) inReach(x *visit, e uint32) bool {
 	return true
 }
 
-// open returns the state of an input.
+// open opens the table of side i.
 func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
-	s := &joinState{joinSide: &j.sides[i], rows: t.rows, time: t.time, matches: t.matches}
+	s := &joinState{joinSide: &j.sides[i], rows: t.rows, time: t.time, degree: t.degree}
 	stored, err := operator.NewStoredTable(t.Table)
 	if err != nil {
 		return nil, err
@@ -326,13 +334,13 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 		s.table = j.keys.Entries(spec)
 		return s, nil
 	}
-	s.expires = j.keys.TimedEntries(spec, j.width(s.expiry), 0)
+	s.expires = j.keys.TimedEntries(spec, j.periodWidth(s.expiry), 0)
 	s.table, s.unmatched = s.expires.Entries, newUnmatchedRows(t.rows)
 	return s, nil
 }
 
-// width returns the width of the narrowest periods of stored rows.
-func (j *join) width(e expiry) base.Time {
+// periodWidth returns the granularity at which expired state is dropped from the bucket.
+func (j *join) periodWidth(e expiry) base.Time {
 	switch {
 	case e.window:
 		return base.Time(j.spec.Window.Slide.Microseconds())
@@ -360,10 +368,10 @@ func (s *joinState) width(e uint32) (n int64) {
 	return n
 }
 
-// Bind sets the batch whose rows are stored.
-func (s *joinState) Bind(b *batch.Batch) { s.rows.Bind(s.columnsOf(b)) }
+// bind selects the batch whose rows are stored or compared next.
+func (s *joinState) bind(b *batch.Batch) { s.rows.Bind(s.columnsOf(b)) }
 
-// ColumnsOf returns the columns of a batch that are stored.
+// columnsOf returns the batch columns that this side stores.
 func (s *joinState) columnsOf(b *batch.Batch) []arrow.Array {
 	cols := make([]arrow.Array, len(s.input))
 	for i, c := range s.input {

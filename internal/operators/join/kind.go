@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Kind joins two inputs by their keys.
+// Kind is the stream-to-stream equi-join.
 type Kind struct{}
 
 // Bind implements Kind.
@@ -43,12 +43,13 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	return out, nil
 }
 
-// traits returns the traits of the output's rows.
+// traits derives the traits of the output from the inputs.
 func (j *joinPlan) traits() operator.Traits {
 	in := j.names.in
+	// An outer row that is emitted at once is retracted when its first match arrives.
 	changes := in[0].Changelog || in[1].Changelog
 	for i := range j.sides {
-		changes = changes || j.sides[i].alone && !j.waits
+		changes = changes || j.sides[i].outer && !j.defersOuter
 	}
 	t := operator.Traits{Changelog: changes}
 	names := func(side int) func(string) []string {
@@ -62,25 +63,27 @@ func (j *joinPlan) traits() operator.Traits {
 		}
 	}
 	for i := range in {
-		if j.exists() && i == 1 {
+		if j.isExistence() && i == 1 {
 			break
 		}
 		of := in[i].Project(names(i))
 		if t.Firings.Window == "" {
 			t.Firings = of.Firings
 		}
-		// A row of one input occurs at most once if the other one has no second match for it.
-		if j.exists() || in[1-i].IsUnique(in[1-i].Key) && !j.sides[1-i].alone {
+		// A side's unique keys survive if each of its rows has at most one match.
+		if j.isExistence() || in[1-i].IsUnique(in[1-i].Key) && !j.sides[1-i].outer {
 			t.Unique = append(t.Unique, of.Unique...)
 		}
 	}
 	if j.spec.Window != nil {
 		t.Unique = nil // a row may lie in several windows
 	}
+	// The output stays partitioned by the key if it has key columns that are never padded with
+	// nulls.
 	for k := range in[0].Key {
 		var held []string
 		for i := range in {
-			if !j.names.optional[i] && !(j.exists() && i == 1) {
+			if !j.names.optional[i] && !(j.isExistence() && i == 1) {
 				held = append(held, names(i)(in[i].Key[k])...)
 			}
 		}
@@ -100,21 +103,22 @@ func (j *joinPlan) traits() operator.Traits {
 	return t
 }
 
-// exists reports whether the output has only rows of the first input, with or without a match.
-func (j *joinPlan) exists() bool { return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin }
+// isExistence reports whether this is a semi or anti join, which emits only left rows.
+func (j *joinPlan) isExistence() bool {
+	return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
+}
 
-// The kinds of table that a join has. The suffixes in a timed one begin with the time until which a row is
-// kept.
+// The table kinds. In a timed table, each key suffix starts with the row's expiry time.
 const (
 	joinTableKind  = "join"
 	timedJoinTable = "timed join"
 )
 
-// joinTable is the table of an input's stored rows.
+// joinTable describes the state table of one side.
 type joinTable struct {
 	*pb.Table
-	rows          *rowstore.Rows
-	time, matches int // columns; -1: there is none
+	rows         *rowstore.Rows
+	time, degree int // column indices; -1 if absent
 }
 
 // tables returns the tables of both inputs.
@@ -125,21 +129,21 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 		if s.expiry.ends() {
 			kind = timedJoinTable
 		}
-		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[i]), time: -1, matches: -1}
+		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[i]), time: -1, degree: -1}
 		t.Key = operator.ColumnsOf(rowkey.Common(n.In[0].KeyFields(), n.In[1].KeyFields()))
 		own := func(name string) int {
 			t.Columns = append(t.Columns, operator.ColumnOf(arrow.Field{Name: name, Type: types.Int64}))
 			return len(t.Columns) - 1
 		}
 		if j.names.in[0].Timed && j.names.in[1].Timed && !s.expiry.timed {
-			t.time = own(timeOfJoined)
+			t.time = own(timeColumn)
 		}
-		if s.counted {
-			t.matches = own(matchesOfJoined)
+		if s.tracksDegree {
+			t.degree = own(degreeColumn)
 		}
 		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
-		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.keeps(i)}}
+		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.describeRetention(i)}}
 		out[i] = t
 	}
 	return out
@@ -166,7 +170,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0
-	for own < len(t.Columns) && (t.Columns[own].Name == timeOfJoined || t.Columns[own].Name == matchesOfJoined) {
+	for own < len(t.Columns) && (t.Columns[own].Name == timeColumn || t.Columns[own].Name == degreeColumn) {
 		own++
 	}
 	rows, err := rowstore.FromColumns(t.Columns[own:], own)
@@ -180,10 +184,10 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return v, nil
 }
 
-// joinView shows stored rows of a join.
+// joinView decodes a join's table for state queries.
 type joinView struct {
 	rows  *rowstore.Rows
-	timed bool // the suffix of a row begins with the time until which it is kept
+	timed bool // each suffix starts with the expiry time
 }
 
 // ExpiredBefore implements RowView.
@@ -205,9 +209,10 @@ func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, 
 	return nil
 }
 
-// Suffix implements RowView. No column selects rows of a key.
+// Suffix implements RowView. The view has no subkey.
 func (joinView) Suffix(any) []byte { return nil }
 
+// Retention implements operator.Retainer.
 func (Kind) Retention(n *operator.Node) ([]string, error) {
 	j, err := planJoin(n.Spec, n.In)
 	if err != nil {
@@ -215,7 +220,7 @@ func (Kind) Retention(n *operator.Node) ([]string, error) {
 	}
 	var out []string
 	for i := range j.sides {
-		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], j.keeps(i), operator.SizeOfRow(j.sides[i].fields)))
+		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], j.describeRetention(i), operator.SizeOfRow(j.sides[i].fields)))
 	}
 	return out, nil
 }

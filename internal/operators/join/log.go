@@ -12,60 +12,61 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// joinLog keeps rows of an input that expire soon in the batches that brought them. Most of them never meet
-// another row, and cost neither an entry of state nor its removal.
+// batchLog indexes short-lived rows lazily. Most rows of an interval join expire without a match,
+// so the log keeps them in their input batches and saves an insert and a delete for each.
 //
-// When a row of the other input arrives, the hashes of all keys are searched, and rows that it may meet become
-// entries. A batch that is searched often becomes entries as a whole.
+// When the other side probes, the log scans its key hashes and promotes possible matches to table
+// entries. A batch that is scanned often is promoted as a whole.
 //
-// If rows only wait for the one row of their key, they never become entries in most cases: after a batch of the other
-// input has been stored, they are taken once more, as if they had just arrived.
-type joinLog struct {
-	s       *joinState
-	after   base.Time // see expiry
-	low     base.Time // watermark
-	patient bool      // rows wait for the one row of their key
-	batches []*loggedBatch
-	slots   []uint32
-	rows    []int32
+// If the other side has a unique key, rows only wait for their one partner. They are then replayed
+// as probes after each batch of that side, and are rarely promoted.
+//
+// Snapshots write logged rows like entries, so the stored state is the same without a log.
+type batchLog struct {
+	s         *joinState
+	after     base.Time // see expiry.after
+	watermark base.Time
+	replays   bool // the other side has a unique key
+	batches   []*loggedBatch
+	slots     []uint32
+	rows      []int32
 }
 
-// loggedBatch is a batch with rows in a log.
+// loggedBatch is an input batch that the log retains.
 type loggedBatch struct {
 	*batch.Batch
-	rows    []int32   // that are not entries; replaced, and never changed, since a snapshot may read them
-	last    base.Time // until which one of them is kept
-	asked   int       // number of rows that were searched for or, of patient ones, how often they were taken again
-	number  uint64    // of its first row
+	rows    []int32   // not yet promoted; copy-on-write, because a snapshot may be reading it
+	last    base.Time // latest expiry time
+	scans   int       // probe rows that have scanned the batch, or the number of replays
+	number  uint64    // sequence number of row 0
 	written bool      // by a snapshot
 }
 
 const (
-	// maxAsked is the number of rows that are searched for in a batch before it becomes entries.
-	maxAsked = 16
-	// maxTries is how often patient rows are taken again before they become entries.
-	maxTries = 4
+	// maxScans is the number of probe rows after which a batch is promoted.
+	maxScans = 16
+	// maxReplays is the number of replays after which a batch is promoted.
+	maxReplays = 4
 )
 
-// newJoinLog returns the log of an input, or nil if its rows have to be entries: because they can change, or be
-// dropped or emitted before they expire.
-func newJoinLog(j *join, i int) *joinLog {
+// newBatchLog returns an empty log for side s, for which joinPlan.canLog must hold.
+func newBatchLog(j *join, i int) *batchLog {
 	s, of := j.state[i], j.names.in[i]
-	if !s.expiry.timed || s.counted || s.alone || s.unique || s.single || s.done || of.Changelog {
+	if !s.expiry.timed || s.tracksDegree || s.outer || s.unique || s.existenceOnly || s.dropOnMatch || of.Changelog {
 		return nil
 	}
-	l := &joinLog{s: s, after: s.expiry.after, low: j.low, patient: s.once}
+	l := &batchLog{s: s, after: s.expiry.after, watermark: j.watermark, replays: s.uniquePartner}
 	s.expires.AttachLog(l)
 	return l
 }
 
-// until returns the time until which a row is kept.
-func (l *joinLog) until(b *loggedBatch, row int32) base.Time {
+// until returns a row's expiry time.
+func (l *batchLog) until(b *loggedBatch, row int32) base.Time {
 	return base.Time(b.Times[row]) + l.after + 1
 }
 
-// Add adds rows of a batch, which ascend.
-func (l *joinLog) Add(b *batch.Batch, rows []int32) {
+// add retains rows of b, which must be in ascending order.
+func (l *batchLog) add(b *batch.Batch, rows []int32) {
 	if len(rows) == 0 {
 		return
 	}
@@ -82,20 +83,22 @@ func (l *joinLog) Add(b *batch.Batch, rows []int32) {
 	l.batches = append(l.batches, x)
 }
 
-// ask makes entries of the rows that the selected rows of a batch of the other input may meet.
-func (l *joinLog) ask(keys *objstate.Keys, b *batch.Batch) {
+// promoteMatches promotes the logged rows that a probe batch may match.
+func (l *batchLog) promoteMatches(keys *objstate.Keys, b *batch.Batch) {
 	n := b.Len()
 	for _, x := range l.batches {
-		if l.patient {
-			if x.asked++; x.asked > maxTries || x.written || !keys.Complete() {
-				l.enter(keys, x, x.rows)
+		// A replay cannot delete rows that a snapshot has written, nor find evicted keys.
+		if l.replays {
+			if x.scans++; x.scans > maxReplays || x.written || !keys.Complete() {
+				l.promote(keys, x, x.rows)
 			}
 			continue
 		}
-		if x.asked += n; x.asked > maxAsked {
-			l.enter(keys, x, x.rows)
+		if x.scans += n; x.scans > maxScans {
+			l.promote(keys, x, x.rows)
 			continue
 		}
+		// Compare only hashes: a collision merely promotes a row early.
 		l.rows = l.rows[:0]
 		for k := range n {
 			if b.Sel != nil {
@@ -110,21 +113,21 @@ func (l *joinLog) ask(keys *objstate.Keys, b *batch.Batch) {
 		}
 		if len(l.rows) > 0 {
 			slices.Sort(l.rows)
-			l.enter(keys, x, slices.Compact(l.rows))
+			l.promote(keys, x, slices.Compact(l.rows))
 		}
 	}
 	l.drop(func(x *loggedBatch) bool { return len(x.rows) == 0 })
 }
 
-// retry takes all rows again, after a batch of the other input has been stored.
-func (l *joinLog) retry(j *join, out operator.Collector) error {
+// replay probes with all logged rows again, and keeps the rows that still have no partner.
+func (l *batchLog) replay(j *join, out operator.Collector) error {
 	in := slices.Index(j.state[:], l.s)
-	j.retried = true
-	defer func() { j.retried = false }()
+	j.replaying = true
+	defer func() { j.replaying = false }()
 	for _, x := range l.batches {
 		x.Retain()
-		b := batch.Select(x.Batch, l.live(x, l.low))
-		err := j.take(in, b, out)
+		b := batch.Select(x.Batch, l.live(x, l.watermark))
+		err := j.process(in, b, out)
 		b.Release()
 		if err != nil {
 			return err
@@ -136,12 +139,13 @@ func (l *joinLog) retry(j *join, out operator.Collector) error {
 }
 
 // live returns the rows of a batch that have not expired.
-func (l *joinLog) live(x *loggedBatch, low base.Time) []int32 {
-	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.ExpiredAt(low, 0) })
+func (l *batchLog) live(x *loggedBatch, watermark base.Time) []int32 {
+	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool { return l.until(x, r) <= objstate.ExpiredAt(watermark, 0) })
 }
 
-// enter makes entries of rows of a batch.
-func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
+// promote moves rows from the log to the table. A row that a snapshot has written keeps its
+// sequence number, so that it is not stored twice.
+func (l *batchLog) promote(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 	s := l.s
 	l.slots = keys.Slots(x.Hashes, x.Keys, rows, l.slots)
 	for k, r := range rows {
@@ -152,12 +156,12 @@ func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 			e = s.expires.Add(l.slots[k], l.until(x, r))
 		}
 		if e != objstate.NoSlot {
-			s.newRows, s.newAt = append(s.newRows, r), append(s.newAt, e)
+			s.newRows, s.newEntries = append(s.newRows, r), append(s.newEntries, e)
 		}
 	}
-	s.Bind(x.Batch)
-	s.rows.Put(s.table.Cols, s.newRows, s.newAt)
-	s.newRows, s.newAt = s.newRows[:0], s.newAt[:0]
+	s.bind(x.Batch)
+	s.rows.Put(s.table.Cols, s.newRows, s.newEntries)
+	s.newRows, s.newEntries = s.newRows[:0], s.newEntries[:0]
 	if len(rows) == len(x.rows) {
 		x.rows = nil
 		return
@@ -169,13 +173,13 @@ func (l *joinLog) enter(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 }
 
 // advance drops the batches whose rows have all expired.
-func (l *joinLog) advance(low base.Time) {
-	l.low = low
-	l.drop(func(x *loggedBatch) bool { return x.last <= objstate.ExpiredAt(low, 0) })
+func (l *batchLog) advance(watermark base.Time) {
+	l.watermark = watermark
+	l.drop(func(x *loggedBatch) bool { return x.last <= objstate.ExpiredAt(watermark, 0) })
 }
 
 // drop drops the batches for which done returns true.
-func (l *joinLog) drop(done func(*loggedBatch) bool) {
+func (l *batchLog) drop(done func(*loggedBatch) bool) {
 	l.batches = slices.DeleteFunc(l.batches, func(x *loggedBatch) bool {
 		if !done(x) {
 			return false
@@ -186,10 +190,10 @@ func (l *joinLog) drop(done func(*loggedBatch) bool) {
 }
 
 // Drop implements objstate.ExternalLog.
-func (l *joinLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
+func (l *batchLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
 
-// Bytes implements objstate.ExternalLog. It allows for the entries that the rows may become at any time.
-func (l *joinLog) Bytes() (n int64) {
+// Bytes implements objstate.LooseLog. It includes the memory that promoting all rows would take.
+func (l *batchLog) Bytes() (n int64) {
 	for _, x := range l.batches {
 		n += x.Bytes() + int64(len(x.Keys.Bytes)) + 128*int64(len(x.rows))
 	}
@@ -197,23 +201,23 @@ func (l *joinLog) Bytes() (n int64) {
 }
 
 // Freeze implements objstate.ExternalLog. It returns the rows that no snapshot has written yet.
-func (l *joinLog) Freeze() (out []func() objstate.ExternalRows) {
+func (l *batchLog) Freeze() (out []func() objstate.ExternalRows) {
 	for _, x := range l.batches {
 		if x.written {
 			continue
 		}
 		x.written = true
 		x.Retain()
-		b, low := *x, l.low
-		out = append(out, func() objstate.ExternalRows { return l.loose(&b, low) })
+		b, watermark := *x, l.watermark
+		out = append(out, func() objstate.ExternalRows { return l.toColumns(&b, watermark) })
 	}
 	return out
 }
 
-// loose returns rows as columns of state. They refer to the keys of the batch, so the caller releases it. The lane runs
-// at the same time, so loose reads nothing that the lane may change.
-func (l *joinLog) loose(b *loggedBatch, low base.Time) objstate.ExternalRows {
-	rows := l.live(b, low)
+// toColumns converts a logged batch to state columns. The caller releases the result. It runs
+// concurrently with the lane, so it must not read mutable fields.
+func (l *batchLog) toColumns(b *loggedBatch, watermark base.Time) objstate.ExternalRows {
+	rows := l.live(b, watermark)
 	fields := make([]arrow.Field, 0, len(l.s.rows.Fields))
 	for _, f := range l.s.rows.Fields {
 		fields = append(fields, f.Field)

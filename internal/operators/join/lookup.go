@@ -17,38 +17,38 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// lookup adds the matching rows of a table to each row.
+// lookup is a hash join against an external table. It has no keyed state and needs no shuffle.
 type lookup struct {
 	operator.Forward
 	*lookupPlan
 	finder    finder
-	key       []int // columns of the batches that are looked up
+	key       []int // key columns in the batch
 	encoder   *rowkey.Encoder
-	columns   lookupColumns   // those that the condition and the output read
-	condition *kernel.Program // nil: equal keys are enough
+	columns   lookupColumns   // read by the condition and the output
+	condition *kernel.Program // the residual predicate; nil for a pure equi-join
 	project   operator.Operator
 
 	// The current batch.
 	keys    rowkey.Column
 	hashes  []uint64
-	asks    []int32 // rows to be looked up
-	heads   []int32 // by row: the first row of the table, or noRow
+	probes  []int32 // rows with non-null keys
+	heads   []int32 // by row: the first matching table row, or noRow
 	matched []bool  // by row
-	rows    []int32 // pairs of a row of the batch
-	found   []int32 // and one of the table
+	rows    []int32 // the batch row of each pair
+	found   []int32 // the table row of each pair
 }
 
-// noRow stands for no row of a table.
+// noRow ends a chain of table rows.
 const noRow = -1
 
-// finder finds the rows of a table.
+// finder resolves keys to table rows.
 type finder interface {
-	// Find sets heads[i] to the first row of the table with the key of row i, for each row in asks. A row
-	// that cannot be looked up becomes a dead letter.
-	Find(l *lookup, b *batch.Batch, out operator.Collector) (*foundRows, error)
+	// find sets l.heads for each row in l.probes. A row whose lookup fails becomes a dead letter.
+	// The caller releases the result.
+	find(l *lookup, b *batch.Batch, out operator.Collector) (*foundRows, error)
 }
 
-// foundRows are rows of a table. Rows with equal keys are linked. Behind the last row is one of nulls.
+// foundRows holds table rows, chained by key. An extra row of nulls at the end pads left joins.
 type foundRows struct {
 	cols []arrow.Array
 	next []int32 // by row: the next one with the same key, or noRow
@@ -56,7 +56,7 @@ type foundRows struct {
 
 // lookupColumns are the columns of both sides that expressions read.
 type lookupColumns struct {
-	schema *arrow.Schema // with full names
+	schema *arrow.Schema // with qualified names
 	from   []lookupColumn
 }
 
@@ -91,7 +91,7 @@ func newLookup(n *operator.Node, lane operator.Lane) (operator.Operator, error) 
 	return l, err
 }
 
-// columnsFor returns the columns that expressions with full names read.
+// columnsFor locates the columns that the expressions read. Column names must be qualified.
 func (l *lookupPlan) columnsFor(exprs []plan.Expr) lookupColumns {
 	schema, columns := l.names.read(exprs)
 	out := lookupColumns{schema: schema}
@@ -104,7 +104,7 @@ func (l *lookupPlan) columnsFor(exprs []plan.Expr) lookupColumns {
 func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, error) {
 	switch t := n.Spec.Impl.(type) {
 	case connectors.WholeTable:
-		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, outside: lane.External}
+		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, external: lane.External}
 		if n.In[0].Changelog {
 			whole.version = p.spec.Version
 		}
@@ -114,7 +114,7 @@ func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, err
 		for i := range key {
 			key[i].Name = p.keys[1][i].Name
 		}
-		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, outside: lane.External}, nil
+		return &keyedFinder{table: t, key: arrow.NewSchema(key, nil), schema: n.In[1].Columns, external: lane.External}, nil
 	}
 	return nil, fmt.Errorf("the table is of type %T, which is neither a connectors.WholeTable nor a connectors.KeyedTable",
 		n.Spec.Impl)
@@ -123,28 +123,30 @@ func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, err
 // Batch implements Operator.
 func (l *lookup) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
-	l.ask(b)
+	l.encodeKeys(b)
 	l.matched = append(l.matched[:0], make([]bool, b.N)...)
-	table, err := l.finder.Find(l, b, out)
+	table, err := l.finder.find(l, b, out)
 	if err != nil {
 		return err
 	}
 	defer table.release()
+	// Emit in chunks, so that a key with many rows cannot exhaust memory.
 	l.rows, l.found = l.rows[:0], l.found[:0]
 	width := batch.Bytes(table.cols) / int64(len(table.next)+1)
-	for _, i := range l.asks {
+	for _, i := range l.probes {
 		for r := l.heads[i]; r != noRow; r = table.next[r] {
 			l.rows, l.found = append(l.rows, i), append(l.found, r)
 			if n := len(l.rows); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, width) {
-				if err := l.Emit(b, table, true, out); err != nil {
+				if err := l.emit(b, table, true, out); err != nil {
 					return err
 				}
 			}
 		}
 	}
-	if err := l.Emit(b, table, true, out); err != nil || l.spec.How != plan.LeftJoin {
+	if err := l.emit(b, table, true, out); err != nil || l.spec.How != plan.LeftJoin {
 		return err
 	}
+	// Pad the rows without a match.
 	err = operator.Each(b, func(i int32) error {
 		if !l.matched[i] {
 			l.rows, l.found = append(l.rows, i), append(l.found, int32(len(table.next)))
@@ -154,11 +156,11 @@ func (l *lookup) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if err != nil {
 		return err
 	}
-	return l.Emit(b, table, false, out)
+	return l.emit(b, table, false, out)
 }
 
-// ask computes the keys of the batch, and lists the rows to be looked up. A null equals nothing.
-func (l *lookup) ask(b *batch.Batch) {
+// encodeKeys computes the batch's keys, and lists the rows whose key has no null in l.probes.
+func (l *lookup) encodeKeys(b *batch.Batch) {
 	cols := make([]arrow.Array, len(l.key))
 	nulls := false
 	for i, c := range l.key {
@@ -167,25 +169,24 @@ func (l *lookup) ask(b *batch.Batch) {
 	}
 	l.encoder.Encode(cols, b.N, &l.keys)
 	l.hashes = rowkey.Hash(l.keys, l.hashes[:0])
-	l.heads, l.asks = slices.Grow(l.heads[:0], b.N)[:b.N], l.asks[:0]
-	_ = operator.Each(b, func(i int32) error { // returns only the errors of the function
+	l.heads, l.probes = slices.Grow(l.heads[:0], b.N)[:b.N], l.probes[:0]
+	_ = operator.Each(b, func(i int32) error { // the callback never fails
 		if !nulls || !slices.ContainsFunc(cols, func(c arrow.Array) bool { return c.IsNull(int(i)) }) {
-			l.asks = append(l.asks, i)
+			l.probes = append(l.probes, i)
 		}
 		return nil
 	})
 }
 
-// Emit emits the pairs found so far. If they are to be tested, only those that meet the condition count as
-// matches.
-func (l *lookup) Emit(b *batch.Batch, table *foundRows, test bool, out operator.Collector) error {
+// emit emits the collected pairs. If test is set, it applies the condition first.
+func (l *lookup) emit(b *batch.Batch, table *foundRows, test bool, out operator.Collector) error {
 	rows, found := l.rows, l.found
 	l.rows, l.found = l.rows[:0], l.found[:0]
 	if len(rows) == 0 {
 		return nil
 	}
 	if test && l.condition != nil {
-		passed, err := l.test(b, table, rows, found, out)
+		passed, err := l.applyCondition(b, table, rows, found, out)
 		if err != nil || len(passed) == 0 {
 			return err
 		}
@@ -198,18 +199,17 @@ func (l *lookup) Emit(b *batch.Batch, table *foundRows, test bool, out operator.
 		l.matched[i] = true
 	}
 	cols := l.take(b, table, rows, found)
-	if isWhole(rows, b.N) {
+	if isIdentity(rows, b.N) {
 		b.Retain()
 		return l.project.Batch(0, batch.Derive(b, l.columns.schema, cols), out)
 	}
 	d := batch.New(l.columns.schema, cols, len(rows), nil)
-	d.Rows = b.Rows.Take(slices.Clone(rows)) // which may keep the slice
+	d.Rows = b.Rows.Take(slices.Clone(rows)) // Take may keep the slice
 	return l.project.Batch(0, d, out)
 }
 
-// isWhole reports whether rows has each row of a batch once, as when all keys are unique and known. The
-// columns of the batch then need not be copied.
-func isWhole(rows []int32, n int) bool {
+// isIdentity reports whether rows is 0 to n-1, in which case the batch's columns need no copy.
+func isIdentity(rows []int32, n int) bool {
 	if len(rows) != n {
 		return false
 	}
@@ -221,9 +221,9 @@ func isWhole(rows []int32, n int) bool {
 	return true
 }
 
-// test returns the pairs that meet the condition. A row for which it cannot be computed becomes a dead
-// letter.
-func (l *lookup) test(b *batch.Batch, table *foundRows, rows, found []int32, out operator.Collector) ([]int32, error) {
+// applyCondition returns the indices of the pairs that satisfy the condition. If it cannot be
+// evaluated, the row becomes a dead letter.
+func (l *lookup) applyCondition(b *batch.Batch, table *foundRows, rows, found []int32, out operator.Collector) ([]int32, error) {
 	cols := l.take(b, table, rows, found)
 	defer func() {
 		for _, c := range cols {
@@ -236,7 +236,7 @@ func (l *lookup) test(b *batch.Batch, table *foundRows, rows, found []int32, out
 		return passed, err
 	}
 	for i, k := range bad.Rows {
-		l.matched[rows[k]] = true // no result without the table either
+		l.matched[rows[k]] = true // do not pad it either
 		if err := out.Dead(b, int(rows[k]), bad.Reasons[i]); err != nil {
 			return nil, err
 		}
@@ -244,10 +244,10 @@ func (l *lookup) test(b *batch.Batch, table *foundRows, rows, found []int32, out
 	return passed, nil
 }
 
-// take returns the columns of pairs.
+// take materializes the columns of pairs.
 func (l *lookup) take(b *batch.Batch, table *foundRows, rows, found []int32) []arrow.Array {
 	cols := make([]arrow.Array, len(l.columns.from))
-	whole := isWhole(rows, b.N)
+	whole := isIdentity(rows, b.N)
 	for i, c := range l.columns.from {
 		switch {
 		case c.side == 1:
@@ -274,5 +274,5 @@ func (t *foundRows) retain() {
 	}
 }
 
-// outside is the type of Lane.Outside.
-type outside = func(func(context.Context, connectors.Env) error) error
+// external is the type of Lane.External.
+type external = func(func(context.Context, connectors.Env) error) error

@@ -14,20 +14,20 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// keyedFinder asks a table for the keys of each batch.
+// keyedFinder queries the table once per batch, with the batch's distinct keys.
 type keyedFinder struct {
 	table       connectors.KeyedTable
 	key, schema *arrow.Schema
-	outside     outside
+	external    external
 
-	number map[string]int32 // of each distinct key in the batch
-	rows   []int32          // by number: the first row that has the key
-	first  []int32          // by number: the first row that was found
+	number map[string]int32 // index of each distinct key
+	rows   []int32          // by index: the first batch row with the key
+	first  []int32          // by index: the first table row with the key
 }
 
-func (f *keyedFinder) Find(l *lookup, b *batch.Batch, out operator.Collector) (*foundRows, error) {
+func (f *keyedFinder) find(l *lookup, b *batch.Batch, out operator.Collector) (*foundRows, error) {
 	f.number, f.rows, f.first = map[string]int32{}, f.rows[:0], f.first[:0]
-	for _, i := range l.asks {
+	for _, i := range l.probes {
 		key := l.keys.At(int(i))
 		n, ok := f.number[string(key)]
 		if !ok {
@@ -36,17 +36,19 @@ func (f *keyedFinder) Find(l *lookup, b *batch.Batch, out operator.Collector) (*
 		}
 		l.heads[i] = n
 	}
-	found, err := f.ask(l, b)
+	found, err := f.query(l, b)
 	if err != nil {
 		return nil, err
 	}
+	// Chain the table rows backward, which preserves their order.
 	t := &foundRows{next: make([]int32, len(found.Of))}
 	for r := len(found.Of) - 1; r >= 0; r-- {
 		n := found.Of[r]
 		t.next[r], f.first[n] = f.first[n], int32(r)
 	}
-	asks := l.asks[:0]
-	for _, i := range l.asks {
+	// Until here, heads holds key indices. Replace them with table rows.
+	probes := l.probes[:0]
+	for _, i := range l.probes {
 		if reason, bad := found.Bad[l.heads[i]]; bad {
 			l.heads[i], l.matched[i] = noRow, true
 			if err := out.Dead(b, int(i), reason); err != nil {
@@ -55,15 +57,15 @@ func (f *keyedFinder) Find(l *lookup, b *batch.Batch, out operator.Collector) (*
 			continue
 		}
 		l.heads[i] = f.first[l.heads[i]]
-		asks = append(asks, i)
+		probes = append(probes, i)
 	}
-	l.asks = asks
+	l.probes = probes
 	t.cols, err = columnsOfTable(f.schema, found.Rows)
 	return t, err
 }
 
-// ask asks the table for all distinct keys.
-func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connectors.Found, err error) {
+// query fetches the rows of the distinct keys.
+func (f *keyedFinder) query(l *lookup, b *batch.Batch) (found connectors.Found, err error) {
 	if len(f.rows) == 0 {
 		return found, nil
 	}
@@ -74,13 +76,14 @@ func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connectors.Found, er
 	}
 	keys := array.NewRecordBatch(f.key, cols, int64(len(f.rows)))
 	defer keys.Release()
-	err = f.outside(func(ctx context.Context, env connectors.Env) error {
+	err = f.external(func(ctx context.Context, env connectors.Env) error {
 		found, err = f.table.Find(ctx, env, keys, f.schema)
 		return err
 	})
 	if err != nil {
 		return found, fmt.Errorf("look up %d keys: %w", len(f.rows), err)
 	}
+	// The table is user code, so validate its answer before indexing with it.
 	n := int64(0)
 	if found.Rows != nil {
 		defer found.Rows.Release()
@@ -101,8 +104,8 @@ func (f *keyedFinder) ask(l *lookup, b *batch.Batch) (found connectors.Found, er
 	return found, err
 }
 
-// columnsOfTable returns the columns of some rows of a table with a row of nulls behind them. It takes over
-// a reference of rec, which may be nil.
+// columnsOfTable returns the columns of rec with a row of nulls appended. It takes ownership of
+// rec, which may be nil.
 func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array, error) {
 	if rec != nil {
 		defer rec.Release()

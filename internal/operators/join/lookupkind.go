@@ -14,11 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// LookupKind adds the matching rows of a table to each row. The table is the second input of the node's
-// rows, although no stream.
+// LookupKind is the join with an external table. The planner binds the table as the second input.
 type LookupKind struct{ operator.Stateless }
 
-// TableColumns returns the columns that jobs can use of a table, as a plan records them.
+// TableColumns returns a table's columns of supported types, in the form that a plan stores.
 func TableColumns(s *arrow.Schema) (out []plan.Column) {
 	for _, f := range batch.NormalizeSchema(s).Fields() {
 		if batch.Carried(f.Type) {
@@ -28,7 +27,7 @@ func TableColumns(s *arrow.Schema) (out []plan.Column) {
 	return out
 }
 
-// TableOf returns the rows of a lookup's table.
+// TableOf returns the row type of a lookup's table.
 func TableOf(s *plan.LookupSpec) (operator.RowType, error) {
 	if s.Columns == nil {
 		return operator.RowType{}, errors.New("the columns of its table are unknown")
@@ -46,19 +45,19 @@ func TableOf(s *plan.LookupSpec) (operator.RowType, error) {
 	return t, nil
 }
 
-// lookupPlan is a lookup with everything that follows from its options and inputs.
+// lookupPlan is the resolved form of a lookup.
 type lookupPlan struct {
 	spec  *plan.LookupSpec
-	names pairNames
+	names scope
 	keys  [2][]arrow.Field // the columns that must be equal
-	where *plan.Expr       // with full names; nil: equal keys are enough
+	where *plan.Expr       // with qualified names; nil for a pure equi-join
 	uses  [2][]string      // columns that the condition reads
 	out   pairOutput
 }
 
 func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	s := n.Lookup
-	l := &lookupPlan{spec: s, names: pairNames{names: s.Names, in: [2]operator.RowType(in)}}
+	l := &lookupPlan{spec: s, names: scope{names: s.Names, in: [2]operator.RowType(in)}}
 	if s.Names[0] == s.Names[1] {
 		return nil, fmt.Errorf("the rows and the table are both called %q: give them different names with Names", s.Names[0])
 	}
@@ -67,6 +66,7 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	for i := range in {
 		l.names.in[i].Key = nil
 	}
+	// Collect all errors, so that the user can fix them in one pass.
 	for _, on := range s.On {
 		a, errA := in[0].Field(on.Column)
 		b, errB := in[1].Field(on.Table)
@@ -97,7 +97,7 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 	return l, err
 }
 
-// sameKeys reports whether equal values of two types have equal keys.
+// sameKeys reports whether two types have the same key encoding.
 func sameKeys(a, b arrow.DataType) bool {
 	return arrow.TypeEqual(a, b) || arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID())
 }

@@ -20,23 +20,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// wholeFinder finds rows in a table that is in memory. All lanes of a process share the table.
+// wholeFinder is a broadcast join: it loads the table once per process, and all lanes share it.
 type wholeFinder struct {
-	table   connectors.WholeTable
-	key     []arrow.Field
-	schema  *arrow.Schema // the columns in use
-	outside outside
-	version string // the only version that will do; empty: any
-	rows    *tableInMemory
+	table    connectors.WholeTable
+	key      []arrow.Field
+	schema   *arrow.Schema // the columns in use
+	external external
+	version  string // the required version; empty for any
+	rows     *tableInMemory
 }
 
-func (f *wholeFinder) Find(l *lookup, _ *batch.Batch, _ operator.Collector) (*foundRows, error) {
+func (f *wholeFinder) find(l *lookup, _ *batch.Batch, _ operator.Collector) (*foundRows, error) {
 	if f.rows == nil {
-		if err := f.outside(f.open); err != nil {
+		if err := f.external(f.open); err != nil {
 			return nil, err
 		}
 	}
-	f.rows.Find(l)
+	f.rows.find(l)
 	f.rows.retain() // the caller releases them
 	return &f.rows.foundRows, nil
 }
@@ -108,12 +108,13 @@ func (r *tableReader) split(ctx context.Context, env connectors.Env, from connec
 		if c, err = in.Read(ctx); err != nil {
 			break
 		}
+		// Unlike a stream's bad record, a missing table row would silently change many results.
 		if len(c.Bad) > 0 {
 			err = base.WithKind(base.Invalid, fmt.Errorf("%s: %s: correct the table, because a row that is missing "+
 				"would change results", c.Bad[0].Position, c.Bad[0].Reason))
 		}
 		if c.Rows != nil {
-			err = errors.Join(err, r.Add(c.Rows))
+			err = errors.Join(err, r.add(c.Rows))
 		} else if err == nil {
 			select {
 			case <-ctx.Done():
@@ -122,7 +123,7 @@ func (r *tableReader) split(ctx context.Context, env connectors.Env, from connec
 			}
 		}
 		if listener != nil && err == nil {
-			listener.Committed(c.After) // nobody reads these rows again
+			listener.Committed(c.After) // lets the source free these rows
 		}
 	}
 	if errors.Is(err, io.EOF) {
@@ -134,8 +135,8 @@ func (r *tableReader) split(ctx context.Context, env connectors.Env, from connec
 	return nil
 }
 
-// Add adds rows, and releases them.
-func (r *tableReader) Add(rec arrow.RecordBatch) error {
+// add takes ownership of rec.
+func (r *tableReader) add(rec arrow.RecordBatch) error {
 	defer rec.Release()
 	rows, err := batch.Normalize(rec)
 	if err != nil {
@@ -154,7 +155,7 @@ func (r *tableReader) Add(rec arrow.RecordBatch) error {
 	return nil
 }
 
-// index returns the rows in memory.
+// index concatenates the rows and builds their hash index.
 func (r *tableReader) index(schema *arrow.Schema, key []arrow.Field) (*tableInMemory, error) {
 	t := &tableInMemory{}
 	for i, f := range schema.Fields() {
@@ -181,13 +182,12 @@ func (r *tableReader) index(schema *arrow.Schema, key []arrow.Field) (*tableInMe
 	return t, nil
 }
 
-// tableInMemory is a table with a hash index by its key. It does not change, so that lanes can read it
-// at the same time.
+// tableInMemory is a table with a hash index. It is immutable, so lanes read it concurrently.
 type tableInMemory struct {
 	foundRows
 	keys  rowkey.Column
 	slots []indexSlot // open addressing
-	shift int         // of a hash: what remains is a slot
+	shift int         // hash >> shift is the home slot
 }
 
 // indexSlot refers to the first row of a key.
@@ -196,7 +196,7 @@ type indexSlot struct {
 	row int32  // plus one; 0: the slot is free
 }
 
-// link builds the index. It goes backward, so that rows of a key are linked in the order of the table.
+// link builds the index. It iterates backward, so that each chain is in table order.
 func (t *tableInMemory) link(cols []arrow.Array, n int) {
 	size := bits.Len(uint(2 * n))
 	t.slots, t.shift, t.next = make([]indexSlot, 1<<size), 64-size, make([]int32, n)
@@ -204,7 +204,7 @@ func (t *tableInMemory) link(cols []arrow.Array, n int) {
 	for i := n - 1; i >= 0; i-- {
 		t.next[i] = noRow
 		if slices.ContainsFunc(cols, func(c arrow.Array) bool { return c.IsNull(i) }) {
-			continue // a null equals nothing
+			continue // a null key matches nothing
 		}
 		s := t.slot(hashes[i], t.keys.At(i))
 		t.next[i] = s.row - 1
@@ -212,7 +212,7 @@ func (t *tableInMemory) link(cols []arrow.Array, n int) {
 	}
 }
 
-// slot returns the slot of a key, or the free one in which it belongs.
+// slot returns the key's slot, or the free slot where it belongs. It uses linear probing.
 func (t *tableInMemory) slot(hash uint64, key []byte) *indexSlot {
 	for i := hash >> t.shift; ; i = (i + 1) & uint64(len(t.slots)-1) {
 		s := &t.slots[i]
@@ -222,9 +222,9 @@ func (t *tableInMemory) slot(hash uint64, key []byte) *indexSlot {
 	}
 }
 
-// Find finds the first row for each row of the batch.
-func (t *tableInMemory) Find(l *lookup) {
-	for _, i := range l.asks {
+// find probes the index with the rows in l.probes.
+func (t *tableInMemory) find(l *lookup) {
+	for _, i := range l.probes {
 		l.heads[i] = t.slot(l.hashes[i], l.keys.At(int(i))).row - 1
 	}
 }

@@ -44,12 +44,12 @@ type joinRig struct {
 	feeds [2]*optest.Feed
 	op    operator.Operator
 
-	water   base.Time
-	present [2][]joinRow
-	total   map[string]int // rows in the output
-	every   int64          // distinguishes rows of a unique key
-	ignores bool           // the next operator ignores rows with v = 1 in the first input
-	codes   bool           // the readers take dictionaries
+	water        base.Time
+	present      [2][]joinRow
+	total        map[string]int // rows in the output
+	every        int64          // distinguishes rows of a unique key
+	ignores      bool           // the next operator ignores rows with v = 1 in the first input
+	dictionaries bool           // the readers take dictionaries
 }
 
 // joinSchema returns the columns of the inputs. The last one has numbers or text.
@@ -84,16 +84,16 @@ func (g *joinRig) Open() {
 	g.op = op
 	if g.ignores {
 		op.(operator.Asker).Ask(optest.Ignoring{Column: 1, Rest: []int{0, 2}, T: g.t})
-	} else if g.codes {
+	} else if g.dictionaries {
 		op.(operator.RepeatsText).UseDictionaries()
 	}
 }
 
 func (g *joinRig) Mark() (back func()) {
-	low, present, total, every := g.water, [2][]joinRow{slices.Clone(g.present[0]), slices.Clone(g.present[1])},
+	watermark, present, total, every := g.water, [2][]joinRow{slices.Clone(g.present[0]), slices.Clone(g.present[1])},
 		maps.Clone(g.total), g.every
 	return func() {
-		g.water, g.total, g.every = low, maps.Clone(total), every
+		g.water, g.total, g.every = watermark, maps.Clone(total), every
 		g.present = [2][]joinRow{slices.Clone(present[0]), slices.Clone(present[1])}
 	}
 }
@@ -216,7 +216,7 @@ func (g *joinRig) want(yield func(row string)) {
 		for k, b := range g.present[1] {
 			d := b.t - a.t
 			if a.k != b.k || a.k == nullKey || s.Within != nil && (d < -s.Within.Before.Microseconds() || d > s.Within.After.Microseconds()) ||
-				s.Keep > 0 && max(d, -d) > s.Keep.Microseconds() || s.Where != nil && !meet(*s.Where, a, b) {
+				s.Keep > 0 && max(d, -d) > s.Keep.Microseconds() || s.Where != nil && !rowsMatch(*s.Where, a, b) {
 				continue
 			}
 			for _, end := range ends(a) {
@@ -239,7 +239,7 @@ func (g *joinRig) want(yield func(row string)) {
 	for in := range 2 {
 		for i, x := range g.present[in] {
 			for _, end := range ends(x) {
-				g.alone(j, in, x, end, found[in][inWindow{i, end}], func(at int64) {
+				g.outer(j, in, x, end, found[in][inWindow{i, end}], func(at int64) {
 					if in == 0 {
 						show(&x, nil, end, at)
 					} else {
@@ -251,8 +251,8 @@ func (g *joinRig) want(yield func(row string)) {
 	}
 }
 
-// meet computes a condition of randomJoin.
-func meet(where plan.Expr, a, b joinRow) bool {
+// rowsMatch computes a condition of randomJoin.
+func rowsMatch(where plan.Expr, a, b joinRow) bool {
 	return !slices.ContainsFunc(conjuncts(where), func(e plan.Expr) bool {
 		switch {
 		case e.Args[0].Column == "b.t" && e.Op == plan.OpGe:
@@ -268,15 +268,15 @@ func meet(where plan.Expr, a, b joinRow) bool {
 	})
 }
 
-// alone calls yield if the output has a row by itself, with the event time of that row.
-func (g *joinRig) alone(j *joinPlan, in int, x joinRow, end int64, found bool, yield func(at int64)) {
+// outer calls yield if the output has a row by itself, with the event time of that row.
+func (g *joinRig) outer(j *joinPlan, in int, x joinRow, end int64, found bool, yield func(at int64)) {
 	if j.spec.How == plan.SemiJoin && in == 0 && found {
 		yield(x.t)
 	}
-	if found || !j.sides[in].alone {
+	if found || !j.sides[in].outer {
 		return
 	}
-	if !j.waits {
+	if !j.defersOuter {
 		yield(x.t)
 		return
 	}
@@ -403,7 +403,7 @@ func TestJoinHistories(t *testing.T) {
 	for seed := range optest.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		spec, in := randomJoin(r)
-		runJoin(t, seed, &joinRig{r: r, ignores: r.IntN(3) == 0, codes: r.IntN(2) == 0}, spec, in)
+		runJoin(t, seed, &joinRig{r: r, ignores: r.IntN(3) == 0, dictionaries: r.IntN(2) == 0}, spec, in)
 	}
 }
 
@@ -424,7 +424,7 @@ func TestJoinRepeatsTexts(t *testing.T) {
 			in[i].Columns, in[i].Changelog, in[i].Unique = joinSchema(arrow.BinaryTypes.Binary), false, nil
 		}
 		in[unique].Unique = [][]string{{"k"}}
-		runJoin(t, seed, &joinRig{r: r, codes: true}, spec, in)
+		runJoin(t, seed, &joinRig{r: r, dictionaries: true}, spec, in)
 	}
 }
 

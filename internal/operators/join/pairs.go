@@ -2,9 +2,10 @@ package join
 
 import "github.com/apache/arrow-go/v18/arrow"
 
-// pair is a row of the batch with a stored row of the other input. One of them may be missing.
+// pair is a probe row and a build entry. In an outer row, one of them is missing.
 type pair struct {
-	visit  int32
+	// index into join.probes
+	probe  int32
 	row    int32  // -1: none
 	stored uint32 // NoSlot: none
 	sign   int8
@@ -12,18 +13,18 @@ type pair struct {
 	end    int64 // of the window
 }
 
-// pairColumns has the columns that some expressions over two rows read.
+// pairColumns locates the columns that some expressions over a pair read.
 type pairColumns struct {
 	schema *arrow.Schema
 	from   []pairSource
-	// repeats is the input whose texts are dictionaries, because its rows match many others; -1: none
-	repeats int
+	// dictionarySide is the side whose strings are emitted as dictionaries, or -1.
+	dictionarySide int
 }
 
-// pairSource is where a column comes from.
+// pairSource locates one column.
 type pairSource struct {
-	side   int   // 2: a bound of the window
-	column int   // in the batches of the input
-	stored int   // among the stored columns of the input
-	before int64 // of a bound: its distance from the window's end
+	side   int   // 0, 1 or windowBound
+	column int   // index in the side's batches
+	stored int   // index among the side's stored columns
+	before int64 // for a window bound: microseconds before the window's end
 }

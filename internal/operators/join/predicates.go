@@ -86,7 +86,7 @@ func pairNumberOf(e plan.Expr, columns pairColumns) (n pairNumber, kind string) 
 		}
 	case plan.OpCol:
 		i := columns.schema.FieldIndices(e.Column)[0]
-		if n.from = columns.from[i]; n.from.side == 2 {
+		if n.from = columns.from[i]; n.from.side == windowBound {
 			return n, ""
 		}
 		switch columns.schema.Field(i).Type.ID() {

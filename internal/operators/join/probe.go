@@ -9,38 +9,39 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// meet tests the pairs found so far, and emits those that match.
-func (j *join) meet(out operator.Collector) error {
-	matches, err := j.match(j.tries, out)
+// emitMatches applies the residual predicate to the candidates, updates the degrees of both sides,
+// and emits the matches.
+func (j *join) emitMatches(out operator.Collector) error {
+	matches, err := j.applyCondition(j.candidates, out)
 	if err != nil {
 		return err
 	}
-	j.tries = j.tries[:0]
+	j.candidates = j.candidates[:0]
 	other := j.state[1-j.in]
 	matches = other.barren.without(matches, other.table.Cols)
 	for i := range matches {
 		p := &matches[i]
-		j.visits[p.visit].found++
-		if other.counted {
-			j.count(other, *p)
+		j.probes[p.probe].degree++
+		if other.tracksDegree {
+			j.updateDegree(other, *p)
 		}
-		if !j.exists() {
-			j.Add(p)
+		if !j.isExistence() {
+			j.add(p)
 		}
 	}
 	return j.flush(out)
 }
 
-// Add adds a pair to the output.
-func (j *join) Add(p *pair) {
+// add queues a pair for output.
+func (j *join) add(p *pair) {
 	j.ready = append(j.ready, *p)
 	if j.timed {
 		j.ready[len(j.ready)-1].time = j.timeOf(p)
 	}
 }
 
-// timeOf returns the event time of a pair. That is the later one of its rows, or the last moment of their
-// window.
+// timeOf returns the event time of a pair: the later of its rows' times, or the last microsecond of
+// their window.
 func (j *join) timeOf(p *pair) int64 {
 	other := j.state[1-j.in]
 	switch {
@@ -57,16 +58,16 @@ func (j *join) timeOf(p *pair) int64 {
 func (j *join) flush(out operator.Collector) error {
 	ready := j.ready
 	j.ready = j.ready[:0]
-	return j.emitter.Emit(j, ready, out)
+	return j.emitter.emit(j, ready, out)
 }
 
-// count counts a match of a stored row. With its first match, or the loss of its last one, the row itself may
-// enter or leave the output.
-func (j *join) count(s *joinState, p pair) {
-	n := &s.table.Cols[s.matches].Ints[p.stored]
+// updateDegree adds a match, or its retraction, to a build entry. When the degree changes between
+// zero and one, the entry's outer or semi-join row is emitted or retracted.
+func (j *join) updateDegree(s *joinState, p pair) {
+	n := &s.table.Cols[s.degree].Ints[p.stored]
 	was := *n
 	if was > 0 && !j.names.in[j.in].Changelog {
-		return // it is enough to know that there is a match
+		return // matches are never retracted, so the exact degree is not worth a write
 	}
 	s.table.Touch(p.stored)
 	*n += int64(p.sign)
@@ -76,65 +77,70 @@ func (j *join) count(s *joinState, p pair) {
 	p.row = -1
 	switch {
 	case j.spec.How == plan.SemiJoin:
-		j.Add(&p)
-	case s.alone && !j.waits:
+		j.add(&p)
+	case s.outer && !j.defersOuter:
 		p.sign = -p.sign
-		j.Add(&p)
+		j.add(&p)
 	}
-	if s.done {
-		j.gone = append(j.gone, p.stored)
+	if s.dropOnMatch {
+		j.obsolete = append(j.obsolete, p.stored)
 	}
 }
 
-// settle emits the rows of the batch that have no match, and stores those that others can still meet.
-func (j *join) settle(out operator.Collector) error {
+// build runs after the probe. It emits the batch's outer and semi-join rows, and inserts the rows
+// that may still match into their own table.
+func (j *join) build(out operator.Collector) error {
 	me, other := j.state[j.in], j.state[1-j.in]
-	me.Bind(j.b)
-	for v := range j.visits {
-		x := &j.visits[v]
+	me.bind(j.b)
+	for v := range j.probes {
+		x := &j.probes[v]
 		sign := j.sign(x.row)
-		if other.once && x.met {
+		if other.uniquePartner && x.keyFound {
 			j.release(other, x)
 		}
-		final := me.once && x.met                    // no other row can match
-		waits := me.alone && j.waits && x.found == 0 // to be emitted by itself when it expires
-		if me.alone && x.found == 0 && !j.waits || j.spec.How == plan.SemiJoin && j.in == 0 && x.found > 0 {
-			j.Add(&pair{visit: int32(v), row: x.row, stored: objstate.NoSlot, sign: sign, end: int64(x.at)})
+		final := me.uniquePartner && x.keyFound                // no other row can match
+		deferred := me.outer && j.defersOuter && x.degree == 0 // emitted on expiry, unless it matches by then
+		if me.outer && x.degree == 0 && !j.defersOuter || j.spec.How == plan.SemiJoin && j.in == 0 && x.degree > 0 {
+			j.add(&pair{probe: int32(v), row: x.row, stored: objstate.NoSlot, sign: sign, end: int64(x.at)})
 		}
 		switch {
+		// the retracted row may be in this batch, so write pending values first
 		case sign < 0:
-			j.store(me)
+			j.writeValues(me)
 			j.remove(me, x)
-		case (x.null || final) && !waits || me.done && x.found > 0 || me.single && j.hasOne(me, x):
+		// no future result depends on this row
+		case (x.null || final) && !deferred || me.dropOnMatch && x.degree > 0 || me.existenceOnly && j.hasOne(me, x):
 		case j.logs:
 			j.logged = append(j.logged, x.row)
 		default:
-			j.keep(me, x)
+			j.insert(me, x)
 		}
 	}
-	j.store(me)
+	j.writeValues(me)
 	if err := j.flush(out); err != nil {
 		return err
 	}
-	slices.Sort(j.gone)
-	for _, e := range slices.Compact(j.gone) {
+	// Delete last, because the pairs that were just emitted referred to these entries.
+	slices.Sort(j.obsolete)
+	for _, e := range slices.Compact(j.obsolete) {
 		other.table.Delete(e)
 	}
-	j.gone = j.gone[:0]
+	j.obsolete = j.obsolete[:0]
 	return nil
 }
 
-// release drops the stored rows that have met the only row that they could, which is x.
-func (j *join) release(other *joinState, x *visit) {
+// release marks the build entries of x's key for deletion, because x was their only possible
+// partner. A deferred outer row stays until it is emitted.
+func (j *join) release(other *joinState, x *probeRow) {
 	for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
-		if !other.alone || !j.waits || other.table.Cols[other.matches].Ints[e] > 0 {
-			j.gone = append(j.gone, e)
+		if !other.outer || !j.defersOuter || other.table.Cols[other.degree].Ints[e] > 0 {
+			j.obsolete = append(j.obsolete, e)
 		}
 	}
 }
 
 // hasOne reports whether the key has a stored row in the same window.
-func (j *join) hasOne(me *joinState, x *visit) bool {
+func (j *join) hasOne(me *joinState, x *probeRow) bool {
 	for e := me.table.First(x.slot); e != objstate.NoSlot; e = me.table.Next(e) {
 		if !me.expiry.window || me.expires.Time(e) == x.at {
 			return true
@@ -143,8 +149,8 @@ func (j *join) hasOne(me *joinState, x *visit) bool {
 	return false
 }
 
-// keep adds a row of the batch to the state.
-func (j *join) keep(me *joinState, x *visit) {
+// insert creates the entry of a probe row. Its values are written later, by writeValues.
+func (j *join) insert(me *joinState, x *probeRow) {
 	var e uint32
 	if me.expires != nil {
 		e = me.expires.Add(x.slot, x.at)
@@ -154,21 +160,21 @@ func (j *join) keep(me *joinState, x *visit) {
 	if me.time >= 0 {
 		me.table.Cols[me.time].Ints[e] = j.b.Times[x.row]
 	}
-	if me.matches >= 0 {
-		me.table.Cols[me.matches].Ints[e] = int64(x.found)
+	if me.degree >= 0 {
+		me.table.Cols[me.degree].Ints[e] = int64(x.degree)
 	}
-	me.newRows, me.newAt = append(me.newRows, x.row), append(me.newAt, e)
+	me.newRows, me.newEntries = append(me.newRows, x.row), append(me.newEntries, e)
 }
 
-// store writes the columns of the rows that keep has added.
-func (j *join) store(me *joinState) {
-	me.newRows, me.newAt = me.barren.store(j.in, j.numbers, me.table.Cols, me.newRows, me.newAt)
-	me.rows.Put(me.table.Cols, me.newRows, me.newAt)
-	me.newRows, me.newAt = me.newRows[:0], me.newAt[:0]
+// writeValues copies the values of the inserted rows, column by column.
+func (j *join) writeValues(me *joinState) {
+	me.newRows, me.newEntries = me.barren.store(j.in, j.numbers, me.table.Cols, me.newRows, me.newEntries)
+	me.rows.Put(me.table.Cols, me.newRows, me.newEntries)
+	me.newRows, me.newEntries = me.newRows[:0], me.newEntries[:0]
 }
 
-// remove deletes the stored row that a retraction takes back. There is none if it was not kept.
-func (j *join) remove(me *joinState, x *visit) {
+// remove deletes the entry that a retraction refers to, if it was stored.
+func (j *join) remove(me *joinState, x *probeRow) {
 	for e := me.table.First(x.slot); e != objstate.NoSlot; e = me.table.Next(e) {
 		if me.expires != nil && me.expires.Time(e) != x.at || me.time >= 0 && me.timeOf(e) != base.Time(j.b.Times[x.row]) {
 			continue
@@ -180,22 +186,22 @@ func (j *join) remove(me *joinState, x *visit) {
 	}
 }
 
-// Watermark implements Operator. It drops the rows that no later row can meet, and emits those that have
-// waited for a match in vain.
-func (j *join) Watermark(low base.Time, out operator.Collector) error {
-	j.low = low
+// Watermark implements Operator. It deletes expired entries, and emits the deferred outer rows
+// among them.
+func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
+	j.watermark = watermark
 	for i, s := range j.state {
 		if s.expires == nil {
 			continue
 		}
 		if s.log != nil {
-			s.log.advance(low)
+			s.log.advance(watermark)
 		}
-		err := s.expires.Advance(low, func(slot, e uint32) error {
-			if !j.waits || !s.alone || s.table.Cols[s.matches].Ints[e] > 0 {
+		err := s.expires.Advance(watermark, func(slot, e uint32) error {
+			if !j.defersOuter || !s.outer || s.table.Cols[s.degree].Ints[e] > 0 {
 				return nil
 			}
-			s.unmatched.Add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
+			s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
 			if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.Text()) {
 				return j.emitter.emitUnmatched(j, i, out)
 			}
@@ -223,31 +229,31 @@ func (j *join) horizon() base.Time {
 		slide := base.Time(j.spec.Window.Slide.Microseconds())
 		closed = operator.AddSaturating(j.closed-(j.closed%slide+slide)%slide, base.Time(j.spec.Window.Size.Microseconds()))
 	}
-	return max(closed, objstate.ExpiredAt(j.low, 0))
+	return max(closed, objstate.ExpiredAt(j.watermark, 0))
 }
 
 // countMissed counts the rows of the batch that may have missed a match as late. It runs after the
 // probe. These rows still join the partners that remain, but are never emitted as unmatched.
 func (j *join) countMissed(out operator.Collector) {
 	me, horizon := j.state[j.in], j.horizon()
-	if j.retried || me.expires == nil && horizon == base.NoTime {
+	if j.replaying || me.expires == nil && horizon == base.NoTime {
 		return
 	}
 	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
-	for v := range j.visits {
-		x := &j.visits[v]
+	for v := range j.probes {
+		x := &j.probes[v]
 		at := base.Time(j.b.Times[x.row])
 		if latest = max(latest, at); until {
 			latest = max(latest, x.at-1)
 		}
 		switch {
 		case at >= horizon || x.null:
-		case me.expiry.window: // visitWindows has left out the closed windows
-		case me.once && x.met, me.done && x.found > 0: // no other partner could change the result
+		case me.expiry.window: // addWindowProbes has skipped the closed windows
+		case me.uniquePartner && x.keyFound, me.dropOnMatch && x.degree > 0: // no other partner could change the result
 		default:
 			missed++
-			if me.alone {
-				x.found = max(x.found, 1)
+			if me.outer {
+				x.degree = max(x.degree, 1)
 			}
 		}
 	}

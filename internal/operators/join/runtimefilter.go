@@ -28,7 +28,7 @@ func (j *join) Ask(next operator.RuntimeFilter) {
 		return
 	}
 	c := pairChoice{next: next, at: at, out: e.out}
-	c.columns.repeats = -1
+	c.columns.dictionarySide = -1
 	var fields []arrow.Field
 	for _, i := range at {
 		fields, c.columns.from = append(fields, e.out.Field(i)), append(c.columns.from, e.columns.from[i])
@@ -49,7 +49,7 @@ func (c *pairChoice) of(j *join, pairs []pair) []pair {
 		cols, b.N = c.columns.spread(j, pairs), j.b.N
 		b.Rows, b.Sel = j.rowsAlong(pairs)
 	} else {
-		cols, b.N = c.columns.of(j, pairs), len(pairs)
+		cols, b.N = c.columns.gather(j, pairs), len(pairs)
 		b.Rows = j.rowsOf(pairs)
 	}
 	for k, i := range c.at {

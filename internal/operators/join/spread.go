@@ -27,7 +27,7 @@ func (p *pairColumns) canSpread(in int) bool {
 		default:
 			return false
 		}
-		if s.side == 2 {
+		if s.side == windowBound {
 			return false
 		}
 	}

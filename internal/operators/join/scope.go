@@ -18,30 +18,33 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// pairNames gives the columns of two inputs names in expressions over a row of each. A column is
-// called orders.id, or just id if the other input has none of that name.
-type pairNames struct {
+// scope resolves column names in expressions over two inputs. A column is named orders.id, or just
+// id if that is unambiguous.
+type scope struct {
 	names    [2]string
 	in       [2]operator.RowType
-	optional [2]bool // the input's row may be missing
+	optional [2]bool // the side may be padded with nulls
 	bounds   bool    // the rows have the columns window_start and window_end
-	first    bool    // expressions see only the first input, whose rows a semi or anti join returns
+	leftOnly bool    // only the left input is visible, as in the output of a semi or anti join
 }
 
-// pairColumn is a column of one of the inputs, or of neither: the bounds of a window.
+// pairColumn is a column of either input, or a window bound.
 type pairColumn struct {
-	side int // 0 or 1; 2: a bound of the window
+	side int // 0, 1 or windowBound
 	name string
 }
 
+// windowBound is the side of the columns window_start and window_end.
+const windowBound = 2
+
 const startColumn, endColumn = "window_start", "window_end"
 
-// schema returns the columns of both inputs, with their full names.
-func (p pairNames) schema() *arrow.Schema {
+// schema returns the columns of both inputs, with qualified names.
+func (p scope) schema() *arrow.Schema {
 	var fields []arrow.Field
 	for i, in := range p.in {
 		for _, f := range in.Columns.Fields() {
-			f.Name, f.Nullable = p.full(pairColumn{i, f.Name}), f.Nullable || p.optional[i]
+			f.Name, f.Nullable = p.qualified(pairColumn{i, f.Name}), f.Nullable || p.optional[i]
 			fields = append(fields, f)
 		}
 	}
@@ -52,15 +55,15 @@ func (p pairNames) schema() *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-func (p pairNames) full(c pairColumn) string {
-	if c.side == 2 {
+func (p scope) qualified(c pairColumn) string {
+	if c.side == windowBound {
 		return c.name
 	}
 	return p.names[c.side] + "." + c.name
 }
 
-// Find returns the column that a name in an expression stands for.
-func (p pairNames) Find(name string) (pairColumn, error) {
+// find resolves a qualified or unqualified column name.
+func (p scope) find(name string) (pairColumn, error) {
 	var all []string
 	for i, in := range p.in {
 		if c, ok := strings.CutPrefix(name, p.names[i]+"."); ok && slices.Contains(in.All, c) {
@@ -71,8 +74,9 @@ func (p pairNames) Find(name string) (pairColumn, error) {
 		}
 	}
 	if p.bounds && (name == startColumn || name == endColumn) {
-		return pairColumn{2, name}, nil
+		return pairColumn{windowBound, name}, nil
 	}
+	// As with SQL's USING, a key column that has the same name on both sides is not ambiguous.
 	first, second := slices.Contains(p.in[0].All, name), slices.Contains(p.in[1].All, name)
 	switch {
 	case first && second && p.sameKey(name):
@@ -80,7 +84,7 @@ func (p pairNames) Find(name string) (pairColumn, error) {
 			return pairColumn{1, name}, nil
 		}
 		return pairColumn{0, name}, nil
-	case first && second && !p.first:
+	case first && second && !p.leftOnly:
 		return pairColumn{}, fmt.Errorf("both inputs have a column %q: write %s.%s or %s.%s", name, p.names[0], name,
 			p.names[1], name)
 	case first:
@@ -92,37 +96,37 @@ func (p pairNames) Find(name string) (pairColumn, error) {
 		base.DidYouMean(name, all))
 }
 
-// visible returns c, or an error if the result has no values for it.
-func (p pairNames) visible(c pairColumn) (pairColumn, error) {
-	if p.first && c.side == 1 {
+// visible returns an error if c is out of scope.
+func (p scope) visible(c pairColumn) (pairColumn, error) {
+	if p.leftOnly && c.side == 1 {
 		return c, fmt.Errorf("the result has only the rows of %s, and not the column %q of %s: use an inner or left join",
 			p.names[0], c.name, p.names[1])
 	}
 	return c, nil
 }
 
-// sameKey reports whether both inputs have a column of this name that must be equal.
-func (p pairNames) sameKey(name string) bool {
+// sameKey reports whether the join equates the columns of this name on both sides.
+func (p scope) sameKey(name string) bool {
 	i := slices.Index(p.in[0].Key, name)
 	return i >= 0 && i < len(p.in[1].Key) && p.in[1].Key[i] == name
 }
 
-// resolve returns an expression with the full names of its columns, and these columns.
-func (p pairNames) resolve(e plan.Expr) (plan.Expr, []pairColumn, error) {
+// resolve qualifies the column names in e, and lists the columns.
+func (p scope) resolve(e plan.Expr) (plan.Expr, []pairColumn, error) {
 	if e.Op == plan.OpCol && p.optional[0] && p.optional[1] && p.sameKey(e.Column) { // either row may be missing
 		left, right := pairColumn{0, e.Column}, pairColumn{1, e.Column}
-		either := plan.Coalesce(plan.Col(p.full(left)), plan.Col(p.full(right)))
+		either := plan.Coalesce(plan.Col(p.qualified(left)), plan.Col(p.qualified(right)))
 		return either.As(cmp.Or(e.Name, e.Column)), []pairColumn{left, right}, nil
 	}
 	if e.Op == plan.OpCol {
-		c, err := p.Find(e.Column)
+		c, err := p.find(e.Column)
 		if err != nil {
 			return e, nil, err
 		}
 		if e.Name == "" {
 			e.Name = c.name
 		}
-		e.Column = p.full(c)
+		e.Column = p.qualified(c)
 		return e, []pairColumn{c}, nil
 	}
 	var cols []pairColumn
@@ -139,23 +143,23 @@ func (p pairNames) resolve(e plan.Expr) (plan.Expr, []pairColumn, error) {
 	return e, cols, errors.Join(bad...)
 }
 
-// all returns all columns of both inputs, as a job gets them that selects none. A column of the second
-// input is left out if it must equal one of the same name in the first. Otherwise it gets the name of its
-// input in front if the first input has one of that name too.
-func (p pairNames) all(only int) (out []plan.Expr) {
+// all expands an empty select list. A shared key column appears once, and any other right column
+// whose name is taken gets its input's name as a prefix. If only is 0 or 1, the other side is
+// omitted.
+func (p scope) all(only int) (out []plan.Expr) {
 	for i, in := range p.in {
 		if only >= 0 && i != only {
 			continue
 		}
 		for _, name := range in.All {
 			c := pairColumn{i, name}
-			e := plan.Col(p.full(c)).As(name)
+			e := plan.Col(p.qualified(c)).As(name)
 			if only < 0 && slices.Contains(p.in[1-i].All, name) {
 				switch same := p.sameKey(name); {
 				case same && i == 1:
 					continue
 				case same:
-					e = plan.Col(name) // of the row that is there
+					e = plan.Col(name) // resolve picks the side that is not padded
 				case i == 1:
 					e.Name = p.names[1] + "_" + name
 				}
@@ -169,20 +173,20 @@ func (p pairNames) all(only int) (out []plan.Expr) {
 	return out
 }
 
-// pairOutput is the output of an operator that pairs rows.
+// pairOutput is the bound select list of a join.
 type pairOutput struct {
-	exprs  []plan.Expr // with full names
+	exprs  []plan.Expr // with qualified names
 	fields []arrow.Field
-	reads  [2][]string     // columns that the expressions compute with
-	copies []operator.Copy // columns that the output just holds
+	reads  [2][]string     // inputs of computed columns
+	copies []operator.Copy // columns that pass through unchanged
 }
 
-// output binds the columns of the output. Those that nothing reads are left out.
-func (p pairNames) output(columns []plan.Expr, only int) (out pairOutput, err error) {
+// output binds the select list.
+func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error) {
 	if columns == nil {
 		columns = p.all(only)
 	}
-	p.first = only == 0
+	p.leftOnly = only == 0
 	schema := p.schema()
 	var bad []error
 	seen := map[string]bool{}
@@ -196,17 +200,19 @@ func (p pairNames) output(columns []plan.Expr, only int) (out pairOutput, err er
 			bad = append(bad, fmt.Errorf("its output has two columns %q: rename one", r.Name))
 		}
 		seen[r.Name] = true
+		// A plain column is a copy, which column pruning may remove. A computed one always reads
+		// its inputs.
 		if r.Op == plan.OpCol {
 			c := cols[0]
-			if c.side < 2 {
+			if c.side != windowBound {
 				if !p.in[c.side].Columns.HasField(c.name) {
-					continue // nothing reads it
+					continue // pruned
 				}
-				out.copies = append(out.copies, operator.Copy{r.Name, c.side, c.name})
+				out.copies = append(out.copies, operator.Copy{Name: r.Name, Input: c.side, Column: c.name})
 			}
 		} else {
 			for _, c := range cols {
-				if c.side < 2 {
+				if c.side != windowBound {
 					out.reads[c.side] = append(out.reads[c.side], c.name)
 				}
 			}
@@ -229,8 +235,8 @@ func (p pairNames) output(columns []plan.Expr, only int) (out pairOutput, err er
 	return out, errors.Join(bad...)
 }
 
-// read returns the columns that expressions with full names read, each once, with their full names.
-func (p pairNames) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
+// read returns the distinct columns that resolved expressions read.
+func (p scope) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
 	all := p.schema()
 	var fields []arrow.Field
 	var columns []pairColumn
@@ -240,7 +246,7 @@ func (p pairNames) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
 				continue
 			}
 			of, _ := all.FieldsByName(name)
-			c, _ := p.Find(name) // resolved before
+			c, _ := p.find(name) // resolved before
 			fields, columns = append(fields, of[0]), append(columns, c)
 		}
 	}

@@ -14,59 +14,60 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// joinPlan is a join with everything that follows from its options and inputs. Binding, the description
-// of its state and its operators all use it.
+// joinPlan is the resolved form of a join. Kind.Bind, Kind.Tables and Kind.Open all derive it from
+// the node, so they agree on the state layout.
 type joinPlan struct {
 	spec  *plan.JoinSpec
-	names pairNames
-	where plan.Expr // with full names
+	names scope
+	where plan.Expr // with qualified names
+	// the columns that where reads
 	uses  [2][]string
 	out   pairOutput
 	sides [2]joinSide
-	// waits reports that a row without a match is emitted when no match can come any more. Otherwise it is
-	// emitted at once, and retracted when a match comes.
-	waits bool
-	// bounded reports that the event times of a pair must be close. reach then holds, by input, how
-	// much later than a row its partner may be.
+	// defersOuter is set if an outer row is emitted when it expires. Otherwise it is emitted at
+	// once, and retracted when a match arrives.
+	defersOuter bool
+	// bounded is set for an interval join. reach[i] is then how much later than a row of side i its
+	// partner may be.
 	bounded bool
 	reach   [2]base.Time
 }
 
-// joinSide says which rows of an input are kept, and for how long.
+// joinSide is the retention policy of one input.
 type joinSide struct {
-	fields []arrow.Field // kept, because the output or the condition needs them
-	// unique reports that the input has at most one row for each key, for good.
+	fields []arrow.Field // the stored columns: all that the output or the condition reads
+	// unique is set if the input never has a second row for a key.
 	unique bool
-	// once reports that a row is dropped when it meets the key's row of the other input, after which no
-	// other can come.
-	once bool
-	// single reports that one row of each key is enough, because the output only depends on whether there
-	// is one.
-	single bool
-	// counted reports that the number of each row's matches is kept.
-	counted bool
-	alone   bool // the output has rows of this input without a match
-	// done reports that a row is dropped at its first match, after which it cannot change the output.
-	done   bool
-	expiry expiry
-	// latest reports that no row meets one of the other input with a later event time.
+	// uniquePartner is set if the other side is unique. A row is dropped once it has seen its
+	// partner.
+	uniquePartner bool
+	// existenceOnly is set if the output depends only on whether a key exists, so one row per key
+	// suffices.
+	existenceOnly bool
+	// tracksDegree is set if each entry stores its number of matches.
+	tracksDegree bool
+	outer        bool // rows without a match are emitted
+	// dropOnMatch is set if a row cannot change the output after its first match.
+	dropOnMatch bool
+	expiry      expiry
+	// latest is set if a row never matches a later one, so its event time is the time of the pair.
 	latest bool
 }
 
-// expiry is how long rows of a join are kept. A row is kept forever if all fields are zero.
+// expiry says when stored rows are dropped. The zero value keeps them forever.
 type expiry struct {
-	window bool      // until the end of its window
-	timed  bool      // for a time
-	after  base.Time // that time
-	until  string    // until the time in this column has passed
+	window bool      // at the end of their window
+	timed  bool      // a fixed duration after their event time
+	after  base.Time // that duration
+	until  string    // when the watermark passes the timestamp in this column
 }
 
 func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
 
-// planJoin plans a join of two inputs.
+// planJoin validates a join, resolves its columns and derives the retention of both sides.
 func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	s := n.Join
-	j := &joinPlan{spec: s, names: pairNames{names: s.Names, in: [2]operator.RowType(in), bounds: s.Window != nil}}
+	j := &joinPlan{spec: s, names: scope{names: s.Names, in: [2]operator.RowType(in), bounds: s.Window != nil}}
 	if s.Names[0] == s.Names[1] {
 		return nil, fmt.Errorf("both inputs are called %q: give them different names", s.Names[0])
 	}
@@ -77,17 +78,18 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	if err := j.bound(); err != nil {
 		return nil, err
 	}
-	alone := map[plan.JoinKind][2]bool{
+	// Padding makes columns nullable, so it must be known before expressions are resolved.
+	outer := map[plan.JoinKind][2]bool{
 		plan.LeftJoin: {true, false}, plan.RightJoin: {false, true}, plan.FullJoin: {true, true}, plan.AntiJoin: {true, false},
 	}[s.How]
-	j.names.optional = [2]bool{alone[1], alone[0] && s.How != plan.AntiJoin}
+	j.names.optional = [2]bool{outer[1], outer[0] && s.How != plan.AntiJoin}
 	var bad []error
 	if s.Where != nil {
 		where, cols, err := j.names.resolve(*s.Where)
 		bad = append(bad, err)
 		j.where = where
 		for _, c := range cols {
-			if c.side < 2 {
+			if c.side != windowBound {
 				j.uses[c.side] = append(j.uses[c.side], c.name)
 			}
 		}
@@ -102,11 +104,12 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 		return nil, err
 	}
 	for i := range j.sides {
-		j.side(i, alone[i])
+		j.side(i, outer[i])
 	}
-	j.waits = s.Keep == 0
+	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
+	j.defersOuter = s.Keep == 0
 	for i := range j.sides {
-		j.waits = j.waits && (!alone[i] || j.sides[i].expiry.ends())
+		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.ends())
 	}
 	return j, nil
 }
@@ -130,16 +133,16 @@ func (j *joinPlan) bound() error {
 	return nil
 }
 
-// side decides which rows of input i are kept, and for how long.
-func (j *joinPlan) side(i int, alone bool) {
+// side derives the retention policy of side i.
+func (j *joinPlan) side(i int, outer bool) {
 	me, other, of := &j.sides[i], j.names.in[1-i], j.names.in[i]
-	me.alone = alone
+	me.outer = outer
 	me.unique = !of.Changelog && of.IsUnique(of.Key)
 	exists := j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
-	me.once = !other.Changelog && other.IsUnique(other.Key) && j.spec.Window == nil
-	me.single = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
-	me.counted = alone || exists && i == 0
-	me.done = exists && i == 0 && !other.Changelog
+	me.uniquePartner = !other.Changelog && other.IsUnique(other.Key) && j.spec.Window == nil
+	me.existenceOnly = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
+	me.tracksDegree = outer || exists && i == 0
+	me.dropOnMatch = exists && i == 0 && !other.Changelog
 	if me.expiry = j.expiry(i); me.expiry.ends() {
 		me.unique = me.unique && j.spec.Window == nil
 	}
@@ -158,9 +161,9 @@ func (j *joinPlan) side(i int, alone bool) {
 	}
 }
 
-// expiry returns how long rows of input i are kept. The options say it, or the condition: if the other
-// row's event time must not be after a time that this row has, this row is useless once the watermark has
-// passed that time.
+// expiry derives when rows of side i expire, from the options or else from the condition. If a
+// conjunct bounds the other side's event time by a timestamp of this side, a row can no longer
+// match once the watermark has passed that timestamp.
 func (j *joinPlan) expiry(i int) expiry {
 	switch s := j.spec; {
 	case j.names.in[0].Changelog || j.names.in[1].Changelog:
@@ -174,6 +177,7 @@ func (j *joinPlan) expiry(i int) expiry {
 	case s.Where == nil || !j.names.in[0].Timed || !j.names.in[1].Timed:
 		return expiry{}
 	}
+	// Look for other.time <= this.column, in either spelling.
 	for _, e := range conjuncts(j.where) {
 		first, last := e, e
 		switch e.Op {
@@ -185,8 +189,8 @@ func (j *joinPlan) expiry(i int) expiry {
 		if first.Op != plan.OpCol || last.Op != plan.OpCol {
 			continue
 		}
-		a, errA := j.names.Find(first.Column)
-		b, errB := j.names.Find(last.Column)
+		a, errA := j.names.find(first.Column)
+		b, errB := j.names.find(last.Column)
 		if errA != nil || errB != nil || a.side != 1-i || b.side != i || !slices.Contains(j.names.in[a.side].Time, a.name) {
 			continue
 		}
@@ -200,7 +204,7 @@ func (j *joinPlan) expiry(i int) expiry {
 	return expiry{}
 }
 
-// conjuncts returns the conditions that must all be true for e to be true. A range counts as two.
+// conjuncts splits e at its top-level ANDs. BETWEEN becomes two comparisons.
 func conjuncts(e plan.Expr) []plan.Expr {
 	switch {
 	case e.Op == plan.OpAnd:
@@ -211,16 +215,17 @@ func conjuncts(e plan.Expr) []plan.Expr {
 	return []plan.Expr{e}
 }
 
-// keeps describes the state of input i to people.
-func (j *joinPlan) keeps(i int) string {
+// describeRetention describes the state of side i. Manifests store the text and compare it on
+// restart, so it must not change.
+func (j *joinPlan) describeRetention(i int) string {
 	s, what := &j.sides[i], "every row"
 	switch {
-	case s.single:
+	case s.existenceOnly:
 		what = "one row for each key"
 	case s.unique:
 		what = "one row for each key"
 	}
-	if s.once {
+	if s.uniquePartner {
 		what = "rows that have not met one of " + j.names.names[1-i]
 	}
 	switch e := s.expiry; {
