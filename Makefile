@@ -2,10 +2,10 @@ GO ?= go
 export CGO_ENABLED = 0
 
 # All targets share these flags, because each variation compiles the dependencies again. They omit debug
-# information, gRPC's xDS support and Arrow's third-party JSON library. Arrow's compute kernels are slow to
-# optimize, and are linked only because its Parquet packages import them.
+# information, gRPC's xDS support, Arrow's third-party JSON library and Lambda's retired go1.x runtime.
+# Arrow's compute kernels are slow to optimize, and are linked only because its Parquet packages import them.
 ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,arrow_json_stdlib -ldflags=-s \
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc -ldflags=-s \
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l'
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
@@ -97,7 +97,7 @@ fmt: ## format the code
 	gofmt -w .
 
 build: ## build static binaries in bin/
-	$(GO) build -o bin/ ./cmd/... ./examples/...
+	$(GO) build -o bin/ ./cmd/... ./examples/... ./bench/cmd/sabot-bench
 
 # Only for this target: make lambda without JOB is for job files.
 image: JOB = ./examples/flights
@@ -129,7 +129,7 @@ lambda: ## package a job for AWS Lambda: make lambda JOB=./examples/flights ARCH
 FUNCTION = http://127.0.0.1:9001/2015-03-31/functions/function/invocations
 
 lambda-local: $(or $(SABOT_RIE),.tools/aws-lambda-rie) ## run a job as a function on this machine: make lambda-local JOB=./examples/flights
-	@$(GO) build -tags lambda.norpc -o bin/lambda/bootstrap $(or $(JOB),./lambda/bootstrap)
+	@$(GO) build -o bin/lambda/bootstrap $(or $(JOB),./lambda/bootstrap)
 	@echo "Take a turn with: curl -d '{}' $(FUNCTION)"
 	@$< --runtime-interface-emulator-address 127.0.0.1:9001 --runtime-api-address 127.0.0.1:9002 bin/lambda/bootstrap
 

@@ -121,7 +121,7 @@ func TestImportGraph(t *testing.T) {
 // Only a few packages may import each of the large libraries.
 func TestHeavyImports(t *testing.T) {
 	only := map[string][]string{
-		"github.com/alecthomas/kong": {"run", "cmd/", "internal/cli/amount"},
+		"github.com/alecthomas/kong": {"run", "cmd/", "bench/cmd/", "internal/cli/"},
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
 			"internal/parquet"},
 		"github.com/klauspost/compress": {"objstate/segment", "connectors/file", "internal/parquet", "checkpoint"},
@@ -153,42 +153,6 @@ func TestHeavyImports(t *testing.T) {
 				}) {
 					t.Errorf("%s imports %s, which only %v may import", pkg, imp, where)
 				}
-			}
-		}
-	}
-}
-
-// A job links the client libraries of Google Cloud and Azure, and the formats with schemas, only if its
-// program imports them.
-func TestHeavyPackagesAreOptIn(t *testing.T) {
-	cmd := exec.Command("go", "list", "-deps", "./run", "./sabottest", "./connectors/...", "./examples/...")
-	cmd.Dir = ".."
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	for pkg := range strings.FieldsSeq(string(out)) {
-		for _, heavy := range []string{"gocloud.dev", "cloud.google.com/go", "github.com/Azure/",
-			module + "/objstore/gcs", module + "/objstore/azure", module + "/formats/avro", module + "/formats/protobuf"} {
-			if strings.HasPrefix(pkg, heavy) {
-				t.Errorf("every job links %s", pkg)
-			}
-		}
-	}
-}
-
-// A job links the client of a database or a broker only if its program imports that connector.
-func TestConnectorsAreOptIn(t *testing.T) {
-	cmd := exec.Command("go", "list", "-deps", "./run", "./sabottest", "./examples/flights")
-	cmd.Dir = ".."
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	for pkg := range strings.FieldsSeq(string(out)) {
-		for _, client := range []string{"github.com/jackc/", "github.com/aws/aws-sdk-go-v2", "github.com/twmb/"} {
-			if strings.HasPrefix(pkg, client) {
-				t.Errorf("every job links %s", pkg)
 			}
 		}
 	}

@@ -5,7 +5,7 @@
 // The processes run the program that calls this package. Job is the job that they run; Run starts
 // and kills them.
 //
-//	Run ── starts ──> coordinators, workers (sabot bench job ...)
+//	Run ── starts ──> coordinators, workers (sabot-bench job ...)
 //	 │                      │ /metrics: requests     │ samples: rows given to the sinks, with times
 //	 └── watches CURRENT <──┴────────────────────────┘
 //

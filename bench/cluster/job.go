@@ -71,7 +71,7 @@ type counted struct {
 
 // Main runs the job in this process, as a whole or in one role, as the command line says. It does
 // not return.
-func Main() { run.Main(Job, run.About[Params]("The job that sabot bench measures.")) }
+func Main() { run.Main(Job, run.About[Params]("The job that sabot-bench measures.")) }
 
 // Job returns the job.
 func Job(p Params) *sabot.Job {

@@ -1,3 +1,4 @@
+// Package nexmark measures each Nexmark query in a child process and checks the result against an oracle.
 package nexmark
 
 import (

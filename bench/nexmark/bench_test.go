@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
-// asQuery makes the test's binary run a query, as sabot bench query does.
+// asQuery makes the test's binary run a query, as sabot-bench query does.
 const asQuery = "NEXMARK_BENCH_AS_QUERY"
 
 func TestMain(m *testing.M) {

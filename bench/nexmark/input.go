@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/cli/nexmarkgen"
 )
 
 // rate is the number of events per second of event time. It makes event times whole milliseconds, since
@@ -33,7 +34,7 @@ func Input(ctx context.Context, dir string, events amount.Count) (string, error)
 	}
 	// The folder gets its name once it is complete.
 	part := folder + ".part"
-	if err := Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part, file.Parquet); err != nil {
+	if err := nexmarkgen.Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part, file.Parquet); err != nil {
 		return "", fmt.Errorf("generate events in %s: %w", part, err)
 	}
 	return folder, os.Rename(part, folder)

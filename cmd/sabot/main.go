@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
+	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -42,7 +43,6 @@ type cli struct {
 
 	Plan    planCmd    `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
 	Run     runCmd     `cmd:"" help:"Run a job file in this process: sabot run job.yaml."`
-	Bench   benchCmd   `cmd:"" help:"Measure speed, cost and recovery."`
 	Nexmark nexmarkCmd `cmd:"" help:"Generate the events of the Nexmark benchmark."`
 	Cost    costCmd    `cmd:"" help:"Estimate what a job costs a month on AWS Lambda, ECS and Kubernetes."`
 	Version versionCmd `cmd:"" help:"Show the version."`
@@ -55,27 +55,13 @@ func main() {
 // run is main without access to globals of the process. It returns the exit code: 0 success, 1
 // failure or problems found, 2 wrong usage.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	var c cli
-	exited := -1
-	parser, err := kong.New(&c, kong.Name("sabot"), kong.Description("Inspects, controls and runs Sabot jobs."),
-		kong.Writers(stdout, stderr),
-		kong.Exit(func(code int) { exited = code }), kong.DefaultEnvars("SABOT"),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
-		kong.BindTo(ctx, (*context.Context)(nil)), kong.BindTo(stdout, (*io.Writer)(nil)))
-	if err != nil {
-		fmt.Fprintln(stderr, "error:", err)
-		return 2
-	}
 	if len(args) == 2 && args[0] == "run" && (args[1] == "--help" || args[1] == "-h") {
 		args = []string{"run", "--", "--help"} // the flags of jobs, which this parser does not know
 	}
-	k, err := parser.Parse(args)
-	if exited >= 0 {
-		return exited
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "error: %v\n%s\n", err, whereHelpIs(err))
-		return 2
+	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
+		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)))
+	if k == nil {
+		return code
 	}
 	switch err := k.Run(); {
 	case err == nil:
@@ -89,14 +75,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "error:", err)
 		return 1
 	}
-}
-
-// whereHelpIs returns the call that explains the command in which a mistake is.
-func whereHelpIs(err error) string {
-	if p := (*kong.ParseError)(nil); errors.As(err, &p) && p.Context != nil && p.Context.Selected() != nil {
-		return fmt.Sprintf("Run %s --help for its arguments and flags.", p.Context.Selected().FullPath())
-	}
-	return "Run sabot --help for a list of commands."
 }
 
 // runCmd passes all its flags on: they are those of every job's binary.

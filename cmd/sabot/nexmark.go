@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/cli/nexmarkgen"
 )
 
 type nexmarkCmd struct {
@@ -32,13 +35,13 @@ func (c nexmarkGenerateCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Events <= 0 {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("--events %d: it must be positive", c.Events))
 	}
-	ctx, stop := untilSignal(ctx)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	from := nexmark.Source{Events: int64(c.Events), Seed: c.Seed, Rate: float64(c.Rate), OutOfOrder: c.OutOfOrder, Start: c.Start}
 	if c.OutOfOrder == 0 {
 		from.OutOfOrder = -1
 	}
-	if err := benchnexmark.Generate(ctx, from, c.Dir, c.Format); err != nil {
+	if err := nexmarkgen.Generate(ctx, from, c.Dir, c.Format); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "Wrote %d events to %s.\n", c.Events, c.Dir)

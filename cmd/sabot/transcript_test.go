@@ -127,9 +127,7 @@ func TestHelp(t *testing.T) {
 		{"state", "get", "--help"}, {"state", "scan", "--help"},
 		{"state", "export", "--help"}, {"fsck", "--help"}, {"status", "--help"}, {"drain", "--help"},
 		{"stop", "--help"}, {"savepoint", "create", "--help"},
-		{"savepoint", "restore", "--help"}, {"clone", "--help"}, {"bench", "cluster", "--help"},
-		{"bench", "micro", "--help"}, {"bench", "state", "--help"},
-		{"bench", "soak", "--help"}, {"unknown"}, {"inspect", "--unknown"}} {
+		{"savepoint", "restore", "--help"}, {"clone", "--help"}, {"unknown"}, {"inspect", "--unknown"}} {
 		all.WriteString(transcript(t, args...))
 	}
 	golden(t, "help", all.String())

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/connectors/file"
 	source "github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
+	"github.com/sabot-stream/sabot/internal/cli/nexmarkgen"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -50,7 +50,7 @@ func TestQueries(t *testing.T) {
 	tried, killed := 0, 0
 	for name, from := range inputs {
 		dir := t.TempDir()
-		if err := benchnexmark.Generate(t.Context(), from, dir, file.Parquet); err != nil {
+		if err := nexmarkgen.Generate(t.Context(), from, dir, file.Parquet); err != nil {
 			t.Fatal(err)
 		}
 		events, err := nexmark.Read(dir)

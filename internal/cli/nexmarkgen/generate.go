@@ -1,6 +1,5 @@
-// Package nexmark measures the queries of the Nexmark benchmark, and writes its events to files, from which
-// examples/nexmark and other systems read them.
-package nexmark
+// Package nexmarkgen writes Nexmark events to files, as input for examples/nexmark and other engines.
+package nexmarkgen
 
 import (
 	"context"

@@ -3,14 +3,13 @@ package main
 import (
 	"context"
 	"io"
-	"os"
 	"time"
 
-	benchnexmark "github.com/sabot-stream/sabot/bench/nexmark"
+	"github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
-type benchNexmarkCmd struct {
+type nexmarkCmd struct {
 	Queries    []string      `help:"Queries to run, such as q0,q5 (default: all)." placeholder:"QUERY"`
 	Events     amount.Count  `help:"Number of events, such as 500k or 10M (default ${default})." default:"1M" placeholder:"N"`
 	Cores      int           `help:"Number of processors that a query may use (default ${default})." default:"1" placeholder:"N"`
@@ -21,16 +20,9 @@ type benchNexmarkCmd struct {
 	JSON       bool          `help:"Print one JSON object per query."`
 }
 
-// Run runs the benchmark.
-func (c benchNexmarkCmd) Run(ctx context.Context, w io.Writer) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	ctx, stop := untilSignal(ctx)
-	defer stop()
-	return benchnexmark.Bench(ctx, benchnexmark.Options{
-		Program:    []string{self, "bench", "query"},
+func (c nexmarkCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return nexmark.Bench(ctx, nexmark.Options{
+		Program:    self.command("query"),
 		Queries:    c.Queries,
 		Events:     c.Events,
 		Cores:      c.Cores,
@@ -43,11 +35,10 @@ func (c benchNexmarkCmd) Run(ctx context.Context, w io.Writer) error {
 	})
 }
 
-type benchQueryCmd struct {
+type queryCmd struct {
 	Query string `arg:"" help:"Query to run, as JSON."`
 }
 
-// Run runs the query.
-func (c benchQueryCmd) Run(ctx context.Context, w io.Writer) error {
-	return benchnexmark.RunMeasured(ctx, c.Query, w)
+func (c queryCmd) Run(ctx context.Context, w io.Writer) error {
+	return nexmark.RunMeasured(ctx, c.Query, w)
 }

@@ -1,4 +1,4 @@
-package test
+package main
 
 import (
 	"bytes"
@@ -16,7 +16,50 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// figure is a line of the output of sabot bench --json.
+// asProgram is an environment variable that makes the test binary act as sabot-bench.
+const asProgram = "RUN_SABOT_BENCH"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+		return
+	}
+	m.Run()
+}
+
+// program returns a sabot-bench command. It inherits no SABOT_ variables, which would set flags.
+func program(args ...string) *exec.Cmd {
+	cmd := exec.Command(os.Args[0], args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SABOT_") })
+	cmd.Env = append(cmd.Env, asProgram+"=1")
+	return cmd
+}
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+func TestHelp(t *testing.T) {
+	var got []byte
+	for _, name := range []string{"", "cluster", "micro", "state", "soak"} {
+		cmd := program(strings.Fields(name + " --help")...)
+		cmd.Env = append(cmd.Env, "COLUMNS=100")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("sabot-bench %s --help: %v\n%s", name, err, out)
+		}
+		got = append(got, out...)
+	}
+	const path = "testdata/help.golden"
+	if *update {
+		if err := os.WriteFile(path, got, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the help differs from %s (%v); -update rewrites the file:\n%s", path, err, got)
+	}
+}
+
+// figure is a line of the output of sabot-bench --json.
 type figure struct {
 	Name   string   `json:"name"`
 	Unit   string   `json:"unit"`
@@ -24,16 +67,14 @@ type figure struct {
 	Target *float64 `json:"target"`
 }
 
-// bench runs sabot bench and returns its figures by name.
+// bench runs sabot-bench and returns its figures by name.
 func bench(t *testing.T, args ...string) map[string]figure {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(bin, "sabot"), append([]string{"bench"}, args...)...)
-	// Without SABOT_ variables, the benchmark runs on a folder.
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SABOT_") })
+	cmd := program(args...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
-		t.Fatalf("sabot bench %v: %v\n%s%s", args, err, out.String(), errs.String())
+		t.Fatalf("sabot-bench %v: %v\n%s%s", args, err, out.String(), errs.String())
 	}
 	all := map[string]figure{}
 	for d := json.NewDecoder(&out); d.More(); {
@@ -174,9 +215,9 @@ func TestBenchNeedsAnEmptyBucket(t *testing.T) {
 	}
 	for _, args := range [][]string{{"cluster", "--bucket", dir}, {"cluster", "--bucket", dir, "--minio", "minio"},
 		{"cluster", "--only", "everything"}, {"soak", "--keys", "9"}} {
-		out, err := exec.Command(filepath.Join(bin, "sabot"), append([]string{"bench"}, args...)...).CombinedOutput()
+		out, err := program(args...).CombinedOutput()
 		if err == nil || !strings.HasPrefix(string(out), "error: ") {
-			t.Errorf("sabot bench %v: %v, want an error\n%s", args, err, out)
+			t.Errorf("sabot-bench %v: %v, want an error\n%s", args, err, out)
 		}
 	}
 }

@@ -1,0 +1,67 @@
+// Command sabot-bench measures Sabot's throughput, latency, cost and recovery time.
+// docs/PERFORMANCE.md lists the results, each with its command.
+//
+// It is a separate program so that sabot links no benchmarks, test oracles or fake brokers. Most
+// benchmarks measure child processes, which run this program's hidden commands.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/cli/command"
+)
+
+type cli struct {
+	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, latency, requests and their price, recovery and pauses."`
+	Compaction compactionCmd `cmd:"" help:"Simulate an hour of cuts and compactions, and report space, bytes written and reads per lookup."`
+	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
+	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
+	Nexmark    nexmarkCmd    `cmd:"" help:"Measure the queries of the Nexmark benchmark, and check their results."`
+	Resume     resumeCmd     `cmd:"" help:"Measure the time from start to first output with a large state, and the cost of checkpoints."`
+	Setting    settingCmd    `cmd:"" name:"settings" help:"Measure the effect of settings that concern state."`
+	Soak       soakCmd       `cmd:"" help:"Run a job with many checkpoints for a long time. Exit code 1 if its output is wrong or its bucket is damaged."`
+	State      stateCmd      `cmd:"" help:"Measure a job whose state exceeds its memory limit."`
+	Broker     brokerCmd     `cmd:"" hidden:"" help:"Run an in-memory Kafka broker until the standard input ends."`
+	Case       caseCmd       `cmd:"" hidden:"" help:"Run one measurement in this process."`
+	Query      queryCmd      `cmd:"" hidden:"" help:"Run one query of the Nexmark benchmark in this process."`
+	Job        jobCmd        `cmd:"" hidden:"" help:"Run a process of the measured job, in any role."`
+}
+
+// executable is the path of this program.
+type executable string
+
+func (e executable) command(name string) []string { return []string{string(e), name} }
+
+func main() {
+	parsed, code := command.Parse(&cli{}, os.Args[1:], os.Stdout, os.Stderr,
+		kong.Name("sabot-bench"), kong.Description("Measures Sabot's speed, cost and recovery time."))
+	if parsed == nil {
+		os.Exit(code)
+	}
+	if err := run(parsed); err != nil {
+		fmt.Fprintln(os.Stderr, "error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(parsed *kong.Context) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	if !parsed.Selected().Hidden {
+		// An interrupted benchmark must stop its child processes before it exits.
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer stop()
+	}
+	parsed.BindTo(ctx, (*context.Context)(nil))
+	return parsed.Run(executable(self))
+}

@@ -1,0 +1,45 @@
+// Package command parses command lines, so that all Sabot programs format their help, read SABOT_
+// environment variables and report usage errors in the same way.
+package command
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/alecthomas/kong"
+)
+
+// Parse parses args into grammar, a pointer to a struct with kong tags. If it prints help or a usage
+// error instead, it returns a nil context and the exit code: 0 for help, 2 for an error.
+func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong.Option) (*kong.Context, int) {
+	exitCode := -1
+	parser, err := kong.New(grammar, append([]kong.Option{
+		kong.Writers(stdout, stderr),
+		kong.BindTo(stdout, (*io.Writer)(nil)),
+		kong.Exit(func(code int) { exitCode = code }),
+		kong.DefaultEnvars("SABOT"),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
+	}, options...)...)
+	if err != nil {
+		fmt.Fprintln(stderr, "error:", err)
+		return nil, 2
+	}
+	parsed, err := parser.Parse(args)
+	if exitCode >= 0 {
+		return nil, exitCode
+	}
+	if err != nil {
+		fmt.Fprintf(stderr, "error: %v\n%s\n", err, helpHint(parser.Model.Name, err))
+		return nil, 2
+	}
+	return parsed, 0
+}
+
+// helpHint points to the help of the subcommand that failed to parse.
+func helpHint(program string, err error) string {
+	if p := (*kong.ParseError)(nil); errors.As(err, &p) && p.Context != nil && p.Context.Selected() != nil {
+		return fmt.Sprintf("Run %s --help for its arguments and flags.", p.Context.Selected().FullPath())
+	}
+	return fmt.Sprintf("Run %s --help for a list of commands.", program)
+}

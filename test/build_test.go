@@ -1,0 +1,64 @@
+package test
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// makeTags returns the -tags flag in the Makefile's GOFLAGS.
+func makeTags(t *testing.T) string {
+	t.Helper()
+	makefile, err := os.ReadFile("../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	flags := regexp.MustCompile(`-tags[= ]\S+`).FindAll(makefile, -1)
+	if len(flags) != 1 {
+		t.Fatalf("the Makefile sets the build tags %q, want a single set", flags)
+	}
+	return string(flags[0])
+}
+
+// mustNotLink fails if the packages, built as by make, depend on a package with a forbidden prefix.
+func mustNotLink(t *testing.T, packages []string, forbidden ...string) {
+	t.Helper()
+	cmd := exec.Command("go", append([]string{"list", "-deps", makeTags(t)}, packages...)...)
+	cmd.Dir, cmd.Stderr = "..", t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	for dep := range strings.FieldsSeq(string(out)) {
+		for _, prefix := range forbidden {
+			if strings.HasPrefix(dep, prefix) {
+				t.Errorf("%s is linked into %v", dep, packages)
+			}
+		}
+	}
+}
+
+// The commands and the job of make run contain neither test code nor large, unused libraries.
+func TestProgramsLinkOnlyProductionCode(t *testing.T) {
+	mustNotLink(t, []string{"./cmd/...", "./examples/flights"},
+		module+"/bench", module+"/internal/testutil", module+"/test", "github.com/twmb/franz-go/pkg/kfake",
+		"github.com/goccy/go-json",
+		// gRPC's core imports a few declarations from its internal/xds. The implementation is in these.
+		"google.golang.org/grpc/xds", "google.golang.org/grpc/internal/xds/xdsclient",
+		"github.com/envoyproxy", "github.com/cncf/xds")
+}
+
+// A job links the Google Cloud and Azure clients, Avro and Protobuf only if it imports them.
+func TestHeavyPackagesAreOptIn(t *testing.T) {
+	mustNotLink(t, []string{"./run", "./sabottest", "./connectors/...", "./examples/..."},
+		"gocloud.dev", "cloud.google.com/go", "github.com/Azure/",
+		module+"/objstore/gcs", module+"/objstore/azure", module+"/formats/avro", module+"/formats/protobuf")
+}
+
+// A job links a database or broker client only if it imports that connector.
+func TestConnectorsAreOptIn(t *testing.T) {
+	mustNotLink(t, []string{"./run", "./sabottest", "./examples/flights"},
+		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2", "github.com/twmb/")
+}
