@@ -10,11 +10,14 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help run ui routes live test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	kinesis terraform moto duckdb proto clean image release lambda lambda-local rie
-.PHONY: test-integration test-full test-all fuzz integration-tools full-tools postgres helm
+.PHONY: goflags test-integration test-full test-all fuzz integration-tools full-tools postgres helm
 .PHONY: cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
+
+goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
+	@echo "$$GOFLAGS"
 
 run: ## run the flights example on the flights in testdata
 	@$(GO) run ./examples/flights

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 // fillMirror builds the stand-ins and puts them where Terraform and OpenTofu look for them.
 var fillMirror = sync.OnceValue(func() error {
 	program := filepath.Join(mirror, "testprovider")
-	build := exec.Command("go", "build", "-trimpath", "-o", program, ".")
+	build := exec.Command("go", "build", "-o", program, ".")
 	build.Dir = "testprovider"
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the stand-ins for providers: %w\n%s", err, out)

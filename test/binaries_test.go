@@ -36,7 +36,7 @@ func buildAndRun(m *testing.M) int {
 		defer os.RemoveAll(dir)
 		bin = dir
 		var out []byte
-		if out, err = exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "../cmd/sabot", "../cmd/worker",
+		if out, err = exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "../cmd/sabot", "../cmd/worker",
 			"../cmd/coordinator", "../examples/flights", "../examples/routes", "./clicks").CombinedOutput(); err != nil {
 			err = fmt.Errorf("%w\n%s", err, out)
 		}

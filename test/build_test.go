@@ -62,3 +62,17 @@ func TestConnectorsAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./examples/flights"},
 		"github.com/jackc/", "github.com/aws/aws-sdk-go-v2", "github.com/twmb/")
 }
+
+// The packaging tools also run in users' modules, without make, so they repeat its build tags.
+func TestBuildTagsAgree(t *testing.T) {
+	want := makeTags(t)
+	for _, path := range []string{".ko.yaml", "lambda/package/main.go", "deploy/internal/program/program.go"} {
+		body, err := os.ReadFile("../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(regexp.MustCompile(`-tags=[\w.,]+`).Find(body)); got != want {
+			t.Errorf("%s builds with %q, but the Makefile with %q", path, got, want)
+		}
+	}
+}

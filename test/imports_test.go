@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -47,6 +48,7 @@ var operatorLibraries = []string{"operator", "rowstore", "aggfunc", "stateless"}
 
 type goPackage struct {
 	ImportPath string
+	Dir        string
 	Doc        string
 	Imports    []string
 	GoFiles    []string
@@ -54,7 +56,7 @@ type goPackage struct {
 
 func packages(t *testing.T) []goPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Doc,Imports,GoFiles", "./...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
 	cmd.Dir = ".."
 	out, err := cmd.Output()
 	if err != nil {
@@ -162,6 +164,35 @@ func TestPackagesAreDocumented(t *testing.T) {
 	for _, p := range packages(t) {
 		if p.Doc == "" && len(p.GoFiles) > 0 && !strings.HasSuffix(p.ImportPath, "/pb") {
 			t.Errorf("%s has no package comment", p.ImportPath)
+		}
+	}
+}
+
+// A package stays small enough to be read in full. Tests and generated code do not count.
+func TestPackagesAreSmall(t *testing.T) {
+	const maxFiles, maxLines = 45, 8000
+	generated := regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
+	for _, p := range packages(t) {
+		entries, err := os.ReadDir(p.Dir) // unlike GoFiles, this includes other platforms' files
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, lines := 0, 0
+		for _, e := range entries {
+			if !strings.HasSuffix(e.Name(), ".go") || strings.HasSuffix(e.Name(), "_test.go") {
+				continue
+			}
+			body, err := os.ReadFile(filepath.Join(p.Dir, e.Name()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !generated.Match(body) {
+				files++
+				lines += bytes.Count(body, []byte("\n"))
+			}
+		}
+		if files > maxFiles || lines > maxLines {
+			t.Errorf("%s has %d files and %d lines, want at most %d and %d", p.ImportPath, files, lines, maxFiles, maxLines)
 		}
 	}
 }

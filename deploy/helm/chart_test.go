@@ -135,7 +135,7 @@ var variable = regexp.MustCompile(`\bSABOT_\w+`)
 func TestFlagsInChart(t *testing.T) {
 	for name, pkg := range cases {
 		program := filepath.Join(t.TempDir(), name)
-		build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, pkg)
+		build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", program, pkg)
 		build.Dir, build.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)

@@ -20,12 +20,11 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// compiled returns an example or a test program, compiled without -trimpath: such packages are in the
-// build cache of other tests.
+// compiled builds an example or a test program.
 func compiled(t *testing.T, dir, pkg, platform string) program.Program {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	p, err := program.Build(t.Context(), dir, pkg, platform, path, "-trimpath=false")
+	p, err := program.Build(t.Context(), dir, pkg, platform, path)
 	if err != nil {
 		t.Fatal(err)
 	}

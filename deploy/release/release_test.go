@@ -20,8 +20,7 @@ func compiled(t *testing.T) (programs []program.Program) {
 	t.Helper()
 	dir := t.TempDir()
 	for _, arch := range []string{"amd64", "arm64"} {
-		p, err := program.Build(t.Context(), "../image", "./testdata/hello", "linux/"+arch, filepath.Join(dir, arch, "sabot"),
-			"-trimpath=false")
+		p, err := program.Build(t.Context(), "../image", "./testdata/hello", "linux/"+arch, filepath.Join(dir, arch, "sabot"))
 		if err != nil {
 			t.Fatal(err)
 		}

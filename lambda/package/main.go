@@ -93,10 +93,9 @@ func (p *parcel) name() (string, error) {
 }
 
 func (p *parcel) build(to string) error {
-	// lambda.norpc leaves out the support for the retired runtime go1.x. Without -trimpath, the build shares
-	// its cache with those of tests and other programs.
-	cmd := exec.Command("go", "build", "-tags", "lambda.norpc", "-ldflags", "-s -w", "-o", to,
-		cmp.Or(p.program, jobFiles))
+	// These flags match Sabot's Makefile. The tags omit large libraries that jobs do not use.
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s",
+		"-tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc", "-o", to, cmp.Or(p.program, jobFiles))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+p.arch)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {

@@ -10,8 +10,7 @@ import (
 
 // The command image, which is a program of this module, contains software under three licenses.
 func TestLicenses(t *testing.T) {
-	p, err := program.Build(t.Context(), "../..", "./cmd/image", "linux/amd64", filepath.Join(t.TempDir(), "image"),
-		"-trimpath=false")
+	p, err := program.Build(t.Context(), "../..", "./cmd/image", "linux/amd64", filepath.Join(t.TempDir(), "image"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,10 @@ import (
 	"time"
 )
 
+// defaultFlags match Sabot's Makefile. They go in front of the user's GOFLAGS instead of on the
+// command line, where they would replace the user's build tags.
+const defaultFlags = "-trimpath -ldflags=-s -tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc"
+
 // Program is an executable file.
 type Program struct {
 	Name     string // of the command, without a folder
@@ -33,10 +37,15 @@ func Build(ctx context.Context, dir, pkg, platform, output string, flags ...stri
 	if !ok {
 		return Program{}, fmt.Errorf("platform %q: want a form such as linux/arm64", platform)
 	}
-	args := append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", output}, flags...)
+	userFlags, err := exec.CommandContext(ctx, "go", "env", "GOFLAGS").Output()
+	if err != nil {
+		return Program{}, fmt.Errorf("go env GOFLAGS: %w", err)
+	}
+	args := append([]string{"build", "-o", output}, flags...)
 	cmd := exec.CommandContext(ctx, "go", append(args, pkg)...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch,
+		"GOFLAGS="+defaultFlags+" "+strings.TrimSpace(string(userFlags)))
 	if err := cmd.Run(); err != nil {
 		return Program{}, fmt.Errorf("build %s for %s: %w", pkg, platform, err)
 	}
