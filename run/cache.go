@@ -145,7 +145,7 @@ func (r *localRun) openFetcher() (done func()) {
 	cache := r.openCache()
 	r.fetch = fetch.New(r.bucket, fetch.Options{Cache: cache, Clock: r.opt.Clock})
 	if r.tele != nil {
-		r.tele.ShowFetch(r.fetch.Stats)
+		r.tele.RegisterFetch(r.fetch.Stats)
 	}
 	return func() {
 		r.fetch.Close()

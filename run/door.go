@@ -14,7 +14,7 @@ import (
 // processes on one machine have the same address, the leader gets it.
 type door struct {
 	coordinatorFlags
-	standing func() control.Standing
+	standing func() control.StandbyState
 	server   *control.Server // nil if another process uses the address
 	close    func()
 }

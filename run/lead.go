@@ -150,7 +150,7 @@ func (w *waiting) held(by *objstore.HeldError) {
 }
 
 // standing returns the state of the process.
-func (w *waiting) standing() (s control.Standing) {
+func (w *waiting) standing() (s control.StandbyState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.run == nil {

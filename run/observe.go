@@ -102,17 +102,17 @@ func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), 
 		return nil, err
 	}
 	page := web.New(web.Options{
-		Bucket:  r.bucket,
-		URL:     r.opt.Bucket,
-		Job:     r.plan.Job,
-		Control: r.control,
-		Read:    token,
-		Act:     act,
-		Clock:   r.opt.Clock,
+		Bucket:       r.bucket,
+		URL:          r.opt.Bucket,
+		Job:          r.plan.Job,
+		Control:      r.control,
+		ReadToken:    token,
+		ControlToken: act,
+		Clock:        r.opt.Clock,
 	})
 	e := telemetry.Endpoints{Token: token, Pprof: r.opt.Pprof, Page: page}
 	if r.scale != nil {
-		e.More = map[string]http.Handler{"GET /v1/scaling": r.scale}
+		e.Extra = map[string]http.Handler{"GET /v1/scaling": r.scale}
 	}
 	at, end, err := r.tele.Serve(ctx, r.opt.HTTP, e)
 	if err != nil {
@@ -146,7 +146,7 @@ func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) 
 	}
 	return func(p worker.SnapshotPhase, took time.Duration) {
 		if r.tele != nil {
-			r.tele.Snapshot(string(p), took)
+			r.tele.ObserveSnapshot(string(p), took)
 		}
 		if r.opt.OnSnapshot != nil {
 			r.opt.OnSnapshot(string(p), took)

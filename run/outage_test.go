@@ -106,13 +106,13 @@ func TestStandbyStatus(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	status := func() control.Standing {
+	status := func() control.StandbyState {
 		_, err := client.Status(t.Context(), &controlpb.StatusRequest{})
 		var standby *control.StandbyError
-		if err = control.Meaning(err); !errors.As(err, &standby) {
-			return control.Standing{}
+		if err = control.ConvertError(err); !errors.As(err, &standby) {
+			return control.StandbyState{}
 		}
-		return standby.Standing
+		return standby.StandbyState
 	}
 	if s := status(); s.Job != "idle" || !strings.HasPrefix(s.Leader, "process ") || len(s.Addrs) != 1 ||
 		tier.IsFull() && s.Silent > time.Second {

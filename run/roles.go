@@ -76,8 +76,8 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 	if f.CloudWatch {
 		opt.metrics = stdout
 	}
-	asker := &control.Asker{Security: f.Security}
-	opt.ask, opt.waits = asker.Ask, &waiting{}
+	asker := &control.LeaderProbe{Security: f.Security}
+	opt.ask, opt.waits = asker.Probe, &waiting{}
 	door := door{coordinatorFlags: f, standing: opt.waits.standing}
 	if err := door.open(); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		return failed(stderr, err)
@@ -95,7 +95,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 			leads = h.Answer
 			addrs := f.Advertise
 			if len(addrs) == 0 {
-				addrs = door.server.Reach()
+				addrs = door.server.AdvertisedAddrs()
 			}
 			h.Announce(addrs)
 		}

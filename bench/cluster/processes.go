@@ -230,7 +230,7 @@ func (c *cluster) ask(ctx context.Context, i int, f func(context.Context, *contr
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return errors.Join(control.Meaning(f(ctx, k)), k.Close())
+	return errors.Join(control.ConvertError(f(ctx, k)), k.Close())
 }
 
 // rescale changes the number of partitions.

@@ -147,7 +147,7 @@ func advances(bool) (*Race, error) {
 	out := arrow.NewSchema([]arrow.Field{in.schema.Field(0), {Name: "window_start", Type: us},
 		{Name: "window_end", Type: us}, {Name: "n", Type: int64Type}}, nil)
 	const size = 1000 * time.Hour
-	op, err := window.NewWindow(window.WindowConfig{
+	op, err := window.New(window.Config{
 		Name:      "w",
 		In:        in.schema,
 		Out:       out,

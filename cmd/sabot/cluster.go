@@ -51,7 +51,7 @@ func (c coordinator) askOne(ctx context.Context, addr string, f func(context.Con
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := control.Meaning(f(ctx, client)); err != nil {
+	if err := control.ConvertError(f(ctx, client)); err != nil {
 		return fmt.Errorf("ask the coordinator at %s: %w", addr, err)
 	}
 	return nil

@@ -32,14 +32,14 @@ type keeping struct {
 
 // keeper opens the bucket and returns the Keeper that changes savepoints: the coordinator if the
 // job is running, otherwise this process.
-func (k keeping) keeper(ctx context.Context) (savepoint.Keeper, checkpoint.Store, error) {
+func (k keeping) keeper(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
 	bucket, job, err := k.open(ctx)
 	if err != nil {
 		return nil, checkpoint.Store{}, err
 	}
 	s := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
 	if len(k.Coordinator) > 0 {
-		return savepoint.Live{Ask: coordinator{k.Coordinator, k.Security}.ask, Clock: clock.Real()}, s, nil
+		return savepoint.Live{Call: coordinator{k.Coordinator, k.Security}.ask, Clock: clock.Real()}, s, nil
 	}
 	return savepoint.Offline{Bucket: bucket, Job: job, Clock: clock.Real()}, s, nil
 }
@@ -201,7 +201,7 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 // createClone creates a job from a pin of another job.
-func createClone(ctx context.Context, w io.Writer, k savepoint.Keeper, s checkpoint.Store, pin, job string) error {
+func createClone(ctx context.Context, w io.Writer, k savepoint.PinEditor, s checkpoint.Store, pin, job string) error {
 	manifest, err := savepoint.Clone(ctx, k, s, pin, job)
 	if err != nil {
 		return err

@@ -35,8 +35,8 @@ func statusText(w io.Writer, s *status.Job) {
 		})
 	}
 	t.Render()
-	if s.BetweenWorkers > 0 {
-		fmt.Fprintf(w, "%s in transit between workers\n", size(s.BetweenWorkers))
+	if s.ExchangeBytes > 0 {
+		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}
 	for _, why := range s.Stuck {
 		wrapped(w, "stuck: ", why)
@@ -98,8 +98,8 @@ func narrowTable(w io.Writer) table.Writer {
 // doing describes the activity of a worker in one or two words.
 func doing(x status.Worker) string {
 	switch {
-	case x.HeardOf > silentAfter:
-		return "silent " + short(x.HeardOf)
+	case x.HeartbeatAge > silentAfter:
+		return "silent " + short(x.HeartbeatAge)
 	case !x.HasGroup:
 		return "no share yet"
 	case x.Trouble != "":

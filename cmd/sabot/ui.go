@@ -51,13 +51,13 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	defer bucket.Close()
 	page := web.New(web.Options{
-		Bucket:  bucket,
-		URL:     c.Bucket,
-		Job:     c.Job,
-		Control: func(job string) web.Control { return jobControl{c.coordinator, job} },
-		Read:    read,
-		Act:     act,
-		Clock:   clock.Real(),
+		Bucket:       bucket,
+		URL:          c.Bucket,
+		Job:          c.Job,
+		Control:      func(job string) web.Control { return jobControl{c.coordinator, job} },
+		ReadToken:    read,
+		ControlToken: act,
+		Clock:        clock.Real(),
 	})
 	defer page.Close()
 	l, err := net.Listen("tcp", c.Listen)

@@ -181,8 +181,8 @@ func meaning(err error) error {
 	return base.WithKind(base.Retry, text)
 }
 
-// Meaning converts the error of a Client's call into one that carries a sabot.Kind.
-func Meaning(err error) error {
+// ConvertError converts the error of a Client's call into one that carries a sabot.Kind.
+func ConvertError(err error) error {
 	if err == nil {
 		return nil
 	}

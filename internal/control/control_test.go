@@ -149,7 +149,7 @@ func TestWorkerReceivesItsShare(t *testing.T) {
 	}
 	if _, err :=
 		cl.Drain(t.Context(), &controlpb.DrainRequest{Worker: "nobody"}); base.KindOf(
-		control.Meaning(err)) != base.Invalid {
+		control.ConvertError(err)) != base.Invalid {
 		t.Errorf("draining an unknown worker: %v", err)
 	}
 	if err := cl.Close(); err != nil {
@@ -253,8 +253,8 @@ func TestConnectAmongStandbys(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mute.Close()
-	standby, err := control.Listen("127.0.0.1:0", control.Security{}, clock.Real(), func() control.Standing {
-		return control.Standing{
+	standby, err := control.Listen("127.0.0.1:0", control.Security{}, clock.Real(), func() control.StandbyState {
+		return control.StandbyState{
 			Job:    "job",
 			Leader: "process 1 on host",
 			Lease:  5 * time.Second,

@@ -53,7 +53,7 @@ type Server struct {
 	grpc     *grpc.Server
 	clock    clock.Clock
 	term     atomic.Pointer[term] // nil: the process stands by
-	standing func() Standing      // describes a process that stands by; may be nil
+	standing func() StandbyState  // describes a process that stands by; may be nil
 }
 
 // term is a period during which the process leads its job.
@@ -66,7 +66,7 @@ type term struct {
 
 // Listen returns a server that listens on an address. standing describes the process while it does
 // not lead. It may be nil, and must be safe for concurrent use.
-func Listen(addr string, sec Security, c clock.Clock, standing func() Standing) (*Server, error) {
+func Listen(addr string, sec Security, c clock.Clock, standing func() StandbyState) (*Server, error) {
 	var l *guard
 	opts, err := sec.server(addr, func(from string) { l.admit(from) })
 	if err != nil {

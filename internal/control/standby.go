@@ -30,10 +30,10 @@ func (s *Server) Ping(context.Context, *controlpb.PingRequest) (*controlpb.PingR
 // maxReach bounds the number of addresses that Reach returns.
 const maxReach = 4
 
-// Reach returns the addresses at which other processes can reach the server. If it listens on all
+// AdvertisedAddrs returns the addresses at which other processes can reach the server. If it listens on all
 // interfaces, these are the addresses of this machine, except for those that only this machine can
 // use.
-func (s *Server) Reach() []string {
+func (s *Server) AdvertisedAddrs() []string {
 	host, port, err := net.SplitHostPort(s.Addr())
 	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsUnspecified() {
 		return []string{s.Addr()}
@@ -48,22 +48,22 @@ func (s *Server) Reach() []string {
 	return addrs
 }
 
-// Asker asks coordinators whether they lead. It keeps its connection between calls. It is not safe
+// LeaderProbe asks coordinators whether they lead. It keeps its connection between calls. It is not safe
 // for concurrent use.
-type Asker struct {
+type LeaderProbe struct {
 	Security Security
 
 	addr   string  // the last address that answered; empty: none
 	client *Client // connected to addr; nil: not connected
 }
 
-// Ask returns nil if the coordinator at one of the addresses holds a leadership. standby is the
+// Probe returns nil if the coordinator at one of the addresses holds a leadership. standby is the
 // name of this process.
 //
 // Once an address has answered, only that one is asked, because others of the same machine may
 // belong to networks in which nothing answers. If it fails, the next call tries it once more on a
 // new connection, and later calls try all addresses again.
-func (a *Asker) Ask(ctx context.Context, addrs []string, leadership, standby string) error {
+func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, standby string) error {
 	r := &controlpb.LeadsRequest{Leadership: leadership, Standby: standby}
 	if a.client != nil && slices.Contains(addrs, a.addr) {
 		_, err := a.client.Leads(ctx, r)
@@ -83,7 +83,7 @@ func (a *Asker) Ask(ctx context.Context, addrs []string, leadership, standby str
 }
 
 // search asks all addresses at once and keeps a connection that answers.
-func (a *Asker) search(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
+func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
 	clients, errs := make([]*Client, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -93,7 +93,7 @@ func (a *Asker) search(ctx context.Context, addrs []string, r *controlpb.LeadsRe
 				clients[i] = c
 				_, err = c.Leads(ctx, r)
 			}
-			errs[i] = Meaning(err)
+			errs[i] = ConvertError(err)
 		})
 	}
 	wg.Wait()
@@ -124,7 +124,7 @@ func askError(addr string, err error) error {
 }
 
 // Close closes the connection, if there is one. The next Ask opens a new one.
-func (a *Asker) Close() error {
+func (a *LeaderProbe) Close() error {
 	if a.client == nil {
 		return nil
 	}

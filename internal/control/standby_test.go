@@ -49,18 +49,18 @@ func leading(t *testing.T, listen string, sec control.Security) (s *control.Serv
 		}
 }
 
-func ask(t *testing.T, a *control.Asker, leadership string, addrs ...string) error {
+func ask(t *testing.T, a *control.LeaderProbe, leadership string, addrs ...string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	return a.Ask(ctx, addrs, leadership, "standby")
+	return a.Probe(ctx, addrs, leadership, "standby")
 }
 
 func TestAsk(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	sec := control.Security{TokenFile: tokenFile(t, secret)}
 	s, asked, end := leading(t, "127.0.0.1:0", sec)
-	a := &control.Asker{Security: sec}
+	a := &control.LeaderProbe{Security: sec}
 	for range 2 { // on a new connection, and on the existing one
 		if err := ask(t, a, "mine", "127.0.0.1:1", s.Addr()); err != nil {
 			t.Fatal(err)
@@ -96,7 +96,7 @@ func TestUnauthenticatedStandbys(t *testing.T) {
 		"no token":      {},
 		"another token": {TokenFile: tokenFile(t, "another-secret-of-enough-characters")},
 	} {
-		a := &control.Asker{Security: sec}
+		a := &control.LeaderProbe{Security: sec}
 		err := ask(t, a, "mine", s.Addr())
 		if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "--token-file") ||
 			strings.Contains(err.Error(), secret) {
@@ -114,7 +114,7 @@ func TestUnauthenticatedStandbys(t *testing.T) {
 // On a folder there are no leases, so the coordinator holds no leadership.
 func TestServerWithoutLeadership(t *testing.T) {
 	r := serve(t, control.Security{})
-	a := &control.Asker{}
+	a := &control.LeaderProbe{}
 	if err := ask(t, a, "", r.addr); err == nil {
 		t.Error("the coordinator claims to hold a leadership")
 	}
@@ -126,7 +126,7 @@ func TestReach(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got := s.Reach(); !slices.Equal(got, []string{s.Addr()}) {
+	if got := s.AdvertisedAddrs(); !slices.Equal(got, []string{s.Addr()}) {
 		t.Errorf("listening on the loopback, it is reached at %q, want %q", got, s.Addr())
 	}
 	open, err := control.Listen(
@@ -139,7 +139,7 @@ func TestReach(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, addr := range open.Reach() {
+	for _, addr := range open.AdvertisedAddrs() {
 		host, p, err := net.SplitHostPort(addr)
 		if ip := net.ParseIP(host); err != nil || p != port || ip == nil || ip.IsLoopback() || ip.IsUnspecified() {
 			t.Errorf("listening on all interfaces, it is reached at %q", addr)

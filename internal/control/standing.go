@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
 
-// Standing is the state of a coordinator process that does not lead its job.
-type Standing struct {
+// StandbyState is the state of a coordinator process that does not lead its job.
+type StandbyState struct {
 	Job     string
 	Leader  string        // description for people; empty: unknown
 	Addrs   []string      // known addresses of the leader
@@ -22,7 +22,7 @@ type Standing struct {
 }
 
 // String describes the state in a sentence: who leads, or when this process takes over.
-func (s Standing) String() string {
+func (s StandbyState) String() string {
 	job := fmt.Sprintf("job %q", s.Job)
 	switch {
 	case s.Trouble != "":
@@ -44,13 +44,13 @@ func (s Standing) String() string {
 }
 
 // StandbyError is the answer of a coordinator that does not lead its job.
-type StandbyError struct{ Standing }
+type StandbyError struct{ StandbyState }
 
 func (e *StandbyError) Error() string { return e.String() }
 
 // standsBy returns the StandbyError of this process as a gRPC status.
 func (s *Server) standsBy() error {
-	var now Standing
+	var now StandbyState
 	if s.standing != nil {
 		now = s.standing()
 	}
@@ -73,7 +73,7 @@ func (s *Server) standsBy() error {
 func standbyIn(s *status.Status) error {
 	for _, d := range s.Details() {
 		if x, ok := d.(*controlpb.Standing); ok {
-			return &StandbyError{Standing{
+			return &StandbyError{StandbyState{
 				Job:     x.Job,
 				Leader:  x.Leader,
 				Addrs:   x.Addrs,

@@ -186,7 +186,7 @@ func checkSigns(t *testing.T, seed uint64, f *optest.Feed, op operator.Operator,
 			signs[i] = -1
 		}
 	}
-	b := f.Batch(rows, optest.Deselect(r, len(rows)))
+	b := f.Batch(rows, optest.RandomSelection(r, len(rows)))
 	if b.Signs = signs; seed%3 == 0 && r.IntN(2) == 0 {
 		b.Signs = nil
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// ShowFetch adds the metrics of a fetcher. It calls stats at each scrape.
-func (p *Process) ShowFetch(stats func() fetch.Stats) {
+// RegisterFetch adds the metrics of a fetcher. It calls stats at each scrape.
+func (p *Process) RegisterFetch(stats func() fetch.Stats) {
 	p.registry.MustRegister(&fetchCollector{stats, p.labels})
 }
 

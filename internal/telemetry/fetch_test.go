@@ -14,7 +14,7 @@ import (
 // Names must not change, and each metric shows its own value.
 func TestFetchNamesStay(t *testing.T) {
 	p := New("job", clock.Real(), func() State { return State{} }, func() error { return nil })
-	p.ShowFetch(func() fetch.Stats {
+	p.RegisterFetch(func() fetch.Stats {
 		return fetch.Stats{
 			Gets:         1,
 			Failed:       2,

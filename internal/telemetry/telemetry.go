@@ -84,8 +84,8 @@ func (p *Process) Observe(c metered.Call) {
 	p.bytes.WithLabelValues(string(c.Op)).Add(float64(c.Bytes))
 }
 
-// Snapshot records the duration of one phase of a snapshot.
-func (p *Process) Snapshot(phase string, took time.Duration) {
+// ObserveSnapshot records the duration of one phase of a snapshot.
+func (p *Process) ObserveSnapshot(phase string, took time.Duration) {
 	p.snapshots.WithLabelValues(phase).Observe(took.Seconds())
 }
 
@@ -134,7 +134,7 @@ func guarded(token secret.Token, h http.Handler) http.Handler {
 type Endpoints struct {
 	Token secret.Token            // clients must send it, if it is set, except to Page
 	Pprof bool                    // serve /debug/pprof
-	More  map[string]http.Handler // by pattern
+	Extra map[string]http.Handler // by pattern
 	Page  http.Handler            // gets all other requests, and checks tokens itself
 }
 
@@ -146,7 +146,7 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 		return "", nil, base.WithKind(base.Invalid, fmt.Errorf("listen for HTTP: %w", err))
 	}
 	mux := http.NewServeMux()
-	own := guarded(e.Token, p.Handler(e.Pprof, e.More))
+	own := guarded(e.Token, p.Handler(e.Pprof, e.Extra))
 	for _, path := range []string{"/metrics", "/livez", "/readyz", "/debug/pprof/", "/v1/scaling"} {
 		mux.Handle(path, own)
 	}

@@ -44,7 +44,7 @@ func TestNamesStay(t *testing.T) {
 		p := New("job", clock.Real(), func() State { return state }, func() error { return nil })
 		p.Observe(metered.Call{Op: metered.PutIf, Outcome: metered.Precondition, Took: time.Millisecond, Bytes: 10})
 		for _, phase := range []string{"align", "freeze", "encode", "upload"} {
-			p.Snapshot(phase, time.Millisecond)
+			p.ObserveSnapshot(phase, time.Millisecond)
 		}
 		code, body := get(t, p, "/metrics", false)
 		if code != 200 {

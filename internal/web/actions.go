@@ -13,8 +13,8 @@ import (
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 )
 
-// Done is the reply to an action.
-type Done struct {
+// ActionReply is the reply to an action.
+type ActionReply struct {
 	Text string `json:"text"` // describes the effect
 }
 
@@ -35,7 +35,7 @@ func act[In any](s *Server, r *http.Request, do func(context.Context, Control, I
 	if err != nil {
 		return nil, err
 	}
-	return Done{text}, nil
+	return ActionReply{text}, nil
 }
 
 func (s *Server) savepoint(r *http.Request) (any, error) {

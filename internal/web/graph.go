@@ -64,16 +64,16 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 	for _, n := range p.Nodes {
 		d, c := described[n.Name], counts[n.Name]
 		x := Node{
-			Name:     n.Name,
-			Kind:     string(n.Kind),
-			Inputs:   []string{},
-			Stage:    int(d.GetStage()),
-			Key:      append([]string{}, d.GetKey()...),
-			Columns:  d.GetColumns(),
-			Keeps:    append([]string{}, d.GetKeeps()...),
-			RowsLate: c.GetLate(),
-			RowsDead: c.GetDead(),
-			Tables:   []string{},
+			Name:      n.Name,
+			Kind:      string(n.Kind),
+			Inputs:    []string{},
+			Stage:     int(d.GetStage()),
+			Key:       append([]string{}, d.GetKey()...),
+			Columns:   d.GetColumns(),
+			Retention: append([]string{}, d.GetKeeps()...),
+			RowsLate:  c.GetLate(),
+			RowsDead:  c.GetDead(),
+			Tables:    []string{},
 		}
 		for _, in := range n.Inputs {
 			x.Inputs = append(x.Inputs, p.Nodes[in].Name)
@@ -95,10 +95,10 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 		}
 		switch {
 		case n.Source != nil:
-			x.Place = n.Source.Identity
+			x.Location = n.Source.Identity
 			x.LagRows, x.LagSeconds = lagOf(j.status, n.Name)
 		case n.Sink != nil:
-			x.Place = n.Sink.Identity
+			x.Location = n.Sink.Identity
 		}
 		out = append(out, x)
 	}

@@ -62,7 +62,7 @@ func (s *Server) job(r *http.Request) (any, error) {
 	out := &Job{
 		State:    s.stateOf(ctx, j),
 		Live:     j.live,
-		Controls: j.live && s.opt.Act.Set(),
+		Controls: j.live && s.opt.ControlToken.Set(),
 		Now:      checkpoint.Instant(s.opt.Clock.Now().UnixMicro()),
 		Status:   j.status,
 		Summary:  summaryOf(j.manifest),
@@ -82,7 +82,7 @@ func (s *Server) shares(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Shares{j.status.Splits, j.status.Partitions}, nil
+	return Assignments{j.status.Splits, j.status.Partitions}, nil
 }
 
 func summaryOf(manifest *pb.Manifest) Summary {

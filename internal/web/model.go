@@ -85,8 +85,8 @@ type Node struct {
 	Stage      int      `json:"stage"`
 	Key        []string `json:"key"`     // columns by which its stage is partitioned
 	Columns    string   `json:"columns"` // of its output
-	Keeps      []string `json:"keeps"`   // sentences about the state that it keeps
-	Place      string   `json:"place"`   // of a source or sink: where it reads or writes
+	Retention  []string `json:"keeps"`   // sentences about the state that it keeps
+	Location   string   `json:"place"`   // of a source or sink: where it reads or writes
 	RowsIn     int64    `json:"rows_in"`
 	RowsOut    int64    `json:"rows_out"`
 	RowsLate   int64    `json:"rows_late"`
@@ -145,8 +145,8 @@ type Checkpoint struct {
 	Readable   bool   `json:"readable"` // its copy is written
 }
 
-// Shares is the reply of GET /v1/jobs/NAME/shares.
-type Shares struct {
+// Assignments is the reply of GET /v1/jobs/NAME/shares.
+type Assignments struct {
 	Splits     []status.Split     `json:"splits"`
 	Partitions []status.Partition `json:"partitions"`
 }
@@ -188,7 +188,7 @@ type Table struct {
 	Operator string   `json:"operator"`
 	Kind     string   `json:"kind"`
 	Key      []Column `json:"key"`    // one ?key= for each
-	More     []Column `json:"more"`   // further ?key= that may follow: a map key, the end of a window
+	Subkey   []Column `json:"more"`   // further ?key= that may follow: a map key, the end of a window
 	Values   []Column `json:"values"` // the remaining columns
 	Bytes    int64    `json:"bytes"`
 	Rows     int64    `json:"rows"` // puts and deletes of all segments, so at most that many
@@ -206,10 +206,10 @@ type Rows struct {
 	Checkpoint uint64            `json:"checkpoint"`
 	Columns    []Column          `json:"columns"`
 	Rows       []json.RawMessage `json:"rows"` // an object for each row
-	// Texts replaces Rows if the request has ?format=text: a cell for each column, which ?key= accepts.
+	// Strings replaces Rows if the request has ?format=text: a cell for each column, which ?key= accepts.
 	// Browsers round large integers in Rows.
-	Texts [][]string `json:"texts,omitempty"`
-	More  bool       `json:"more"` // the table has further rows
+	Strings [][]string `json:"texts,omitempty"`
+	More    bool       `json:"more"` // the table has further rows
 }
 
 // Failure is the body of every reply with an error.

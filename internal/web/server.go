@@ -38,11 +38,11 @@ type Options struct {
 	// Control returns the coordinator of a job, or nil if this process cannot reach it. It is called for each
 	// request, from any goroutine. May be nil.
 	Control func(job string) Control
-	// Read is the token that replies need. Without one, only this machine gets replies.
-	Read secret.Token
-	// Act is the token that actions need. Without one, there are none.
-	Act   secret.Token
-	Clock clock.Clock
+	// ReadToken is the token that replies need. Without one, only this machine gets replies.
+	ReadToken secret.Token
+	// ControlToken is the token that actions need. Without one, there are none.
+	ControlToken secret.Token
+	Clock        clock.Clock
 }
 
 // Server serves the page and its data. Close releases the state that it has read.
@@ -136,13 +136,13 @@ func (s *Server) checked(reply func(*http.Request) (any, error)) http.Handler {
 func (s *Server) allowed(r *http.Request) error {
 	headers := r.Header.Values("Authorization")
 	switch {
-	case r.Method != http.MethodGet && !s.opt.Act.Set():
+	case r.Method != http.MethodGet && !s.opt.ControlToken.Set():
 		return forbidden("actions need a control token: start the process with $SABOT_TOKEN")
-	case r.Method != http.MethodGet && !s.opt.Act.In(headers):
+	case r.Method != http.MethodGet && !s.opt.ControlToken.In(headers):
 		return errAct
-	case r.Method != http.MethodGet, s.opt.Read.In(headers), s.opt.Act.In(headers):
+	case r.Method != http.MethodGet, s.opt.ReadToken.In(headers), s.opt.ControlToken.In(headers):
 		return nil
-	case s.opt.Read.Set():
+	case s.opt.ReadToken.Set():
 		return errToken
 	case !local(r):
 		return forbidden("without a token, the page can only be read on the machine of the process, at 127.0.0.1 or " +

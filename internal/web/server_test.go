@@ -171,8 +171,8 @@ func TestState(t *testing.T) {
 		t.Errorf("the rows of ann are %s, want %s", one.Rows, want)
 	}
 	ask(t, s, "GET", "/v1/jobs/visits/state/hourly?key=ann&format=text", "", "", &text)
-	if len(text.Texts) != 1 || text.Texts[0][4] != "9007199254740993" {
-		t.Errorf("as text, the rows of ann are %v", text.Texts)
+	if len(text.Strings) != 1 || text.Strings[0][4] != "9007199254740993" {
+		t.Errorf("as text, the rows of ann are %v", text.Strings)
 	}
 	if code := ask(t, s, "GET", "/v1/jobs/visits/state/hourly?key=eve", "", "", &none); code != 200 || none.Rows == nil || len(none.Rows) != 0 {
 		t.Errorf("a key without rows has status %d and rows %v, want 200 and []", code, none.Rows)
@@ -229,7 +229,7 @@ func TestTokens(t *testing.T) {
 	f := &fakeControl{}
 	control := func(string) web.Control { return f }
 	open := serve(t, web.Options{Bucket: bucket, Control: control})
-	both := serve(t, web.Options{Bucket: bucket, Control: control, Read: token(t, readToken), Act: token(t, actToken)})
+	both := serve(t, web.Options{Bucket: bucket, Control: control, ReadToken: token(t, readToken), ControlToken: token(t, actToken)})
 	for _, c := range []struct {
 		server       *web.Server
 		method, path string

@@ -69,7 +69,7 @@ func (s *Server) tables(r *http.Request) (any, error) {
 			Operator: t.Operator,
 			Kind:     t.Kind,
 			Key:      columnsOf(t.Key),
-			More:     columnsOf(t.More),
+			Subkey:   columnsOf(t.More),
 			Values:   columnsOf(t.Values),
 			Bytes:    sizes[t.Name].Bytes,
 			Rows:     sizes[t.Name].Rows,
@@ -169,7 +169,7 @@ func (r *Rows) add(rec arrow.RecordBatch, raw bool) error {
 			for c := range row {
 				row[c] = view.Text(rec.Column(c), i)
 			}
-			r.Texts = append(r.Texts, row)
+			r.Strings = append(r.Strings, row)
 		}
 		return nil
 	}

@@ -25,7 +25,7 @@ type job struct {
 	name   string
 	state  func(now time.Time) web.Job // as of now, because a running job makes progress
 	past   func(now time.Time) web.Job // the same at its savepoint
-	shares web.Shares
+	shares web.Assignments
 	dead   web.DeadLetters
 	tables []web.Table
 	rows   web.Rows // of every table
@@ -80,7 +80,7 @@ func (b bucket) replies() http.Handler {
 // lookup returns the rows whose first column is a key.
 func (j *job) lookup(key string) web.Rows {
 	found := j.rows
-	found.More, found.Texts = false, slices.DeleteFunc(slices.Clone(found.Texts), func(row []string) bool { return row[0] != key })
+	found.More, found.Strings = false, slices.DeleteFunc(slices.Clone(found.Strings), func(row []string) bool { return row[0] != key })
 	return found
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // shares divides the splits and partitions between the workers.
-func (s story) shares() web.Shares {
-	x := web.Shares{Splits: []status.Split{}, Partitions: []status.Partition{}}
+func (s story) shares() web.Assignments {
+	x := web.Assignments{Splits: []status.Split{}, Partitions: []status.Partition{}}
 	now := time.Now()
 	owner := func(i, n int) string {
 		if len(s.workers) == 0 {
@@ -77,12 +77,12 @@ func shopTables() []web.Table {
 	id := []web.Column{{Name: "id", Type: "string"}}
 	amount, at := web.Column{Name: "amount", Type: "decimal(12,2)"}, web.Column{Name: "at", Type: "time"}
 	return []web.Table{
-		{Name: "paid-orders/left", Operator: "paid-orders", Kind: "rows", Key: id, More: []web.Column{at},
+		{Name: "paid-orders/left", Operator: "paid-orders", Kind: "rows", Key: id, Subkey: []web.Column{at},
 			Values: []web.Column{{Name: "shop", Type: "string"}, amount}, Bytes: 1_100 << 20, Rows: 21_400_000},
-		{Name: "paid-orders/right", Operator: "paid-orders", Kind: "rows", Key: id, More: []web.Column{at},
+		{Name: "paid-orders/right", Operator: "paid-orders", Kind: "rows", Key: id, Subkey: []web.Column{at},
 			Values: []web.Column{{Name: "method", Type: "string"}}, Bytes: 380 << 20, Rows: 9_800_000},
 		{Name: "sales", Operator: "sales-per-minute", Kind: "window", Key: []web.Column{{Name: "shop", Type: "string"}},
-			More: []web.Column{{Name: "end", Type: "time"}}, Values: []web.Column{{Name: "sales", Type: "decimal(18,2)"}, {Name: "orders", Type: "int64"}},
+			Subkey: []web.Column{{Name: "end", Type: "time"}}, Values: []web.Column{{Name: "sales", Type: "decimal(18,2)"}, {Name: "orders", Type: "int64"}},
 			Bytes: 23 << 20, Rows: 410_000},
 	}
 }
@@ -93,7 +93,7 @@ func shopRows() web.Rows {
 	}}
 	for i := range 40 {
 		at := time.Now().Add(-time.Duration(i) * time.Minute).Truncate(time.Second)
-		r.Texts = append(r.Texts, []string{
+		r.Strings = append(r.Strings, []string{
 			fmt.Sprintf("o-88%05d", i*713), text(at), []string{"berlin-3", "porto-1", "lyon-2"}[i%3], fmt.Sprintf("%.2f", 8+41*wave(float64(i))),
 		})
 	}

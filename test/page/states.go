@@ -29,20 +29,20 @@ func (s story) job() *job {
 
 func worker(i int, change func(w *status.Worker)) status.Worker {
 	w := status.Worker{
-		Name:       fmt.Sprintf("worker-%d", i),
-		ID:         fmt.Sprintf("worker-%d.c4f2%02x", i, 17*i),
-		HasGroup:   true,
-		Group:      uint32(i),
-		Splits:     4,
-		Partitions: 16,
-		StateBytes: int64(310+17*i) << 20,
-		LagRows:    ptr(int64(1200 * i)),
-		Lag:        ptr(0.4 + 0.1*float64(i)),
-		Busy:       ptr(0.48 + 0.05*float64(i)),
-		Blocked:    ptr(0.0),
-		Queue:      ptr(0.06),
-		HeardOf:    0.3,
-		Lanes:      []status.Lane{},
+		Name:         fmt.Sprintf("worker-%d", i),
+		ID:           fmt.Sprintf("worker-%d.c4f2%02x", i, 17*i),
+		HasGroup:     true,
+		Group:        uint32(i),
+		Splits:       4,
+		Partitions:   16,
+		StateBytes:   int64(310+17*i) << 20,
+		LagRows:      ptr(int64(1200 * i)),
+		Lag:          ptr(0.4 + 0.1*float64(i)),
+		Busy:         ptr(0.48 + 0.05*float64(i)),
+		Blocked:      ptr(0.0),
+		Queue:        ptr(0.06),
+		HeartbeatAge: 0.3,
+		Lanes:        []status.Lane{},
 	}
 	if change != nil {
 		change(&w)
@@ -66,7 +66,7 @@ func load(stage int, busy, blocked, queue float64, nodes ...operator) []operator
 }
 
 func node(kind, name string, in, out float64, inputs ...string) operator {
-	n := web.Node{Name: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{}, Keeps: []string{}, Tables: []string{}}
+	n := web.Node{Name: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{}, Retention: []string{}, Tables: []string{}}
 	return operator{Node: n, in: in, out: out}
 }
 
@@ -80,16 +80,16 @@ func flightNodes() []operator {
 	window := node("window", "hourly", 1, 0.049, "key-by-1").with(func(n *web.Node) {
 		n.Key = []string{"origin"}
 		n.Columns = "origin string, start time, end time, flights int64, avg_delay float64, max_delay int64"
-		n.Keeps = []string{"count, sum and maximum of each origin and hour, until the watermark passes the hour"}
+		n.Retention = []string{"count, sum and maximum of each origin and hour, until the watermark passes the hour"}
 		n.StateBytes = 1_340_000
 		n.Tables = []string{"hourly"}
 	})
 	sink := node("sink", "parquet", 0.049, 0, "hourly").with(func(n *web.Node) {
-		n.Key, n.Place = []string{"origin"}, "out/flights/*.parquet"
+		n.Key, n.Location = []string{"origin"}, "out/flights/*.parquet"
 	})
 	source := node("source", "flights", 0, 1).with(func(n *web.Node) {
 		n.Columns = "date time, delay int64, distance int64, origin string, destination string"
-		n.Place = "testdata/flights.parquet"
+		n.Location = "testdata/flights.parquet"
 	})
 	return append(load(0, 0.71, 0.02, 0, source, node("key-by", "key-by-1", 1, 1, "flights")), load(1, 0.38, 0, 0.04, window, sink)...)
 }
@@ -126,29 +126,29 @@ func shopNodes(busy, blocked, queue float64) []operator {
 	var nodes []operator
 	nodes = append(nodes, load(0, 0.41, blocked, 0,
 		node("source", "orders", 0, 0.62).with(func(n *web.Node) {
-			n.Place, n.Columns = "kafka://broker-1:9092/orders", "id string, shop string, amount decimal(12,2), at time"
+			n.Location, n.Columns = "kafka://broker-1:9092/orders", "id string, shop string, amount decimal(12,2), at time"
 		}),
 		node("source", "payments", 0, 0.38).with(func(n *web.Node) {
-			n.Place, n.Columns = "kafka://broker-1:9092/payments", "order string, method string, at time"
+			n.Location, n.Columns = "kafka://broker-1:9092/payments", "order string, method string, at time"
 		}),
 		node("filter", "not-cancelled", 0.62, 0.6, "orders"))...)
 	nodes = append(nodes, load(1, busy, 0.01, queue,
 		node("join", "paid-orders", 0.98, 0.37, "not-cancelled", "payments").with(func(n *web.Node) {
 			n.Key, n.StateBytes, n.Tables = []string{"id"}, 1_480<<20, []string{"paid-orders/left", "paid-orders/right"}
 			n.Columns = "id string, shop string, amount decimal(12,2), method string, at time"
-			n.Keeps = []string{"orders without a payment, for 24 hours", "payments without an order, for 24 hours"}
+			n.Retention = []string{"orders without a payment, for 24 hours", "payments without an order, for 24 hours"}
 		}))...)
 	return append(nodes, load(2, 0.22, 0, 0.05,
 		node("window", "sales-per-minute", 0.37, 0.004, "paid-orders").with(func(n *web.Node) {
 			n.Key, n.StateBytes, n.Tables, n.RowsLate = []string{"shop"}, 23<<20, []string{"sales"}, 214
 			n.Columns = "shop string, start time, end time, sales decimal(18,2), orders int64"
-			n.Keeps = []string{"sum and count of each shop and minute, until the watermark passes the minute"}
+			n.Retention = []string{"sum and count of each shop and minute, until the watermark passes the minute"}
 		}),
 		node("sink", "sales", 0.004, 0, "sales-per-minute").with(func(n *web.Node) {
-			n.Key, n.Place = []string{"shop"}, "kafka://broker-1:9092/sales"
+			n.Key, n.Location = []string{"shop"}, "kafka://broker-1:9092/sales"
 		}),
 		node("sink", "archive", 0.37, 0, "paid-orders").with(func(n *web.Node) {
-			n.Key, n.Place = []string{"shop"}, "s3://acme-archive/orders"
+			n.Key, n.Location = []string{"shop"}, "s3://acme-archive/orders"
 		}))...)
 }
 
@@ -167,7 +167,7 @@ func orders() *job {
 
 // lostWorkers has just lost two of its five workers.
 func lostWorkers() *job {
-	silent := worker(4, func(w *status.Worker) { w.HeardOf, w.Busy, w.Blocked, w.Queue = 7.2, nil, nil, nil })
+	silent := worker(4, func(w *status.Worker) { w.HeartbeatAge, w.Busy, w.Blocked, w.Queue = 7.2, nil, nil, nil })
 	s := story{
 		name: "clicks", state: web.Stuck, rate: 410_000, age: 8.6, ran: 52 * time.Hour, delay: 14 * time.Second,
 		pace: func(ago float64) float64 {

@@ -26,8 +26,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Keeper changes the pins of one job. Changes are committed when its methods return.
-type Keeper interface {
+// PinEditor changes the pins of one job. Changes are committed when its methods return.
+type PinEditor interface {
 	// Create makes a savepoint of the newest checkpoint. The id must be new.
 	Create(ctx context.Context, id, name string) error
 	// Remove removes the pin with the given id.
@@ -42,7 +42,7 @@ const cloneTime = time.Hour
 
 // Remove removes a savepoint, a retained checkpoint or a clone's pin, given its name or id. It
 // refuses to remove the pin of a clone that still uses objects of the job.
-func Remove(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID string) (*pb.Pin, error) {
+func Remove(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID string) (*pb.Pin, error) {
 	manifest, _, err := s.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func cloneIsOver(ctx context.Context, s checkpoint.Store, pin *pb.Pin) error {
 
 // Clone creates a job in the same bucket that starts from a pin, given its name or id. It copies no
 // state. It returns the new job's manifest.
-func Clone(ctx context.Context, k Keeper, s checkpoint.Store, nameOrID, job string) (*pb.Manifest, error) {
+func Clone(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID, job string) (*pb.Manifest, error) {
 	if err := checkpoint.CheckName(job); err != nil {
 		return nil, err
 	}

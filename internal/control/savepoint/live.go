@@ -15,8 +15,8 @@ import (
 
 // Live changes the pins of a running job through its coordinator.
 type Live struct {
-	// Ask calls f with a connection to the coordinator
-	Ask   func(ctx context.Context, f func(context.Context, *control.Client) error) error
+	// Call calls f with a connection to the coordinator
+	Call  func(ctx context.Context, f func(context.Context, *control.Client) error) error
 	Clock clock.Clock
 }
 
@@ -28,7 +28,7 @@ const (
 
 // Create implements Keeper.
 func (l Live) Create(ctx context.Context, id, name string) error {
-	err := l.Ask(ctx, func(ctx context.Context, c *control.Client) error {
+	err := l.Call(ctx, func(ctx context.Context, c *control.Client) error {
 		_, err := c.Savepoint(ctx, &controlpb.SavepointRequest{Id: id, Name: name})
 		return err
 	})
@@ -40,7 +40,7 @@ func (l Live) Create(ctx context.Context, id, name string) error {
 
 // Remove implements Keeper.
 func (l Live) Remove(ctx context.Context, id string) error {
-	err := l.Ask(ctx, func(ctx context.Context, c *control.Client) error {
+	err := l.Call(ctx, func(ctx context.Context, c *control.Client) error {
 		_, err := c.RemoveSavepoint(ctx, &controlpb.RemoveSavepointRequest{Id: id})
 		return err
 	})
@@ -52,7 +52,7 @@ func (l Live) Remove(ctx context.Context, id string) error {
 
 // Clone implements Keeper.
 func (l Live) Clone(ctx context.Context, of, id, job string) error {
-	err := l.Ask(ctx, func(ctx context.Context, c *control.Client) error {
+	err := l.Call(ctx, func(ctx context.Context, c *control.Client) error {
 		_, err := c.Clone(ctx, &controlpb.CloneRequest{Of: of, Id: id, Job: job})
 		return err
 	})
@@ -67,7 +67,7 @@ func (l Live) Clone(ctx context.Context, of, id, job string) error {
 func (l Live) until(ctx context.Context, id string, done func(*pb.Pin) bool) error {
 	for began := l.Clock.Now(); l.Clock.Now().Sub(began) < patience; {
 		var manifest *pb.Manifest
-		err := l.Ask(ctx, func(ctx context.Context, c *control.Client) error {
+		err := l.Call(ctx, func(ctx context.Context, c *control.Client) error {
 			r, err := c.Status(ctx, &controlpb.StatusRequest{})
 			manifest = r.GetManifest()
 			return err

@@ -68,7 +68,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		Term:           r.Manifest.Term,
 		Epoch:          r.Manifest.Epoch,
 		CommitAge:      inSeconds(r.NowUs - r.Manifest.CommittedUs),
-		CommitUnderWay: inSeconds(r.CommitUs),
+		CommitInFlight: inSeconds(r.CommitUs),
 		RowsRead:       sum.RowsRead,
 		RowsLate:       sum.RowsLate,
 		RowsDead:       sum.RowsDead,
@@ -85,7 +85,7 @@ func Of(r *controlpb.StatusReply) *Job {
 		CommittedUs:    r.Manifest.CommittedUs,
 	}
 	for _, e := range r.Manifest.Exchanges {
-		s.BetweenWorkers += checkpoint.BytesOf(e)
+		s.ExchangeBytes += checkpoint.BytesOf(e)
 	}
 	of := map[uint32]int{} // by group
 	for _, w := range r.Workers {
@@ -105,7 +105,7 @@ func Of(r *controlpb.StatusReply) *Job {
 			Watermark: checkpoint.WatermarkText(checkpoint.WatermarkOf(x)),
 			Ended:     x.Ended,
 			Idle:      x.Idle,
-			Still:     inSeconds(x.StillUs),
+			Stalled:   inSeconds(x.StillUs),
 		}
 		if i, ok := of[x.Group]; ok {
 			y.Worker = s.Workers[i].Name
@@ -147,17 +147,17 @@ func bytesOf(p *pb.Partition) (n int64) {
 
 func workerOf(w *controlpb.WorkerStatus) Worker {
 	s := Worker{
-		Name:        w.Name,
-		ID:          w.Id,
-		HasGroup:    w.HasGroup,
-		Group:       w.Group,
-		Leaving:     w.Leaving,
-		Unsent:      w.Progress.GetBytes(),
-		HeardOf:     inSeconds(w.SilentUs),
-		Snapshot:    w.OpenSnapshot,
-		SnapshotFor: inSeconds(w.OpenUs),
-		Ended:       w.Progress.GetEnded(),
-		Lanes:       []Lane{},
+		Name:         w.Name,
+		ID:           w.Id,
+		HasGroup:     w.HasGroup,
+		Group:        w.Group,
+		Leaving:      w.Leaving,
+		Unsent:       w.Progress.GetBytes(),
+		HeartbeatAge: inSeconds(w.SilentUs),
+		Snapshot:     w.OpenSnapshot,
+		SnapshotFor:  inSeconds(w.OpenUs),
+		Ended:        w.Progress.GetEnded(),
+		Lanes:        []Lane{},
 	}
 	l := w.Load
 	if l == nil {

@@ -8,14 +8,14 @@ type Job struct {
 	Term           uint64      `json:"term"`
 	Epoch          uint64      `json:"epoch"`
 	CommitAge      float64     `json:"commit_age_seconds"`
-	CommitUnderWay float64     `json:"commit_under_way_seconds"` // 0: no commit is in flight
+	CommitInFlight float64     `json:"commit_under_way_seconds"` // 0: no commit is in flight
 	RowsRead       int64       `json:"rows_read"`                // as of the last checkpoint, like the next four
 	RowsLate       int64       `json:"rows_late"`
 	RowsDead       int64       `json:"rows_dead"`
 	RowsLost       int64       `json:"rows_lost,omitempty"`
 	Watermark      *string     `json:"watermark"`
 	Ended          bool        `json:"ended"`
-	BetweenWorkers int64       `json:"bytes_between_workers"`
+	ExchangeBytes  int64       `json:"bytes_between_workers"`
 	Moving         bool        `json:"moving"` // shares are being reassigned
 	Stuck          []string    `json:"stuck"`
 	Slow           []string    `json:"slow"`
@@ -43,7 +43,7 @@ type Worker struct {
 	Blocked       *float64 `json:"blocked"` // of the lane with the most backpressure
 	Queue         *float64 `json:"queue"`   // of the fullest input queue
 	Unsent        int64    `json:"unsent_bytes"`
-	HeardOf       float64  `json:"heard_of_seconds"`
+	HeartbeatAge  float64  `json:"heard_of_seconds"`
 	LoadAge       *float64 `json:"load_age_seconds"`
 	Snapshot      uint64   `json:"cut"` // open snapshot; 0: none
 	SnapshotPhase string   `json:"cut_phase"`
@@ -79,7 +79,7 @@ type Split struct {
 	Watermark *string  `json:"watermark"`
 	Ended     bool     `json:"ended"`
 	Idle      bool     `json:"idle"`
-	Still     float64  `json:"still_seconds"` // time since its rows or watermark last changed
+	Stalled   float64  `json:"still_seconds"` // time since its rows or watermark last changed
 }
 
 // Partition describes neighbouring partitions of a stage.

@@ -57,7 +57,7 @@ type newFlags struct {
 // see adds values[row] to the set of slots[k], for each row rows[k], with the flags under[row]. It returns the flags that
 // are new, in the memory of fresh.
 func (x *intSets) see(slots []uint32, rows []int32, values []int64, under []uint64, fresh []newFlags) []newFlags {
-	one := AreEqual(slots)
+	one := SingleGroup(slots)
 	if one {
 		x.extend(slots[:1])
 	} else {

@@ -152,7 +152,7 @@ func TestIntSetsResume(t *testing.T) {
 						rig.disk.Memory = objstate.NewMemory(1) // evicts all keys between batches
 					}
 				}
-				rig.disk.Now.Trim()
+				rig.disk.Store.Trim()
 			}
 			rig.commit()
 			rig.Open()
@@ -218,13 +218,13 @@ func TestRun(t *testing.T) {
 // A checkpoint may describe the table as the version did that began the job, without the column of changes. Views read
 // it all the same.
 func TestViewOfIntSetsThatEarlierVersionsBegan(t *testing.T) {
-	table := &pb.Table{Kind: SeenTable, Columns: []*pb.Column{{Name: seenColumn, Type: "int64",
+	table := &pb.Table{Kind: DistinctTable, Columns: []*pb.Column{{Name: seenColumn, Type: "int64",
 		Aggregate: &pb.Aggregate{Function: "count", Column: "v", Type: "int64", Distinct: true}}}}
 	s, err := operator.NewStoredTable(table)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := ViewSeenValues(s)
+	v, err := ViewValues(s)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -95,7 +95,7 @@ func (g *List) UpdateUnchecked(cols []objstate.Column, rows []int32, slots []uin
 
 // updateOthers is UpdateUnchecked in an update that has begun.
 func (g *List) updateOthers(cols []objstate.Column, rows []int32, slots []uint32) {
-	one := AreEqual(slots)
+	one := SingleGroup(slots)
 	for k, a := range g.All {
 		if g.Checked[k] != nil || g.apart(k) {
 			continue
@@ -109,8 +109,8 @@ func (g *List) updateOthers(cols []objstate.Column, rows []int32, slots []uint32
 	}
 }
 
-// AreEqual reports whether there are slots and all of them are the same, as in batches whose rows have one key.
-func AreEqual(slots []uint32) bool {
+// SingleGroup reports whether there are slots and all of them are the same, as in batches whose rows have one key.
+func SingleGroup(slots []uint32) bool {
 	for _, s := range slots {
 		if s != slots[0] {
 			return false
@@ -197,9 +197,9 @@ func (g *List) Overflowing(cols []objstate.Column, row int32, slot uint32) strin
 	return ""
 }
 
-// Merge adds the accumulators of slot j to those of slot i, provided that a row fits into the sum of
+// MergeSlots adds the accumulators of slot j to those of slot i, provided that a row fits into the sum of
 // both. Otherwise it changes nothing, and returns the column whose sum overflows.
-func (g *List) Merge(cols []objstate.Column, i, j uint32, row int32) (overflowing string) {
+func (g *List) MergeSlots(cols []objstate.Column, i, j uint32, row int32) (overflowing string) {
 	for k, a := range g.Checked {
 		if a != nil && !a.Merge(g.of(k, cols), i, g.of(k, cols), j) {
 			g.split(k+1, cols, i, j)
@@ -229,8 +229,8 @@ func (g *List) MergeAll(cols []objstate.Column, slots []uint32, from []objstate.
 	}
 }
 
-// SplitAll undoes MergeAll, for aggregates that are divisible.
-func (g *List) SplitAll(cols []objstate.Column, slots []uint32, from []objstate.Column) {
+// SubtractAll undoes MergeAll, for aggregates that are divisible.
+func (g *List) SubtractAll(cols []objstate.Column, slots []uint32, from []objstate.Column) {
 	for k, a := range g.All {
 		to, from, a := g.of(k, cols), g.of(k, from), a.(Invertible)
 		for j, i := range slots {

@@ -17,7 +17,7 @@ func (g *List) MergePartials(b *batch.Batch, cols []objstate.Column, slots []uin
 	out operator.Collector) (fit []int32, in []uint32, err error) {
 	fit, in = rows[:0:0], slots[:0:0]
 	for j, row := range rows {
-		if column := g.MergeSum(cols, slots[j], from, uint32(row)); column != "" {
+		if column := g.MergeChecked(cols, slots[j], from, uint32(row)); column != "" {
 			if err := DeadSum(b, from, row, column, out); err != nil {
 				return nil, nil, err
 			}
@@ -29,20 +29,20 @@ func (g *List) MergePartials(b *batch.Batch, cols []objstate.Column, slots []uin
 	return fit, in, nil
 }
 
-// MergeSum adds a row of sums in the aggregates that can overflow. If one does, MergeSum changes nothing and returns
+// MergeChecked adds a row of sums in the aggregates that can overflow. If one does, MergeChecked changes nothing and returns
 // its column.
-func (g *List) MergeSum(cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) (overflowing string) {
+func (g *List) MergeChecked(cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) (overflowing string) {
 	for k, a := range g.Checked {
 		if a != nil && !a.Merge(g.of(k, cols), slot, g.of(k, from), row) {
-			g.SplitSum(k+1, cols, slot, from, row)
+			g.SubtractChecked(k+1, cols, slot, from, row)
 			return g.Specs[k].Column
 		}
 	}
 	return ""
 }
 
-// SplitSum undoes MergeSum for those of the first n aggregates that can overflow.
-func (g *List) SplitSum(n int, cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) {
+// SubtractChecked undoes MergeChecked for those of the first n aggregates that can overflow.
+func (g *List) SubtractChecked(n int, cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) {
 	for k, a := range g.Checked[:n] {
 		if a != nil {
 			a.split(g.of(k, cols), slot, g.of(k, from), row)

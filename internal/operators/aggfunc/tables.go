@@ -17,9 +17,9 @@ import (
 
 // The kinds of table that an aggregation without windows has.
 const (
-	GroupsTable = "groups"          // one row for each key, with the accumulators
-	RankedTable = "ranked values"   // the values among which one aggregate selects
-	SeenTable   = "distinct values" // the values of a column, for aggregates with distinct
+	GroupsTable   = "groups"          // one row for each key, with the accumulators
+	RankedTable   = "ranked values"   // the values among which one aggregate selects
+	DistinctTable = "distinct values" // the values of a column, for aggregates with distinct
 )
 
 // RowsColumn is the column of state with the number of a key's rows.
@@ -102,7 +102,7 @@ func (g *List) ValueTables() (out []valueTable) {
 	}
 	for i, d := range g.Values {
 		t := valueTable{
-			Kind:   SeenTable,
+			Kind:   DistinctTable,
 			Part:   "distinct." + d.column,
 			Label:  "distinct values of " + d.column,
 			Schema: d.schema(),

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// AggregateFields returns the columns with the results of aggregates, and the columns that they read.
-func AggregateFields(aggs []plan.Agg, rows operator.RowType) (fields []arrow.Field, reads []string, err error) {
+// ResultFields returns the columns with the results of aggregates, and the columns that they read.
+func ResultFields(aggs []plan.Agg, rows operator.RowType) (fields []arrow.Field, reads []string, err error) {
 	var bad []error
 	for _, a := range aggs {
 		t, err := aggregateType(a, rows)
@@ -28,8 +28,8 @@ func AggregateFields(aggs []plan.Agg, rows operator.RowType) (fields []arrow.Fie
 	return fields, reads, errors.Join(bad...)
 }
 
-// UniqueNames returns an error if the results of aggregates have several columns of one name.
-func UniqueNames(fields []arrow.Field) error {
+// CheckUniqueNames returns an error if the results of aggregates have several columns of one name.
+func CheckUniqueNames(fields []arrow.Field) error {
 	var bad []error
 	seen := map[string]bool{}
 	for _, f := range fields {

@@ -24,11 +24,11 @@ type seenValues struct {
 	changes int             // the column with runs of integers; 0: there is none
 }
 
-// ViewSeenValues returns the view of a table that aggregates.ValueTables describes.
-func ViewSeenValues(t *operator.StoredTable) (*operator.View, error) {
+// ViewValues returns the view of a table that aggregates.ValueTables describes.
+func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	of := t.Columns[0].Aggregate
 	fields, err := rankedBy(of)
-	if t.Kind == SeenTable {
+	if t.Kind == DistinctTable {
 		fields, err = aggregatedFields(of.GetColumn(), of.GetType())
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 // groupRows shows the results of an aggregation without windows.
 type groupRows struct {
-	aggs ShownAggregates
+	aggs Reader
 	rows int // column
 }
 
@@ -27,7 +27,7 @@ type groupRows struct {
 func ViewGroups(t *operator.StoredTable, aggs []plan.Agg) (*operator.View, error) {
 	k := groupRows{rows: t.ColumnIndex(RowsColumn)}
 	var err error
-	if k.aggs, err = ReadAggregates(t, aggs); err != nil {
+	if k.aggs, err = NewReader(t, aggs); err != nil {
 		return nil, err
 	}
 	if k.rows < 0 {
@@ -69,12 +69,12 @@ type shownAggregate struct {
 	shape         string          // of a custom accumulator that is stored as bytes
 }
 
-// ShownAggregates is the aggregates of an operator.
-type ShownAggregates []shownAggregate
+// Reader is the aggregates of an operator.
+type Reader []shownAggregate
 
-// ReadAggregates finds the accumulators of all aggregates.
-func ReadAggregates(t *operator.StoredTable, specs []plan.Agg) (ShownAggregates, error) {
-	all := make(ShownAggregates, len(specs))
+// NewReader finds the accumulators of all aggregates.
+func NewReader(t *operator.StoredTable, specs []plan.Agg) (Reader, error) {
+	all := make(Reader, len(specs))
 	for i, spec := range specs {
 		var err error
 		if all[i], err = readAggregate(t, i, spec); err != nil {
@@ -85,7 +85,7 @@ func ReadAggregates(t *operator.StoredTable, specs []plan.Agg) (ShownAggregates,
 }
 
 // Fields returns the columns of the results.
-func (all ShownAggregates) Fields() []arrow.Field {
+func (all Reader) Fields() []arrow.Field {
 	out := make([]arrow.Field, len(all))
 	for i, a := range all {
 		out[i] = operator.Shaped(a.name, a.typ, a.shape)
@@ -95,7 +95,7 @@ func (all ShownAggregates) Fields() []arrow.Field {
 }
 
 // Show appends the current results, from column col on.
-func (all ShownAggregates) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
+func (all Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
 	for j := range all {
 		all[j].show(b, col+j, rows, i)
 	}

@@ -78,7 +78,7 @@ type finalRig struct {
 	at   base.Time
 }
 
-func (g *finalRig) Low() base.Time { return g.at }
+func (g *finalRig) CurrentWatermark() base.Time { return g.at }
 
 func (g *finalRig) Open() {
 	op, err := FinalKind{}.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})
@@ -141,7 +141,7 @@ func TestFinal(t *testing.T) {
 			optest.Same(t, fmt.Sprint("result of seed ", seed), got.Text(), optest.TallyOf(t, g.log.Present, false).Text())
 			h.Commit()
 			g.disk.Freeze(base.EndOfTime)()
-			g.disk.Low = max(g.at, 0) // as checkpoint.Reopened sets it
+			g.disk.Watermark = max(g.at, 0) // as checkpoint.Reopened sets it
 			g.Open()
 			h.Kept, h.Saved = g.Mark(), nil
 		}

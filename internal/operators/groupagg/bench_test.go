@@ -35,7 +35,7 @@ func BenchmarkRunning(b *testing.B) {
 		in := optest.NewBenchInput(b, c.key, c.keys, 40*time.Second, 0)
 		rows := operator.RowType{Columns: in.Feed.Schema, Timed: true, Key: []string{"key"}}
 		spec := &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: c.aggs}}
-		out, err := GroupKind{}.Bind(spec, []operator.RowType{rows})
+		out, err := Kind{}.Bind(spec, []operator.RowType{rows})
 		if err != nil {
 			b.Fatal(err)
 		}

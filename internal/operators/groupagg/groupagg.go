@@ -73,7 +73,7 @@ func (r *running) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	rows := r.all.Of(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
 	changing := r.slots
-	if aggfunc.AreEqual(changing) {
+	if aggfunc.SingleGroup(changing) {
 		changing = changing[:1]
 	}
 	many := r.changed.note(changing)
@@ -86,7 +86,7 @@ func (r *running) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		for k, s := range slots {
 			n[s] += int64(b.Signs[rows[k]])
 		}
-	case aggfunc.AreEqual(slots):
+	case aggfunc.SingleGroup(slots):
 		n[slots[0]] += int64(len(slots))
 	default:
 		for _, s := range slots {

@@ -55,7 +55,7 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 	}
 	spec := &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: aggs}}
 	rows := operator.RowType{From: "in", Columns: in, Timed: true, Key: []string{"key"}, Traits: operator.Traits{Changelog: changelog}}
-	out, err := GroupKind{}.Bind(spec, []operator.RowType{rows})
+	out, err := Kind{}.Bind(spec, []operator.RowType{rows})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 
 // open implements rig.
 func (r *runningRun) Open() {
-	op, err := GroupKind{}.Open(r.node, operator.Lane{Store: r.disk.Resume()})
+	op, err := Kind{}.Open(r.node, operator.Lane{Store: r.disk.Resume()})
 	if err != nil {
 		r.Feed.T.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func (r *runningRun) Step(name string) {
 		return
 	}
 	rows := r.Rows()
-	signs, sel := batch.Inserts(len(rows)), optest.Deselect(r.R, len(rows))
+	signs, sel := batch.Inserts(len(rows)), optest.RandomSelection(r.R, len(rows))
 	var dead []optest.Row
 	for i, row := range rows {
 		if sel != nil && !slices.Contains(sel, int32(i)) {
@@ -214,7 +214,7 @@ func (r *runningRun) Mark() (back func()) {
 }
 
 // Low implements rig.
-func (r *runningRun) Low() base.Time { return base.NoTime }
+func (r *runningRun) CurrentWatermark() base.Time { return base.NoTime }
 
 // The result of a running aggregation is that of all rows that are present, whatever the batches and
 // snapshots were, and also after restarts from stored state. Only results that have changed are emitted.

@@ -12,24 +12,24 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// GroupKind aggregates all rows of each key.
-type GroupKind struct{}
+// Kind aggregates all rows of each key.
+type Kind struct{}
 
 // Bind implements Kind. The columns of the results are the key and the aggregates.
-func (GroupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
-	fields, reads, err := aggfunc.AggregateFields(n.Aggregate.Aggs, rows)
+	fields, reads, err := aggfunc.ResultFields(n.Aggregate.Aggs, rows)
 	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
 	fields = append(rows.KeyFields(), fields...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),
 		Traits:  operator.Traits{Changelog: true, Unique: [][]string{rows.Key}, Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads:   [][]string{append(reads, rows.Key...)},
-	}, errors.Join(err, aggfunc.UniqueNames(fields))
+	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 
 // Tables implements Kind.
-func (GroupKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	g, err := groupAggregates(n)
 	if err != nil {
 		return nil, err
@@ -60,12 +60,12 @@ func groupAggregates(n *operator.Node) (*aggfunc.List, error) {
 }
 
 // Open implements Kind.
-func (GroupKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return newRunning(n, lane)
 }
 
 // View implements Kind.
-func (GroupKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
 		return nil, err
@@ -74,12 +74,12 @@ func (GroupKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	case n.Aggregate == nil:
 	case t.Kind == aggfunc.GroupsTable:
 		return aggfunc.ViewGroups(s, n.Aggregate.Aggs)
-	case t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.SeenTable:
-		return aggfunc.ViewSeenValues(s)
+	case t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.DistinctTable:
+		return aggfunc.ViewValues(s)
 	}
 	return nil, operator.UnknownTable(n, t)
 }
 
-func (GroupKind) Retention(*operator.Node) ([]string, error) {
+func (Kind) Retention(*operator.Node) ([]string, error) {
 	return []string{"one result for each key, forever"}, nil
 }

@@ -85,7 +85,7 @@ func BenchmarkAsOf(b *testing.B) {
 					if err := op.Batch(inputOf(k), x, &optest.Discard{}); err != nil {
 						b.Fatal(err)
 					}
-					if err := op.Watermark(in.Low(k), &optest.Discard{}); err != nil {
+					if err := op.Watermark(in.Watermark(k), &optest.Discard{}); err != nil {
 						b.Fatal(err)
 					}
 				}

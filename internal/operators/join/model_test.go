@@ -83,7 +83,7 @@ func (g *joinRig) Open() {
 	}
 	g.op = op
 	if g.ignores {
-		op.(operator.Asker).Ask(optest.Ignoring{Column: 1, Rest: []int{0, 2}, T: g.t})
+		op.(operator.Asker).Ask(optest.DropOnes{Column: 1, Rest: []int{0, 2}, T: g.t})
 	} else if g.dictionaries {
 		op.(operator.RepeatsText).UseDictionaries()
 	}
@@ -98,7 +98,7 @@ func (g *joinRig) Mark() (back func()) {
 	}
 }
 
-func (g *joinRig) Low() base.Time { return g.water }
+func (g *joinRig) CurrentWatermark() base.Time { return g.water }
 
 const joinUnit = int64(time.Second / time.Microsecond)
 

@@ -31,7 +31,7 @@ func (c *countRun) Open() {
 	c.keys.Values(objstate.Spec{Name: "sums", Schema: segment.Schema{{Name: "sum", Type: types.Int64}}})
 }
 
-func (c *countRun) Low() base.Time { return base.NoTime }
+func (c *countRun) CurrentWatermark() base.Time { return base.NoTime }
 
 func (c *countRun) Mark() (back func()) {
 	kept := maps.Clone(c.model)
@@ -44,7 +44,7 @@ func (c *countRun) Step(name string) {
 	for i := range rows {
 		rows[i] = optest.Row{0, []any{c.r.Int64N(30)}}
 	}
-	b := c.feed.Batch(rows, optest.Deselect(c.r, len(rows)))
+	b := c.feed.Batch(rows, optest.RandomSelection(c.r, len(rows)))
 	defer b.Release()
 	c.slots = c.keys.Slots(b.Hashes, b.Keys, b.Sel, c.slots)
 	for k, slot := range c.slots {

@@ -78,7 +78,7 @@ func TestDueTimersReadTheirKeysTogether(t *testing.T) {
 			t.Fatalf("key %s has the sum %s", r.Vals[0], r.Vals[1])
 		}
 	}
-	if s := d.Now.Stats(); s.Lookups != keys || s.Blocks > 20 {
+	if s := d.Store.Stats(); s.Lookups != keys || s.Blocks > 20 {
 		t.Errorf("%d keys were looked up in %d blocks, want %d keys in at most 20", s.Lookups, s.Blocks, keys)
 	}
 }

@@ -123,13 +123,13 @@ func (p *processRun) Step(name string) {
 	switch x := p.r.IntN(10); {
 	case x < 6:
 		rows := p.rows()
-		sel := optest.Deselect(p.r, len(rows))
+		sel := optest.RandomSelection(p.r, len(rows))
 		p.both(name+", batch", func(c operator.Collector) error { return p.op.Batch(0, p.feed.Batch(rows, sel), c) },
 			func(m *processModel) {
 				if p.byKey {
-					m.batchByKey(optest.Picked(rows, sel))
+					m.batchByKey(optest.Selected(rows, sel))
 				} else {
-					m.Batch(optest.Picked(rows, sel))
+					m.Batch(optest.Selected(rows, sel))
 				}
 			})
 	case x < 8:
@@ -263,7 +263,7 @@ func (p *processRun) Mark() (back func()) {
 }
 
 // Low implements rig.
-func (p *processRun) Low() base.Time { return p.model.low }
+func (p *processRun) CurrentWatermark() base.Time { return p.model.low }
 
 // An operator that is opened from a committed snapshot continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state

@@ -58,11 +58,11 @@ func BenchmarkTimeOrder(b *testing.B) {
 					if err := op.Batch(0, x, &optest.Discard{}); err != nil {
 						b.Fatal(err)
 					}
-					if err := op.Watermark(in.Low(k), &optest.Discard{}); err != nil {
+					if err := op.Watermark(in.Watermark(k), &optest.Discard{}); err != nil {
 						b.Fatal(err)
 					}
 					if c.barriers {
-						d.Now.Freeze(in.Low(k), uint64(k+1))
+						d.Store.Freeze(in.Watermark(k), uint64(k+1))
 					}
 				}
 				if err := op.Watermark(base.EndOfTime, &optest.Discard{}); err != nil {

@@ -213,7 +213,7 @@ func (o *orderedRun) Add(rows []optest.Row) {
 	if err := o.op.Batch(0, o.feed.Batch(rows, nil), o.out); err != nil {
 		o.t.Fatal(err)
 	}
-	o.disk.Now.Trim()
+	o.disk.Store.Trim()
 }
 
 func (o *orderedRun) watermark(low base.Time) {
@@ -222,7 +222,7 @@ func (o *orderedRun) watermark(low base.Time) {
 		o.t.Fatal(err)
 	}
 	o.low = low
-	o.disk.Now.Trim()
+	o.disk.Store.Trim()
 	if err := o.op.keys.Check(); err != nil {
 		o.t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ type keepRig struct {
 	sink   map[string]int
 }
 
-func (g *keepRig) Low() base.Time { return g.at }
+func (g *keepRig) CurrentWatermark() base.Time { return g.at }
 
 func (g *keepRig) Open() {
 	op, err := TopKind{}.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})

@@ -24,7 +24,7 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	rows, spec := in[0], n.Over
 	stay := rows
 	stay.Changelog = false // results are computed anew from the rows that are present
-	results, reads, err := aggfunc.AggregateFields(spec.Aggs, stay)
+	results, reads, err := aggfunc.ResultFields(spec.Aggs, stay)
 	bad := []error{err}
 	for _, o := range spec.By {
 		if _, err := rows.Field(o.Column); err != nil {
@@ -46,7 +46,7 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Traits:  operator.Traits{Changelog: true, Unique: rows.Unique, Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads:   [][]string{reads},
 		Passes:  true,
-	}, errors.Join(append(bad, aggfunc.UniqueNames(fields))...)
+	}, errors.Join(append(bad, aggfunc.CheckUniqueNames(fields))...)
 }
 
 // Tables implements Kind. All rows are stored, whatever their order and aggregates.

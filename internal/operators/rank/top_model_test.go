@@ -107,7 +107,7 @@ type topRig struct {
 	round int // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
 }
 
-func (g *topRig) Low() base.Time { return g.at }
+func (g *topRig) CurrentWatermark() base.Time { return g.at }
 
 func (g *topRig) Open() {
 	kind := map[plan.NodeKind]operator.Kind{plan.KindTop: TopKind{}, plan.KindOver: OverKind{}}[g.node.Spec.Kind]
@@ -133,7 +133,7 @@ func (g *topRig) Mark() (back func()) {
 func (g *topRig) Step(name string) {
 	got := &optest.Tally{Recorder: optest.Recorder{T: g.t}, Rows: g.sink}
 	for range 1 + g.log.R.IntN(3) {
-		if err := g.op.Batch(0, optest.Needed(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
+		if err := g.op.Batch(0, optest.Prefiltered(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
 			g.t.Fatalf("%s: %v", name, err)
 		}
 	}
@@ -278,7 +278,7 @@ func (g *datedRig) Mark() (back func()) {
 
 func (g *datedRig) Step(name string) {
 	got := optest.NewTally(g.t, true)
-	if err := g.op.Batch(0, optest.Needed(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
+	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
 		g.t.Fatalf("%s: %d rows before the watermark, %v", name, got.N, err)
 	}
 	late := 0

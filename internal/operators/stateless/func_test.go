@@ -54,8 +54,8 @@ func TestFlatMapEmitsByTheMegabyte(t *testing.T) {
 	if err := op.Batch(0, feed.Batch(rows, nil), got); err != nil {
 		t.Fatal(err)
 	}
-	if got.N != 4 || got.Most > 2*batch.MaxBytes {
-		t.Errorf("%d batches of up to %d bytes, want 4 of little more than a megabyte", got.N, got.Most)
+	if got.N != 4 || got.MaxBytes > 2*batch.MaxBytes {
+		t.Errorf("%d batches of up to %d bytes, want 4 of little more than a megabyte", got.N, got.MaxBytes)
 	}
 	var numbers []int64
 	for i, r := range got.Rows {

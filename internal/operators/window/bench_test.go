@@ -59,7 +59,7 @@ func plainWindows[K comparable](keys []K, in *optest.BenchInput, size int64) int
 		a.sum += v
 		cur[key] = a
 		if i%optest.BenchBatch == optest.BenchBatch-1 {
-			fire(int64(in.Low(i / optest.BenchBatch)))
+			fire(int64(in.Watermark(i / optest.BenchBatch)))
 			start = -1 << 62
 		}
 	}
@@ -111,7 +111,7 @@ func BenchmarkWindow(b *testing.B) {
 			for range b.N {
 				n := 0
 				if c.key.ID() == arrow.STRING {
-					n = plainWindows(in.Texts, in, size.Microseconds())
+					n = plainWindows(in.Strings, in, size.Microseconds())
 				} else {
 					n = plainWindows(in.Keys, in, size.Microseconds())
 				}
@@ -125,9 +125,9 @@ func BenchmarkWindow(b *testing.B) {
 }
 
 func benchWindow(b *testing.B, in *optest.BenchInput, spec plan.WindowSpec) operator.Operator {
-	cfg := WindowConfig{Name: "w", Spec: spec, In: in.Feed.Schema, Out: windowOutput(in.Feed.Schema, spec),
+	cfg := Config{Name: "w", Spec: spec, In: in.Feed.Schema, Out: windowOutput(in.Feed.Schema, spec),
 		KeyFields: in.Feed.KeyFields()}
-	open := NewWindow
+	open := New
 	if spec.Kind == plan.SessionWindow {
 		open = newSessions
 	}

@@ -36,7 +36,7 @@ func TestWindowsReturnTheirBestResults(t *testing.T) {
 		by := r.IntN(len(w.spec.Aggs))
 		limit.By = w.spec.Aggs[by].Name
 		open := func(limit *operator.Limit) operator.Operator {
-			op, err := NewWindow(WindowConfig{Name: "w", Spec: w.spec, In: in, Out: windowOutput(in, w.spec), KeyFields: w.Feed.KeyFields(),
+			op, err := New(Config{Name: "w", Spec: w.spec, In: in, Out: windowOutput(in, w.spec), KeyFields: w.Feed.KeyFields(),
 				Timed: true, Limit: limit}, operator.Lane{Store: optest.NewDisk(t, w.Feed.KeyFields()).Resume()})
 			if err != nil {
 				t.Fatal(err)

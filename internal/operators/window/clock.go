@@ -22,7 +22,7 @@ type clockWindows struct {
 	latest base.Time
 }
 
-func newClockWindows(cfg WindowConfig, lane operator.Lane) (operator.Operator, error) {
+func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	w := &clockWindows{now: lane.Now, size: cfg.Spec.Size.Microseconds(), latest: base.NoTime}
 	if lane.Closed != nil {
 		w.least = w.endOf(int64(*lane.Closed)) + w.size

@@ -12,7 +12,7 @@ type countWindows struct {
 	n int64 // rows of a window
 }
 
-func newCountWindows(cfg WindowConfig, lane operator.Lane) (operator.Operator, error) {
+func newCountWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	w, err := newKeyWindow(cfg, lane, false)
 	return &countWindows{w, cfg.Spec.Rows}, err
 }

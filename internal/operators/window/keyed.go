@@ -37,7 +37,7 @@ func keyWindowColumns() []arrow.Field {
 	}
 }
 
-func newKeyWindow(cfg WindowConfig, lane operator.Lane, clock bool) (keyWindow, error) {
+func newKeyWindow(cfg Config, lane operator.Lane, clock bool) (keyWindow, error) {
 	aggs, err := aggfunc.NewList(cfg.Spec.Aggs, cfg.In, aggfunc.Context{InWindow: true, Timed: cfg.Timed})
 	if err != nil {
 		return keyWindow{}, err

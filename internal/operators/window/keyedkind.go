@@ -15,15 +15,15 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// KeyWindowKind aggregates the rows of each key in windows of which it has one at a time: those of
+// SingleKind aggregates the rows of each key in windows of which it has one at a time: those of
 // processing time, and those by count. Its results have the columns of other windows.
-type KeyWindowKind struct {
-	WindowKind
+type SingleKind struct {
+	Kind
 	Clock bool
 }
 
 // Tables implements Kind.
-func (k KeyWindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
 	t := operator.TableOf(n, "key window", "", "windows")
 	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
@@ -45,7 +45,7 @@ func (k KeyWindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Open implements Kind.
-func (k KeyWindowKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+func (k SingleKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	if k.Clock {
 		return newClockWindows(windowConfig(n), lane)
 	}
@@ -53,7 +53,7 @@ func (k KeyWindowKind) Open(n *operator.Node, lane operator.Lane) (operator.Oper
 }
 
 // View implements Kind.
-func (KeyWindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (KeyWindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return s.ViewTimers(), nil
 	case t.Kind == "key window":
 		k := keyWindowRows{first: s.ColumnIndex("first"), last: s.ColumnIndex("last")}
-		if k.aggs, err = aggfunc.ReadAggregates(s, n.Window.Aggs); err != nil {
+		if k.aggs, err = aggfunc.NewReader(s, n.Window.Aggs); err != nil {
 			return nil, err
 		}
 		bounds := []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
@@ -75,7 +75,7 @@ func (KeyWindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 
 // keyWindowRows shows the open window of each key.
 type keyWindowRows struct {
-	aggs        aggfunc.ShownAggregates
+	aggs        aggfunc.Reader
 	first, last int // columns
 }
 

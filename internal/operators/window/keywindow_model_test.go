@@ -53,7 +53,7 @@ func (m *keyWindowModel) tick() []optest.Row {
 }
 
 func (m *keyWindowModel) Watermark(low base.Time) (a optest.Answer) {
-	m.Low = low
+	m.CurrentWatermark = low
 	if low == base.EndOfTime {
 		a.Rows = m.close(func(*openWindow) bool { return true })
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// WindowKind aggregates the rows of each key in windows of fixed size.
-type WindowKind struct{}
+// Kind aggregates the rows of each key in windows of fixed size.
+type Kind struct{}
 
 // Bind implements Kind. The columns of the results are the key, the bounds of the window, the
 // aggregates, and with lateness the number of the pane.
-func (WindowKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	if !rows.Timed && n.Window.Kind != plan.ClockWindow {
 		return operator.RowType{}, errors.New("windows need an event time: " + operator.EventTimeHint)
@@ -29,7 +29,7 @@ func (WindowKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		return operator.RowType{}, fmt.Errorf("%w. To group changing rows by time, remove the window and add a column such as "+
 			"date_trunc('hour', COLUMN) to the key", err)
 	}
-	results, reads, err := aggfunc.AggregateFields(n.Window.Aggs, rows)
+	results, reads, err := aggfunc.ResultFields(n.Window.Aggs, rows)
 	for _, a := range n.Window.Aggs {
 		if f, ok := a.Impl.(udf.AggregateFunc); ok && n.Window.Kind == plan.SessionWindow && !f.Merges() {
 			err = errors.Join(err, fmt.Errorf("aggregate %q: sessions may merge: give the aggregator the function Merge", a.Name))
@@ -49,7 +49,7 @@ func (WindowKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		Traits:   windowTraits(n, rows.Key),
 		Reads:    [][]string{append(reads, rows.Key...)},
 		LateRows: &rows,
-	}, errors.Join(err, aggfunc.UniqueNames(fields))
+	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 
 // windowTraits returns the traits of the results of windows. With lateness, a key and window may have
@@ -77,7 +77,7 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 }
 
 // Tables implements Kind.
-func (WindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
 	t := operator.TableOf(n, "window", "", "windows")
 	t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}, {Name: "slide", Value: w.Slide.String()}}
@@ -96,12 +96,12 @@ func (WindowKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Open implements Kind.
-func (WindowKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	return NewWindow(windowConfig(n), lane)
+func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	return New(windowConfig(n), lane)
 }
 
-func windowConfig(n *operator.Node) WindowConfig {
-	return WindowConfig{
+func windowConfig(n *operator.Node) Config {
+	return Config{
 		Name:      n.Spec.Name,
 		Spec:      *n.Spec.Window,
 		In:        n.In[0].Columns,
@@ -113,7 +113,7 @@ func windowConfig(n *operator.Node) WindowConfig {
 }
 
 // View implements Kind.
-func (WindowKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ func TestRowsFarApartDoNotWaitInPanes(t *testing.T) {
 	spec := plan.WindowSpec{Kind: plan.HoppingWindow, Size: 2 * time.Minute, Slide: time.Minute,
 		Aggs: []sabot.Agg{sabot.Count().As("n")}}
 	feed := optest.NewFeed(t, in, 0)
-	op, err := NewWindow(WindowConfig{Name: "w", Spec: spec, In: in, Out: windowOutput(in, spec), KeyFields: feed.KeyFields(), Timed: true},
+	op, err := New(Config{Name: "w", Spec: spec, In: in, Out: windowOutput(in, spec), KeyFields: feed.KeyFields(), Timed: true},
 		operator.Lane{Store: optest.NewDisk(t, feed.KeyFields()).Resume()})
 	if err != nil {
 		t.Fatal(err)

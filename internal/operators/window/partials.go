@@ -44,12 +44,12 @@ func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operat
 		in, overflowing := w.windows[w.in[k]], ""
 		for n, i := range in {
 			x := &w.targets[i]
-			if overflowing = w.aggs.MergeSum(x.t.Cols, x.slots[x.tried], from, uint32(r)); overflowing == "" {
+			if overflowing = w.aggs.MergeChecked(x.t.Cols, x.slots[x.tried], from, uint32(r)); overflowing == "" {
 				continue
 			}
 			for _, i := range in[:n] {
 				x := &w.targets[i]
-				w.aggs.SplitSum(len(w.aggs.All), x.t.Cols, x.slots[x.tried], from, uint32(r))
+				w.aggs.SubtractChecked(len(w.aggs.All), x.t.Cols, x.slots[x.tried], from, uint32(r))
 			}
 			if err := aggfunc.DeadSum(b, from, r, overflowing, out); err != nil {
 				return err

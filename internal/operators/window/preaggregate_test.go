@@ -156,7 +156,7 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 	}
 	results := map[bool]string{}
 	for _, summed := range []bool{false, true} {
-		op, err := NewWindow(WindowConfig{Name: "a", Spec: *spec, In: in, Out: windowOutput(in, *spec), KeyFields: feed.KeyFields(),
+		op, err := New(Config{Name: "a", Spec: *spec, In: in, Out: windowOutput(in, *spec), KeyFields: feed.KeyFields(),
 			Timed: true}, operator.Lane{Store: optest.NewDisk(t, feed.KeyFields()).Resume()})
 		if err != nil {
 			t.Fatal(err)
@@ -224,4 +224,4 @@ func summable(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
 }
 
 // aggregations are the kinds that accept partial aggregates.
-var aggregations = map[plan.NodeKind]operator.Kind{plan.KindWindow: WindowKind{}, plan.KindAggregate: groupagg.GroupKind{}}
+var aggregations = map[plan.NodeKind]operator.Kind{plan.KindWindow: Kind{}, plan.KindAggregate: groupagg.Kind{}}

@@ -31,7 +31,7 @@ type windowResults struct {
 // windowBounds is the interval of a window.
 type windowBounds struct{ start, end base.Time }
 
-func newWindowResults(cfg WindowConfig, aggs *aggfunc.List) (*windowResults, error) {
+func newWindowResults(cfg Config, aggs *aggfunc.List) (*windowResults, error) {
 	d, err := rowkey.NewDecoder(cfg.KeyFields)
 	return &windowResults{
 		aggs:    aggs,

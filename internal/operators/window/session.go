@@ -66,7 +66,7 @@ type extent struct {
 //
 // The end of input closes all sessions. If the input goes on, later rows begin new ones, even within the
 // gap, and a row that is not later than the last one before the end is late.
-func newSessions(cfg WindowConfig, lane operator.Lane) (operator.Operator, error) {
+func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := aggfunc.NewList(cfg.Spec.Aggs, cfg.In, aggfunc.InWindows)
 	if err != nil {
 		return nil, err
@@ -326,7 +326,7 @@ func (s *sessions) place(b *batch.Batch, row int32, slot uint32, out operator.Co
 	x, overflowing := near[0], ""
 	if n == 2 {
 		s.open.Touch(x)
-		overflowing = s.aggs.Merge(s.open.Cols, x, near[1], row)
+		overflowing = s.aggs.MergeSlots(s.open.Cols, x, near[1], row)
 	} else {
 		overflowing = s.aggs.Overflowing(s.open.Cols, row, x)
 	}

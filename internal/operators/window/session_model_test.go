@@ -51,7 +51,7 @@ func (m *sessionModel) Batch(rows []optest.Row) (a optest.Answer) {
 		key := r.Vals[0]
 		with := append(slices.Clone(m.rows[key]), r)
 		formed := m.of(with, r.Time)
-		if base.Time(m.end(formed)+m.Spec.Lateness.Microseconds()) < m.Low {
+		if base.Time(m.end(formed)+m.Spec.Lateness.Microseconds()) < m.CurrentWatermark {
 			a.Late = append(a.Late, r)
 			continue
 		}
@@ -71,7 +71,7 @@ func (m *sessionModel) Batch(rows []optest.Row) (a optest.Answer) {
 	}
 	for key, times := range changed {
 		for _, s := range m.sessions(m.rows[key]) {
-			if base.Time(m.end(s)) < m.Low && slices.ContainsFunc(times, func(t int64) bool {
+			if base.Time(m.end(s)) < m.CurrentWatermark && slices.ContainsFunc(times, func(t int64) bool {
 				return t >= s[0].Time && t <= s[len(s)-1].Time
 			}) {
 				a.Rows = append(a.Rows, m.Result(key, s))
@@ -82,8 +82,8 @@ func (m *sessionModel) Batch(rows []optest.Row) (a optest.Answer) {
 }
 
 func (m *sessionModel) Watermark(low base.Time) (a optest.Answer) {
-	was := m.Low
-	m.Low = low
+	was := m.CurrentWatermark
+	m.CurrentWatermark = low
 	for key, rows := range m.rows {
 		var open []optest.Row
 		for _, s := range m.sessions(rows) {

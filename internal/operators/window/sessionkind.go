@@ -15,7 +15,7 @@ import (
 
 // SessionKind aggregates the rows of each key in session windows. Its results have the columns of
 // other windows.
-type SessionKind struct{ WindowKind }
+type SessionKind struct{ Kind }
 
 // Tables implements Kind.
 func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {

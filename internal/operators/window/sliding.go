@@ -51,7 +51,7 @@ func (s *slidingWindow) Add(x *pane, t *objstate.Table) {
 
 func (s *slidingWindow) subtract(x *pane, t *objstate.Table) {
 	x.slides = false
-	s.aggs.SplitAll(t.Cols, x.slots, x.t.Cols)
+	s.aggs.SubtractAll(t.Cols, x.slots, x.t.Cols)
 	for _, slot := range x.slots {
 		s.panes[slot]--
 	}

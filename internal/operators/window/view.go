@@ -17,7 +17,7 @@ import (
 type windowRows struct {
 	size, lateness base.Time
 	cumulating     bool
-	aggs           aggfunc.ShownAggregates
+	aggs           aggfunc.Reader
 	pane           int // column with the number of the next pane; -1 without lateness
 }
 
@@ -34,7 +34,7 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 		Values: []arrow.Field{{Name: "window_start", Type: types.Timestamp}},
 	}
 	var err error
-	if k.aggs, err = aggfunc.ReadAggregates(t, w.Aggs); err != nil {
+	if k.aggs, err = aggfunc.NewReader(t, w.Aggs); err != nil {
 		return nil, err
 	}
 	v.Values = append(v.Values, k.aggs.Fields()...)

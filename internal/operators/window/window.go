@@ -15,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// WindowConfig describes a windowed aggregation in one lane.
-type WindowConfig struct {
+// Config describes a windowed aggregation in one lane.
+type Config struct {
 	Name      string
 	Spec      plan.WindowSpec
 	In, Out   *arrow.Schema
@@ -27,7 +27,7 @@ type WindowConfig struct {
 
 // window aggregates rows by key in windows of event time. Each open window has its own table.
 type window struct {
-	cfg     WindowConfig
+	cfg     Config
 	size    int64
 	slide   int64
 	aggs    *aggfunc.List
@@ -49,12 +49,12 @@ type window struct {
 // before the window had a lateness.
 var paneColumn = arrow.Field{Name: "pane", Type: types.Int64, Nullable: true}
 
-// NewWindow returns a windowed aggregation. Windows are [start, end), aligned to the epoch. A
+// New returns a windowed aggregation. Windows are [start, end), aligned to the epoch. A
 // window fires when the watermark reaches its end. With lateness, it stays open until the watermark
 // reaches end + lateness, and each batch that changes a result until then emits it again. A row is
 // late if all of its windows are closed. A row with which a sum would overflow goes to the dead
 // letters and counts in no window.
-func NewWindow(cfg WindowConfig, lane operator.Lane) (operator.Operator, error) {
+func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := aggfunc.NewList(cfg.Spec.Aggs, cfg.In, aggfunc.InWindows)
 	if err != nil {
 		return nil, err

@@ -121,11 +121,11 @@ func (w *windowRun) newModel() bruteForce {
 
 // open creates the operator from the committed state.
 func (w *windowRun) Open() {
-	cfg := WindowConfig{Name: "w", Spec: w.spec, In: w.Feed.Schema, Out: windowOutput(w.Feed.Schema, w.spec),
+	cfg := Config{Name: "w", Spec: w.spec, In: w.Feed.Schema, Out: windowOutput(w.Feed.Schema, w.spec),
 		KeyFields: w.Feed.KeyFields(), Timed: true}
-	open := map[plan.WindowKind]func(WindowConfig, operator.Lane) (operator.Operator, error){
-		plan.HoppingWindow:    NewWindow,
-		plan.CumulatingWindow: NewWindow,
+	open := map[plan.WindowKind]func(Config, operator.Lane) (operator.Operator, error){
+		plan.HoppingWindow:    New,
+		plan.CumulatingWindow: New,
 		plan.SessionWindow:    newSessions,
 		plan.ClockWindow:      newClockWindows,
 		plan.CountWindow:      newCountWindows,
@@ -150,9 +150,9 @@ func (w *windowRun) Step(name string) {
 	}
 	if w.R.IntN(3) > 0 {
 		rows := w.Rows()
-		sel := optest.Deselect(w.R, len(rows))
+		sel := optest.RandomSelection(w.R, len(rows))
 		w.both(name+", batch", func() error { return w.op.Batch(0, w.Feed.Batch(rows, sel), w.got) },
-			func(m bruteForce) optest.Answer { return m.Batch(optest.Picked(rows, sel)) })
+			func(m bruteForce) optest.Answer { return m.Batch(optest.Selected(rows, sel)) })
 		return
 	}
 	w.At += w.R.Int64N(50)
@@ -218,7 +218,7 @@ func (w *windowRun) Mark() (back func()) {
 }
 
 // Low implements rig.
-func (w *windowRun) Low() base.Time { return w.model.Reached() }
+func (w *windowRun) CurrentWatermark() base.Time { return w.model.Reached() }
 
 // An operator that is opened from a committed snapshot continues exactly like the one that was frozen,
 // and later changes are gone. This holds for every memory limit, and if the stored state
@@ -251,7 +251,7 @@ func TestWindowEmitsByTheMegabyte(t *testing.T) {
 	spec := plan.WindowSpec{Kind: plan.TumblingWindow, Size: time.Minute, Slide: time.Minute,
 		Aggs: []sabot.Agg{{Func: plan.CollectAgg, Column: "s", Name: "all"}}}
 	feed := optest.NewFeed(t, in, 0)
-	op, err := NewWindow(WindowConfig{Name: "w", Spec: spec, In: in, Out: windowOutput(in, spec), KeyFields: feed.KeyFields(), Timed: true},
+	op, err := New(Config{Name: "w", Spec: spec, In: in, Out: windowOutput(in, spec), KeyFields: feed.KeyFields(), Timed: true},
 		operator.Lane{Store: optest.NewDisk(t, feed.KeyFields()).Resume()})
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestWindowEmitsByTheMegabyte(t *testing.T) {
 	if err := op.Watermark(base.EndOfTime, out); err != nil {
 		t.Fatal(err)
 	}
-	if len(out.Rows) != 60 || out.Most > 3*batch.MaxBytes {
-		t.Errorf("%d results came in batches of up to %d bytes", len(out.Rows), out.Most)
+	if len(out.Rows) != 60 || out.MaxBytes > 3*batch.MaxBytes {
+		t.Errorf("%d results came in batches of up to %d bytes", len(out.Rows), out.MaxBytes)
 	}
 }

@@ -44,7 +44,7 @@ type BenchInput struct {
 	jitter  time.Duration
 	span    int64 // microseconds
 	Batches []*batch.Batch
-	Texts   []string
+	Strings []string
 	Keys    []int64
 	Values  []int64
 	Times   []int64
@@ -57,7 +57,7 @@ func (in *BenchInput) Run(b *testing.B, op operator.Operator, out operator.Colle
 		if err := op.Batch(0, x, out); err != nil {
 			b.Fatal(err)
 		}
-		if err := op.Watermark(in.Low(k), out); err != nil {
+		if err := op.Watermark(in.Watermark(k), out); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -66,8 +66,8 @@ func (in *BenchInput) Run(b *testing.B, op operator.Operator, out operator.Colle
 	}
 }
 
-// Low returns the watermark after batch k: no later row is before it.
-func (in *BenchInput) Low(k int) base.Time {
+// Watermark returns the watermark after batch k: no later row is before it.
+func (in *BenchInput) Watermark(k int) base.Time {
 	return base.Time(int64(k+1)*BenchBatch*in.span/BenchRows - in.jitter.Microseconds())
 }
 
@@ -86,9 +86,9 @@ func NewBenchInput(b *testing.B, keyType arrow.DataType, keys int, span, jitter 
 				at -= r.Int64N(jitter.Microseconds())
 			}
 			rows[i] = Row{at, []any{int64(key), v}}
-			in.Keys, in.Texts = append(in.Keys, int64(key)), append(in.Texts, fmt.Sprintf("key-%d", key))
+			in.Keys, in.Strings = append(in.Keys, int64(key)), append(in.Strings, fmt.Sprintf("key-%d", key))
 			if keyType.ID() == arrow.STRING {
-				rows[i].Vals[0] = in.Texts[len(in.Texts)-1]
+				rows[i].Vals[0] = in.Strings[len(in.Strings)-1]
 			}
 			in.Values, in.Times = append(in.Values, v), append(in.Times, at)
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// Needed returns the rows of a batch that a Chooser wants, or in half of all cases the whole batch, as if the
+// Prefiltered returns the rows of a batch that a Chooser wants, or in half of all cases the whole batch, as if the
 // operator before it did not ask.
-func Needed(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
+func Prefiltered(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
 	c, ok := op.(operator.RuntimeFilter)
 	if !ok || r.IntN(2) == 0 {
 		return b
@@ -28,16 +28,16 @@ func Needed(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
 	return batch.Select(b, c.Prefilter(part, []int32{}))
 }
 
-// Ignoring is a Chooser that ignores the rows with a 1 in one column.
-type Ignoring struct {
+// DropOnes is a Chooser that ignores the rows with a 1 in one column.
+type DropOnes struct {
 	Column int
 	Rest   []int // the other columns, which must be missing
 	T      testing.TB
 }
 
-func (g Ignoring) FilterColumns() ([]int, bool) { return []int{g.Column}, true }
+func (g DropOnes) FilterColumns() ([]int, bool) { return []int{g.Column}, true }
 
-func (g Ignoring) Prefilter(b *batch.Batch, dst []int32) []int32 {
+func (g DropOnes) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	for _, c := range g.Rest {
 		if b.Cols[c] != nil {
 			g.T.Errorf("column %d was copied, but is not needed", c)

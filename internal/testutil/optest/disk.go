@@ -22,16 +22,16 @@ import (
 // Disk is the committed state of a lane: its segments, the references of its partitions, and its
 // watermark.
 type Disk struct {
-	t       testing.TB
-	fields  []arrow.Field
-	objects map[string][]byte
-	parts   []rowkey.Range
-	Refs    []map[string][]objstate.Ref // by partition and table, oldest first
-	version int                         // increases with each change of refs
-	Low     base.Time
-	Now     *objstate.Store
-	cut     uint64 // last frozen snapshot
-	done    uint64 // last committed snapshot
+	t         testing.TB
+	fields    []arrow.Field
+	objects   map[string][]byte
+	parts     []rowkey.Range
+	Refs      []map[string][]objstate.Ref // by partition and table, oldest first
+	version   int                         // increases with each change of refs
+	Watermark base.Time
+	Store     *objstate.Store
+	cut       uint64 // last frozen snapshot
+	done      uint64 // last committed snapshot
 
 	folder  bool             // objects are opened, as in a folder; alternates between stores
 	Clock   func() time.Time // processing time; nil if nothing depends on it
@@ -43,17 +43,17 @@ type Disk struct {
 
 func NewDisk(t testing.TB, keyFields []arrow.Field) *Disk {
 	return &Disk{t: t, fields: keyFields, objects: map[string][]byte{}, parts: rowkey.Even(1),
-		Refs: []map[string][]objstate.Ref{{}}, Low: base.NoTime}
+		Refs: []map[string][]objstate.Ref{{}}, Watermark: base.NoTime}
 }
 
 // Resume returns a store that starts from the committed state.
 func (d *Disk) Resume() *objstate.Store {
 	d.t.Helper()
-	if d.Now != nil {
+	if d.Store != nil {
 		d.stats = d.total()
-		d.Now.Close()
+		d.Store.Close()
 	}
-	o := objstate.Options{Ranges: d.parts, Watermark: d.Low, KeyFields: d.fields, Refs: d.current,
+	o := objstate.Options{Ranges: d.parts, Watermark: d.Watermark, KeyFields: d.fields, Refs: d.current,
 		Committed: func() uint64 { return d.done }, Memory: d.Memory, Fetch: d.fetch}
 	if d.folder = !d.folder; d.folder {
 		o.Open = d.open
@@ -62,13 +62,13 @@ func (d *Disk) Resume() *objstate.Store {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.Now = s
+	d.Store = s
 	return s
 }
 
 // total returns the sum of the counts of all stores.
 func (d *Disk) total() objstate.Stats {
-	s := d.Now.Stats()
+	s := d.Store.Stats()
 	return objstate.Stats{Lookups: d.stats.Lookups + s.Lookups, Blocks: d.stats.Blocks + s.Blocks,
 		Evicted: d.stats.Evicted + s.Evicted}
 }
@@ -110,7 +110,7 @@ func (d *Disk) write(seg []byte) string {
 // be called later.
 func (d *Disk) Freeze(low base.Time) (commit func()) {
 	d.cut++
-	cut, f := d.cut, d.Now.Freeze(low, d.cut)
+	cut, f := d.cut, d.Store.Freeze(low, d.cut)
 	return func() {
 		d.t.Helper()
 		d.done = cut
@@ -132,7 +132,7 @@ func (d *Disk) Freeze(low base.Time) (commit func()) {
 				p[x.Table] = slices.DeleteFunc(p[x.Table], func(r objstate.Ref) bool { return r.Period.Hi <= x.Before })
 			}
 		}
-		d.Low = low
+		d.Watermark = low
 	}
 }
 
@@ -171,11 +171,11 @@ func (d *Disk) compact(r *rand.Rand) {
 		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Bounds.Lo), Hi: max(clip.Hi, refs[i].Bounds.Hi)}
 	}
 	bottom := !overlaps(refs[:run[0]], in[0], clip)
-	m := objstate.Compaction{Inputs: in, Bottom: bottom, Clocks: objstate.Clocks{Event: d.Low, Wall: base.NoTime}}
+	m := objstate.Compaction{Inputs: in, Bottom: bottom, Clocks: objstate.Clocks{Event: d.Watermark, Wall: base.NoTime}}
 	if d.Clock != nil {
 		m.Clocks.Wall = base.TimeOf(d.Clock())
 	}
-	for _, spec := range d.Now.Specs() {
+	for _, spec := range d.Store.Specs() {
 		if spec.Name == table {
 			m.TTLs = spec.TTLs
 		}
@@ -259,9 +259,9 @@ func (d *Disk) save() (restore func()) {
 		}
 		return out
 	}
-	parts, refs, low := d.parts, clone(d.Refs), d.Low
+	parts, refs, low := d.parts, clone(d.Refs), d.Watermark
 	return func() {
-		d.parts, d.Refs, d.Low, d.done = parts, clone(refs), low, d.cut // snapshot numbers never go back
+		d.parts, d.Refs, d.Watermark, d.done = parts, clone(refs), low, d.cut // snapshot numbers never go back
 		d.version++
 	}
 }

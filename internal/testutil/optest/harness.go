@@ -83,8 +83,8 @@ func (f *Feed) Batch(rows []Row, sel []int32) *batch.Batch {
 	return out
 }
 
-// Deselect returns a random selection of n rows; in half of all cases nil, which selects all.
-func Deselect(r *rand.Rand, n int) []int32 {
+// RandomSelection returns a random selection of n rows; in half of all cases nil, which selects all.
+func RandomSelection(r *rand.Rand, n int) []int32 {
 	if r.IntN(2) == 0 {
 		return nil
 	}
@@ -97,8 +97,8 @@ func Deselect(r *rand.Rand, n int) []int32 {
 	return sel
 }
 
-// Picked returns the selected rows.
-func Picked(rows []Row, sel []int32) []Row {
+// Selected returns the selected rows.
+func Selected(rows []Row, sel []int32) []Row {
 	if sel == nil {
 		return rows
 	}
@@ -253,12 +253,12 @@ func Same(t testing.TB, what string, got, want []string) {
 // Sizes is a Collector that also records the sizes of the batches.
 type Sizes struct {
 	Recorder
-	Most int64
-	N    int
+	MaxBytes int64
+	N        int
 }
 
 func (s *Sizes) Emit(b *batch.Batch) error {
-	s.Most = max(s.Most, b.Bytes())
+	s.MaxBytes = max(s.MaxBytes, b.Bytes())
 	s.N++
 	return s.Recorder.Emit(b)
 }

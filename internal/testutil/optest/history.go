@@ -39,10 +39,10 @@ func Seeds(full int) iter.Seq[uint64] {
 
 // Rig is an operator together with its model.
 type Rig interface {
-	Open()               // creates the operator from the committed state
-	Mark() (back func()) // back restores the model to its state at mark
-	Step(name string)    // runs a random step on both and compares the results
-	Low() base.Time      // watermark
+	Open()                       // creates the operator from the committed state
+	Mark() (back func())         // back restores the model to its state at mark
+	Step(name string)            // runs a random step on both and compares the results
+	CurrentWatermark() base.Time // watermark
 }
 
 // history runs a rig through everything that can happen between its steps: snapshots, which may be
@@ -79,7 +79,7 @@ func (h *history) limit() {
 func (h *history) Run(name string, steps int) {
 	h.disk.t.Helper()
 	for i := range steps {
-		h.disk.Now.Trim()
+		h.disk.Store.Trim()
 		h.event(fmt.Sprintf("%s, step %d", name, i))
 	}
 }
@@ -89,7 +89,7 @@ func (h *history) event(name string) {
 	switch x := h.r.IntN(30); {
 	case x < 5:
 		h.Commit()
-		h.frozen, h.pending = h.Mark(), h.disk.Freeze(h.Low())
+		h.frozen, h.pending = h.Mark(), h.disk.Freeze(h.CurrentWatermark())
 	case x < 7:
 		h.Commit()
 	case x < 9:

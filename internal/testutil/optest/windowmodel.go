@@ -21,10 +21,10 @@ import (
 // WindowModel computes windows by brute force: each window keeps its rows and computes every result
 // from all of them. Column 0 is the key.
 type WindowModel struct {
-	in   *arrow.Schema
-	Spec plan.WindowSpec
-	Low  base.Time
-	wins map[modelWindow]*modelRows
+	in               *arrow.Schema
+	Spec             plan.WindowSpec
+	CurrentWatermark base.Time
+	wins             map[modelWindow]*modelRows
 }
 
 type modelWindow struct {
@@ -41,10 +41,10 @@ type modelRows struct {
 type Answer struct{ Rows, Late, Dead []Row }
 
 func NewWindowModel(in *arrow.Schema, spec plan.WindowSpec) *WindowModel {
-	return &WindowModel{in: in, Spec: spec, Low: base.NoTime, wins: map[modelWindow]*modelRows{}}
+	return &WindowModel{in: in, Spec: spec, CurrentWatermark: base.NoTime, wins: map[modelWindow]*modelRows{}}
 }
 
-func (m *WindowModel) Reached() base.Time { return m.Low }
+func (m *WindowModel) Reached() base.Time { return m.CurrentWatermark }
 
 // Ends returns the ends of the windows that contain a time, by trying every multiple of the slide
 // around it.
@@ -75,7 +75,7 @@ func (m *WindowModel) start(end int64) int64 {
 }
 
 func (m *WindowModel) passed(end int64) bool {
-	return m.Low != base.NoTime && end+m.Spec.Lateness.Microseconds() <= int64(m.Low)
+	return m.CurrentWatermark != base.NoTime && end+m.Spec.Lateness.Microseconds() <= int64(m.CurrentWatermark)
 }
 
 func (m *WindowModel) Batch(rows []Row) (a Answer) {
@@ -100,7 +100,7 @@ func (m *WindowModel) Batch(rows []Row) (a Answer) {
 				m.wins[w] = &modelRows{}
 			}
 			m.wins[w].rows = append(m.wins[w].rows, r)
-			if m.Low != base.NoTime && w.end <= int64(m.Low) {
+			if m.CurrentWatermark != base.NoTime && w.end <= int64(m.CurrentWatermark) {
 				changed[w] = true
 			}
 		}
@@ -112,8 +112,8 @@ func (m *WindowModel) Batch(rows []Row) (a Answer) {
 }
 
 func (m *WindowModel) Watermark(low base.Time) (a Answer) {
-	was := m.Low
-	m.Low = low
+	was := m.CurrentWatermark
+	m.CurrentWatermark = low
 	for w := range m.wins {
 		if w.end <= int64(low) && (was == base.NoTime || w.end > int64(was)) {
 			a.Rows = append(a.Rows, m.Result(w))
