@@ -65,7 +65,7 @@ func (o ApplyOutcome) String() string {
 // manifest must be valid, and is modified in place, so the caller passes a copy of the committed manifest.
 // Apply does not modify the report, nor does manifest share memory with it afterwards.
 func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
-	f := &folder{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
+	f := &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
 	if why := f.checkFence(); why != Applied {
 		return f.refuse(why, "")
 	}
@@ -82,8 +82,8 @@ func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
 	return ApplyOutcome{Dropped: f.dropped()}
 }
 
-// folder holds the state of one call of Apply.
-type folder struct {
+// applier holds the state of one call of Apply.
+type applier struct {
 	manifest *pb.Manifest
 	r        *pb.Report
 	paths    Paths
@@ -104,7 +104,7 @@ type partitionID struct {
 
 // refuse returns the outcome of a report that is not folded. A refusal by checkFence is explained
 // by the numbers that it compared.
-func (f *folder) refuse(why Reason, detail string) ApplyOutcome {
+func (f *applier) refuse(why Reason, detail string) ApplyOutcome {
 	if g := f.group; g != nil && detail == "" && why != Duplicate {
 		detail = fmt.Sprintf(
 			"the report is cut %d of term %d and generation %d, built on cut %d; the root is at term %d, "+
@@ -116,7 +116,7 @@ func (f *folder) refuse(why Reason, detail string) ApplyOutcome {
 
 // checkFence checks everything that does not depend on the content of the report: who sent it, and
 // which cut it builds on.
-func (f *folder) checkFence() Reason {
+func (f *applier) checkFence() Reason {
 	r, g := f.r, f.group
 	switch {
 	case g == nil:
@@ -143,7 +143,7 @@ func (f *folder) checkFence() Reason {
 // each must be named with the current term, and a snapshot that is not below the floor. Objects that
 // only compactions use are checked in compacted, because a late compaction is dropped without
 // refusing the report.
-func (f *folder) checkNames() error {
+func (f *applier) checkNames() error {
 	for i := range newObjects(f.r) {
 		if uint64(i) >= uint64(len(f.r.Objects)) {
 			return fmt.Errorf("it names object %d, but lists only %d", i, len(f.r.Objects))
@@ -187,7 +187,7 @@ func newObjects(r *pb.Report) map[uint32]bool {
 // Splits that a discovery has added or removed are an exception, because the worker may have taken
 // the snapshot before it learned of them. A split that no report has covered yet can be left out: its
 // rows are in no state. One that the manifest no longer lists can still be there, as it has ended.
-func (f *folder) checkLayout() error {
+func (f *applier) checkLayout() error {
 	f.splits, f.parts = map[splitID]*pb.Split{}, map[partitionID]*pb.Partition{}
 	for src, s := range SplitsOf(f.manifest, f.group.Id) {
 		f.splits[splitID{src.Name, s.Id}] = s

@@ -183,7 +183,7 @@ func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		moves := s.Ended && l.Archive.splits[archivedSplit{s.Id, s.Added}]
 		if moves {
-			leave(manifest, src, s)
+			retireCounts(manifest, src, s)
 		}
 		return moves
 	})
@@ -191,6 +191,6 @@ func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	ids.Object = uint32(len(manifest.Objects))
 	manifest.Objects = append(manifest.Objects, l.Archive.object)
 	src.Archive = &pb.Archive{Ids: ids, Versions: true}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	return true
 }

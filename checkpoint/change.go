@@ -30,10 +30,10 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
 	forgetOperators(manifest.History)
 	for _, g := range manifest.Groups {
-		Raise(manifest, g.Id)
+		BumpGeneration(manifest, g.Id)
 		g.Ended = false
 	}
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	return manifest
 }

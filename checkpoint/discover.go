@@ -108,13 +108,13 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 		was[s.Id] = s
 	}
 	for _, s := range f.Added {
-		follow(s, was) // before its predecessors leave the manifest
+		inheritWatermark(s, was) // before its predecessors leave the manifest
 	}
 	// The splits that held event time back may have been settled just now, with no snapshot to follow.
-	keepHighest(src, f.Added...)
+	recordWatermark(src, f.Added...)
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		if gone[s.Id] {
-			leave(manifest, src, s)
+			retireCounts(manifest, src, s)
 		}
 		return gone[s.Id]
 	})
@@ -156,7 +156,7 @@ func admit(src *pb.Source, n *pb.Split, owner func() uint32) *pb.Split {
 func (l Listing) noteFinished(src *pb.Source) bool {
 	since, idle := src.FinishedUs, false
 	switch {
-	case l.IdleAfter == 0 || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return Holds(src, s) }):
+	case l.IdleAfter == 0 || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return HoldsWatermark(src, s) }):
 		since = 0
 	case since == 0:
 		since = l.At.UnixMicro()
@@ -184,8 +184,8 @@ func byID(splits []*pb.Split) map[string]*pb.Split {
 	return m
 }
 
-// leave adds the counts of a split that leaves manifest to those of its source and group.
-func leave(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
+// retireCounts adds the counts of a split that leaves manifest to those of its source and group.
+func retireCounts(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
 	src.PastSplits++
 	src.PastRows += s.Rows
 	src.PastDead += s.Dead
@@ -206,50 +206,50 @@ func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
 				return false
 			}
 			group, ok = s.Group, true
-			leave(manifest, src, s)
-			Raise(manifest, s.Group)
+			retireCounts(manifest, src, s)
+			BumpGeneration(manifest, s.Group)
 			return true
 		})
-		followAll(src)
-		keepHighest(src)
+		inheritWatermarks(src)
+		recordWatermark(src)
 	}
 	return group, ok
 }
 
-// followAll updates all splits of a source that wait for others.
-func followAll(src *pb.Source) {
+// inheritWatermarks updates all splits of a source that wait for others.
+func inheritWatermarks(src *pb.Source) {
 	var all map[string]*pb.Split
 	for _, s := range src.Splits {
 		if len(s.After) > 0 {
 			if all == nil {
 				all = byID(src.Splits)
 			}
-			follow(s, all)
+			inheritWatermark(s, all)
 		}
 	}
 }
 
-// follow updates a split that waits for its predecessors. It adopts their lowest watermark, so that
+// inheritWatermark updates a split that waits for its predecessors. It adopts their lowest watermark, so that
 // it holds event time back no longer than they do, and begins where they end. A predecessor that has
 // ended without rows, such as an empty file, has no watermark and does not count. Predecessors that
 // have ended, or do not exist, are then removed from After.
-func follow(s *pb.Split, all map[string]*pb.Split) {
-	low := base.EndOfTime
+func inheritWatermark(s *pb.Split, all map[string]*pb.Split) {
+	watermark := base.EndOfTime
 	s.After = slices.DeleteFunc(s.After, func(id string) bool {
 		x := all[id]
 		if x == nil || x.Ended && !x.HasWatermark {
 			return true
 		}
 		if !x.HasWatermark {
-			low = base.NoTime
+			watermark = base.NoTime
 		}
-		low = min(low, base.Time(x.WatermarkUs))
+		watermark = min(watermark, base.Time(x.WatermarkUs))
 		return x.Ended
 	})
-	if low == base.EndOfTime || low == base.NoTime {
+	if watermark == base.EndOfTime || watermark == base.NoTime {
 		return
 	}
-	if !s.HasWatermark || low > base.Time(s.WatermarkUs) {
-		s.WatermarkUs, s.HasWatermark = int64(low), true
+	if !s.HasWatermark || watermark > base.Time(s.WatermarkUs) {
+		s.WatermarkUs, s.HasWatermark = int64(watermark), true
 	}
 }

@@ -48,7 +48,7 @@ func TestDiscovered(t *testing.T) {
 		&pb.Split{Id: "open", Rows: 3, WatermarkUs: 40, HasWatermark: true},
 	)
 	rows, ofGroup := RowsRead(manifest), RowsOf(manifest)[0]
-	keepHighest(manifest.Sources[0])
+	recordWatermark(manifest.Sources[0])
 	f := discover(manifest, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v", Position: "9", Bytes: 4})
 	wantSplits(t, manifest, "kept", "open", "new")
 	if !f.Changed || len(f.Added) != 1 || len(f.Missing) != 0 {
@@ -91,8 +91,8 @@ func TestDiscoveredSuccessors(t *testing.T) {
 	src := manifest.Sources[0]
 	known := proto.Clone(src).(*pb.Source).Splits
 	parent.Ended = true
-	if low, idle := SourceWatermark(src); low != 60 || idle {
-		t.Errorf("the watermark is %d, want 60 until the successors of the ended shard are known", low)
+	if watermark, idle := SourceWatermark(src); watermark != 60 || idle {
+		t.Errorf("the watermark is %d, want 60 until the successors of the ended shard are known", watermark)
 	}
 	// A discovery that began before the shard ended does not settle it.
 	Discovered(manifest, Listing{Source: "src", Known: known, Now: []*pb.Split{split("o")}}, func() uint32 { return 0 })
@@ -106,7 +106,7 @@ func TestDiscoveredSuccessors(t *testing.T) {
 		t.Errorf("child %v and grandchild %v; want the child open at 60, and the grandchild waiting", child, grandchild)
 	}
 	child.Rows, child.WatermarkUs, child.Ended = 1, 80, true
-	followAll(src)
+	inheritWatermarks(src)
 	if len(grandchild.After) != 0 || grandchild.WatermarkUs != 80 {
 		t.Errorf("the grandchild is %v, want it open at 80", grandchild)
 	}
@@ -125,16 +125,16 @@ func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 		src := manifest.Sources[0]
 		src.WatermarkUs, src.HasWatermark = 40, true
 		discover(manifest, now...)
-		if low, idle := SourceWatermark(src); low != 90 || idle {
-			t.Errorf("%s: the watermark is %d, want 90", name, low)
+		if watermark, idle := SourceWatermark(src); watermark != 90 || idle {
+			t.Errorf("%s: the watermark is %d, want 90", name, watermark)
 		}
 	}
 	manifest := liveManifest(&pb.Split{Id: "ended", Bounded: true, Ended: true, WatermarkUs: 90, HasWatermark: true},
 		&pb.Split{Id: "lost", WatermarkUs: 50, HasWatermark: true})
-	keepHighest(manifest.Sources[0])
+	recordWatermark(manifest.Sources[0])
 	Abandon(manifest, "src", "lost")
-	if low, _ := SourceWatermark(manifest.Sources[0]); low != 90 {
-		t.Errorf("the watermark is %d after the loss of a split, want 90", low)
+	if watermark, _ := SourceWatermark(manifest.Sources[0]); watermark != 90 {
+		t.Errorf("the watermark is %d after the loss of a split, want 90", watermark)
 	}
 }
 
@@ -159,13 +159,13 @@ func TestManyPredecessors(t *testing.T) {
 		if i%10 != 0 {
 			file.Rows, file.WatermarkUs, file.HasWatermark = 1, int64(1000+i), true
 		}
-		followAll(src)
+		inheritWatermarks(src)
 	}
 	if len(seam.After) != 0 || !seam.HasWatermark || seam.WatermarkUs < 1000 {
 		t.Errorf("the seam is %v, want it open with the watermark of a file", seam)
 	}
 	seam.Ended = true
-	followAll(src)
+	inheritWatermarks(src)
 	for _, s := range src.Splits {
 		if s.Id[0] == 'p' && (len(s.After) != 0 || s.WatermarkUs != seam.WatermarkUs) {
 			t.Fatalf("%v is not open at the watermark of the seam, %d", s, seam.WatermarkUs)
@@ -177,11 +177,11 @@ func TestWatermarkOfLiveSource(t *testing.T) {
 	a := &pb.Split{Id: "a", Bounded: true, WatermarkUs: 10, HasWatermark: true}
 	b := &pb.Split{Id: "b", Bounded: true, WatermarkUs: 20, HasWatermark: true}
 	src := &pb.Source{Live: true, Splits: []*pb.Split{a, b}}
-	want := func(why string, low base.Time, known bool) {
+	want := func(why string, watermark base.Time, known bool) {
 		t.Helper()
-		keepHighest(src)
-		if got, idle := SourceWatermark(src); idle == known || known && got != low {
-			t.Errorf("%s: the watermark is %d, known %v, want %d, %v", why, got, !idle, low, known)
+		recordWatermark(src)
+		if got, idle := SourceWatermark(src); idle == known || known && got != watermark {
+			t.Errorf("%s: the watermark is %d, known %v, want %d, %v", why, got, !idle, watermark, known)
 		}
 	}
 	want("both open", 10, true)

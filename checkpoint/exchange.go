@@ -28,9 +28,9 @@ func Owners(manifest *pb.Manifest) []uint32 {
 	return ids
 }
 
-// Shared reports whether several groups share the job. If so, rows pass between stages through the
+// Distributed reports whether several groups share the job. If so, rows pass between stages through the
 // bucket, otherwise in memory.
-func Shared(manifest *pb.Manifest) bool { return len(Owners(manifest)) > 1 }
+func Distributed(manifest *pb.Manifest) bool { return len(Owners(manifest)) > 1 }
 
 // HasRead reports whether a partition has read an exchange of the manifest.
 func HasRead(p *pb.Partition, e *pb.Exchange) bool {
@@ -60,7 +60,7 @@ func dropRead(manifest *pb.Manifest) {
 
 // applyExchanges adds the report's exchanges to the manifest, and then drops every exchange that has
 // been read.
-func (f *folder) applyExchanges() {
+func (f *applier) applyExchanges() {
 	for _, e := range f.r.Exchanges {
 		c := shallow(e)
 		c.Group, c.Snapshot, c.Object = f.group.Id, f.r.Snapshot, f.intern(e.Object)
@@ -86,14 +86,14 @@ func allEnded(manifest *pb.Manifest) bool {
 
 // checkExchanges checks that the report sends at most one exchange of rows, and one of sums, to each
 // input of a stage in each pack.
-func (f *folder) checkExchanges() error {
+func (f *applier) checkExchanges() error {
 	type place struct {
 		stage, input, object uint32
-		sums                 bool
+		summaries            bool
 	}
 	seen := map[place]bool{}
 	for _, e := range f.r.Exchanges {
-		at := place{e.Stage, e.Input, e.Object, e.Sums}
+		at := place{e.Stage, e.Input, e.Object, e.PartialAggregates}
 		if e.Group != f.group.Id || e.Snapshot != f.r.Snapshot || StageOf(f.manifest, e.Stage) == nil || seen[at] {
 			return fmt.Errorf(
 				"exchange for input %d of stage %d, from group %d at cut %d, does not belong to this report or "+
@@ -110,7 +110,7 @@ func (f *folder) checkExchanges() error {
 
 // checkInputs checks that the read positions of a partition do not decrease and are not ahead of
 // any committed snapshot. Otherwise rows that are never committed would count as read.
-func (f *folder) checkInputs(old *pb.Partition, now []*pb.Input) error {
+func (f *applier) checkInputs(old *pb.Partition, now []*pb.Input) error {
 	at := map[uint32]uint64{}
 	for _, in := range now {
 		g := GroupOf(f.manifest, in.Group)

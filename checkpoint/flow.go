@@ -14,7 +14,7 @@ type Feed struct {
 
 // Watermark returns the watermark that the input has as of a manifest, and false if the manifest does not raise it, because all
 // splits are idle.
-func (f Feed) Watermark(manifest *pb.Manifest) (low base.Time, ok bool) {
+func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
 	if f.Stage != 0 {
 		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...), true
 	}
@@ -22,8 +22,8 @@ func (f Feed) Watermark(manifest *pb.Manifest) (low base.Time, ok bool) {
 	for i, name := range f.Sources {
 		sources[i] = SourceOf(manifest, name)
 	}
-	low, idle := SourceWatermark(sources...)
-	return low, !idle
+	watermark, idle := SourceWatermark(sources...)
+	return watermark, !idle
 }
 
 // Flow has the inputs of each keyed stage of a job by the id of the stage.

@@ -10,7 +10,7 @@ import (
 )
 
 // apply changes the manifest. It cannot fail, because everything has been checked before.
-func (f *folder) apply() {
+func (f *applier) apply() {
 	f.index = make(map[string]uint32, len(f.manifest.Objects))
 	for i, o := range f.manifest.Objects {
 		f.index[o.Key] = uint32(i)
@@ -33,12 +33,12 @@ func (f *folder) apply() {
 	f.group.Snapshot, f.group.SnapshotId = f.r.Snapshot, f.r.SnapshotId
 	f.manifest.Epoch = max(f.manifest.Epoch, f.r.Snapshot)
 	// Objects are renumbered last, when every reference is in place.
-	dropUnnamed(f.manifest)
+	dropUnreferenced(f.manifest)
 }
 
 // intern returns the index in the manifest of an object of the report, and adds the object if
 // necessary.
-func (f *folder) intern(object uint32) uint32 {
+func (f *applier) intern(object uint32) uint32 {
 	o := f.r.Objects[object]
 	i, ok := f.index[o.Key]
 	if !ok {
@@ -50,14 +50,14 @@ func (f *folder) intern(object uint32) uint32 {
 }
 
 // section returns a copy of a section of the report with the manifest's object index.
-func (f *folder) section(s *pb.Section) *pb.Section {
+func (f *applier) section(s *pb.Section) *pb.Section {
 	c := shallow(s)
 	c.Object = f.intern(s.Object)
 	return c
 }
 
 // reference returns a copy of a reference of the report with the manifest's object index.
-func (f *folder) reference(r *pb.Reference) *pb.Reference {
+func (f *applier) reference(r *pb.Reference) *pb.Reference {
 	c := CopyReference(r)
 	c.Object = f.intern(r.Object)
 	return c
@@ -81,7 +81,7 @@ func CopyReference(r *pb.Reference) *pb.Reference {
 	}
 }
 
-func (f *folder) applySplits() {
+func (f *applier) applySplits() {
 	for _, s := range f.r.Splits {
 		if f.past[s] {
 			continue
@@ -96,13 +96,13 @@ func (f *folder) applySplits() {
 		}
 	}
 	for _, src := range f.manifest.Sources {
-		followAll(src)
-		keepHighest(src)
+		inheritWatermarks(src)
+		recordWatermark(src)
 	}
 	raiseIdle(f.manifest)
 }
 
-func (f *folder) applyPartitions() {
+func (f *applier) applyPartitions() {
 	for _, rp := range f.r.Partitions {
 		p := f.parts[partitionID{rp.Stage, rp.Lo, rp.Hi}]
 		p.WatermarkUs, p.HasWatermark = rp.WatermarkUs, rp.HasWatermark
@@ -122,7 +122,7 @@ func (f *folder) applyPartitions() {
 	}
 }
 
-func (f *folder) applyOutputs() {
+func (f *applier) applyOutputs() {
 	published := map[outputID]bool{}
 	for _, k := range f.r.Published {
 		published[outputID{k.Sink, k.Range, k.Number}] = true
@@ -153,7 +153,7 @@ func (f *folder) applyOutputs() {
 	}
 }
 
-func (f *folder) applyDead() {
+func (f *applier) applyDead() {
 	written := map[deadID]bool{}
 	for _, k := range f.r.DeadWritten {
 		written[deadID{k.Snapshot, k.Index}] = true
@@ -173,7 +173,7 @@ func (f *folder) applyDead() {
 	}
 }
 
-func (f *folder) applyCounts() {
+func (f *applier) applyCounts() {
 	f.manifest.Late += f.r.Late
 	f.manifest.Dead += f.r.Dead
 	f.manifest.Lost += f.r.Lost
@@ -222,7 +222,7 @@ func CountUnknown(fields []*pb.UnknownField, name string, records int64) []*pb.U
 
 // dropped returns the keys of the objects that the report wrote and the manifest does not name. The
 // inputs of compactions are listed in the report as well, but were written earlier.
-func (f *folder) dropped() []string {
+func (f *applier) dropped() []string {
 	read := map[uint32]bool{}
 	for _, k := range f.r.Compactions {
 		for _, in := range k.Inputs {
@@ -239,8 +239,8 @@ func (f *folder) dropped() []string {
 	return keys
 }
 
-// dropUnnamed removes the objects that nothing in the manifest refers to, and renumbers the rest.
-func dropUnnamed(manifest *pb.Manifest) {
+// dropUnreferenced removes the objects that nothing in the manifest refers to, and renumbers the rest.
+func dropUnreferenced(manifest *pb.Manifest) {
 	to := make([]uint32, len(manifest.Objects)) // old index to new index + 1; 0: unused
 	eachObject(manifest, func(i *uint32) { to[*i] = 1 })
 	kept := make([]*pb.Object, 0, len(manifest.Objects))

@@ -10,7 +10,7 @@ import (
 
 // checkContent checks that the report can be applied: the manifest stays valid, and no read position,
 // count or watermark decreases.
-func (f *folder) checkContent() error {
+func (f *applier) checkContent() error {
 	for _, check := range []func() error{
 		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkExchanges, f.checkOutputs, f.checkDead,
 		f.checkCounts,
@@ -22,7 +22,7 @@ func (f *folder) checkContent() error {
 	return nil
 }
 
-func (f *folder) checkNewObjects() error {
+func (f *applier) checkNewObjects() error {
 	sizes := map[string]int64{}
 	for _, o := range f.manifest.Objects {
 		sizes[o.Key] = o.Size
@@ -39,7 +39,7 @@ func (f *folder) checkNewObjects() error {
 	return nil
 }
 
-func (f *folder) checkSplits() error {
+func (f *applier) checkSplits() error {
 	for _, s := range f.r.Splits {
 		if f.past[s] {
 			continue
@@ -60,7 +60,7 @@ func (f *folder) checkSplits() error {
 	return nil
 }
 
-func (f *folder) checkPartitions() error {
+func (f *applier) checkPartitions() error {
 	for _, p := range f.r.Partitions {
 		old := f.parts[partitionID{p.Stage, p.Lo, p.Hi}]
 		if watermarkFalls(old, p) {
@@ -81,7 +81,7 @@ func (f *folder) checkPartitions() error {
 // checkOutputs checks that only closed outputs are published, that closed ones are not extended,
 // and that a new output has the number of this snapshot. No two committed snapshots share a number, so the
 // outputs of a run have unique names.
-func (f *folder) checkOutputs() error {
+func (f *applier) checkOutputs() error {
 	closed := map[outputID]bool{} // for each output of the manifest, whether it is closed
 	for _, o := range f.manifest.Outputs {
 		closed[outputID{o.Sink, o.Range, o.Number}] = o.Closed
@@ -117,7 +117,7 @@ func (f *folder) checkOutputs() error {
 	return nil
 }
 
-func (f *folder) checkDead() error {
+func (f *applier) checkDead() error {
 	seen := map[deadID]bool{}
 	for _, d := range f.manifest.DeadSections {
 		seen[deadID{d.Snapshot, d.Index}] = true
@@ -135,7 +135,7 @@ func (f *folder) checkDead() error {
 	return nil
 }
 
-func (f *folder) checkCounts() error {
+func (f *applier) checkCounts() error {
 	if f.r.Late < 0 || f.r.Dead < 0 || f.r.Lost < 0 || f.r.TimersDropped < 0 {
 		return errors.New("a count is negative")
 	}

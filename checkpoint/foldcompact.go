@@ -6,16 +6,16 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// LongMerge is the size of a compaction's inputs, in bytes, from which it counts as long.
+// LargeCompactionBytes is the size of a compaction's inputs, in bytes, from which it counts as long.
 // Coordinators limit long compactions separately, and workers run them in a goroutine of their own,
 // so that short ones do not wait for them.
-const LongMerge = 4 << 20
+const LargeCompactionBytes = 4 << 20
 
 // applyCompaction replaces the inputs of a compaction by its outputs. It does nothing if the
 // compaction is late (another term, a snapshot below the floor, inputs that the manifest no longer has) or
 // if its outputs are not equivalent to its inputs. The rest of the report is folded in any case: a
 // rejected compaction costs work, but never data.
-func (f *folder) applyCompaction(k *pb.Compaction) {
+func (f *applier) applyCompaction(k *pb.Compaction) {
 	p := f.parts[partitionID{k.Stage, k.Lo, k.Hi}]
 	if p == nil || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
 		return
@@ -49,7 +49,7 @@ func (f *folder) applyCompaction(k *pb.Compaction) {
 // compacted returns the outputs of a compaction as references of the manifest, or nil if they are
 // invalid. Together they must cover the hash range of like, in order and without gaps, and they
 // take its table and period.
-func (f *folder) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference) []*pb.Reference {
+func (f *applier) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference) []*pb.Reference {
 	at := like.Lo
 	var outs []*pb.Reference
 	for _, o := range k.Outputs {
@@ -77,7 +77,7 @@ func (f *folder) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference
 // locate returns the positions of the inputs in p.Refs, in order. It returns nil unless the manifest
 // still has every input with the same bytes and the same clip: a compaction that ran while
 // partitions were split, or beside another compaction, would otherwise bring rows back.
-func (f *folder) locate(p *pb.Partition, inputs []*pb.Reference) []int {
+func (f *applier) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 	at := make([]int, 0, len(inputs))
 	for i, r := range p.Refs {
 		if len(at) < len(inputs) && f.sameReference(r, inputs[len(at)]) {
@@ -92,7 +92,7 @@ func (f *folder) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 
 // sameReference reports whether r, a reference of the manifest, and in, one of the report, show the
 // same bytes with the same clip.
-func (f *folder) sameReference(r, in *pb.Reference) bool {
+func (f *applier) sameReference(r, in *pb.Reference) bool {
 	return uint64(in.Object) < uint64(len(f.r.Objects)) && f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
 		samePeriod(r, in) && r.Offset == in.Offset && r.Length == in.Length && r.Lo == in.Lo && r.Hi == in.Hi
 }
@@ -156,7 +156,7 @@ func overlap(a, b *pb.Reference) bool {
 // hold the same keys: an old value would then hide a newer one.
 func Mergeable(refs []*pb.Reference, run []int) bool {
 	for n := range run {
-		if passes(refs, run[:n+1]) {
+		if reorders(refs, run[:n+1]) {
 			return false
 		}
 	}
@@ -165,12 +165,12 @@ func Mergeable(refs []*pb.Reference, run []int) bool {
 
 // Extends reports whether references that may be merged still may with the last one of run, which is new.
 func Extends(refs []*pb.Reference, run []int) bool {
-	return !passes(refs, run) && hull(refs, run).Table != ""
+	return !reorders(refs, run) && hull(refs, run).Table != ""
 }
 
-// passes reports whether a merge would move the last reference of run past an older one, outside of
+// reorders reports whether a merge would move the last reference of run past an older one, outside of
 // the merge, that may hold the same keys.
-func passes(refs []*pb.Reference, run []int) bool {
+func reorders(refs []*pb.Reference, run []int) bool {
 	last := run[len(run)-1]
 	r, next := refs[last], 0
 	for i := run[0]; i < last; i++ {

@@ -167,7 +167,7 @@ func TestApplyCompaction(t *testing.T) {
 	}
 }
 
-func TestCompactionOutputTakesPlaceAndClip(t *testing.T) {
+func TestCompactionOutputKeepsPositionAndBounds(t *testing.T) {
 	manifest := sampleManifest()
 	refs := manifest.Stages[0].Partitions[0].Refs
 	refs[2].Lo, refs[2].Hi = 10, 50

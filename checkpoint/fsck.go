@@ -80,7 +80,7 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 		if err != nil {
 			return nil, err
 		}
-		named := namedBy(now)
+		named := referencedKeys(now)
 		f.rep.Bad = slices.DeleteFunc(f.rep.Bad, func(b BadObject) bool { return !named[b.Key] })
 	}
 	return f.rep, nil
@@ -199,8 +199,8 @@ func (f *fsck) keep(p *pb.Pin) {
 	}
 }
 
-// namedBy returns the keys of all objects that must exist as long as root is the committed one.
-func namedBy(manifest *pb.Manifest) map[string]bool {
+// referencedKeys returns the keys of all objects that must exist as long as root is the committed one.
+func referencedKeys(manifest *pb.Manifest) map[string]bool {
 	named := objectSet(manifest)
 	for _, p := range manifest.Pins {
 		if p.Written && p.Kind != pb.PinKind_CLONE {

@@ -108,7 +108,7 @@ func (b *afterRead) Get(ctx context.Context, key string) ([]byte, objstore.Versi
 func TestGarbage(t *testing.T) {
 	old, now := sampleManifest(), sampleManifest()
 	now.Outputs = now.Outputs[:1]
-	dropUnnamed(now)
+	dropUnreferenced(now)
 	if got := Garbage(old, now); !slices.Equal(got, []string{old.Objects[3].Key}) {
 		t.Errorf("%q", got)
 	}

@@ -46,7 +46,7 @@ func Record(next, before *pb.Manifest, o Observed, since, now time.Time) {
 	}
 	s.StateBytes = StateBytes(next)
 	h.Samples = append(h.Samples, s)
-	thin(h)
+	downsample(h)
 }
 
 // sampleOf returns the difference between two manifests, without the size of the state.
@@ -73,8 +73,8 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	if o.Busy >= 0 {
 		s.Busy = int32(1000 * o.Busy)
 	}
-	if low, _ := SourceWatermark(next.Sources...); low != base.NoTime && low != base.EndOfTime {
-		s.DelayUs = max(0, now.UnixMicro()-int64(low))
+	if watermark, _ := SourceWatermark(next.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
+		s.DelayUs = max(0, now.UnixMicro()-int64(watermark))
 	}
 	was := map[string]*pb.OperatorCounts{}
 	for _, c := range before.Operators {
@@ -94,8 +94,8 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	return s
 }
 
-// thin drops samples that are too old, and merges neighbours if there are too many.
-func thin(h *pb.History) {
+// downsample drops samples that are too old, and merges neighbours if there are too many.
+func downsample(h *pb.History) {
 	oldest := h.Samples[len(h.Samples)-1].ToUs - historySpan.Microseconds()
 	h.Samples = slices.DeleteFunc(h.Samples, func(s *pb.Sample) bool { return s.ToUs < oldest })
 	if len(h.Samples) <= maxSamples {

@@ -7,24 +7,24 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// partitionMarks is a partition of a manifest or of a report.
-type partitionMarks interface {
-	marked
+// inputWatermarked is a partition of a manifest or of a report.
+type inputWatermarked interface {
+	watermarked
 	GetInputWatermarksUs() []int64
 }
 
 // InputWatermark returns the lowest watermark of the given inputs of a partition, which is the
 // watermark of an operator that reads these inputs. Without arguments, it covers all inputs.
-func InputWatermark(p partitionMarks, inputs ...uint32) base.Time {
+func InputWatermark(p inputWatermarked, inputs ...uint32) base.Time {
 	stored := p.GetInputWatermarksUs()
 	if len(inputs) == 0 || int(slices.Max(inputs)) >= len(stored) {
 		return WatermarkOf(p)
 	}
-	low := base.EndOfTime
+	watermark := base.EndOfTime
 	for _, i := range inputs {
-		low = min(low, base.Time(stored[i]))
+		watermark = min(watermark, base.Time(stored[i]))
 	}
-	return low
+	return watermark
 }
 
 // InputWatermarks returns the watermark of each input of a partition whose stage has n inputs.

@@ -160,11 +160,11 @@ func StateBytes(manifest *pb.Manifest) (n int64) {
 }
 
 // WatermarkText formats a watermark as Instant does. It returns nil for base.NoTime.
-func WatermarkText(low base.Time) *string {
-	if low == base.NoTime {
+func WatermarkText(watermark base.Time) *string {
+	if watermark == base.NoTime {
 		return nil
 	}
-	t := Instant(int64(low))
+	t := Instant(int64(watermark))
 	return &t
 }
 

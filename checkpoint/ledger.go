@@ -21,10 +21,10 @@ type Ledger struct {
 
 	mu               sync.Mutex
 	term, generation uint64
-	asked            uint64       // the highest snapshot number that was asked for
+	requested        uint64       // the highest snapshot number that was asked for
 	base             snapshotName // the last snapshot known to be committed
 	last             snapshotName // the last snapshot filed; equal to base once it is committed
-	open             *Filed       // the report of last; nil if it is committed or too large to keep
+	uncommitted      *Submission  // the report of last; nil if it is committed or too large to keep
 }
 
 // snapshotName identifies a snapshot of a group.
@@ -33,8 +33,8 @@ type snapshotName struct {
 	id string
 }
 
-// Filed is a report together with the objects that it added to the bucket.
-type Filed struct {
+// Submission is a report together with the objects that it added to the bucket.
+type Submission struct {
 	Report *pb.Report
 	Bodies map[string]objstore.Pieces // by key
 }
@@ -52,7 +52,7 @@ func NewLedger(manifest *pb.Manifest, group uint32) *Ledger {
 		group:      group,
 		term:       manifest.Term,
 		generation: g.Generation,
-		asked:      g.Snapshot,
+		requested:  g.Snapshot,
 		base:       snapshotName{g.Snapshot, g.SnapshotId},
 		last:       snapshotName{g.Snapshot, g.SnapshotId},
 	}
@@ -65,27 +65,29 @@ func (l *Ledger) Fence() (term, generation uint64) {
 	return l.term, l.generation
 }
 
-// Asked records a request for a snapshot. take reports whether the group must take it: the request is
+// Request records a request for a snapshot. take reports whether the group must take it: the request is
 // for its current term and generation, and has a new number. again reports whether the previous,
 // uncommitted snapshot must be filed under this number instead, see Again.
-func (l *Ledger) Asked(c *pb.Snapshot) (take, again bool) {
+func (l *Ledger) Request(c *pb.Snapshot) (take, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.Term != l.term || c.Generation != l.generation || c.Snapshot <= l.asked {
+	if c.Term != l.term || c.Generation != l.generation || c.Snapshot <= l.requested {
 		return false, false
 	}
-	l.asked = c.Snapshot
-	return true, l.waits()
+	l.requested = c.Snapshot
+	return true, l.needsResubmit()
 }
 
-// Waits reports whether a snapshot from an earlier term must be filed again.
-func (l *Ledger) Waits() bool {
+// NeedsResubmit reports whether a snapshot from an earlier term must be filed again.
+func (l *Ledger) NeedsResubmit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.waits()
+	return l.needsResubmit()
 }
 
-func (l *Ledger) waits() bool { return l.open != nil && l.open.Report.Term != l.term }
+func (l *Ledger) needsResubmit() bool {
+	return l.uncommitted != nil && l.uncommitted.Report.Term != l.term
+}
 
 // Pack returns the key of a new pack for snapshot n.
 func (l *Ledger) Pack(n uint64, random string) string {
@@ -109,8 +111,8 @@ func (l *Ledger) Begin(n uint64, id string) *pb.Report {
 	}
 }
 
-// Filed records that a report is about to be sent. Its objects have been uploaded.
-func (l *Ledger) Filed(r *pb.Report, bodies map[string]objstore.Pieces) {
+// Submit records that a report is about to be sent. Its objects have been uploaded.
+func (l *Ledger) Submit(r *pb.Report, bodies map[string]objstore.Pieces) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	size := 0
@@ -118,8 +120,8 @@ func (l *Ledger) Filed(r *pb.Report, bodies map[string]objstore.Pieces) {
 		size += b.Len()
 	}
 	l.last = snapshotName{r.Snapshot, r.SnapshotId}
-	if l.open = nil; size <= maxKept && !spilled(r, bodies) {
-		l.open = &Filed{r, bodies}
+	if l.uncommitted = nil; size <= maxKept && !spilled(r, bodies) {
+		l.uncommitted = &Submission{r, bodies}
 	}
 }
 
@@ -151,7 +153,7 @@ func (l *Ledger) Committed(manifest *pb.Manifest) {
 
 func (l *Ledger) committed(manifest *pb.Manifest) {
 	if g := GroupOf(manifest, l.group); g != nil && g.Snapshot == l.last.n && g.SnapshotId == l.last.id {
-		l.base, l.open = l.last, nil
+		l.base, l.uncommitted = l.last, nil
 	}
 }
 
@@ -161,34 +163,34 @@ func (l *Ledger) Claim(rows int64) *pb.Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return &pb.Claim{
-		Run:        l.run,
-		Group:      l.group,
-		Generation: l.generation,
-		Snapshot:   l.last.n,
-		SnapshotId: l.last.id,
-		Base:       l.base.n,
-		BaseId:     l.base.id,
-		Again:      l.open != nil,
-		Asked:      l.asked,
-		Rows:       rows,
+		Run:         l.run,
+		Group:       l.group,
+		Generation:  l.generation,
+		Snapshot:    l.last.n,
+		SnapshotId:  l.last.id,
+		Base:        l.base.n,
+		BaseId:      l.base.id,
+		CanResubmit: l.uncommitted != nil,
+		Requested:   l.requested,
+		Rows:        rows,
 	}
 }
 
-// MayGoOn reports whether the worker with this claim may continue its group from manifest without a
+// CanResume reports whether the worker with this claim may continue its group from manifest without a
 // restart. That requires that no other worker has run the group since, and that the committed snapshot
 // is the worker's last one, or the one before it if the worker can file the last one again.
-func MayGoOn(manifest *pb.Manifest, c *pb.Claim) bool {
+func CanResume(manifest *pb.Manifest, c *pb.Claim) bool {
 	g := GroupOf(manifest, c.Group)
 	if g == nil || c.Run != manifest.Run || g.Previous < 0 || uint64(g.Previous) != c.Generation {
 		return false
 	}
-	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId || c.Again && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
+	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId || c.CanResubmit && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
 }
 
-// GoOn adopts the term and generation of a manifest that lets the group continue. It returns false if
-// MayGoOn does not allow that; the group must then restart.
-func (l *Ledger) GoOn(manifest *pb.Manifest, rows int64) bool {
-	if !MayGoOn(manifest, l.Claim(rows)) {
+// Resume adopts the term and generation of a manifest that lets the group continue. It returns false if
+// CanResume does not allow that; the group must then restart.
+func (l *Ledger) Resume(manifest *pb.Manifest, rows int64) bool {
+	if !CanResume(manifest, l.Claim(rows)) {
 		return false
 	}
 	l.mu.Lock()
@@ -198,18 +200,18 @@ func (l *Ledger) GoOn(manifest *pb.Manifest, rows int64) bool {
 	return true
 }
 
-// Again returns the uncommitted snapshot as snapshot n of the current term and generation, under new object
+// Resubmit returns the uncommitted snapshot as snapshot n of the current term and generation, under new object
 // names. The caller must upload the objects again. The outputs that the snapshot opens take the number n
 // too: the new coordinator may have given the old number to another group, which then opened an
 // output of the same name. Compactions are left out, because they belong to an earlier term.
-func (l *Ledger) Again(n uint64, id string, random func() string) *Filed {
+func (l *Ledger) Resubmit(n uint64, id string, random func() string) *Submission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.open
+	was := l.uncommitted
 	c := proto.Clone(was.Report).(*pb.Report)
 	c.Term, c.Generation, c.Snapshot, c.SnapshotId = l.term, l.generation, n, id
 	c.Compactions = nil
-	f := &Filed{c, map[string]objstore.Pieces{}}
+	f := &Submission{c, map[string]objstore.Pieces{}}
 	for _, o := range c.Objects {
 		if body, ok := was.Bodies[o.Key]; ok {
 			o.Key = l.paths.Pack(l.term, n, random())
@@ -236,7 +238,7 @@ func (l *Ledger) Again(n uint64, id string, random func() string) *Filed {
 }
 
 // Keys returns the keys of the objects that the report added, in the order of the report.
-func (f *Filed) Keys() []string {
+func (f *Submission) Keys() []string {
 	var keys []string
 	for _, o := range f.Report.Objects {
 		if _, ok := f.Bodies[o.Key]; ok && !slices.Contains(keys, o.Key) {

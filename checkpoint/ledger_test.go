@@ -15,14 +15,14 @@ import (
 func filedReport() (*Ledger, *pb.Manifest, *pb.Report) {
 	manifest, r := sampleManifest(), sampleReport()
 	l := NewLedger(manifest, 0)
-	l.Asked(&pb.Snapshot{Term: manifest.Term, Generation: 5, Snapshot: 5})
+	l.Request(&pb.Snapshot{Term: manifest.Term, Generation: 5, Snapshot: 5})
 	head := l.Begin(5, "c5")
 	r.Term, r.Generation, r.Run, r.Base, r.BaseId = head.Term, head.Generation, head.Run, head.Base, head.BaseId
 	r.Outputs = append(r.Outputs, &pb.ReportOutput{
 		Key:    &pb.OutputKey{Sink: "out", Range: "s000", Number: 5},
 		Schema: []byte("s"),
 	})
-	l.Filed(r, map[string]objstore.Pieces{r.Objects[0].Key: {make([]byte, 40)}})
+	l.Submit(r, map[string]objstore.Pieces{r.Objects[0].Key: {make([]byte, 40)}})
 	return l, manifest, r
 }
 
@@ -35,19 +35,19 @@ func TestLedgerFilesUncommittedSnapshotAgain(t *testing.T) {
 	l, manifest, was := filedReport()
 	before := proto.Clone(was)
 	manifest = TakeOver(manifest) // the snapshot was committed, but the answer was lost with the coordinator
-	if !MayGoOn(manifest, l.Claim(7)) || !l.GoOn(manifest, 7) {
+	if !CanResume(manifest, l.Claim(7)) || !l.Resume(manifest, 7) {
 		t.Fatalf("the group cannot continue: %v", l.Claim(7))
 	}
-	if !l.Waits() {
+	if !l.NeedsResubmit() {
 		t.Error("the uncommitted cut is not filed again")
 	}
 	term, generation := l.Fence()
-	take, again := l.Asked(&pb.Snapshot{Term: term, Generation: generation, Snapshot: 9})
+	take, again := l.Request(&pb.Snapshot{Term: term, Generation: generation, Snapshot: 9})
 	if !take || !again {
 		t.Fatalf("cut 9: taken %v, of the cut before %v", take, again)
 	}
-	f := l.Again(9, "c9", counter())
-	l.Filed(f.Report, f.Bodies)
+	f := l.Resubmit(9, "c9", counter())
+	l.Submit(f.Report, f.Bodies)
 	if out := Apply(manifest, f.Report); out.Reason != Applied {
 		t.Fatalf("the cut that was filed again is refused: %v", out)
 	}
@@ -58,10 +58,10 @@ func TestLedgerFilesUncommittedSnapshotAgain(t *testing.T) {
 		t.Errorf("objects %v", keys)
 	}
 	l.Committed(manifest)
-	if next := l.Begin(10, "c10"); next.Base != 9 || next.BaseId != "c9" || l.Waits() {
+	if next := l.Begin(10, "c10"); next.Base != 9 || next.BaseId != "c9" || l.NeedsResubmit() {
 		t.Errorf(
 			"the next cut builds on %d %q, want 9; a cut waits to be filed again: %v",
-			next.Base, next.BaseId, l.Waits())
+			next.Base, next.BaseId, l.NeedsResubmit())
 	}
 	if manifest.DeadSections[len(manifest.DeadSections)-1].Snapshot != 9 {
 		t.Errorf("dead letters %v", manifest.DeadSections)
@@ -75,16 +75,16 @@ func TestLedgerFilesUncommittedSnapshotAgain(t *testing.T) {
 func TestLedgerSurvivesSeveralCoordinators(t *testing.T) {
 	l, manifest, _ := filedReport()
 	for range 3 {
-		if manifest = TakeOver(manifest); !l.GoOn(manifest, 0) || !l.Waits() {
+		if manifest = TakeOver(manifest); !l.Resume(manifest, 0) || !l.NeedsResubmit() {
 			t.Fatal("the group cannot continue with its cut")
 		}
 	}
-	f := l.Again(9, "c9", counter())
-	l.Filed(f.Report, f.Bodies)
-	if manifest = TakeOver(manifest); !l.GoOn(manifest, 0) || !l.Waits() {
+	f := l.Resubmit(9, "c9", counter())
+	l.Submit(f.Report, f.Bodies)
+	if manifest = TakeOver(manifest); !l.Resume(manifest, 0) || !l.NeedsResubmit() {
 		t.Fatal("the group cannot continue after it has filed its cut again")
 	}
-	f = l.Again(11, "c11", counter())
+	f = l.Resubmit(11, "c11", counter())
 	if out := Apply(manifest, f.Report); out.Reason != Applied {
 		t.Fatalf("not folded: %v", out)
 	}
@@ -96,8 +96,8 @@ func TestLedgerDropsCommittedSnapshot(t *testing.T) {
 		t.Fatal(out)
 	}
 	manifest = TakeOver(manifest) // the answer was lost with the coordinator
-	if !l.GoOn(manifest, 0) || l.Waits() {
-		t.Errorf("a committed cut would be filed again: %v", l.Waits())
+	if !l.Resume(manifest, 0) || l.NeedsResubmit() {
+		t.Errorf("a committed cut would be filed again: %v", l.NeedsResubmit())
 	}
 	if next := l.Begin(10, "c10"); next.Base != 5 || next.BaseId != "c5" || next.Term != manifest.Term {
 		t.Errorf("the next cut: %v", next)
@@ -109,9 +109,9 @@ func TestMayGoOnRefuses(t *testing.T) {
 		"another run":                      func(_ *pb.Manifest, c *pb.Claim) { c.Run = "run0" },
 		"an unknown group":                 func(_ *pb.Manifest, c *pb.Claim) { c.Group = 3 },
 		"an earlier generation":            func(_ *pb.Manifest, c *pb.Claim) { c.Generation-- },
-		"a group that was restarted since": func(o *pb.Manifest, _ *pb.Claim) { Raise(o, 0) },
+		"a group that was restarted since": func(o *pb.Manifest, _ *pb.Claim) { BumpGeneration(o, 0) },
 		"another cut is committed":         func(o *pb.Manifest, _ *pb.Claim) { o.Groups[0].SnapshotId = "other" },
-		"a cut that was too large to keep": func(_ *pb.Manifest, c *pb.Claim) { c.Again = false },
+		"a cut that was too large to keep": func(_ *pb.Manifest, c *pb.Claim) { c.CanResubmit = false },
 		"an unknown cut is committed": func(o *pb.Manifest, _ *pb.Claim) {
 			o.Groups[0].Snapshot, o.Groups[0].SnapshotId = 6, "c6"
 		},
@@ -120,10 +120,10 @@ func TestMayGoOnRefuses(t *testing.T) {
 			l, manifest, _ := filedReport()
 			manifest = TakeOver(manifest)
 			c := l.Claim(0)
-			if !MayGoOn(manifest, c) {
+			if !CanResume(manifest, c) {
 				t.Fatal("the unmodified claim is refused")
 			}
-			if spoil(manifest, c); MayGoOn(manifest, c) {
+			if spoil(manifest, c); CanResume(manifest, c) {
 				t.Error("the group could continue")
 			}
 		})
@@ -140,7 +140,7 @@ func TestLedgerIgnoresRequestsOfOtherFences(t *testing.T) {
 		{&pb.Snapshot{Term: manifest.Term - 1, Generation: 5, Snapshot: 6}, false},
 		{&pb.Snapshot{Term: manifest.Term, Generation: 4, Snapshot: 6}, false},
 		{&pb.Snapshot{Term: manifest.Term, Generation: 5, Snapshot: 7}, true}} {
-		if take, again := l.Asked(c.snapshot); take != c.take || again {
+		if take, again := l.Request(c.snapshot); take != c.take || again {
 			t.Errorf("%v: taken %v, of the cut before %v", c.snapshot, take, again)
 		}
 	}

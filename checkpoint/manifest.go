@@ -41,7 +41,7 @@ func formatOf(manifest *pb.Manifest) uint32 {
 			return 5
 		}
 	}
-	if slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool { return e.Sums }) {
+	if slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool { return e.PartialAggregates }) {
 		return 4
 	}
 	for _, src := range manifest.Sources {
@@ -125,7 +125,7 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	if err := Validate(manifest); err != nil {
 		return corrupt("%v", err)
 	}
-	describeOld(manifest)
+	upgradeTables(manifest)
 	return manifest, nil
 }
 

@@ -135,7 +135,7 @@ func TestFormatOfRows(t *testing.T) {
 	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{}, {Signs: true}}}); f != 2 {
 		t.Errorf("a root whose exchange has retractions has format %d, want 2", f)
 	}
-	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{Signs: true}, {Sums: true}}}); f != 4 {
+	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{Signs: true}, {PartialAggregates: true}}}); f != 4 {
 		t.Errorf("a root whose exchange has sums has format %d, want 4", f)
 	}
 }
@@ -215,7 +215,7 @@ func FuzzDecodeManifest(f *testing.F) {
 			return
 		}
 		Summarize(manifest)
-		dropUnnamed(manifest)
+		dropUnreferenced(manifest)
 		TakeOver(manifest)
 		if _, err := EncodeManifest(manifest); err != nil {
 			t.Fatalf("the decoded root cannot be encoded: %v", err)

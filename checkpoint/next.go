@@ -41,7 +41,7 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 		Groups:      []*pb.Group{{Generation: 1, Previous: -1}},
 	}
 	for _, src := range manifest.Sources {
-		followAll(src)
+		inheritWatermarks(src)
 	}
 	if old == nil {
 		return manifest
@@ -62,7 +62,7 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 // TakeOver returns the manifest with which a new coordinator continues the job. It has the next term,
 // and every group has a new generation, so no report made under the previous coordinator can be
 // folded any more. Previous records the old generation: the worker that has run a group until now
-// may continue it, see MayGoOn.
+// may continue it, see CanResume.
 func TakeOver(old *pb.Manifest) *pb.Manifest {
 	manifest := proto.Clone(old).(*pb.Manifest)
 	manifest.Term++
@@ -77,10 +77,10 @@ func TakeOver(old *pb.Manifest) *pb.Manifest {
 	return manifest
 }
 
-// Raise gives a group of manifest, which is being prepared, the next generation. Its worker must
+// BumpGeneration gives a group of manifest, which is being prepared, the next generation. Its worker must
 // restart from this manifest, and only snapshots above the manifest's epoch can follow. Its splits are no longer
 // idle, because they are not asked for rows until the group has started.
-func Raise(manifest *pb.Manifest, group uint32) {
+func BumpGeneration(manifest *pb.Manifest, group uint32) {
 	g := GroupOf(manifest, group)
 	if g == nil {
 		return

@@ -7,9 +7,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// describeOld gives the tables of a manifest that an earlier version wrote the description that this
+// upgradeTables gives the tables of a manifest that an earlier version wrote the description that this
 // version writes. Earlier versions described them in sentences.
-func describeOld(manifest *pb.Manifest) {
+func upgradeTables(manifest *pb.Manifest) {
 	for _, t := range manifest.Tables {
 		if t.Label != "" {
 			continue
@@ -56,7 +56,7 @@ func describeWindows(t *pb.Table) {
 	}
 	for _, c := range t.Columns {
 		if c.Name == "pane" {
-			c.Role = pb.Role_PANE
+			c.Role = pb.Role_FIRING
 			continue
 		}
 		function, of, _ := strings.Cut(c.Meaning, " of ")

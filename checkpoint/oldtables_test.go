@@ -27,7 +27,7 @@ func TestDescribeOldTables(t *testing.T) {
 			Columns: []*pb.Column{{Name: "value", Type: "double"}}},
 		{Name: "p.ticks", Operator: "p", Kind: "timers", Meaning: "close (event time), tick (processing time)"},
 	}}
-	describeOld(manifest)
+	upgradeTables(manifest)
 	content, used := pb.Role_CONTENT, pb.Role_LAST_USE
 	timers := []*pb.Timer{{Name: "close"}, {Name: "tick", ProcessingTime: true}}
 	terms := func(kind, key, value string) []*pb.Term {
@@ -40,7 +40,7 @@ func TestDescribeOldTables(t *testing.T) {
 				{Name: "1.sum", Role: content, Aggregate: &pb.Aggregate{Function: "sum", Column: "list price", Type: "int64"}},
 				{Name: "2.upper", Role: content,
 					Aggregate: &pb.Aggregate{Function: "max", Column: "list price", Type: "decimal(12, 2)"}},
-				{Name: "pane", Role: pb.Role_PANE},
+				{Name: "pane", Role: pb.Role_FIRING},
 			}},
 		{Name: "p", Operator: "p", Kind: "values", Label: "values", Evolution: pb.Evolution_FREE, Columns: []*pb.Column{
 			{Name: "a", Role: content, Shape: "struct 0a1b2c3d"}, {Name: "a.used.clock", Role: used, Of: "a"},

@@ -27,7 +27,7 @@ func TestPublishable(t *testing.T) {
 	name := func(o *pb.Output) string { return fmt.Sprint(o.Sink, "/", o.Range, "/", o.Number) }
 	want := func(why string, group uint32, want ...string) {
 		t.Helper()
-		for _, r := range []*pb.Manifest{manifest, ShareOf(manifest, group)} { // a worker has only its share of the manifest
+		for _, r := range []*pb.Manifest{manifest, Project(manifest, group)} { // a worker has only its share of the manifest
 			var got []string
 			for _, o := range Publishable(r, group, map[string]bool{"kafka": true},
 				func(o *pb.Output) bool { return published[name(o)] }) {
@@ -55,7 +55,7 @@ func TestPublishable(t *testing.T) {
 func TestLayoutRises(t *testing.T) {
 	manifest := sampleManifest()
 	for name, next := range map[string]func(r *pb.Manifest) *pb.Manifest{
-		"restart":     func(r *pb.Manifest) *pb.Manifest { Raise(r, 0); return r },
+		"restart":     func(r *pb.Manifest) *pb.Manifest { BumpGeneration(r, 0); return r },
 		"takeover":    TakeOver,
 		"changed job": func(r *pb.Manifest) *pb.Manifest { return Changed(r, Change{Sources: r.Sources, Stages: r.Stages}) },
 	} {

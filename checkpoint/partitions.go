@@ -12,14 +12,14 @@ const MaxPartitions = 1 << 16
 // A stage has several entries for each lane, so that shares of work can be moved between workers,
 // and a minimum number of entries in any case.
 const (
-	listedPerLane = 4
-	minListed     = 16
+	entriesPerLane = 4
+	minEntries     = 16
 )
 
-// Listed returns how many entries a stage should have if its workers have the given number of lanes
+// TargetEntries returns how many entries a stage should have if its workers have the given number of lanes
 // in total. A stage with more partitions stores neighbours as one entry, so the size of a manifest and
 // the cost of a commit depend on the workers and not on the number of partitions.
-func Listed(lanes int) int { return max(minListed, listedPerLane*lanes) }
+func TargetEntries(lanes int) int { return max(minEntries, entriesPerLane*lanes) }
 
 // NewStage returns a keyed stage without state, owned by group 0. It has count partitions, stored
 // in at most listed entries.

@@ -101,8 +101,8 @@ func AddClone(manifest *pb.Manifest, of, id, job string, now time.Time) (*pb.Pin
 	if err != nil {
 		return nil, err
 	}
-	p.Term, p.Epoch, p.Objects, p.Written, p.Unfolded =
-		from.Term, from.Epoch, slices.Clone(from.Objects), true, slices.Clone(from.Unfolded)
+	p.Term, p.Epoch, p.Objects, p.Written, p.Unapplied =
+		from.Term, from.Epoch, slices.Clone(from.Objects), true, slices.Clone(from.Unapplied)
 	return p, nil
 }
 
@@ -138,7 +138,7 @@ func DropPins(manifest *pb.Manifest, drop func(*pb.Pin) bool) bool {
 	if len(manifest.Pins) == n {
 		return false
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	return true
 }
 
@@ -179,7 +179,7 @@ func takePins(manifest, old *pb.Manifest, keep func(*pb.Pin) bool) {
 			Name:      p.Name,
 			CreatedUs: p.CreatedUs,
 			Written:   p.Written,
-			Unfolded:  slices.Clone(p.Unfolded),
+			Unapplied: slices.Clone(p.Unapplied),
 			Abandoned: p.Abandoned,
 		}
 		for _, i := range p.Objects {

@@ -32,7 +32,7 @@ func dropFirstTable(manifest *pb.Manifest) {
 	for _, p := range manifest.Stages[0].Partitions {
 		p.Refs = slices.DeleteFunc(p.Refs, func(r *pb.Reference) bool { return r.Object == 0 })
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 }
 
 func TestPinKeepsObjects(t *testing.T) {

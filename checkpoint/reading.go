@@ -7,27 +7,27 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Reading tracks which exchanges a group's partitions of one stage have read. It is not safe for
+// ExchangeCursor tracks which exchanges a group's partitions of one stage have read. It is not safe for
 // concurrent use.
-type Reading struct {
+type ExchangeCursor struct {
 	Stage uint32
-	Parts []*ReadPart // ascending by hash
+	Parts []*PartitionCursor // ascending by hash
 }
 
-// ReadPart is a partition, and the last snapshot that it has read from each group.
-type ReadPart struct {
+// PartitionCursor is a partition, and the last snapshot that it has read from each group.
+type PartitionCursor struct {
 	Lo, Hi uint64
 	Read   map[uint32]uint64
 }
 
-// NewReading returns the read positions of a group's partitions as of manifest.
-func NewReading(manifest *pb.Manifest, stage, group uint32) *Reading {
-	r := &Reading{Stage: stage}
+// NewExchangeCursor returns the read positions of a group's partitions as of manifest.
+func NewExchangeCursor(manifest *pb.Manifest, stage, group uint32) *ExchangeCursor {
+	r := &ExchangeCursor{Stage: stage}
 	for st, p := range PartitionsOf(manifest, group) {
 		if st.Id != stage {
 			continue
 		}
-		x := &ReadPart{Lo: p.Lo, Hi: p.Hi, Read: map[uint32]uint64{}}
+		x := &PartitionCursor{Lo: p.Lo, Hi: p.Hi, Read: map[uint32]uint64{}}
 		for _, in := range p.Inputs {
 			x.Read[in.Group] = in.Snapshot
 		}
@@ -38,13 +38,13 @@ func NewReading(manifest *pb.Manifest, stage, group uint32) *Reading {
 
 // Next returns the exchange with the lowest snapshot that some partition has not read, or nil if there
 // is none.
-func (r *Reading) Next(manifest *pb.Manifest) *pb.Exchange {
+func (r *ExchangeCursor) Next(manifest *pb.Manifest) *pb.Exchange {
 	var least *pb.Exchange
 	for _, e := range manifest.Exchanges {
 		if e.Stage != r.Stage || least != nil && least.Snapshot <= e.Snapshot {
 			continue
 		}
-		if slices.ContainsFunc(r.Parts, func(p *ReadPart) bool { return p.Read[e.Group] < e.Snapshot }) {
+		if slices.ContainsFunc(r.Parts, func(p *PartitionCursor) bool { return p.Read[e.Group] < e.Snapshot }) {
 			least = e
 		}
 	}
@@ -52,15 +52,15 @@ func (r *Reading) Next(manifest *pb.Manifest) *pb.Exchange {
 }
 
 // Done records that all partitions have read everything that a group sent to the stage at a snapshot.
-func (r *Reading) Done(group uint32, snapshot uint64) {
+func (r *ExchangeCursor) Done(group uint32, snapshot uint64) {
 	for _, p := range r.Parts {
 		p.Read[group] = max(p.Read[group], snapshot)
 	}
 }
 
 // Wants reports whether some partition still has to read a block of an exchange.
-func (r *Reading) Wants(e *pb.Exchange, b *pb.Block) bool {
-	return slices.ContainsFunc(r.Parts, func(p *ReadPart) bool {
+func (r *ExchangeCursor) Wants(e *pb.Exchange, b *pb.Block) bool {
+	return slices.ContainsFunc(r.Parts, func(p *PartitionCursor) bool {
 		return p.Lo < b.Hi && b.Lo < p.Hi && p.Read[e.Group] < e.Snapshot
 	})
 }
@@ -68,7 +68,7 @@ func (r *Reading) Wants(e *pb.Exchange, b *pb.Block) bool {
 // Span returns the range of blocks [from,to) that has to be read, from the first to the last wanted
 // block, and its offset and length in bytes. A single request reads it, including any blocks in
 // between that are not wanted.
-func (r *Reading) Span(e *pb.Exchange) (from, to int, off, n int64) {
+func (r *ExchangeCursor) Span(e *pb.Exchange) (from, to int, off, n int64) {
 	at := e.Offset
 	for i, b := range e.Blocks {
 		if r.Wants(e, b) {
@@ -86,8 +86,8 @@ func (r *Reading) Span(e *pb.Exchange) (from, to int, off, n int64) {
 // Takes reports whether to take a row of an exchange: its hash lies in one of the partitions, and
 // that partition has not read the exchange yet. Partitions that came from different workers may
 // have read different amounts, so this must be decided for each row.
-func (r *Reading) Takes(e *pb.Exchange, hash uint32) bool {
-	i, found := slices.BinarySearchFunc(r.Parts, uint64(hash), func(p *ReadPart, h uint64) int {
+func (r *ExchangeCursor) Takes(e *pb.Exchange, hash uint32) bool {
+	i, found := slices.BinarySearchFunc(r.Parts, uint64(hash), func(p *PartitionCursor, h uint64) int {
 		return cmp.Compare(p.Lo, h)
 	})
 	if !found {
@@ -97,7 +97,7 @@ func (r *Reading) Takes(e *pb.Exchange, hash uint32) bool {
 }
 
 // Inputs returns the partition's read positions for a report, ordered by group.
-func (p *ReadPart) Inputs() (out []*pb.Input) {
+func (p *PartitionCursor) Inputs() (out []*pb.Input) {
 	for g, snapshot := range p.Read {
 		out = append(out, &pb.Input{Group: g, Snapshot: snapshot})
 	}

@@ -73,7 +73,7 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	}
 	manifest.Outputs = append(manifest.Outputs, out)
 	manifest.Epoch, manifest.Layout = out.Number, out.Layout+1
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 }
 
 // Replace is Reconcile with a truncate, for a sink whose input is being read again. It leaves the
@@ -109,5 +109,5 @@ func disown(manifest *pb.Manifest) {
 	for _, t := range manifest.Tables {
 		t.Exclusive = false
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 }

@@ -20,13 +20,13 @@ func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 	for _, g := range manifest.Groups {
 		g.Ended = false
 	}
-	low := LastTime(manifest)
+	watermark := LastTime(manifest)
 	for _, src := range manifest.Sources {
-		keepHighest(src)
+		recordWatermark(src)
 	}
 	for _, st := range manifest.Stages {
 		for _, p := range st.Partitions {
-			SetInputWatermarks(p, []base.Time{low})
+			SetInputWatermarks(p, []base.Time{watermark})
 		}
 	}
 	for _, o := range manifest.Operators {
@@ -42,11 +42,11 @@ func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 
 // LastTime returns the watermark that the sources had reached at the end of the input, or have reached so far.
 func LastTime(manifest *pb.Manifest) base.Time {
-	low := base.EndOfTime
+	watermark := base.EndOfTime
 	for _, src := range manifest.Sources {
-		low = min(low, highest(src))
+		watermark = min(watermark, highest(src))
 	}
-	return low
+	return watermark
 }
 
 // Reopen is Reopened for an unfinished job in which only some sources had ended. It lowers the

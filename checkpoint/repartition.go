@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Quiet reports whether no rows are on their way between the stages of manifest: every exchange is
+// Quiescent reports whether no rows are on their way between the stages of manifest: every exchange is
 // read, and all partitions of a stage have the same watermark.
-func Quiet(manifest *pb.Manifest) bool {
+func Quiescent(manifest *pb.Manifest) bool {
 	if len(manifest.Exchanges) > 0 {
 		return false
 	}
@@ -29,14 +29,14 @@ func Repartition(manifest *pb.Manifest, n, listed int) error {
 	if n < 1 || n > MaxPartitions {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
 	}
-	if !Quiet(manifest) {
+	if !Quiescent(manifest) {
 		return errors.New("rows are on their way between stages, or partitions have different watermarks")
 	}
 	for _, st := range manifest.Stages {
 		redivide(st, boundsOf(n, listed))
 		setCount(st, n)
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	return nil
 }
 
@@ -92,7 +92,7 @@ func redivide(st *pb.Stage, bounds []uint64) {
 				begins = false
 			}
 			last := len(parts) - 1
-			parts[last].Hi, refs[last] = to, append(refs[last], clipped(p.Refs, from, to))
+			parts[last].Hi, refs[last] = to, append(refs[last], narrowed(p.Refs, from, to))
 			if p.Hi > hi {
 				break
 			}
@@ -100,7 +100,7 @@ func redivide(st *pb.Stage, bounds []uint64) {
 		}
 	}
 	for i, p := range parts {
-		p.Refs = unite(refs[i])
+		p.Refs = mergeReferences(refs[i])
 	}
 	st.Partitions = parts
 }
@@ -126,8 +126,8 @@ func copyInputs(inputs []*pb.Input) (out []*pb.Input) {
 	return out
 }
 
-// clipped returns copies of the references that overlap [lo,hi), with their clips narrowed to it.
-func clipped(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
+// narrowed returns copies of the references that overlap [lo,hi), with their clips narrowed to it.
+func narrowed(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
 	for _, r := range refs {
 		if r.Hi <= lo || hi <= r.Lo {
 			continue
@@ -139,20 +139,20 @@ func clipped(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
 	return out
 }
 
-// unite merges the reference lists of neighbouring ranges, in ascending order, into one list.
-func unite(lists [][]*pb.Reference) []*pb.Reference {
+// mergeReferences merges the reference lists of neighbouring ranges, in ascending order, into one list.
+func mergeReferences(lists [][]*pb.Reference) []*pb.Reference {
 	switch n := len(lists); n {
 	case 0:
 		return nil
 	case 1:
 		return lists[0]
 	default:
-		return zip(unite(lists[:n/2]), unite(lists[n/2:]))
+		return mergeAdjacent(mergeReferences(lists[:n/2]), mergeReferences(lists[n/2:]))
 	}
 }
 
-// shownTo identifies a reference by its segment, its period and one end of its clip.
-type shownTo struct {
+// referenceEdge identifies a reference by its segment, its period and one end of its clip.
+type referenceEdge struct {
 	table              string
 	object             uint32
 	offset             int64
@@ -160,19 +160,19 @@ type shownTo struct {
 	hash               uint64
 }
 
-// zip merges the references of two neighbouring ranges. Each list keeps its order. The order
+// mergeAdjacent merges the references of two neighbouring ranges. Each list keeps its order. The order
 // between them does not matter, since they have no keys in common. Where both show the same segment
 // with adjacent clips, a single reference remains, as long as neither list has to be reordered for
 // that.
-func zip(below, above []*pb.Reference) []*pb.Reference {
-	at := make(map[shownTo]int, len(below))
+func mergeAdjacent(below, above []*pb.Reference) []*pb.Reference {
+	at := make(map[referenceEdge]int, len(below))
 	for i, r := range below {
-		at[shownTo{r.Table, r.Object, r.Offset, r.PeriodLo, r.PeriodHi, r.Hi}] = i
+		at[referenceEdge{r.Table, r.Object, r.Offset, r.PeriodLo, r.PeriodHi, r.Hi}] = i
 	}
 	out := make([]*pb.Reference, 0, len(below)+len(above))
 	i, k := 0, 0 // positions in below and above up to which out is complete
 	for j, r := range above {
-		same, ok := at[shownTo{r.Table, r.Object, r.Offset, r.PeriodLo, r.PeriodHi, r.Lo}]
+		same, ok := at[referenceEdge{r.Table, r.Object, r.Offset, r.PeriodLo, r.PeriodHi, r.Lo}]
 		if !ok || same < i {
 			continue
 		}

@@ -40,7 +40,7 @@ func quietManifest(r *rand.Rand, n int) *pb.Manifest {
 			}
 		}
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	return manifest
 }
 
@@ -175,13 +175,13 @@ func ownerOf(manifest *pb.Manifest, hash uint64) *pb.Partition {
 func TestRepartitionMaximum(t *testing.T) {
 	manifest := quietManifest(rand.New(rand.NewPCG(1, 3)), 8)
 	was := proto.Clone(manifest).(*pb.Manifest)
-	if err := Repartition(manifest, MaxPartitions, Listed(6)); err != nil {
+	if err := Repartition(manifest, MaxPartitions, TargetEntries(6)); err != nil {
 		t.Fatal(err)
 	}
-	if st := manifest.Stages[0]; CountOf(st) != MaxPartitions || len(st.Partitions) != Listed(6) {
+	if st := manifest.Stages[0]; CountOf(st) != MaxPartitions || len(st.Partitions) != TargetEntries(6) {
 		t.Errorf("%d partitions in %d entries", CountOf(st), len(st.Partitions))
 	}
-	if err := Repartition(manifest, 8, Listed(6)); err != nil {
+	if err := Repartition(manifest, 8, TargetEntries(6)); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range was.Stages[0].Partitions { // an entry goes to the owner of its first hash
@@ -210,7 +210,7 @@ func TestFitOfManyEntries(t *testing.T) {
 			})
 		}
 	}
-	dropUnnamed(manifest)
+	dropUnreferenced(manifest)
 	if !Fit(manifest, 24) {
 		t.Fatal("nothing has changed")
 	}

@@ -50,7 +50,7 @@ func (l Listing) retire(manifest *pb.Manifest, src *pb.Source) map[string]bool {
 			continue
 		}
 		if !s.Ended { // a worker that has survived its coordinator may have read past the position
-			Raise(manifest, s.Group)
+			BumpGeneration(manifest, s.Group)
 		}
 		retired[s.Id], s.Ended, s.Settled = true, true, true
 	}
@@ -69,7 +69,7 @@ func (l Listing) relink(src *pb.Source) {
 			s.After[i] = cmp.Or(next[id], id)
 		}
 	}
-	followAll(src)
+	inheritWatermarks(src)
 	if src.Sequential {
 		rank := make(map[string]int, len(l.Now))
 		for i, n := range l.Now {
@@ -88,8 +88,8 @@ func SetSequential(manifest *pb.Manifest, src *pb.Source, sequential bool) {
 	group := sequentialOwner(src, func() uint32 { return 0 })
 	for _, s := range src.Splits {
 		if !s.Ended && s.Group != group {
-			Raise(manifest, s.Group)
-			Raise(manifest, group)
+			BumpGeneration(manifest, s.Group)
+			BumpGeneration(manifest, group)
 			s.Group = group
 		}
 	}

@@ -27,11 +27,11 @@ func TestWatermarkOfASplitSetAside(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		s := &pb.Split{Id: "a", Bounded: true, Ended: true, Problem: "why", Interrupted: moved}
 		src := &pb.Source{Name: "in", Live: true, Splits: []*pb.Split{s}}
-		manifest, before := &pb.Manifest{Sources: []*pb.Source{src}}, Holds(src, s)
+		manifest, before := &pb.Manifest{Sources: []*pb.Source{src}}, HoldsWatermark(src, s)
 		l := ListingOf(manifest, src)
 		l.Now = CopySplits(src)
-		if Discovered(manifest, l, func() uint32 { return 0 }); before != moved || Holds(src, s) {
-			t.Errorf("moved %v: it holds the watermark before the discovery: %v, after: %v", moved, before, Holds(src, s))
+		if Discovered(manifest, l, func() uint32 { return 0 }); before != moved || HoldsWatermark(src, s) {
+			t.Errorf("moved %v: it holds the watermark before the discovery: %v, after: %v", moved, before, HoldsWatermark(src, s))
 		}
 	}
 }

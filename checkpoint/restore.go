@@ -60,7 +60,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	for _, t := range manifest.Tables { // the user may have chosen to keep other rows since
 		t.Exclusive = t.Exclusive && ResultOf(current, t.Name).GetExclusive()
 	}
-	rep := Repeated{Run: current.Run, Above: copied.Epoch, Snapshots: slices.Clone(pin.Unfolded)}
+	rep := Repeated{Run: current.Run, Above: copied.Epoch, Snapshots: slices.Clone(pin.Unapplied)}
 	for _, o := range manifest.Outputs {
 		if o.Closed {
 			continue
@@ -133,7 +133,7 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.Clone(manifest).(*pb.Manifest)
 	c.Nonce, c.CommittedUs = "", 0
 	c.Pins = nil
-	dropUnnamed(c)
+	dropUnreferenced(c)
 	return c
 }
 

@@ -96,8 +96,8 @@ func TestRestoredVoidsEarlierReports(t *testing.T) {
 	if out := Apply(proto.Clone(manifest).(*pb.Manifest), old); out.Reason == Applied {
 		t.Error("a report of before was folded")
 	}
-	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", Again: true}
-	if MayGoOn(manifest, claim) || MayGoOn(TakeOver(manifest), claim) {
+	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", CanResubmit: true}
+	if CanResume(manifest, claim) || CanResume(TakeOver(manifest), claim) {
 		t.Error("who ran a group before may go on")
 	}
 	next := sampleReport()

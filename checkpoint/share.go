@@ -9,13 +9,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// ShareOf returns the part of a committed manifest that the worker of a group needs, as a manifest. The
+// Project returns the part of a committed manifest that the worker of a group needs, as a manifest. The
 // group's own splits, partitions, outputs and dead letters are complete. Of the rest, only the
 // owners of hash ranges, the watermarks and the exchanges that the group has not read yet remain,
 // so the more workers there are, the less each of them receives. The share may alias parts of manifest;
 // neither must be modified.
-func ShareOf(manifest *pb.Manifest, group uint32) *pb.Manifest {
-	s := &sharer{manifest: manifest, group: group, out: shallow(manifest), index: map[uint32]uint32{}}
+func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
+	s := &projection{manifest: manifest, group: group, out: shallow(manifest), index: map[uint32]uint32{}}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History = nil, nil
 	s.sources()
@@ -37,8 +37,8 @@ func shallow[M proto.Message](m M) M {
 	return to.Interface().(M)
 }
 
-// sharer builds the share of one group.
-type sharer struct {
+// projection builds the share of one group.
+type projection struct {
 	manifest *pb.Manifest
 	group    uint32
 	out      *pb.Manifest
@@ -46,7 +46,7 @@ type sharer struct {
 }
 
 // object returns the index in the share of an object of the manifest, and adds the object if necessary.
-func (s *sharer) object(i uint32) uint32 {
+func (s *projection) object(i uint32) uint32 {
 	at, ok := s.index[i]
 	if !ok {
 		at = uint32(len(s.out.Objects))
@@ -58,7 +58,7 @@ func (s *sharer) object(i uint32) uint32 {
 
 // sources keeps the group's splits. The splits of each other group are summed up: those in the same
 // state become one, with the lowest watermark and the total number of rows.
-func (s *sharer) sources() {
+func (s *projection) sources() {
 	type state struct {
 		group                uint32
 		ended, idle, started bool
@@ -68,14 +68,14 @@ func (s *sharer) sources() {
 	for _, src := range s.manifest.Sources {
 		c := shallow(src)
 		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
-		sums := map[state]*pb.Split{}
+		summaries := map[state]*pb.Split{}
 		for _, sp := range src.Splits {
 			if sp.Group == s.group {
 				c.Splits = append(c.Splits, sp)
 				continue
 			}
-			of := state{sp.Group, sp.Ended, sp.Idle, sp.HasWatermark, Holds(src, sp)}
-			sum := sums[of]
+			of := state{sp.Group, sp.Ended, sp.Idle, sp.HasWatermark, HoldsWatermark(src, sp)}
+			sum := summaries[of]
 			if sum == nil {
 				sum = &pb.Split{
 					Group:        sp.Group,
@@ -85,7 +85,7 @@ func (s *sharer) sources() {
 					HasWatermark: sp.HasWatermark,
 					WatermarkUs:  sp.WatermarkUs,
 				}
-				sums[of] = sum
+				summaries[of] = sum
 				c.Splits = append(c.Splits, sum)
 			}
 			add(sum, sp)
@@ -105,7 +105,7 @@ func add(sum, sp *pb.Split) {
 }
 
 // stages keeps the references and read positions of the group's own partitions only.
-func (s *sharer) stages() {
+func (s *projection) stages() {
 	s.out.Stages = nil
 	for _, st := range s.manifest.Stages {
 		c := shallow(st)
@@ -137,7 +137,7 @@ func (s *sharer) stages() {
 
 // exchanges keeps the exchanges that the group's partitions still have to read, and all that the
 // group has written: its sources wait if too many of those bytes are unread.
-func (s *sharer) exchanges() {
+func (s *projection) exchanges() {
 	own := map[uint32][]*pb.Partition{}
 	for st, p := range PartitionsOf(s.manifest, s.group) {
 		own[st.Id] = append(own[st.Id], p)
@@ -182,7 +182,7 @@ func overlaps(parts []*pb.Partition, lo, hi uint64) bool {
 
 // sections keeps the outputs and dead letters that the group publishes. Of the outputs of other
 // groups, only the keys of those remain for which the group may have to wait, see Publishable.
-func (s *sharer) sections() {
+func (s *projection) sections() {
 	section := func(x *pb.Section) *pb.Section {
 		x = shallow(x)
 		x.Object = s.object(x.Object)

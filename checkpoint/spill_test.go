@@ -17,8 +17,8 @@ func TestSpilledSnapshotIsNotFiledAgain(t *testing.T) {
 		if inMemory {
 			bodies[key] = objstore.Pieces{{1}}
 		}
-		l.Filed(r, bodies)
-		if got := MayGoOn(TakeOver(manifest), l.Claim(0)); got != inMemory {
+		l.Submit(r, bodies)
+		if got := CanResume(TakeOver(manifest), l.Claim(0)); got != inMemory {
 			t.Errorf("pack in memory: %t, but the group may continue: %t", inMemory, got)
 		}
 	}

@@ -15,19 +15,19 @@ import (
 
 // Waiting times between the requests of Commit.
 const (
-	minBackoff      = 50 * time.Millisecond
-	maxBackoff      = 5 * time.Second
-	defaultPatience = 5 * time.Minute
+	minBackoff     = 50 * time.Millisecond
+	maxBackoff     = 5 * time.Second
+	defaultTimeout = 5 * time.Minute
 )
 
 // Store reads and replaces the manifest of one job. It has no state: any number of stores may be used
 // for one job at the same time.
 type Store struct {
-	Bucket   objstore.Bucket
-	Paths    Paths
-	Clock    clock.Clock
-	Log      *slog.Logger  // logs repeated requests; may be nil
-	Patience time.Duration // how long Commit retries; 0: five minutes; negative: until its context is done
+	Bucket  objstore.Bucket
+	Paths   Paths
+	Clock   clock.Clock
+	Log     *slog.Logger  // logs repeated requests; may be nil
+	Timeout time.Duration // how long Commit retries; 0: five minutes; negative: until its context is done
 }
 
 // Read returns the committed manifest and its version. If the job has none, the error wraps
@@ -139,13 +139,13 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 // wait sleeps before the next request, with exponential backoff. It returns an error once the
 // patience is exhausted or ctx is done.
 func (c *commit) wait(ctx context.Context, cause error) error {
-	patience := c.Patience
-	if patience == 0 {
-		patience = defaultPatience
+	timeout := c.Timeout
+	if timeout == 0 {
+		timeout = defaultTimeout
 	}
-	if patience > 0 && c.Clock.Now().Sub(c.began) >= patience {
+	if timeout > 0 && c.Clock.Now().Sub(c.began) >= timeout {
 		return base.WithKind(base.Retry, fmt.Errorf(
-			"gave up after %v, and the effect of the last request is unknown: %w", patience, cause))
+			"gave up after %v, and the effect of the last request is unknown: %w", timeout, cause))
 	}
 	d := min(minBackoff<<min(c.waits, 10), maxBackoff)
 	c.waits++

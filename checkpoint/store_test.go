@@ -222,7 +222,7 @@ func TestRead(t *testing.T) {
 func TestCommitOutlastsAnOutage(t *testing.T) {
 	ctx, clk := context.Background(), newStill()
 	b := &scripted{Bucket: mem.New()}
-	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: clk, Patience: -1}
+	s := Store{Bucket: b, Paths: NewPaths("job"), Clock: clk, Timeout: -1}
 	base, err := s.Commit(ctx, sampleManifest(), objstore.Absent)
 	if err != nil {
 		t.Fatal(err)

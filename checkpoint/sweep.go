@@ -32,7 +32,7 @@ func SweepDue(manifest *pb.Manifest) bool {
 	return Unswept(manifest) || len(manifest.OldRuns) > 0 && manifest.Ended
 }
 
-func (f *folder) applySweep() {
+func (f *applier) applySweep() {
 	switch {
 	case f.r.SweptLast:
 		f.manifest.OldRuns, f.manifest.Swept = nil, false

@@ -12,9 +12,9 @@ func TestSourceWatermark(t *testing.T) {
 	idle := func(us int64) *pb.Split { return &pb.Split{HasWatermark: true, WatermarkUs: us, Idle: true} }
 	over := &pb.Split{HasWatermark: true, WatermarkUs: 1, Ended: true}
 	for name, c := range map[string]struct {
-		splits []*pb.Split
-		low    base.Time
-		idle   bool
+		splits    []*pb.Split
+		watermark base.Time
+		idle      bool
 	}{
 		"lowest":              {[]*pb.Split{at(30), at(20)}, 20, false},
 		"one without rows":    {[]*pb.Split{at(30), {}}, base.NoTime, false},
@@ -29,16 +29,16 @@ func TestSourceWatermark(t *testing.T) {
 			var sources []*pb.Source // the rule holds for several sources as for one
 			for _, s := range c.splits {
 				sources = append(sources, &pb.Source{Component: "a", Splits: []*pb.Split{s}})
-				keepHighest(sources[len(sources)-1])
+				recordWatermark(sources[len(sources)-1])
 			}
 			raiseIdle(&pb.Manifest{Sources: sources}) // as each commit does
 			for _, sources := range [][]*pb.Source{sources, {{Splits: c.splits}}} {
-				if low, idle := SourceWatermark(sources...); low != c.low || idle != c.idle {
-					t.Errorf("SourceWatermark of %d sources = %d, %v; want %d, %v", len(sources), low, idle, c.low, c.idle)
+				if watermark, idle := SourceWatermark(sources...); watermark != c.watermark || idle != c.idle {
+					t.Errorf("SourceWatermark of %d sources = %d, %v; want %d, %v", len(sources), watermark, idle, c.watermark, c.idle)
 				}
 			}
-			if low := Watermark(&pb.Manifest{Sources: sources}); low != c.low {
-				t.Errorf("Watermark of a job without keyed stages = %d, want %d", low, c.low)
+			if watermark := Watermark(&pb.Manifest{Sources: sources}); watermark != c.watermark {
+				t.Errorf("Watermark of a job without keyed stages = %d, want %d", watermark, c.watermark)
 			}
 		})
 	}
@@ -48,8 +48,8 @@ func TestSourceWatermark(t *testing.T) {
 func TestWatermarkBeforeFirstSplit(t *testing.T) {
 	reading := &pb.Source{Live: true, Splits: []*pb.Split{{HasWatermark: true, WatermarkUs: 30}}}
 	for idle, want := range map[bool]base.Time{false: base.NoTime, true: 30} {
-		if low, none := SourceWatermark(&pb.Source{Live: true, Idle: idle}, reading); low != want || none {
-			t.Errorf("idle %v: the watermark is %d, %v, want %d", idle, low, none, want)
+		if watermark, none := SourceWatermark(&pb.Source{Live: true, Idle: idle}, reading); watermark != want || none {
+			t.Errorf("idle %v: the watermark is %d, %v, want %d", idle, watermark, none, want)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestWatermarkBeforeFirstSplit(t *testing.T) {
 func TestRaiseIdle(t *testing.T) {
 	source := func(component string, splits ...*pb.Split) *pb.Source {
 		src := &pb.Source{Live: true, Component: component, Splits: splits}
-		keepHighest(src)
+		recordWatermark(src)
 		return src
 	}
 	at := func(us int64) *pb.Split { return &pb.Split{Bounded: true, HasWatermark: true, WatermarkUs: us} }
@@ -103,11 +103,11 @@ func TestWatermarkOfKeyedJob(t *testing.T) {
 		Sources: []*pb.Source{{Splits: []*pb.Split{{}}}},
 		Stages:  []*pb.Stage{{Partitions: []*pb.Partition{part(9), part(7)}}, {Partitions: []*pb.Partition{part(8)}}},
 	}
-	if low := Watermark(manifest); low != 7 {
-		t.Errorf("watermark %d, want 7, the lowest of all partitions", low)
+	if watermark := Watermark(manifest); watermark != 7 {
+		t.Errorf("watermark %d, want 7, the lowest of all partitions", watermark)
 	}
 	manifest.Stages[1].Partitions[0] = &pb.Partition{}
-	if low := Watermark(manifest); low != base.NoTime {
-		t.Errorf("watermark %d, want none as long as a partition has none", low)
+	if watermark := Watermark(manifest); watermark != base.NoTime {
+		t.Errorf("watermark %d, want none as long as a partition has none", watermark)
 	}
 }

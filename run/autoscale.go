@@ -80,7 +80,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	for _, stage := range st.Manifest.Stages {
 		s.Partitions = max(s.Partitions, checkpoint.CountOf(stage))
 	}
-	if st.Manifest.Together { // one worker gets the whole job, and others would only stand by
+	if st.Manifest.SingleGroup { // one worker gets the whole job, and others would only stand by
 		s.Partitions = min(s.Partitions, 1)
 	}
 	lag := time.Duration(-1)

@@ -89,7 +89,7 @@ func TestSampleOf(t *testing.T) {
 			with(func(s *scaling.Sample) { s.Partitions = 2 }),
 		},
 		"one worker has the whole job": {
-			func(s *coord.Status) { s.Manifest.Together = true },
+			func(s *coord.Status) { s.Manifest.SingleGroup = true },
 			with(func(s *scaling.Sample) { s.Partitions = 1 }),
 		},
 		"an unknown lag": {

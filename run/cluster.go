@@ -85,7 +85,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 		done()
 		return nil, nil, err
 	}
-	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Patience: -1}
+	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1}
 	return r, func() {
 		if err := r.shared.Close(); err != nil {
 			o.Log.Warn("closing the clients of the sources", "error", err)
@@ -225,7 +225,7 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})
 	}
 	if manifest != nil {
-		manifest.Together, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
+		manifest.SingleGroup, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
 	}
 	if manifest == nil {
 		res := r.result(old)

@@ -45,7 +45,7 @@ func comparePlan(t *testing.T, program string, seed uint64) {
 		t.Fatalf("%v\n%s", err, p)
 	}
 	check := p.CheckEnd
-	if c.manifest().Together { // each commit shows a correct result
+	if c.manifest().SingleGroup { // each commit shows a correct result
 		check = p.CheckCommits
 	}
 	if err := check(program); err != nil {

@@ -271,7 +271,7 @@ func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]
 	}
 	for _, st := range graph.Stages {
 		if st.Keyed() {
-			out := checkpoint.NewStage(uint32(st.ID), r.partitions(), checkpoint.Listed(r.opt.Lanes))
+			out := checkpoint.NewStage(uint32(st.ID), r.partitions(), checkpoint.TargetEntries(r.opt.Lanes))
 			s.Stages = append(s.Stages, out)
 		}
 	}

@@ -45,7 +45,7 @@ func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 			continue
 		}
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
-		checkpoint.Raise(manifest, split.Group) // a worker that is still running must not continue at its own position
+		checkpoint.BumpGeneration(manifest, split.Group) // a worker that is still running must not continue at its own position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
 			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
 		} else {

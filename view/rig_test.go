@@ -304,7 +304,7 @@ func (r *rig) repartition(n int) {
 		r.t.Fatal(err)
 	}
 	for _, g := range manifest.Groups {
-		checkpoint.Raise(manifest, g.Id)
+		checkpoint.BumpGeneration(manifest, g.Id)
 	}
 	if _, err := r.store().Commit(r.t.Context(), manifest, version); err != nil {
 		r.t.Fatal(err)

@@ -34,7 +34,7 @@ type job struct {
 	failed   error
 
 	compactors [2]compactor // one for short tasks, and one for long ones
-	done       []*compaction.Done
+	done       []*compaction.Result
 
 	tally tally
 }
@@ -178,7 +178,7 @@ func (j *job) commit(manifest *pb.Manifest) {
 func (j *job) heard(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Snapshot:
-		if take, _ := j.ledger.Asked(m.Snapshot); take {
+		if take, _ := j.ledger.Request(m.Snapshot); take {
 			r, err := j.snapshot(m.Snapshot.Snapshot)
 			if err != nil {
 				j.failed = err
@@ -234,14 +234,14 @@ func (j *job) snapshot(n uint64) (*pb.Report, error) {
 	j.tally.first += o.Size
 	compaction.AddTo(r, 0, j.done)
 	j.done = nil
-	j.ledger.Filed(r, nil)
+	j.ledger.Submit(r, nil)
 	return r, nil
 }
 
 // compactor runs tasks of one kind, one batch after the other.
 type compactor struct {
 	waiting []*pb.CompactionTask
-	running []*compaction.Done
+	running []*compaction.Result
 	until   time.Time // time at which they are done
 }
 

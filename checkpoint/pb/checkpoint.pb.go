@@ -33,7 +33,7 @@ type Evolution int32
 const (
 	Evolution_FIXED     Evolution = 0 // they must stay the same
 	Evolution_FREE      Evolution = 1 // each may be added or removed
-	Evolution_TRUNCATED Evolution = 2 // those at the end may be removed
+	Evolution_TRUNCATED Evolution = 2 // trailing columns may be removed
 )
 
 // Enum value maps for Evolution.
@@ -81,10 +81,10 @@ func (Evolution) EnumDescriptor() ([]byte, []int) {
 type Role int32
 
 const (
-	Role_UNKNOWN  Role = 0 // written by an earlier version; DecodeRoot sets another
+	Role_UNKNOWN  Role = 0 // written by an earlier version; DecodeManifest sets another
 	Role_CONTENT  Role = 1 // a value, or a part of one
 	Role_LAST_USE Role = 2 // when a value was last used, for its time to live
-	Role_PANE     Role = 3 // counts the results of a window; 0 where it is missing
+	Role_FIRING   Role = 3 // counts the firings of a window; 0 if missing
 )
 
 // Enum value maps for Role.
@@ -93,13 +93,13 @@ var (
 		0: "UNKNOWN",
 		1: "CONTENT",
 		2: "LAST_USE",
-		3: "PANE",
+		3: "FIRING",
 	}
 	Role_value = map[string]int32{
 		"UNKNOWN":  0,
 		"CONTENT":  1,
 		"LAST_USE": 2,
-		"PANE":     3,
+		"FIRING":   3,
 	}
 )
 
@@ -188,9 +188,9 @@ type Manifest struct {
 	Job    string                 `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	Run    string                 `protobuf:"bytes,3,opt,name=run,proto3" json:"run,omitempty"`    // id of the run; part of the names of its outputs
 	Term   uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"` // fences off earlier coordinators
-	// Highest snapshot folded; never restarts, not even if the job is started afresh.
+	// Highest applied snapshot number. It is never reset, not even by a fresh start.
 	Epoch       uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Floor       uint64 `protobuf:"varint,6,opt,name=floor,proto3" json:"floor,omitempty"`                                // lowest snapshot number that may still be folded
+	Floor       uint64 `protobuf:"varint,6,opt,name=floor,proto3" json:"floor,omitempty"`                                // lowest snapshot number that may still be applied
 	Nonce       string `protobuf:"bytes,7,opt,name=nonce,proto3" json:"nonce,omitempty"`                                 // makes every body unique, so that a commit can be recognised
 	StartedUs   int64  `protobuf:"varint,8,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`       // when the run's first manifest was committed
 	CommittedUs int64  `protobuf:"varint,9,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // when this manifest was committed
@@ -202,32 +202,32 @@ type Manifest struct {
 	Stages      []*Stage  `protobuf:"bytes,14,rep,name=stages,proto3" json:"stages,omitempty"`
 	Groups      []*Group  `protobuf:"bytes,15,rep,name=groups,proto3" json:"groups,omitempty"`
 	Outputs     []*Output `protobuf:"bytes,16,rep,name=outputs,proto3" json:"outputs,omitempty"`
-	// Every object that references, sections, exchanges and pins name, once.
+	// Every object used by a reference, section, exchange or pin, without duplicates.
 	Objects      []*Object         `protobuf:"bytes,17,rep,name=objects,proto3" json:"objects,omitempty"`
 	OldRuns      []string          `protobuf:"bytes,18,rep,name=old_runs,json=oldRuns,proto3" json:"old_runs,omitempty"` // earlier runs whose outputs must be removed, see swept
 	Operators    []*OperatorCounts `protobuf:"bytes,19,rep,name=operators,proto3" json:"operators,omitempty"`
-	Late         int64             `protobuf:"varint,20,opt,name=late,proto3" json:"late,omitempty"`                                    // late rows that no late output took
+	Late         int64             `protobuf:"varint,20,opt,name=late,proto3" json:"late,omitempty"`                                    // late rows that were dropped
 	Dead         int64             `protobuf:"varint,21,opt,name=dead,proto3" json:"dead,omitempty"`                                    // dead letters
 	Ended        bool              `protobuf:"varint,22,opt,name=ended,proto3" json:"ended,omitempty"`                                  // all bounded input has been read, and every window has fired
 	DeadSections []*DeadSection    `protobuf:"bytes,23,rep,name=dead_sections,json=deadSections,proto3" json:"dead_sections,omitempty"` // not written out yet
 	// Processing-time timers that were dropped at the end of the input.
 	TimersDropped int64       `protobuf:"varint,24,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
-	Exchanges     []*Exchange `protobuf:"bytes,25,rep,name=exchanges,proto3" json:"exchanges,omitempty"` // rows between stages that some partition has not read yet
+	Exchanges     []*Exchange `protobuf:"bytes,25,rep,name=exchanges,proto3" json:"exchanges,omitempty"` // shuffled rows that some partition has not read yet
 	Pins          []*Pin      `protobuf:"bytes,26,rep,name=pins,proto3" json:"pins,omitempty"`           // oldest first
 	// A clone that has not been started yet: its outputs may still be redirected.
 	Cloned bool     `protobuf:"varint,27,opt,name=cloned,proto3" json:"cloned,omitempty"`
 	Tables []*Table `protobuf:"bytes,32,rep,name=tables,proto3" json:"tables,omitempty"` // state tables; a changed plan is compared with them
 	// The outputs of old_runs were removed once, at the start of the run.
 	Swept bool `protobuf:"varint,33,opt,name=swept,proto3" json:"swept,omitempty"`
-	// Rises whenever the keys may be divided among lanes in another way.
+	// Incremented whenever the assignment of keys to lanes may have changed.
 	Layout   uint64 `protobuf:"varint,34,opt,name=layout,proto3" json:"layout,omitempty"`
-	Lost     int64  `protobuf:"varint,35,opt,name=lost,proto3" json:"lost,omitempty"`                         // rows that no longer existed when they were to be read, as far as known
+	Lost     int64  `protobuf:"varint,35,opt,name=lost,proto3" json:"lost,omitempty"`                         // known number of rows that a source deleted before they were read
 	ListedUs int64  `protobuf:"varint,39,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"` // when the packs were last listed to find garbage
-	// Rows that may be retracted pass between stages, so all of the job belongs to one group. Commits would
-	// otherwise contain some changes without those that belong to them.
-	Together  bool         `protobuf:"varint,40,opt,name=together,proto3" json:"together,omitempty"`
-	Described []*Described `protobuf:"bytes,41,rep,name=described,proto3" json:"described,omitempty"` // the plan's nodes, for people
-	History   *History     `protobuf:"bytes,42,opt,name=history,proto3" json:"history,omitempty"`
+	// Retractions cross a shuffle, so one group must own the whole job. Otherwise a commit could
+	// contain only part of an update.
+	SingleGroup bool         `protobuf:"varint,40,opt,name=single_group,json=singleGroup,proto3" json:"single_group,omitempty"`
+	Described   []*Described `protobuf:"bytes,41,rep,name=described,proto3" json:"described,omitempty"` // plan nodes, for display
+	History     *History     `protobuf:"bytes,42,opt,name=history,proto3" json:"history,omitempty"`
 	// Sinks that have received rows which a restore has undone. The next start reconciles them.
 	Rewound       []string `protobuf:"bytes,60,rep,name=rewound,proto3" json:"rewound,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -488,9 +488,9 @@ func (x *Manifest) GetListedUs() int64 {
 	return 0
 }
 
-func (x *Manifest) GetTogether() bool {
+func (x *Manifest) GetSingleGroup() bool {
 	if x != nil {
-		return x.Together
+		return x.SingleGroup
 	}
 	return false
 }
@@ -516,15 +516,15 @@ func (x *Manifest) GetRewound() []string {
 	return nil
 }
 
-// Described says about a node of the plan what only the program that runs the job can derive.
+// Described holds display information about a plan node that only the job's own program can derive.
 type Described struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Stage         uint32                 `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
-	Columns       string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`      // of its output
-	Keeps         []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // the state that it keeps
-	Key           []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // columns by which its stage is partitioned
-	Publishes     bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // it is a sink whose rows are published once they are committed
+	Columns       string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`      // output schema
+	Keeps         []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // description of the node's state
+	Key           []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // partitioning key of its stage
+	Publishes     bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // the node is a committed sink
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,7 +601,7 @@ func (x *Described) GetPublishes() bool {
 	return false
 }
 
-// History sums up the commits of the last hour.
+// History is a downsampled time series of the last hour's commits.
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	StepUs        int64                  `protobuf:"varint,1,opt,name=step_us,json=stepUs,proto3" json:"step_us,omitempty"` // shortest time that a sample covers
@@ -654,14 +654,13 @@ func (x *History) GetSamples() []*Sample {
 	return nil
 }
 
-// Sample sums up the commits of an interval. Rows are those that the interval has added, and -1 stands for
-// unknown.
+// Sample aggregates the commits of one interval. Row counts are deltas, and -1 means unknown.
 type Sample struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	FromUs        int64                  `protobuf:"varint,1,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"` // when the commit before the first one was made
-	ToUs          int64                  `protobuf:"varint,2,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`       // when the last one was made
+	FromUs        int64                  `protobuf:"varint,1,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"` // time of the commit that precedes the interval
+	ToUs          int64                  `protobuf:"varint,2,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`       // time of the last commit
 	Commits       uint32                 `protobuf:"varint,3,opt,name=commits,proto3" json:"commits,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`                    // of the last one
+	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`                    // epoch of the last commit
 	RowsIn        int64                  `protobuf:"varint,5,opt,name=rows_in,json=rowsIn,proto3" json:"rows_in,omitempty"`    // read from sources
 	RowsOut       int64                  `protobuf:"varint,6,opt,name=rows_out,json=rowsOut,proto3" json:"rows_out,omitempty"` // passed to committed sinks
 	Dead          int64                  `protobuf:"varint,7,opt,name=dead,proto3" json:"dead,omitempty"`
@@ -669,8 +668,8 @@ type Sample struct {
 	StateBytes    int64                  `protobuf:"varint,9,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	LagRows       int64                  `protobuf:"zigzag64,10,opt,name=lag_rows,json=lagRows,proto3" json:"lag_rows,omitempty"`
 	LagUs         int64                  `protobuf:"zigzag64,11,opt,name=lag_us,json=lagUs,proto3" json:"lag_us,omitempty"`
-	DelayUs       int64                  `protobuf:"zigzag64,12,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"` // of the watermark behind the clock
-	Busy          int32                  `protobuf:"zigzag32,13,opt,name=busy,proto3" json:"busy,omitempty"`                      // thousandths of its time for which the busiest lane worked
+	DelayUs       int64                  `protobuf:"zigzag64,12,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"` // wall clock minus watermark
+	Busy          int32                  `protobuf:"zigzag32,13,opt,name=busy,proto3" json:"busy,omitempty"`                      // utilization of the busiest lane, in thousandths
 	Workers       uint32                 `protobuf:"varint,14,opt,name=workers,proto3" json:"workers,omitempty"`
 	Slowest       *SnapshotTimes         `protobuf:"bytes,15,opt,name=slowest,proto3" json:"slowest,omitempty"`                                    // of the slowest snapshot; unset: none was reported
 	CommitUs      int64                  `protobuf:"varint,16,opt,name=commit_us,json=commitUs,proto3" json:"commit_us,omitempty"`                 // longest commit, without the last one
@@ -836,17 +835,18 @@ func (x *Sample) GetOperatorsOut() []int64 {
 	return nil
 }
 
-// CutTimes has the durations of a snapshot's phases.
+// SnapshotTimes holds the durations of a snapshot's phases.
 type SnapshotTimes struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // only in a Sample, like the worker
-	Worker        string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
-	AlignUs       int64                  `protobuf:"varint,3,opt,name=align_us,json=alignUs,proto3" json:"align_us,omitempty"`
-	FreezeUs      int64                  `protobuf:"varint,4,opt,name=freeze_us,json=freezeUs,proto3" json:"freeze_us,omitempty"` // the longest pause of a single lane, a part of align_us
-	EncodeUs      int64                  `protobuf:"varint,5,opt,name=encode_us,json=encodeUs,proto3" json:"encode_us,omitempty"`
-	UploadUs      int64                  `protobuf:"varint,6,opt,name=upload_us,json=uploadUs,proto3" json:"upload_us,omitempty"`
-	Bytes         int64                  `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // that were uploaded
-	UploadedUs    int64                  `protobuf:"varint,8,opt,name=uploaded_us,json=uploadedUs,proto3" json:"uploaded_us,omitempty"` // when the upload had ended, by the worker's clock
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // snapshot and worker are set only in a Sample
+	Worker   string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
+	AlignUs  int64                  `protobuf:"varint,3,opt,name=align_us,json=alignUs,proto3" json:"align_us,omitempty"`
+	FreezeUs int64                  `protobuf:"varint,4,opt,name=freeze_us,json=freezeUs,proto3" json:"freeze_us,omitempty"` // the longest pause of a single lane, a part of align_us
+	EncodeUs int64                  `protobuf:"varint,5,opt,name=encode_us,json=encodeUs,proto3" json:"encode_us,omitempty"`
+	// bytes uploaded
+	UploadUs      int64 `protobuf:"varint,6,opt,name=upload_us,json=uploadUs,proto3" json:"upload_us,omitempty"`
+	Bytes         int64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // that were uploaded
+	UploadedUs    int64 `protobuf:"varint,8,opt,name=uploaded_us,json=uploadedUs,proto3" json:"uploaded_us,omitempty"` // when the upload had ended, by the worker's clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -946,19 +946,19 @@ type Table struct {
 	Stage    uint32                 `protobuf:"varint,4,opt,name=stage,proto3" json:"stage,omitempty"`
 	Key      []*Column              `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`         // key columns of the stage
 	Columns  []*Column              `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"` // value columns
-	// Earlier versions described the table in a sentence. DecodeRoot converts it to terms and timers.
+	// Earlier versions described the table in a sentence. DecodeManifest converts it to terms and timers.
 	Meaning string `protobuf:"bytes,7,opt,name=meaning,proto3" json:"meaning,omitempty"`
 	// Columns of earlier plans: segments may still hold them, so their names cannot be reused.
 	Gone      []string  `protobuf:"bytes,8,rep,name=gone,proto3" json:"gone,omitempty"`
 	Terms     []*Term   `protobuf:"bytes,9,rep,name=terms,proto3" json:"terms,omitempty"`    // a changed job keeps the rows only if all of these are equal
 	Timers    []*Timer  `protobuf:"bytes,10,rep,name=timers,proto3" json:"timers,omitempty"` // in the order of their numbers in stored rows
 	Evolution Evolution `protobuf:"varint,11,opt,name=evolution,proto3,enum=sabot.checkpoint.v1.Evolution" json:"evolution,omitempty"`
-	Label     string    `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"` // names the table to people: "windows", "map seen"; never compared
-	Needs     string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table, without which the rows mean nothing
+	Label     string    `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"` // display name such as "windows"; never compared
+	Needs     string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table that is needed to interpret the rows
 	// The inputs of the stage whose lowest watermark applies to the table. Empty: all of them.
 	Inputs        []uint32 `protobuf:"varint,50,rep,packed,name=inputs,proto3" json:"inputs,omitempty"`
 	Complete      bool     `protobuf:"varint,60,opt,name=complete,proto3" json:"complete,omitempty"`   // result tables only: it reflects every row that the sink has received
-	Exclusive     bool     `protobuf:"varint,61,opt,name=exclusive,proto3" json:"exclusive,omitempty"` // result tables only: the destination was empty when the table was
+	Exclusive     bool     `protobuf:"varint,61,opt,name=exclusive,proto3" json:"exclusive,omitempty"` // result tables only: the sink owns all rows in the destination
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1418,7 +1418,7 @@ type Pin struct {
 	Written   bool                   `protobuf:"varint,7,opt,name=written,proto3" json:"written,omitempty"`        // the copy exists; always set for a clone, which needs none
 	Objects   []uint32               `protobuf:"varint,8,rep,packed,name=objects,proto3" json:"objects,omitempty"` // indexes of the objects that the earlier manifest named
 	// Snapshots up to the epoch that had been requested, but are not part of the earlier manifest.
-	Unfolded []uint64 `protobuf:"varint,9,rep,packed,name=unfolded,proto3" json:"unfolded,omitempty"`
+	Unapplied []uint64 `protobuf:"varint,9,rep,packed,name=unapplied,proto3" json:"unapplied,omitempty"`
 	// The job has since gone back to a manifest before this one, and cannot return to it.
 	Abandoned     bool `protobuf:"varint,10,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1511,9 +1511,9 @@ func (x *Pin) GetObjects() []uint32 {
 	return nil
 }
 
-func (x *Pin) GetUnfolded() []uint64 {
+func (x *Pin) GetUnapplied() []uint64 {
 	if x != nil {
-		return x.Unfolded
+		return x.Unapplied
 	}
 	return nil
 }
@@ -1528,18 +1528,18 @@ func (x *Pin) GetAbandoned() bool {
 // Exchange holds the rows that one snapshot of a group sends to one input of a keyed stage, as adjacent
 // blocks in one object.
 type Exchange struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Stage         uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"` // the stage that reads the rows
-	Input         uint32                 `protobuf:"varint,2,opt,name=input,proto3" json:"input,omitempty"` // the input of that stage
-	Group         uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"` // the group that wrote them
-	Snapshot      uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	Object        uint32                 `protobuf:"varint,5,opt,name=object,proto3" json:"object,omitempty"`
-	Offset        int64                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
-	Blocks        []*Block               `protobuf:"bytes,7,rep,name=blocks,proto3" json:"blocks,omitempty"` // ascending by hash, not empty
-	Signs         bool                   `protobuf:"varint,8,opt,name=signs,proto3" json:"signs,omitempty"`  // some rows are retractions
-	Sums          bool                   `protobuf:"varint,9,opt,name=sums,proto3" json:"sums,omitempty"`    // each row is the sum of several
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Stage             uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"` // the stage that reads the rows
+	Input             uint32                 `protobuf:"varint,2,opt,name=input,proto3" json:"input,omitempty"` // the input of that stage
+	Group             uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"` // the group that wrote them
+	Snapshot          uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Object            uint32                 `protobuf:"varint,5,opt,name=object,proto3" json:"object,omitempty"`
+	Offset            int64                  `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
+	Blocks            []*Block               `protobuf:"bytes,7,rep,name=blocks,proto3" json:"blocks,omitempty"`                                                 // ascending by hash, not empty
+	Signs             bool                   `protobuf:"varint,8,opt,name=signs,proto3" json:"signs,omitempty"`                                                  // some rows are retractions
+	PartialAggregates bool                   `protobuf:"varint,9,opt,name=partial_aggregates,json=partialAggregates,proto3" json:"partial_aggregates,omitempty"` // the rows are pre-aggregated accumulators
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Exchange) Reset() {
@@ -1628,9 +1628,9 @@ func (x *Exchange) GetSigns() bool {
 	return false
 }
 
-func (x *Exchange) GetSums() bool {
+func (x *Exchange) GetPartialAggregates() bool {
 	if x != nil {
-		return x.Sums
+		return x.PartialAggregates
 	}
 	return false
 }
@@ -1827,20 +1827,20 @@ type Source struct {
 	Splits []*Split               `protobuf:"bytes,3,rep,name=splits,proto3" json:"splits,omitempty"`
 	Unread []string               `protobuf:"bytes,4,rep,name=unread,proto3" json:"unread,omitempty"` // ids of splits that appeared after the first start, and are not read
 	Live   bool                   `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`    // splits may still be added, so the source does not end
-	// The highest watermark that it has had. New splits begin with it.
+	// The highest watermark that the source has reached. New splits start from it.
 	WatermarkUs  int64 `protobuf:"varint,6,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
 	HasWatermark bool  `protobuf:"varint,7,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
 	// Totals of the splits that have been read to their end and are no longer listed.
 	PastSplits  int64    `protobuf:"varint,8,opt,name=past_splits,json=pastSplits,proto3" json:"past_splits,omitempty"`
 	PastRows    int64    `protobuf:"varint,9,opt,name=past_rows,json=pastRows,proto3" json:"past_rows,omitempty"`
 	PastDead    int64    `protobuf:"varint,10,opt,name=past_dead,json=pastDead,proto3" json:"past_dead,omitempty"`
-	Discoveries uint64   `protobuf:"varint,11,opt,name=discoveries,proto3" json:"discoveries,omitempty"` // that have added splits
+	Discoveries uint64   `protobuf:"varint,11,opt,name=discoveries,proto3" json:"discoveries,omitempty"` // number of discoveries that have added splits
 	Archive     *Archive `protobuf:"bytes,12,opt,name=archive,proto3" json:"archive,omitempty"`          // unset: the source lists all splits that it has read and that still exist
-	// The same for sources that meet in an operator, directly or through others, and empty if there is only one. While
-	// a source is idle, its watermark follows those of its component.
+	// Identifies the source's connected component of the plan; empty if it has no other source. An
+	// idle source follows the watermarks of the other sources in its component.
 	Component     string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
-	FinishedUs    int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // since when it has had no open split; 0: it has one, or no idle timeout
-	Idle          bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // it has had none for that timeout
+	FinishedUs    int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // when the last open split ended; 0: one is open, or no idle timeout
+	Idle          bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // no split has been open for the idle timeout
 	Warnings      []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // the most recent warnings about its splits, oldest first
 	WarningCount  int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // all warnings of the run, including those no longer listed
 	Sequential    bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
@@ -2004,12 +2004,12 @@ func (x *Source) GetSequential() bool {
 	return false
 }
 
-// Archive has the ids of splits that have been read to their end and still exist, in place of the
-// manifest, which would grow with each of them.
+// Archive lists finished splits outside of the manifest, which would otherwise grow without bound.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ids   *Section               `protobuf:"bytes,1,opt,name=ids,proto3" json:"ids,omitempty"` // ascending, in the format of package checkpoint; rows counts them
-	// Ids of the section whose splits no longer exist, ascending. A split of such an id is a new one.
+	// Tombstones: archived ids whose splits no longer exist, ascending. A split that reuses one is
+	// new.
 	Gone          []string `protobuf:"bytes,2,rep,name=gone,proto3" json:"gone,omitempty"`
 	Versions      bool     `protobuf:"varint,45,opt,name=versions,proto3" json:"versions,omitempty"` // each id is followed by the split's version and final position
 	unknownFields protoimpl.UnknownFields
@@ -2083,10 +2083,10 @@ type Split struct {
 	Done         float64                `protobuf:"fixed64,11,opt,name=done,proto3" json:"done,omitempty"` // fraction that has been read
 	Dead         int64                  `protobuf:"varint,12,opt,name=dead,proto3" json:"dead,omitempty"`  // bad records
 	Idle         bool                   `protobuf:"varint,13,opt,name=idle,proto3" json:"idle,omitempty"`  // no rows for longer than the source's idle timeout
-	// When rows were last read, by the worker's clock, or since when a short run waits for them. 0: never, or there is no
-	// idle timeout.
+	// When rows were last read, by the worker's clock, or when a short run first waited for them. 0:
+	// never, or there is no idle timeout.
 	ReadUs int64 `protobuf:"varint,18,opt,name=read_us,json=readUs,proto3" json:"read_us,omitempty"`
-	// For how long it had had no rows when a short run began. Such a run would otherwise end before any split is idle.
+	// Idle time carried over from earlier short runs, which may each end before the idle timeout.
 	SilentUs int64 `protobuf:"varint,19,opt,name=silent_us,json=silentUs,proto3" json:"silent_us,omitempty"`
 	// The discovery that added it, which distinguishes it from an earlier split with the same id. 0:
 	// it has been listed since the first start.
@@ -2471,7 +2471,7 @@ type Reference struct {
 	Crc           uint32                 `protobuf:"varint,5,opt,name=crc,proto3" json:"crc,omitempty"`                           // CRC32C of the segment
 	PeriodLo      int64                  `protobuf:"varint,6,opt,name=period_lo,json=periodLo,proto3" json:"period_lo,omitempty"` // period in microseconds, inclusive; both 0: the table has no periods
 	PeriodHi      int64                  `protobuf:"varint,7,opt,name=period_hi,json=periodHi,proto3" json:"period_hi,omitempty"` // exclusive
-	Lo            uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"`                             // clip: only rows with hashes in [lo,hi) are visible
+	Lo            uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"`                             // bounds: only rows with hashes in [lo,hi) are visible
 	Hi            uint64                 `protobuf:"varint,9,opt,name=hi,proto3" json:"hi,omitempty"`
 	Rows          int64                  `protobuf:"varint,10,opt,name=rows,proto3" json:"rows,omitempty"`         // rows of the whole segment
 	Snapshot      uint64                 `protobuf:"varint,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // the snapshot that wrote it; informational
@@ -2931,7 +2931,7 @@ type DeadSection struct {
 	Snapshot uint64                 `protobuf:"varint,2,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Index    uint32                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // within the snapshot
 	Group    uint32                 `protobuf:"varint,4,opt,name=group,proto3" json:"group,omitempty"` // the group that writes it out
-	// Those of a range were committed in the order of their snapshots. Manifests only.
+	// Orders the sections for an ordered sink: within a range, snapshot numbers rise. Manifests only.
 	Range         string `protobuf:"bytes,5,opt,name=range,proto3" json:"range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3177,7 +3177,7 @@ func (x *UnknownField) GetRecords() int64 {
 	return 0
 }
 
-// Report describes one snapshot of a group. It is folded into the manifest as a whole or not at all.
+// Report describes one snapshot of a group. It is applied into the manifest as a whole or not at all.
 type Report struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Group        uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -4185,13 +4185,13 @@ func (*ToWorker_Compaction) isToWorker_Message() {}
 
 func (*ToWorker_Stop) isToWorker_Message() {}
 
-// Assignment starts a worker's group from a manifest. With go_on, the group keeps its state and
+// Assignment starts a worker's group from a manifest. With resume, the group keeps its state and
 // continues under the term and generation of the manifest.
 type Assignment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Manifest      *Manifest              `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	GoOn          bool                   `protobuf:"varint,3,opt,name=go_on,json=goOn,proto3" json:"go_on,omitempty"`
+	Resume        bool                   `protobuf:"varint,3,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4240,15 +4240,15 @@ func (x *Assignment) GetGroup() uint32 {
 	return 0
 }
 
-func (x *Assignment) GetGoOn() bool {
+func (x *Assignment) GetResume() bool {
 	if x != nil {
-		return x.GoOn
+		return x.Resume
 	}
 	return false
 }
 
-// Snapshot requests a barrier. After a snapshot with hold, the sources produce no rows until the group starts
-// again. With close, the snapshot closes all outputs, so that they are published.
+// Snapshot triggers a barrier. With hold, the sources pause after the barrier. With close, the
+// snapshot closes all outputs so that they are published.
 type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -4378,7 +4378,7 @@ func (x *Committed) GetManifest() *Manifest {
 	return nil
 }
 
-// Refused means that a report was not folded. The worker must restart its group from the manifest.
+// Refused means that a report was not applied. The worker must restart its group from the manifest.
 type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
@@ -4500,12 +4500,12 @@ func (x *CompactionTask) GetObjects() []*Object {
 	return nil
 }
 
-// Stop ends a worker's part in the job. With again, the job continues under another coordinator,
-// which the worker may look for. With refused, the worker cannot take part at all.
+// Stop ends a worker's session. With reconnect, the job continues and the worker should look for
+// the next coordinator. With refused, the worker cannot take part at all.
 type Stop struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	Again         bool                   `protobuf:"varint,2,opt,name=again,proto3" json:"again,omitempty"`
+	Reconnect     bool                   `protobuf:"varint,2,opt,name=reconnect,proto3" json:"reconnect,omitempty"`
 	Refused       bool                   `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4548,9 +4548,9 @@ func (x *Stop) GetReason() string {
 	return ""
 }
 
-func (x *Stop) GetAgain() bool {
+func (x *Stop) GetReconnect() bool {
 	if x != nil {
-		return x.Again
+		return x.Reconnect
 	}
 	return false
 }
@@ -4882,18 +4882,18 @@ func (x *Register) GetLanes() uint32 {
 // Claim describes the group that a worker ran under an earlier coordinator, so that it may continue
 // without a restart.
 type Claim struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Run        string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Group      uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	Generation uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	Snapshot   uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // the last snapshot that it reported
-	SnapshotId string                 `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
-	Base       uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"` // the snapshot that the last one builds on
-	BaseId     string                 `protobuf:"bytes,7,opt,name=base_id,json=baseId,proto3" json:"base_id,omitempty"`
-	Asked      uint64                 `protobuf:"varint,8,opt,name=asked,proto3" json:"asked,omitempty"`  // the highest snapshot number that it was asked for
-	Rows       int64                  `protobuf:"varint,9,opt,name=rows,proto3" json:"rows,omitempty"`    // rows of its splits in the manifest from which it started
-	Again      bool                   `protobuf:"varint,10,opt,name=again,proto3" json:"again,omitempty"` // it can file its last snapshot again, if only the base is committed
-	// No longer read: a snapshot that is filed again numbers its outputs anew.
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Run         string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Group       uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	Generation  uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
+	Snapshot    uint64                 `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // the last snapshot that it reported
+	SnapshotId  string                 `protobuf:"bytes,5,opt,name=snapshot_id,json=snapshotId,proto3" json:"snapshot_id,omitempty"`
+	Base        uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"` // the snapshot that the last one builds on
+	BaseId      string                 `protobuf:"bytes,7,opt,name=base_id,json=baseId,proto3" json:"base_id,omitempty"`
+	Requested   uint64                 `protobuf:"varint,8,opt,name=requested,proto3" json:"requested,omitempty"`                         // the highest snapshot number requested from it
+	Rows        int64                  `protobuf:"varint,9,opt,name=rows,proto3" json:"rows,omitempty"`                                   // rows of its splits in the manifest from which it started
+	CanResubmit bool                   `protobuf:"varint,10,opt,name=can_resubmit,json=canResubmit,proto3" json:"can_resubmit,omitempty"` // it can resubmit its last snapshot if only the base is committed
+	// Unused: a resubmitted snapshot renumbers its outputs.
 	//
 	// Deprecated: Marked as deprecated in checkpoint/pb/checkpoint.proto.
 	Opened        uint64 `protobuf:"varint,11,opt,name=opened,proto3" json:"opened,omitempty"`
@@ -4980,9 +4980,9 @@ func (x *Claim) GetBaseId() string {
 	return ""
 }
 
-func (x *Claim) GetAsked() uint64 {
+func (x *Claim) GetRequested() uint64 {
 	if x != nil {
-		return x.Asked
+		return x.Requested
 	}
 	return 0
 }
@@ -4994,9 +4994,9 @@ func (x *Claim) GetRows() int64 {
 	return 0
 }
 
-func (x *Claim) GetAgain() bool {
+func (x *Claim) GetCanResubmit() bool {
 	if x != nil {
-		return x.Again
+		return x.CanResubmit
 	}
 	return false
 }
@@ -5020,8 +5020,8 @@ type Progress struct {
 	Ended      bool                   `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"`
 	Load       *Load                  `protobuf:"bytes,6,opt,name=load,proto3" json:"load,omitempty"`
 	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
-	// Every split of the group has been read up to the rows that existed, at least once: 1 plus the
-	// discoveries of the manifest whose splits these are. 0: not yet.
+	// Set once every split of the group has caught up with its input, to 1 plus the number of
+	// discoveries in the manifest that listed the splits. 0: not caught up yet.
 	CaughtUp      uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
 	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
@@ -5133,7 +5133,7 @@ func (x *Progress) GetSpills() uint64 {
 // status and the division of work, and does not affect correctness.
 type Load struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Splits []*SplitLoad           `protobuf:"bytes,1,rep,name=splits,proto3" json:"splits,omitempty"` // those being read
+	Splits []*SplitLoad           `protobuf:"bytes,1,rep,name=splits,proto3" json:"splits,omitempty"` // splits that are being read
 	Lanes  []*LaneLoad            `protobuf:"bytes,2,rep,name=lanes,proto3" json:"lanes,omitempty"`
 	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
 	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
@@ -5395,19 +5395,20 @@ func (x *SplitLoad) GetIdle() bool {
 	return false
 }
 
-// LaneLoad describes how busy a lane is. Shares refer to the time since the previous Load.
+// LaneLoad describes the utilization of a lane. Fractions refer to the time since the previous
+// Load.
 type LaneLoad struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stage         uint32                 `protobuf:"varint,1,opt,name=stage,proto3" json:"stage,omitempty"`
 	Lane          uint32                 `protobuf:"varint,2,opt,name=lane,proto3" json:"lane,omitempty"`
-	Busy          float64                `protobuf:"fixed64,3,opt,name=busy,proto3" json:"busy,omitempty"`       // share of the time in which it did not wait
-	Blocked       float64                `protobuf:"fixed64,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // share of the time in which it waited for a full queue behind it
+	Busy          float64                `protobuf:"fixed64,3,opt,name=busy,proto3" json:"busy,omitempty"`       // fraction of time spent working
+	Blocked       float64                `protobuf:"fixed64,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // fraction of time spent under backpressure
 	Full          float64                `protobuf:"fixed64,5,opt,name=full,proto3" json:"full,omitempty"`       // how full its input queues are; keyed stages only
 	WatermarkUs   int64                  `protobuf:"varint,6,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
 	HasWatermark  bool                   `protobuf:"varint,7,opt,name=has_watermark,json=hasWatermark,proto3" json:"has_watermark,omitempty"`
 	Lo            uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"` // hash range of its partitions; keyed stages only
 	Hi            uint64                 `protobuf:"varint,9,opt,name=hi,proto3" json:"hi,omitempty"`
-	Throttled     float64                `protobuf:"fixed64,10,opt,name=throttled,proto3" json:"throttled,omitempty"` // part of busy: it waited because of a limit on rows per second
+	Throttled     float64                `protobuf:"fixed64,10,opt,name=throttled,proto3" json:"throttled,omitempty"` // part of busy spent waiting for the rate limit
 	Operators     []*OperatorLoad        `protobuf:"bytes,11,rep,name=operators,proto3" json:"operators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5520,7 +5521,8 @@ func (x *LaneLoad) GetOperators() []*OperatorLoad {
 	return nil
 }
 
-// OperatorLoad is the share of a lane's time that an operator takes, without those behind it.
+// OperatorLoad is the fraction of a lane's time spent in an operator, excluding downstream
+// operators.
 type OperatorLoad struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -5630,7 +5632,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x8e\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x95\n" +
 	"\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
@@ -5667,8 +5669,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05swept\x18! \x01(\bR\x05swept\x12\x16\n" +
 	"\x06layout\x18\" \x01(\x04R\x06layout\x12\x12\n" +
 	"\x04lost\x18# \x01(\x03R\x04lost\x12\x1b\n" +
-	"\tlisted_us\x18' \x01(\x03R\blistedUs\x12\x1a\n" +
-	"\btogether\x18( \x01(\bR\btogether\x12<\n" +
+	"\tlisted_us\x18' \x01(\x03R\blistedUs\x12!\n" +
+	"\fsingle_group\x18( \x01(\bR\vsingleGroup\x12<\n" +
 	"\tdescribed\x18) \x03(\v2\x1e.sabot.checkpoint.v1.DescribedR\tdescribed\x126\n" +
 	"\ahistory\x18* \x01(\v2\x1c.sabot.checkpoint.v1.HistoryR\ahistory\x12\x18\n" +
 	"\arewound\x18< \x03(\tR\arewound\"\x95\x01\n" +
@@ -5753,7 +5755,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
 	"\aby_type\x18\x05 \x01(\tR\x06byType\x12\x1a\n" +
 	"\bdistinct\x18\x06 \x01(\bR\bdistinct\x12\x1c\n" +
-	"\tcondition\x18\a \x01(\tR\tcondition\"\x92\x02\n" +
+	"\tcondition\x18\a \x01(\tR\tcondition\"\x94\x02\n" +
 	"\x03Pin\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
@@ -5763,10 +5765,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"created_us\x18\x06 \x01(\x03R\tcreatedUs\x12\x18\n" +
 	"\awritten\x18\a \x01(\bR\awritten\x12\x18\n" +
-	"\aobjects\x18\b \x03(\rR\aobjects\x12\x1a\n" +
-	"\bunfolded\x18\t \x03(\x04R\bunfolded\x12\x1c\n" +
+	"\aobjects\x18\b \x03(\rR\aobjects\x12\x1c\n" +
+	"\tunapplied\x18\t \x03(\x04R\tunapplied\x12\x1c\n" +
 	"\tabandoned\x18\n" +
-	" \x01(\bR\tabandoned\"\xf6\x01\n" +
+	" \x01(\bR\tabandoned\"\x91\x02\n" +
 	"\bExchange\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\rR\x05input\x12\x14\n" +
@@ -5775,8 +5777,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06object\x18\x05 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x03R\x06offset\x122\n" +
 	"\x06blocks\x18\a \x03(\v2\x1a.sabot.checkpoint.v1.BlockR\x06blocks\x12\x14\n" +
-	"\x05signs\x18\b \x01(\bR\x05signs\x12\x12\n" +
-	"\x04sums\x18\t \x01(\bR\x04sums\"e\n" +
+	"\x05signs\x18\b \x01(\bR\x05signs\x12-\n" +
+	"\x12partial_aggregates\x18\t \x01(\bR\x11partialAggregates\"e\n" +
 	"\x05Block\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\x02 \x01(\x04R\x02hi\x12\x16\n" +
@@ -6028,12 +6030,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"compaction\x18\x05 \x01(\v2#.sabot.checkpoint.v1.CompactionTaskH\x00R\n" +
 	"compaction\x12/\n" +
 	"\x04stop\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.StopH\x00R\x04stopB\t\n" +
-	"\amessage\"r\n" +
+	"\amessage\"u\n" +
 	"\n" +
 	"Assignment\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\rR\x05group\x12\x13\n" +
-	"\x05go_on\x18\x03 \x01(\bR\x04goOn\"\x9a\x01\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
+	"\x06resume\x18\x03 \x01(\bR\x06resume\"\x9a\x01\n" +
 	"\bSnapshot\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
@@ -6055,10 +6057,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"compaction\x18\x01 \x01(\v2\x1f.sabot.checkpoint.v1.CompactionR\n" +
 	"compaction\x125\n" +
-	"\aobjects\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\"N\n" +
+	"\aobjects\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\"V\n" +
 	"\x04Stop\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05again\x18\x02 \x01(\bR\x05again\x12\x18\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1c\n" +
+	"\treconnect\x18\x02 \x01(\bR\treconnect\x12\x18\n" +
 	"\arefused\x18\x03 \x01(\bR\arefused\"\xe4\x02\n" +
 	"\n" +
 	"FromWorker\x12;\n" +
@@ -6078,7 +6080,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\rR\bprotocol\x120\n" +
 	"\x05claim\x18\x04 \x01(\v2\x1a.sabot.checkpoint.v1.ClaimR\x05claim\x12\x14\n" +
-	"\x05lanes\x18\x05 \x01(\rR\x05lanes\"\x95\x02\n" +
+	"\x05lanes\x18\x05 \x01(\rR\x05lanes\"\xaa\x02\n" +
 	"\x05Claim\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1e\n" +
@@ -6089,11 +6091,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vsnapshot_id\x18\x05 \x01(\tR\n" +
 	"snapshotId\x12\x12\n" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x17\n" +
-	"\abase_id\x18\a \x01(\tR\x06baseId\x12\x14\n" +
-	"\x05asked\x18\b \x01(\x04R\x05asked\x12\x12\n" +
-	"\x04rows\x18\t \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05again\x18\n" +
-	" \x01(\bR\x05again\x12\x1a\n" +
+	"\abase_id\x18\a \x01(\tR\x06baseId\x12\x1c\n" +
+	"\trequested\x18\b \x01(\x04R\trequested\x12\x12\n" +
+	"\x04rows\x18\t \x01(\x03R\x04rows\x12!\n" +
+	"\fcan_resubmit\x18\n" +
+	" \x01(\bR\vcanResubmit\x12\x1a\n" +
 	"\x06opened\x18\v \x01(\x04B\x02\x18\x01R\x06opened\"\x9e\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
@@ -6153,12 +6155,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tEvolution\x12\t\n" +
 	"\x05FIXED\x10\x00\x12\b\n" +
 	"\x04FREE\x10\x01\x12\r\n" +
-	"\tTRUNCATED\x10\x02*8\n" +
+	"\tTRUNCATED\x10\x02*:\n" +
 	"\x04Role\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\v\n" +
 	"\aCONTENT\x10\x01\x12\f\n" +
-	"\bLAST_USE\x10\x02\x12\b\n" +
-	"\x04PANE\x10\x03*1\n" +
+	"\bLAST_USE\x10\x02\x12\n" +
+	"\n" +
+	"\x06FIRING\x10\x03*1\n" +
 	"\aPinKind\x12\r\n" +
 	"\tSAVEPOINT\x10\x00\x12\f\n" +
 	"\bRETAINED\x10\x01\x12\t\n" +

@@ -22,10 +22,10 @@ import (
 // several, all groups do, because rows then pass between stages in another way: in memory with one
 // group, through the bucket with several.
 func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32) {
-	before, shared := shares(manifest), checkpoint.Shared(manifest)
+	before, distributed := assignments(manifest), checkpoint.Distributed(manifest)
 	slices.Sort(live)
-	if manifest.Together {
-		live = one(live, checkpoint.Owners(manifest))
+	if manifest.SingleGroup {
+		live = singleOwner(live, checkpoint.Owners(manifest))
 	}
 	for _, src := range manifest.Sources {
 		// Splits that wait for others are divided among all groups, too. Otherwise some groups would get
@@ -43,7 +43,7 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 			}
 		}
 		if src.Sequential && len(open) > 0 {
-			divide(open, one(live, []uint32{*open[0]}))
+			divide(open, singleOwner(live, []uint32{*open[0]}))
 		} else {
 			divide(open, live)
 		}
@@ -72,22 +72,22 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 			d.Group = live[0]
 		}
 	}
-	after := shares(manifest)
-	all := checkpoint.Shared(manifest) != shared
+	after := assignments(manifest)
+	all := checkpoint.Distributed(manifest) != distributed
 	for _, g := range manifest.Groups {
 		own := after[g.Id]
 		if slices.Equal(before[g.Id], own) && !(all && len(own) > 0) {
 			continue
 		}
-		checkpoint.Raise(manifest, g.Id)
+		checkpoint.BumpGeneration(manifest, g.Id)
 		g.Ended = false
 		changed = append(changed, g.Id)
 	}
 	return changed
 }
 
-// one returns the group to which all of a job goes: one that has a share already, if it is live.
-func one(live, owners []uint32) []uint32 {
+// singleOwner returns the group to which all of a job goes: one that has a share already, if it is live.
+func singleOwner(live, owners []uint32) []uint32 {
 	for _, g := range owners {
 		if slices.Contains(live, g) {
 			return []uint32{g}
@@ -104,7 +104,7 @@ type owned = *uint32
 // partitions with one range request.
 func divide(items []owned, live []uint32) {
 	n := len(items)
-	room := map[uint32]int{}
+	quota := map[uint32]int{}
 	have := map[uint32]int{}
 	for _, g := range items {
 		have[*g]++
@@ -113,43 +113,43 @@ func divide(items []owned, live []uint32) {
 	order := slices.Clone(live)
 	slices.SortStableFunc(order, func(a, b uint32) int { return cmp.Compare(have[b], have[a]) })
 	for i, g := range order {
-		room[g] = n / len(live)
+		quota[g] = n / len(live)
 		if i < n%len(live) {
-			room[g]++
+			quota[g]++
 		}
 	}
 	var left []owned
 	for _, g := range items {
-		if room[*g] > 0 {
-			room[*g]--
+		if quota[*g] > 0 {
+			quota[*g]--
 		} else {
 			left = append(left, g)
 		}
 	}
-	takers := slices.DeleteFunc(slices.Clone(live), func(g uint32) bool { return room[g] == 0 })
+	takers := slices.DeleteFunc(slices.Clone(live), func(g uint32) bool { return quota[g] == 0 })
 	for _, g := range left {
-		for room[takers[0]] == 0 {
+		for quota[takers[0]] == 0 {
 			takers = takers[1:]
 		}
 		*g = takers[0]
-		room[takers[0]]--
+		quota[takers[0]]--
 	}
 }
 
-// share identifies a split or partition.
-type share struct {
+// workUnit identifies a split or partition.
+type workUnit struct {
 	name string
 	lo   uint64
 }
 
-// shares returns the splits and partitions of each group.
-func shares(manifest *pb.Manifest) map[uint32][]share {
-	m := map[uint32][]share{}
+// assignments returns the splits and partitions of each group.
+func assignments(manifest *pb.Manifest) map[uint32][]workUnit {
+	m := map[uint32][]workUnit{}
 	for src, s := range checkpoint.Splits(manifest) {
-		m[s.Group] = append(m[s.Group], share{src.Name + "/" + s.Id, 0})
+		m[s.Group] = append(m[s.Group], workUnit{src.Name + "/" + s.Id, 0})
 	}
 	for st, p := range checkpoint.Partitions(manifest) {
-		m[p.Group] = append(m[p.Group], share{"", uint64(st.Id)<<40 | p.Lo})
+		m[p.Group] = append(m[p.Group], workUnit{"", uint64(st.Id)<<40 | p.Lo})
 	}
 	return m
 }

@@ -105,7 +105,7 @@ func TestAssign(t *testing.T) {
 			if again := assign(manifest, slices.Clone(live), nil); len(again) > 0 {
 				t.Fatalf("seed %d: assigning a second time changes groups %v", seed, again)
 			}
-			if slices.Equal(was, now) && len(changed) > 0 && checkpoint.Shared(manifest) {
+			if slices.Equal(was, now) && len(changed) > 0 && checkpoint.Distributed(manifest) {
 				t.Fatalf("seed %d: nothing moves, but groups %v restart", seed, changed)
 			}
 			for _, g := range manifest.Groups {
@@ -163,7 +163,7 @@ func TestOpenOutputsOfALostGroupAreClosed(t *testing.T) {
 // A job that must stay together has one owner, which changes only when it is lost.
 func TestAssignTogether(t *testing.T) {
 	manifest := clusterManifest(6, 12)
-	manifest.Together = true
+	manifest.SingleGroup = true
 	newGroup(manifest)
 	newGroup(manifest)
 	owner := func(live ...uint32) uint32 {

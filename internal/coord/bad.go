@@ -29,13 +29,13 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 			continue
 		}
 		bad, all, what := badOf(manifest, o.Name)
-		share := float64(bad) / float64(max(1, all))
-		if all < minRecords && !(bad == all && ended(manifest, o.Name)) || share <= m.set.MaxBad {
+		fraction := float64(bad) / float64(max(1, all))
+		if all < minRecords && !(bad == all && ended(manifest, o.Name)) || fraction <= m.set.MaxBad {
 			continue
 		}
 		var b strings.Builder
 		fmt.Fprintf(
-			&b, "%d of %d %s %q are bad (%.3g%%), and --max-bad allows %.3g%%", bad, all, what, o.Name, 100*share,
+			&b, "%d of %d %s %q are bad (%.3g%%), and --max-bad allows %.3g%%", bad, all, what, o.Name, 100*fraction,
 			100*m.set.MaxBad)
 		if o.Cause != "" {
 			fmt.Fprintf(&b, "\nThe most frequent cause, as in %s", o.Cause)

@@ -34,13 +34,13 @@ func (r *rig) come(id WorkerID, c *pb.Claim) (goesOn bool) {
 			Claim: c}}},
 		r.now)
 	for _, msg := range r.m.Ready().Messages {
-		goesOn = goesOn || msg.To == id && msg.Body.GetAssignment() != nil && msg.Body.GetAssignment().GoOn
+		goesOn = goesOn || msg.To == id && msg.Body.GetAssignment() != nil && msg.Body.GetAssignment().Resume
 	}
 	return goesOn
 }
 
 func claimOf(group uint32, generation, snapshot uint64, id string) *pb.Claim {
-	return &pb.Claim{Run: "run", Group: group, Generation: generation, Snapshot: snapshot, SnapshotId: id, Asked: snapshot}
+	return &pb.Claim{Run: "run", Group: group, Generation: generation, Snapshot: snapshot, SnapshotId: id, Requested: snapshot}
 }
 
 func TestMachineAcceptsClaims(t *testing.T) {
@@ -55,15 +55,15 @@ func TestMachineAcceptsClaims(t *testing.T) {
 		t.Error("a second claim to one group is accepted")
 	}
 	frozen := &pb.Claim{
-		Run:        "run",
-		Group:      1,
-		Generation: 2,
-		Snapshot:   9,
-		SnapshotId: "c9",
-		Base:       4,
-		BaseId:     "c4",
-		Asked:      12,
-		Again:      true,
+		Run:         "run",
+		Group:       1,
+		Generation:  2,
+		Snapshot:    9,
+		SnapshotId:  "c9",
+		Base:        4,
+		BaseId:      "c4",
+		Requested:   12,
+		CanResubmit: true,
 	}
 	if !r.come("w1", frozen) {
 		t.Error("the claim of a worker whose last cut is not committed is refused")
@@ -98,15 +98,15 @@ func TestMachineSnapshotsAgainAfterRefiledSnapshot(t *testing.T) {
 	r := takenOver(t)
 	r.come("w1", claimOf(1, 2, 4, "c4"))
 	if !r.come("w", &pb.Claim{
-		Run:        "run",
-		Group:      0,
-		Generation: 7,
-		Snapshot:   5,
-		SnapshotId: "c5",
-		Base:       3,
-		BaseId:     "c3",
-		Asked:      5,
-		Again:      true,
+		Run:         "run",
+		Group:       0,
+		Generation:  7,
+		Snapshot:    5,
+		SnapshotId:  "c5",
+		Base:        3,
+		BaseId:      "c3",
+		Requested:   5,
+		CanResubmit: true,
 	}) {
 		t.Fatal("the claim of a worker whose last cut is not committed is refused")
 	}

@@ -12,7 +12,7 @@ import (
 // one. Periods overlap only after partitions were united, because each partition divides time
 // on its own.
 type cluster struct {
-	place
+	keySpace
 	periods []periodRefs
 	at      []int // positions of all its references, ascending
 	busy    bool  // older references of the cluster are being compacted
@@ -55,7 +55,7 @@ func clusters(stage uint32, part *pb.Partition) (out []cluster) {
 		b := all[k]
 		n := len(out) - 1
 		if n < 0 || out[n].table != tables[k] || b.lo >= out[n].periodHi {
-			out = append(out, cluster{place: place{stage, part.Lo, part.Hi, tables[k], b.lo, b.hi}})
+			out = append(out, cluster{keySpace: keySpace{stage, part.Lo, part.Hi, tables[k], b.lo, b.hi}})
 			n++
 		}
 		c := &out[n]
@@ -74,7 +74,7 @@ func clusters(stage uint32, part *pb.Partition) (out []cluster) {
 func (c *cluster) exclude(refs []*pb.Reference, objects []*pb.Object, busy []task) {
 	last := -1
 	for _, t := range busy {
-		if !t.at.meets(c.place) {
+		if !t.at.overlaps(c.keySpace) {
 			continue
 		}
 		c.busy = true
@@ -137,7 +137,7 @@ func sortedRuns(refs []*pb.Reference, at []int, u usage) (out []sortedRun) {
 			n++
 		}
 		out[n].at = append(out[n].at, i)
-		out[n].size += u.share(r)
+		out[n].size += u.apportioned(r)
 		out[n].sparse = out[n].sparse || u.sparse[r.Object]
 		end = r.Hi
 	}

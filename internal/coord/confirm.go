@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// confirmPatience is how long a coordinator that ends with an error waits for the bucket to confirm
+	// confirmTimeout is how long a coordinator that ends with an error waits for the bucket to confirm
 	// that it still leads the job.
-	confirmPatience = 10 * time.Second
-	confirmPause    = 200 * time.Millisecond
+	confirmTimeout = 10 * time.Second
+	confirmPause   = 200 * time.Millisecond
 )
 
 // confirm replaces the error with which the machine ends if another process leads the job by now. A process
@@ -35,7 +35,7 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	r.End = &End{Err: err}
 	for _, m := range r.Messages {
 		if stop := m.Body.GetStop(); stop != nil { // workers look for the new coordinator
-			stop.Reason, stop.Again = err.Error(), true
+			stop.Reason, stop.Reconnect = err.Error(), true
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (l *loop) leads(ctx context.Context) error {
 			return base.WithKind(base.Fenced, fmt.Errorf("another process has taken over the job: it is at term %d, "+
 				"and this process at term %d", manifest.Term, mine))
 		case errors.Is(err, objstore.ErrNotFound), !objstore.MayPass(err),
-			l.opt.Clock.Now().Sub(began) >= confirmPatience:
+			l.opt.Clock.Now().Sub(began) >= confirmTimeout:
 			l.opt.Log.Warn("cannot confirm that this process still leads the job", "error", err)
 			return nil
 		}

@@ -30,7 +30,7 @@ func (m *Machine) advance(now time.Time) {
 		m.stopTimedOut()
 		return
 	}
-	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.atRest()) {
+	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.quiescent()) {
 		m.log(false, "the present input has been read")
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
 		return
@@ -47,7 +47,7 @@ func (m *Machine) advance(now time.Time) {
 		return
 	}
 	if m.end == nil {
-		m.snapshots(now)
+		m.requestSnapshots(now)
 	}
 }
 
@@ -96,7 +96,7 @@ func (m *Machine) commitDue(now time.Time) bool {
 		return false
 	}
 	return len(m.restarts) > 0 || len(m.listings) > 0 || m.pinsDue() || m.reassignDue(now) || !m.anyOthersOpen() ||
-		!now.Before(m.firstCame.Add(m.hold()))
+		!now.Before(m.firstReportAt.Add(m.linger()))
 }
 
 // anyOthersOpen reports whether a group without a report has an open snapshot.
@@ -122,10 +122,10 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 		r := m.reports[0]
 		m.reports = m.reports[1:]
 		begun()
-		if m.relaid && body.Layout == m.manifest.Layout {
+		if m.layoutChanged && body.Layout == m.manifest.Layout {
 			body.Layout++
 		}
-		if m.take(body, r) {
+		if m.applyReport(body, r) {
 			c.applied = true
 			if t := m.timesOf(r); t != nil {
 				c.snapshots = append(c.snapshots, t)
@@ -136,7 +136,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	// are refused.
 	for id := range m.restarts {
 		begun()
-		checkpoint.Raise(body, id)
+		checkpoint.BumpGeneration(body, id)
 		c.assign[id] = true
 	}
 	clear(m.restarts)
@@ -178,7 +178,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 // begin starts the commit of a manifest.
 func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	c.body, c.since = body, now
-	m.relaid = m.relaid && body.Layout == m.manifest.Layout
+	m.layoutChanged = m.layoutChanged && body.Layout == m.manifest.Layout
 	m.commit = &c
 	m.ready.Commit = body
 }
@@ -201,8 +201,8 @@ func (m *Machine) openNumbers() (ns []uint64) {
 	return ns
 }
 
-// take folds a report into body and reports whether it did. Otherwise it answers the worker.
-func (m *Machine) take(body *pb.Manifest, r *pb.Report) bool {
+// applyReport folds a report into body and reports whether it did. Otherwise it answers the worker.
+func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
 	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this cut was not requested"}
 	if r.Snapshot < m.next {
 		out = m.apply(body, r)
@@ -215,7 +215,7 @@ func (m *Machine) take(body *pb.Manifest, r *pb.Report) bool {
 			m.finish(&End{Err: err}, "too many bad records")
 			return false
 		}
-		maps.DeleteFunc(m.unfolded, func(n uint64, group uint32) bool { return group == r.Group && n <= r.Snapshot })
+		maps.DeleteFunc(m.unapplied, func(n uint64, group uint32) bool { return group == r.Group && n <= r.Snapshot })
 		if w != nil {
 			w.refusals = 0
 			if w.open != nil && w.open.n <= r.Snapshot {
@@ -248,7 +248,7 @@ func (m *Machine) take(body *pb.Manifest, r *pb.Report) bool {
 		Reason:     out.String(),
 		Manifest:   m.manifestFor(w),
 	}}})
-	m.relaid = true
+	m.layoutChanged = true
 	// The worker restarts its group from the manifest in the answer.
 	if w.open != nil && r.Snapshot == w.open.n && r.Generation == m.group(w.group).Generation {
 		m.reset(w)
@@ -264,7 +264,7 @@ func (m *Machine) take(body *pb.Manifest, r *pb.Report) bool {
 // holder returns the worker that runs the group of a report, or nil if there is none.
 func (m *Machine) holder(r *pb.Report) *member {
 	for _, w := range m.members {
-		if w.has && w.group == r.Group {
+		if w.hasGroup && w.group == r.Group {
 			return w
 		}
 	}
@@ -302,7 +302,7 @@ func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	if m.set.Settle == 0 {
 		return m.manifest
 	}
-	return checkpoint.ShareOf(m.manifest, w.group)
+	return checkpoint.Project(m.manifest, w.group)
 }
 
 // CommitDone must be called when the manifest from Ready has been committed.
@@ -322,7 +322,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	}
 	for _, w := range m.members {
 		switch {
-		case !w.has:
+		case !w.hasGroup:
 		case c.assign[w.group] && !w.leaving:
 			m.start(w)
 		case w.assigned:
@@ -330,7 +330,7 @@ func (m *Machine) CommitDone(now time.Time) {
 		}
 	}
 	if c.applied {
-		m.schedule(now)
+		m.scheduleCompactions(now)
 	}
 	m.advance(now)
 }
@@ -377,9 +377,9 @@ func (m *Machine) release(keys []string) []string {
 	return keys
 }
 
-// schedule starts compactions. They carry the number of the next snapshot, so the floor cannot rise
+// scheduleCompactions starts compactions. They carry the number of the next snapshot, so the floor cannot rise
 // above it, and their objects are not deleted, until they are done.
-func (m *Machine) schedule(now time.Time) {
+func (m *Machine) scheduleCompactions(now time.Time) {
 	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off {
 		return
 	}

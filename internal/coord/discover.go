@@ -30,10 +30,10 @@ type Discovery struct {
 const (
 	// defaultEvery is the interval between discoveries if the source sets none.
 	defaultEvery = 30 * time.Second
-	// missingPatience is how long a split that has not been read to its end may be missing before
+	// missingTimeout is how long a split that has not been read to its end may be missing before
 	// its rows count as lost. Its reader may have reached the end in a snapshot that is still to be
 	// committed.
-	missingPatience = 5 * time.Second
+	missingTimeout = 5 * time.Second
 	// firstRelist and lastRelist are the shortest and longest pause after a failed discovery.
 	firstRelist = time.Second
 	lastRelist  = 30 * time.Second
@@ -84,7 +84,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 	}
 }
 
-// giveUp ends the job if discoveries have failed with connectors.Fatal for missingPatience, and
+// giveUp ends the job if discoveries have failed with connectors.Fatal for missingTimeout, and
 // reports whether it has. It keeps the time of the first such failure in since.
 func (d *Driver) giveUp(ctx context.Context, source string, err error, since *time.Time) bool {
 	var fatal *connectors.Fatal
@@ -93,7 +93,7 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 		*since = time.Time{}
 	case since.IsZero():
 		*since = now
-	case now.Sub(*since) >= missingPatience:
+	case now.Sub(*since) >= missingTimeout:
 		end := &End{Err: base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", source, err))}
 		_ = d.Do(ctx, func(m *Machine, _ time.Time) { // fails only if the machine has ended
 			if m.end == nil {
@@ -121,7 +121,7 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 		for _, s := range src.GetSplits() {
 			if !s.Ended {
 				unread++
-			} else if checkpoint.Holds(src, s) {
+			} else if checkpoint.HoldsWatermark(src, s) {
 				return true
 			}
 		}
@@ -172,35 +172,35 @@ func sourceOf(manifest *pb.Manifest, name string) *pb.Source {
 func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
 	src := sourceOf(m.manifest, l.Source)
 	if m.end != nil || m.stopping || src == nil {
-		m.settle(l)
+		m.releaseArchive(l)
 		return
 	}
-	m.settle(m.listings[l.Source])
+	m.releaseArchive(m.listings[l.Source])
 	trial := &pb.Manifest{Sources: []*pb.Source{proto.Clone(src).(*pb.Source)}, Objects: slices.Clip(m.manifest.Objects)}
 	f := checkpoint.Discovered(trial, l, func() uint32 { return 0 })
-	if m.lose(src, f.Missing, now); m.end != nil {
+	if m.handleMissing(src, f.Missing, now); m.end != nil {
 		return
 	}
 	if delete(m.listings, l.Source); f.Changed || len(m.abandoned) > 0 {
 		m.listings[l.Source] = l
 	} else {
-		m.settle(l)
+		m.releaseArchive(l)
 	}
 	m.advance(now)
 }
 
-// settle is called when a listing is part of the next manifest, or will never be. Its archive is garbage
+// releaseArchive is called when a listing is part of the next manifest, or will never be. Its archive is garbage
 // then, unless the manifest names it.
-func (m *Machine) settle(l checkpoint.Listing) {
+func (m *Machine) releaseArchive(l checkpoint.Listing) {
 	if l.Archive != nil {
 		m.garbage[l.Archive.Key()] = true
 		delete(m.archives, l.Source)
 	}
 }
 
-// lose decides on splits that no longer exist although they have not been read to their end. After
+// handleMissing decides on splits that no longer exist although they have not been read to their end. After
 // a while it ends the job, or abandons them if the user has accepted the loss.
-func (m *Machine) lose(src *pb.Source, missing []*pb.Split, now time.Time) {
+func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Time) {
 	since := map[splitKey]time.Time{}
 	for k, at := range m.missing {
 		if k.source != src.Name {
@@ -214,7 +214,7 @@ func (m *Machine) lose(src *pb.Source, missing []*pb.Split, now time.Time) {
 			at = now
 		}
 		since[k] = at
-		if now.Sub(at) >= missingPatience {
+		if now.Sub(at) >= missingTimeout {
 			if m.set.SkipLost[src.Name] {
 				m.abandoned = append(m.abandoned, k)
 				delete(since, k)
@@ -242,9 +242,9 @@ func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.
 	}
 	m.abandoned = nil
 	for source, l := range m.listings {
-		f := checkpoint.Discovered(body, l, func() uint32 { return m.host(body, now) })
+		f := checkpoint.Discovered(body, l, func() uint32 { return m.groupForSplit(body, now) })
 		changed = changed || f.Changed
-		m.settle(l)
+		m.releaseArchive(l)
 		for _, w := range f.Warnings {
 			m.log(true, w, "source", source)
 		}
@@ -256,10 +256,10 @@ func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.
 	return changed
 }
 
-// host returns the group for a new split: of the groups that have a worker, the one with the fewest
+// groupForSplit returns the group for a new split: of the groups that have a worker, the one with the fewest
 // open splits. If there are keyed stages, a group that owns nothing yet gets its share by a
 // reassignment, because rows may then have to pass between the stages in another way.
-func (m *Machine) host(body *pb.Manifest, now time.Time) uint32 {
+func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
 	owners := checkpoint.Owners(body)
 	open := map[uint32]int{}
 	for _, src := range body.Sources {
@@ -272,11 +272,11 @@ func (m *Machine) host(body *pb.Manifest, now time.Time) uint32 {
 	var live []uint32
 	for _, w := range m.members {
 		switch {
-		case !w.has || w.leaving:
+		case !w.hasGroup || w.leaving:
 		case slices.Contains(owners, w.group), w.assigned && len(body.Stages) == 0:
 			live = append(live, w.group)
-		case m.reassign == nil && len(owners) > 0 && !body.Together: // otherwise it stands by
-			m.change(now, true)
+		case m.reassign == nil && len(owners) > 0 && !body.SingleGroup: // otherwise it stands by
+			m.scheduleReassignment(now, true)
 		}
 	}
 	if len(live) == 0 {

@@ -67,11 +67,11 @@ func TestMachineMissingSplit(t *testing.T) {
 	r := newLiveRig(t)
 	r.discover()
 	r.want() // its reader may be about to report that it has read everything
-	r.wait(missingPatience)
+	r.wait(missingTimeout)
 	r.discover("a")
 	r.discover()
 	r.want()
-	r.wait(missingPatience)
+	r.wait(missingTimeout)
 	r.discover()
 	r.want("stop", "end finished=false")
 	if err := r.end.Err; base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `split "a" of source "src"`) ||
@@ -83,7 +83,7 @@ func TestMachineMissingSplit(t *testing.T) {
 	r.m.set.SkipLost = map[string]bool{"src": true}
 	r.discover("b")
 	r.want("commit epoch=0 floor=1 gen=1", "committed epoch=0")
-	r.wait(missingPatience)
+	r.wait(missingTimeout)
 	r.discover("b")
 	r.want("commit epoch=0 floor=1 gen=2", "assign gen=2")
 	if all := r.m.manifest.Sources[0].Splits; len(all) != 1 || all[0].Id != "b" {

@@ -414,7 +414,7 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 			m.manifest.Sources[0].Live = true
 			gone := checkpoint.Listing{Source: "src", Known: m.manifest.Sources[0].Splits}
 			m.Discovered(gone, now)
-			m.Discovered(gone, now.Add(missingPatience))
+			m.Discovered(gone, now.Add(missingTimeout))
 		})
 		if err != nil {
 			t.Error(err)
@@ -445,7 +445,7 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 				conclude(h)
 				stop := h.recv().GetStop()
 				<-h.done
-				if stop == nil || stop.Again != deposed || base.KindOf(h.err) != want {
+				if stop == nil || stop.Reconnect != deposed || base.KindOf(h.err) != want {
 					t.Errorf("the worker is told %v, and the run ends with %v (%s), want kind %s", stop, h.err, base.KindOf(h.err), want)
 				}
 			})

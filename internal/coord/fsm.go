@@ -31,14 +31,14 @@ type Settings struct {
 	// that may take.
 	UntilIdle time.Duration
 	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
-	// Listed returns how many entries a stage should have if its workers have the given number of
+	// TargetEntries returns how many entries a stage should have if its workers have the given number of
 	// lanes in total [checkpoint.Listed].
-	Listed func(lanes int) int
+	TargetEntries func(lanes int) int
 }
 
-// maxHold bounds how long a report waits for the snapshots of other groups, to be committed together
+// maxLinger bounds how long a report waits for the snapshots of other groups, to be committed together
 // with them.
-const maxHold = 250 * time.Millisecond
+const maxLinger = 250 * time.Millisecond
 
 // Machine makes the coordinator's decisions for one term of a job. It does no I/O, has no clock,
 // and is not safe for concurrent use.
@@ -51,19 +51,19 @@ type Machine struct {
 	apply func(*pb.Manifest, *pb.Report) checkpoint.ApplyOutcome
 
 	manifest     *pb.Manifest      // the committed manifest
-	known        facts             // derived from manifest
+	cachedStats  manifestStats     // derived from manifest
 	next         uint64            // the lowest number that no snapshot has yet
-	unfolded     map[uint64]uint32 // by number: the groups of the requested snapshots that no manifest contains yet
+	unapplied    map[uint64]uint32 // by number: the groups of the requested snapshots that no manifest contains yet
 	lastSnapshot time.Time
 	lastCommit   time.Time
 	commitTook   time.Duration // duration of the last commit
 
-	claimBy  time.Time       // until then, workers may claim the groups that they ran under the previous coordinator
-	members  []*member       // connected workers, in the order in which they joined
-	reassign *reassignment   // a pending reassignment of splits and partitions; nil: none
-	rescale  int             // the number of partitions that the next reassignment introduces; 0: no change
-	restarts map[uint32]bool // groups that must restart from the next manifest, under a new generation
-	relaid   bool            // a refused group has restarted, so its outputs belong to a new layout
+	claimBy       time.Time       // until then, workers may claim the groups that they ran under the previous coordinator
+	members       []*member       // connected workers, in the order in which they joined
+	reassign      *reassignment   // a pending reassignment of splits and partitions; nil: none
+	rescale       int             // the number of partitions that the next reassignment introduces; 0: no change
+	restarts      map[uint32]bool // groups that must restart from the next manifest, under a new generation
+	layoutChanged bool            // a refused group has restarted, so its outputs belong to a new layout
 
 	listings map[string]checkpoint.Listing // by source: splits that the next manifest brings up to date
 	archives map[string]uint64             // by source: number of an archive that no manifest names yet
@@ -71,12 +71,12 @@ type Machine struct {
 	missing   map[splitKey]time.Time
 	abandoned []splitKey // of these, the ones whose rows the next manifest gives up
 
-	reports   []*pb.Report // received, but not folded yet
-	firstCame time.Time    // when the first of reports arrived
-	tasks     []task
-	garbage   map[string]bool // objects that the manifest does not name, but that cannot be deleted yet
-	pins      pinning
-	commit    *commitInFlight
+	reports       []*pb.Report // received, but not folded yet
+	firstReportAt time.Time    // when the first of reports arrived
+	tasks         []task
+	garbage       map[string]bool // objects that the manifest does not name, but that cannot be deleted yet
+	pins          pinning
+	commit        *commitInFlight
 
 	stopping bool
 	draining bool // stop only when all outputs are published, so that a job with another plan can follow
@@ -88,20 +88,20 @@ type Machine struct {
 	end   *End
 }
 
-// facts holds sums over a manifest. They are cached because messages are far more frequent than
+// manifestStats holds sums over a manifest. They are cached because messages are far more frequent than
 // commits, and a manifest may have thousands of splits.
-type facts struct {
+type manifestStats struct {
 	manifest *pb.Manifest
 	owners   []uint32         // groups that own a split or partition
 	rows     map[uint32]int64 // by group: rows read from its splits
 }
 
-// facts returns the sums over the committed manifest.
-func (m *Machine) facts() *facts {
-	if m.known.manifest != m.manifest {
-		m.known = facts{m.manifest, checkpoint.Owners(m.manifest), checkpoint.RowsOf(m.manifest)}
+// stats returns the sums over the committed manifest.
+func (m *Machine) stats() *manifestStats {
+	if m.cachedStats.manifest != m.manifest {
+		m.cachedStats = manifestStats{m.manifest, checkpoint.Owners(m.manifest), checkpoint.RowsOf(m.manifest)}
 	}
-	return &m.known
+	return &m.cachedStats
 }
 
 // openSnapshot is a snapshot that has been requested and not been reported yet.
@@ -112,7 +112,7 @@ type openSnapshot struct {
 
 // task is a compaction that is running.
 type task struct {
-	at     place
+	at     keySpace
 	group  uint32
 	n      uint64
 	since  time.Time
@@ -165,8 +165,8 @@ type End struct {
 // NewMachine returns a machine that continues from a committed manifest.
 func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 	set.Policy = set.Policy.withDefaults()
-	if set.Listed == nil {
-		set.Listed = checkpoint.Listed
+	if set.TargetEntries == nil {
+		set.TargetEntries = checkpoint.TargetEntries
 	}
 	m := &Machine{
 		set:          set,
@@ -175,7 +175,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		next:         max(manifest.Epoch+1, manifest.Floor),
 		garbage:      map[string]bool{},
 		restarts:     map[uint32]bool{},
-		unfolded:     map[uint64]uint32{},
+		unapplied:    map[uint64]uint32{},
 		listings:     map[string]checkpoint.Listing{},
 		archives:     map[string]uint64{},
 		lastSnapshot: now,
@@ -225,7 +225,7 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 	case *pb.FromWorker_Leave:
 		if w != nil && !w.leaving {
 			w.leaving = true
-			m.change(now, true)
+			m.scheduleReassignment(now, true)
 		}
 	case *pb.FromWorker_Failed:
 		m.failed(from, w, in.Failed, now)
@@ -262,7 +262,7 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 // receiveReport queues a report until the next manifest is built.
 func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 	if len(m.reports) == 0 {
-		m.firstCame = now
+		m.firstReportAt = now
 	}
 	m.reports = append(m.reports, r)
 	// This progress may be older than the report, which then contains everything that was pending.
@@ -285,8 +285,8 @@ func (m *Machine) Tick(now time.Time) {
 			m.log(true, "worker is silent, its share goes to others", "worker", w.name, "after", now.Sub(w.seen))
 			m.leave(w, now)
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{
-				Reason: "the coordinator has heard nothing from this worker",
-				Again:  true,
+				Reason:    "the coordinator has heard nothing from this worker",
+				Reconnect: true,
 			}}})
 			continue
 		}
@@ -364,7 +364,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 		m.stopping && !m.anyOpen() && !m.leftToDo() && len(m.pins.copying) == 0 {
 		t := m.lastCommit.Add(m.set.CommitGap)
 		if len(m.reports) > 0 && len(m.restarts) == 0 && len(m.listings) == 0 && !m.pinsDue() && m.anyOthersOpen() {
-			t = later(t, m.firstCame.Add(m.hold()))
+			t = later(t, m.firstReportAt.Add(m.linger()))
 		}
 		until(t)
 	}
@@ -383,8 +383,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// hold returns how long a report waits for those of other groups.
-func (m *Machine) hold() time.Duration { return min(m.set.Interval/4, maxHold) }
+// linger returns how long a report waits for those of other groups.
+func (m *Machine) linger() time.Duration { return min(m.set.Interval/4, maxLinger) }
 
 func (m *Machine) group(id uint32) *pb.Group { return checkpoint.GroupOf(m.manifest, id) }
 
@@ -402,7 +402,7 @@ func (m *Machine) finish(e *End, why string) {
 		why += ": " + e.Err.Error()
 	}
 	for _, w := range m.members {
-		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: why, Again: again}}})
+		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: why, Reconnect: again}}})
 	}
 	m.ready.End = e
 }

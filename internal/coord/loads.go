@@ -28,7 +28,7 @@ const (
 func (m *Machine) loads() loads {
 	out, worth := loads{}, false
 	for _, w := range m.members {
-		if w.observed.load == nil || !w.has {
+		if w.observed.load == nil || !w.hasGroup {
 			continue
 		}
 		for _, l := range w.observed.load.Lanes {
@@ -73,14 +73,14 @@ func (l loads) of(st *pb.Stage) []float64 {
 // items, in order, up to its fair share plus slack. The remaining items go to the group with the
 // lowest load, the heaviest first.
 func divideByLoad(items []owned, load []float64, live []uint32) {
-	share := 0.0
+	quota := 0.0
 	for _, x := range load {
-		share += x / float64(len(live))
+		quota += x / float64(len(live))
 	}
 	has := map[uint32]float64{}
 	var left []int
 	for i, g := range items {
-		if slices.Contains(live, *g) && (has[*g] == 0 || has[*g]+load[i] <= (1+slack)*share) {
+		if slices.Contains(live, *g) && (has[*g] == 0 || has[*g]+load[i] <= (1+slack)*quota) {
 			has[*g] += load[i]
 		} else {
 			left = append(left, i)

@@ -20,7 +20,7 @@ type member struct {
 	name     string // for logs and status
 	lanes    int    // lanes for each stage
 	group    uint32
-	has      bool // it has a group
+	hasGroup bool // it has a group
 	assigned bool // it has received the manifest from which the current generation of its group starts
 	leaving  bool // it takes a last snapshot and then leaves
 	seen     time.Time
@@ -29,7 +29,7 @@ type member struct {
 	observed       observation
 	base           int64 // rows of its splits in the manifest from which it started
 	snapshotRows   int64 // rows read when the last snapshot was requested; -1: that snapshot contains fewer rows
-	again          bool  // the next snapshot repeats its last one and contains nothing that was read since
+	resubmits      bool  // the next snapshot repeats its last one and contains nothing that was read since
 	finalSnapshots int   // snapshots requested since it reported the end of its input
 	open           *openSnapshot
 	lastSnapshot   uint64 // number of the last snapshot requested
@@ -77,14 +77,14 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 	}
 	if w != nil {
 		m.log(false, "worker starts its group again", "worker", r.Worker)
-		if w.has {
+		if w.hasGroup {
 			m.restart(w)
 		}
 		return
 	}
 	w = &member{id: id, name: r.Worker, lanes: cmp.Or(int(r.Lanes), unknownLanes), seen: now}
 	m.members = append(m.members, w)
-	m.change(now, true)
+	m.scheduleReassignment(now, true)
 	if c := r.Claim; c != nil && m.mayContinue(c) {
 		m.continueGroup(w, c)
 	}
@@ -93,8 +93,8 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 // mayContinue reports whether a worker may keep the group that it ran under the previous
 // coordinator.
 func (m *Machine) mayContinue(c *pb.Claim) bool {
-	taken := slices.ContainsFunc(m.members, func(w *member) bool { return w.has && w.group == c.Group })
-	return !taken && !m.restarts[c.Group] && checkpoint.MayGoOn(m.manifest, c) && c.Asked < m.next+maxAhead
+	taken := slices.ContainsFunc(m.members, func(w *member) bool { return w.hasGroup && w.group == c.Group })
+	return !taken && !m.restarts[c.Group] && checkpoint.CanResume(m.manifest, c) && c.Requested < m.next+maxAhead
 }
 
 // maxAhead bounds how far the snapshots of an earlier coordinator can be above the committed ones. A
@@ -105,23 +105,23 @@ const maxAhead = 1 << 32
 // was asked for, because a worker ignores numbers that it has seen before.
 func (m *Machine) continueGroup(w *member, c *pb.Claim) {
 	m.log(false, "worker continues with its group", "worker", w.name, "group", c.Group)
-	w.has, w.group, w.assigned = true, c.Group, true
-	m.next = max(m.next, c.Asked+1)
+	w.hasGroup, w.group, w.assigned = true, c.Group, true
+	m.next = max(m.next, c.Requested+1)
 	g := m.group(c.Group)
 	again := g.Snapshot != c.Snapshot || g.SnapshotId != c.SnapshotId
 	m.reset(w)
-	w.base, w.again = c.Rows, again
+	w.base, w.resubmits = c.Rows, again
 	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
 		Manifest: m.manifestFor(w),
 		Group:    w.group,
-		GoOn:     true,
+		Resume:   true,
 	}}})
 }
 
 // allClaimed reports whether every group that owns anything is run by a connected worker.
 func (m *Machine) allClaimed() bool {
-	for _, id := range m.facts().owners {
-		if !slices.ContainsFunc(m.members, func(w *member) bool { return w.has && w.group == id }) {
+	for _, id := range m.stats().owners {
+		if !slices.ContainsFunc(m.members, func(w *member) bool { return w.hasGroup && w.group == id }) {
 			return false
 		}
 	}
@@ -156,9 +156,9 @@ func (m *Machine) Leave(id WorkerID, now time.Time) {
 // leave removes a worker and has its group reassigned.
 func (m *Machine) leave(w *member, now time.Time) {
 	m.members = slices.DeleteFunc(m.members, func(x *member) bool { return x == w })
-	if w.has {
+	if w.hasGroup {
 		m.forgetTasks(w.group)
-		m.change(now, false)
+		m.scheduleReassignment(now, false)
 	}
 }
 
@@ -176,9 +176,9 @@ func (m *Machine) failed(id WorkerID, w *member, f *pb.Failed, now time.Time) {
 	m.finish(&End{Err: base.WithKind(kind, fmt.Errorf("worker: %s", f.Error))}, "the worker failed")
 }
 
-// change schedules a reassignment. It is planned unless a worker has been lost: then it must not
+// scheduleReassignment schedules a reassignment. It is planned unless a worker has been lost: then it must not
 // wait, because part of the job stands still.
-func (m *Machine) change(now time.Time, planned bool) {
+func (m *Machine) scheduleReassignment(now time.Time, planned bool) {
 	at := now.Add(m.set.Settle)
 	if m.reassign != nil {
 		planned = planned && m.reassign.planned
@@ -209,7 +209,7 @@ func (m *Machine) drained(now time.Time) bool {
 	if len(m.reports) > 0 {
 		return false // these reports may contain exchanges
 	}
-	if checkpoint.Quiet(m.manifest) {
+	if checkpoint.Quiescent(m.manifest) {
 		return true
 	}
 	m.reassign.from = m.next
@@ -250,15 +250,15 @@ const rescaleTimeout = 20 * time.Second
 // unknownLanes is the number of lanes assumed for a worker whose version does not report it.
 const unknownLanes = 8
 
-// listed returns how many entries a stage should have for the lanes of the workers that stay.
-func (m *Machine) listed() int {
+// targetEntries returns how many entries a stage should have for the lanes of the workers that stay.
+func (m *Machine) targetEntries() int {
 	lanes := 0
 	for _, w := range m.members {
 		if !w.leaving {
 			lanes += w.lanes
 		}
 	}
-	return m.set.Listed(lanes)
+	return m.set.TargetEntries(lanes)
 }
 
 // repartition changes the number of partitions in body if Rescale has requested it and the job is
@@ -269,17 +269,17 @@ func (m *Machine) repartition(body *pb.Manifest) (starts []uint32) {
 	n, before := m.rescale, checkpoint.Owners(body)
 	m.rescale = 0
 	if n == 0 {
-		if !checkpoint.Fit(body, m.listed()) {
+		if !checkpoint.Fit(body, m.targetEntries()) {
 			return nil
 		}
 		m.log(false, "partitions are regrouped for the workers' lanes", "entries", len(body.Stages[0].Partitions))
-	} else if err := checkpoint.Repartition(body, n, m.listed()); err != nil {
+	} else if err := checkpoint.Repartition(body, n, m.targetEntries()); err != nil {
 		m.log(true, "gave up rescaling", "partitions", n, "error", err)
 	} else {
 		m.log(false, "rescaled", "partitions", n)
 	}
 	for _, g := range before {
-		checkpoint.Raise(body, g)
+		checkpoint.BumpGeneration(body, g)
 	}
 	return before
 }
@@ -314,11 +314,11 @@ func (m *Machine) dismiss(now time.Time) {
 	if !slices.ContainsFunc(m.members, func(w *member) bool { return w.leaving }) {
 		return
 	}
-	owners := m.facts().owners
-	alone := !slices.ContainsFunc(m.members, func(w *member) bool { return !w.leaving })
+	owners := m.stats().owners
+	allLeaving := !slices.ContainsFunc(m.members, func(w *member) bool { return !w.leaving })
 	for _, w := range slices.Clone(m.members) {
-		last := alone && m.reassign != nil && (m.settled() || !now.Before(m.reassign.until))
-		if w.leaving && (!w.has || last || !slices.Contains(owners, w.group)) {
+		last := allLeaving && m.reassign != nil && (m.settled() || !now.Before(m.reassign.until))
+		if w.leaving && (!w.hasGroup || last || !slices.Contains(owners, w.group)) {
 			m.members = slices.DeleteFunc(m.members, func(x *member) bool { return x == w })
 			m.log(false, "worker has gone", "worker", w.name)
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: "drained"}}})
@@ -333,11 +333,11 @@ func (m *Machine) startSingle(now time.Time) {
 	if m.reassign == nil || m.commit != nil || now.Before(m.reassign.at) || now.Before(m.claimBy) {
 		return
 	}
-	owners := m.facts().owners
-	if len(m.members) != 1 || m.members[0].has || len(owners) > 1 || len(m.manifest.Groups) == 0 {
+	owners := m.stats().owners
+	if len(m.members) != 1 || m.members[0].hasGroup || len(owners) > 1 || len(m.manifest.Groups) == 0 {
 		return
 	}
-	if !checkpoint.Fits(m.manifest, m.listed()) {
+	if !checkpoint.Fits(m.manifest, m.targetEntries()) {
 		return
 	}
 	group := m.manifest.Groups[0].Id
@@ -350,11 +350,11 @@ func (m *Machine) startSingle(now time.Time) {
 		return
 	}
 	w := m.members[0]
-	w.has, w.group = true, group
+	w.hasGroup, w.group = true, group
 	m.reassign = nil
 	m.start(w)
 	if m.set.UntilIdle > 0 { // it may end after its first commit, and compactions would never begin
-		m.schedule(now)
+		m.scheduleCompactions(now)
 	}
 }
 
@@ -364,16 +364,16 @@ func (m *Machine) redistribute(body *pb.Manifest) map[uint32]bool {
 	held := map[uint32]bool{}
 	var live []uint32
 	for _, w := range m.members {
-		if w.has {
+		if w.hasGroup {
 			held[w.group] = true
 		}
 	}
 	owners := checkpoint.Owners(body)
 	for _, w := range m.members {
-		if w.has || w.leaving {
+		if w.hasGroup || w.leaving {
 			continue
 		}
-		w.has, w.group = true, m.freeGroup(body, held, owners)
+		w.hasGroup, w.group = true, m.freeGroup(body, held, owners)
 		held[w.group] = true
 	}
 	// Repartitioning precedes the assignment, which distributes the new entries.
@@ -443,7 +443,7 @@ func (m *Machine) start(w *member) {
 // reset clears the progress of a worker's group, because it starts from the committed manifest.
 func (m *Machine) reset(w *member) {
 	w.progress, w.open, w.observed = nil, nil, observation{}
-	w.base, w.snapshotRows, w.again, w.finalSnapshots = m.facts().rows[w.group], 0, false, 0
+	w.base, w.snapshotRows, w.resubmits, w.finalSnapshots = m.stats().rows[w.group], 0, false, 0
 	m.forgetTasks(w.group)
 }
 

@@ -83,7 +83,7 @@ type SplitStatus struct {
 func (m *Machine) splits(now time.Time) []SplitStatus {
 	by := map[uint32]observation{}
 	for _, w := range m.members {
-		if w.has {
+		if w.hasGroup {
 			by[w.group] = w.observed
 		}
 	}

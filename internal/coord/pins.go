@@ -174,15 +174,15 @@ func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pi
 	if err != nil {
 		return nil, err
 	}
-	for n := range m.unfolded {
+	for n := range m.unapplied {
 		switch {
 		case n < body.Floor:
-			delete(m.unfolded, n) // it can never be folded
+			delete(m.unapplied, n) // it can never be folded
 		case n <= body.Epoch:
-			p.Unfolded = append(p.Unfolded, n)
+			p.Unapplied = append(p.Unapplied, n)
 		}
 	}
-	slices.Sort(p.Unfolded)
+	slices.Sort(p.Unapplied)
 	return p, nil
 }
 

@@ -15,13 +15,13 @@ type Policy struct {
 	Ratio  int64 // ratio between the sizes of tiers, and number of references of one tier that are merged [4]
 	// A period is merged as a whole once the newer references reach 1/Bottom of the oldest one's
 	// size [3].
-	Bottom     int64
-	SmallBytes int64 // references below this size are small [256 KiB]
-	FanIn      int   // maximum number of references of a period [18]
-	MaxBytes   int64 // maximum size of the inputs of a compaction [2 GiB]
-	Slack      int64 // dead bytes in objects may take up to 1/Slack of the size of the state [10]
-	Tasks      int   // maximum number of concurrent compactions of a group [64]
-	Share      int64 // see tasks [8]
+	Bottom        int64
+	SmallBytes    int64 // references below this size are small [256 KiB]
+	FanIn         int   // maximum number of references of a period [18]
+	MaxBytes      int64 // maximum size of the inputs of a compaction [2 GiB]
+	Slack         int64 // dead bytes in objects may take up to 1/Slack of the size of the state [10]
+	Tasks         int   // maximum number of concurrent compactions of a group [64]
+	BudgetDivisor int64 // see tasks [8]
 }
 
 func (p Policy) withDefaults() Policy {
@@ -33,13 +33,13 @@ func (p Policy) withDefaults() Policy {
 	p.MaxBytes = cmp.Or(p.MaxBytes, 2<<30)
 	p.Slack = cmp.Or(p.Slack, 10)
 	p.Tasks = cmp.Or(p.Tasks, 64)
-	p.Share = cmp.Or(p.Share, 8)
+	p.BudgetDivisor = cmp.Or(p.BudgetDivisor, 8)
 	return p
 }
 
-// place is the part of the state that a compaction works on: a table of a partition, within a time
+// keySpace is the part of the state that a compaction works on: a table of a partition, within a time
 // interval.
-type place struct {
+type keySpace struct {
 	stage              uint32
 	lo, hi             uint64
 	table              string
@@ -65,8 +65,8 @@ func inputsOf(k *pb.Compaction, objects []*pb.Object) []refID {
 	return ids
 }
 
-// meets reports whether two places overlap. For a table without periods, both bounds are 0.
-func (a place) meets(b place) bool {
+// overlaps reports whether two places overlap. For a table without periods, both bounds are 0.
+func (a keySpace) overlaps(b keySpace) bool {
 	return a.stage == b.stage && a.lo == b.lo && a.hi == b.hi && a.table == b.table &&
 		(a.periodLo == b.periodLo && a.periodHi == b.periodHi || a.periodLo < b.periodHi && b.periodLo < a.periodHi)
 }
@@ -87,23 +87,23 @@ func (p Policy) usage(manifest *pb.Manifest) usage {
 // unless a single one is larger. Short and long ones have a budget each, and workers run one of
 // each kind at a time, so that small references do not wait for large ones.
 func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, busy []task) []planned {
-	room := p.Tasks - len(busy)
-	if p.Off || room <= 0 {
+	slots := p.Tasks - len(busy)
+	if p.Off || slots <= 0 {
 		return nil
 	}
 	budget, begun, full := map[bool]int64{}, map[bool]int{}, map[bool]bool{}
 	for _, quick := range []bool{true, false} {
-		budget[quick] = max(u.state/p.Share, 2*p.SmallBytes)
+		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes)
 	}
 	for _, t := range busy {
 		budget[quick(t.bytes)] -= t.bytes
 		begun[quick(t.bytes)]++
 	}
 	var tasks []planned
-	taken := map[place]bool{}
+	taken := map[keySpace]bool{}
 	for _, c := range p.candidates(manifest, group, u, busy) {
 		kind := quick(c.bytes)
-		if full[kind] || taken[c.at] || len(tasks) == room {
+		if full[kind] || taken[c.at] || len(tasks) == slots {
 			continue
 		}
 		if budget[kind] < c.bytes && begun[kind] > 0 {
@@ -119,7 +119,7 @@ func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, bu
 }
 
 // quick reports whether a compaction with inputs of this size is short.
-func quick(bytes int64) bool { return bytes < checkpoint.LongMerge }
+func quick(bytes int64) bool { return bytes < checkpoint.LargeCompactionBytes }
 
 // candidates returns possible compactions, the most urgent first. There is at most one for each
 // place, or a short one in addition to a long one.
@@ -176,7 +176,7 @@ func (p Policy) best(part *pb.Partition, cl cluster, u usage) (best candidate, o
 
 // newCandidate returns the compaction of some sorted runs.
 func newCandidate(part *pb.Partition, cl cluster, runs []sortedRun, urgency int) candidate {
-	c := candidate{at: cl.place, refs: part.Refs, urgency: urgency}
+	c := candidate{at: cl.keySpace, refs: part.Refs, urgency: urgency}
 	for _, r := range runs {
 		c.run = append(c.run, r.at...)
 		c.bytes += r.size
@@ -187,13 +187,13 @@ func newCandidate(part *pb.Partition, cl cluster, runs []sortedRun, urgency int)
 // planned is a compaction that is about to be scheduled.
 type planned struct {
 	*pb.CompactionTask
-	at    place
+	at    keySpace
 	bytes int64
 }
 
 // candidate is a possible compaction.
 type candidate struct {
-	at      place
+	at      keySpace
 	refs    []*pb.Reference // all references of the partition
 	run     []int           // positions of the inputs in refs, ascending
 	bytes   int64

@@ -141,7 +141,7 @@ func TestPolicyLeavesAlone(t *testing.T) {
 	p := Policy{}.withDefaults()
 	manifest := sized(repeat(8, 100)...)
 	part := manifest.Stages[0].Partitions[0]
-	at := place{stage: 1, hi: checkpoint.HashSpace, table: "t"}
+	at := keySpace{stage: 1, hi: checkpoint.HashSpace, table: "t"}
 	under := task{at: at, inputs: []refID{idOf(part.Refs[0], manifest.Objects), idOf(part.Refs[1], manifest.Objects)}}
 	if tasks := p.plan(manifest, 0, 1, []task{under}); len(tasks) > 0 {
 		t.Error("plans to merge the inputs of a running compaction")
@@ -181,13 +181,13 @@ func TestPolicyCompactsBehindTheWatermark(t *testing.T) {
 	}
 }
 
-func TestPolicySharesSegments(t *testing.T) { // a quarter of a segment counts for each of four partitions
+func TestPolicyApportionsSegments(t *testing.T) { // a quarter of a segment counts for each of four partitions
 	manifest := sized(1 << 20)
 	part := manifest.Stages[0].Partitions[0]
 	for range 3 {
 		part.Refs = append(part.Refs, part.Refs[0])
 	}
-	if got := measure(manifest).share(part.Refs[0]); got != 1<<18 {
+	if got := measure(manifest).apportioned(part.Refs[0]); got != 1<<18 {
 		t.Errorf("share %d, want %d", got, 1<<18)
 	}
 }
@@ -260,7 +260,7 @@ func TestPolicyTakesTilesTogether(t *testing.T) {
 
 // Compactions are limited to a share of the state at a time, because their inputs and outputs are
 // both stored meanwhile. Short ones do not wait for long ones.
-func TestPolicySharesTheState(t *testing.T) {
+func TestPolicyBudget(t *testing.T) {
 	const mb = int64(1 << 20)
 	manifest := sized()
 	manifest.Stages[0].Partitions = checkpoint.EvenPartitions(8)

@@ -23,7 +23,7 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 		o.LagRows, o.Lag = plusKnown(o.LagRows, l.Rows), max(o.Lag, l.Since)
 	}
 	for _, w := range m.members {
-		if !w.has {
+		if !w.hasGroup {
 			continue
 		}
 		o.Workers++

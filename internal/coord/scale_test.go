@@ -60,7 +60,7 @@ func newFleet(b *testing.B, workers, splits, partitions int) *fleet {
 		})
 	}
 	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: f.now, Sources: []*pb.Source{src},
-		Stages: []*pb.Stage{checkpoint.NewStage(1, partitions, checkpoint.Listed(8))}})
+		Stages: []*pb.Stage{checkpoint.NewStage(1, partitions, checkpoint.TargetEntries(8))}})
 	f.m = NewMachine(manifest, Settings{
 		Interval:          time.Second,
 		SnapshotTimeout:   time.Minute,

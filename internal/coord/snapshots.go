@@ -16,7 +16,7 @@ func (m *Machine) hasChanges(w *member) bool {
 	if p == nil {
 		return false
 	}
-	committed := m.facts().rows[w.group] - w.base // as counted by the worker, which starts from base
+	committed := m.stats().rows[w.group] - w.base // as counted by the worker, which starts from base
 	return p.Pending || p.Rows != w.snapshotRows && p.Rows != committed || p.Ended && !m.group(w.group).Ended
 }
 
@@ -43,9 +43,9 @@ func (m *Machine) caughtUp() bool {
 		return false
 	}
 	all := checkpoint.Discoveries(m.manifest) + 1
-	return !slices.ContainsFunc(m.facts().owners, func(group uint32) bool {
+	return !slices.ContainsFunc(m.stats().owners, func(group uint32) bool {
 		return !slices.ContainsFunc(m.members, func(w *member) bool {
-			return w.has && w.group == group && w.progress.GetCaughtUp() >= all
+			return w.hasGroup && w.group == group && w.progress.GetCaughtUp() >= all
 		})
 	})
 }
@@ -53,18 +53,18 @@ func (m *Machine) caughtUp() bool {
 // inOneSnapshot reports whether one more snapshot brings everything that follows from the rows that have been read.
 // That is so if a single group passes rows and watermarks on in memory.
 func (m *Machine) inOneSnapshot() bool {
-	return !m.byManifests() && len(m.manifest.Exchanges) == 0 && !m.compacting()
+	return !m.watermarksNeedCommit() && len(m.manifest.Exchanges) == 0 && !m.compacting()
 }
 
-// byManifests reports whether some lanes learn their watermarks only from committed manifests: if several groups share the job,
+// watermarksNeedCommit reports whether some lanes learn their watermarks only from committed manifests: if several groups share the job,
 // or if an idle source may follow others.
-func (m *Machine) byManifests() bool {
-	return checkpoint.Shared(m.manifest) || slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
+func (m *Machine) watermarksNeedCommit() bool {
+	return checkpoint.Distributed(m.manifest) || slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
 }
 
-// atRest reports whether nothing is left to commit, and each stage has the watermark of its inputs. Some lanes learn of
+// quiescent reports whether nothing is left to commit, and each stage has the watermark of its inputs. Some lanes learn of
 // it only from a committed manifest, and may then have results to emit.
-func (m *Machine) atRest() bool {
+func (m *Machine) quiescent() bool {
 	if m.commit != nil || m.anyOpen() || len(m.reports) > 0 || len(m.manifest.Exchanges) > 0 || m.compacting() ||
 		slices.ContainsFunc(m.members, m.wantsSnapshot) {
 		return false
@@ -94,7 +94,7 @@ func (m *Machine) hasOpenOutput(group uint32) bool {
 // once at the end of the input, at a stop, before a reassignment, and if the worker's memory is
 // full of uncommitted changes.
 func (m *Machine) snapshotDue(w *member, now time.Time) time.Time {
-	if m.stopping || w.progress.Urgent || m.lastsLonger(w) ||
+	if m.stopping || w.progress.Urgent || m.blocksIdleStop(w) ||
 		m.reassign != nil && m.reassign.from != 0 && w.lastSnapshot < m.reassign.from ||
 		w.progress.Ended && (w.progress.Pending || w.finalSnapshots == 0) {
 		return now
@@ -102,9 +102,9 @@ func (m *Machine) snapshotDue(w *member, now time.Time) time.Time {
 	return m.lastSnapshot.Add(m.set.Interval)
 }
 
-// lastsLonger reports whether only another snapshot keeps a job from ending that has read its present input. The results of
+// blocksIdleStop reports whether only another snapshot keeps a job from ending that has read its present input. The results of
 // its compactions share a snapshot, which therefore waits for the last of them.
-func (m *Machine) lastsLonger(w *member) bool {
+func (m *Machine) blocksIdleStop(w *member) bool {
 	if m.set.UntilIdle == 0 || !m.caughtUp() {
 		return false
 	}
@@ -114,12 +114,12 @@ func (m *Machine) lastsLonger(w *member) bool {
 			running++
 		}
 	}
-	return m.byManifests() || int(w.progress.Compacted) >= running
+	return m.watermarksNeedCommit() || int(w.progress.Compacted) >= running
 }
 
-// snapshots requests snapshots. When the snapshot of one worker is due, all workers with changes are asked, so
+// requestSnapshots requests snapshots. When the snapshot of one worker is due, all workers with changes are asked, so
 // that one commit serves them all. If a stop has nothing left to wait for, snapshots ends the job.
-func (m *Machine) snapshots(now time.Time) {
+func (m *Machine) requestSnapshots(now time.Time) {
 	due, fresh := false, false
 	if d := m.reassign; d != nil && d.planned && d.from == 0 && !now.Before(d.at) {
 		d.from = m.next
@@ -138,7 +138,7 @@ func (m *Machine) snapshots(now time.Time) {
 	case due:
 		for _, w := range m.members {
 			if m.wantsSnapshot(w) {
-				m.snapshot(w, now)
+				m.requestSnapshot(w, now)
 			}
 		}
 	case m.stopping && !fresh && !m.anyOpen() && !m.leftToDo():
@@ -146,15 +146,15 @@ func (m *Machine) snapshots(now time.Time) {
 	}
 }
 
-// snapshot requests a snapshot from a worker.
-func (m *Machine) snapshot(w *member, now time.Time) {
+// requestSnapshot requests a snapshot from a worker.
+func (m *Machine) requestSnapshot(w *member, now time.Time) {
 	p := w.progress
 	w.open, w.lastSnapshot = &openSnapshot{m.next, now}, m.next
-	m.unfolded[m.next] = w.group
+	m.unapplied[m.next] = w.group
 	m.next++
 	m.lastSnapshot, w.snapshotRows = now, p.Rows
-	if w.again {
-		w.again, w.snapshotRows = false, -1
+	if w.resubmits {
+		w.resubmits, w.snapshotRows = false, -1
 	}
 	if p.Ended {
 		w.finalSnapshots++

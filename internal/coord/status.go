@@ -50,7 +50,7 @@ func (m *Machine) Status(now time.Time) Status {
 	held := map[uint32]bool{}
 	for _, w := range m.members {
 		s.Workers = append(s.Workers, w.status(now))
-		held[w.group] = held[w.group] || w.has
+		held[w.group] = held[w.group] || w.hasGroup
 		s.Moving = s.Moving || !w.assigned
 	}
 	s.Moving = s.Moving || m.reassign != nil || len(m.restarts) > 0 || m.commit != nil && len(m.commit.assign) > 0 ||
@@ -72,7 +72,7 @@ func (w *member) status(now time.Time) WorkerStatus {
 		ID:       w.id,
 		Name:     w.name,
 		Group:    w.group,
-		Has:      w.has,
+		Has:      w.hasGroup,
 		Leaving:  w.leaving,
 		Silent:   now.Sub(w.seen),
 		Progress: w.progress,
@@ -117,7 +117,7 @@ func (m *Machine) Drain(worker string, now time.Time) int {
 	}
 	if len(found) == 1 && !found[0].leaving && m.end == nil {
 		found[0].leaving = true
-		m.change(now, true)
+		m.scheduleReassignment(now, true)
 		m.advance(now)
 	}
 	return len(found)

@@ -10,11 +10,11 @@ import (
 
 // usage describes how much of each object is live, and how many references share a segment.
 type usage struct {
-	sharers map[segmentAt]int64
-	live    []int64 // by object: bytes that are in use
-	state   int64   // total size of all segments in use
-	stays   []bool  // by object: it contains something that compaction cannot rewrite
-	sparse  []bool  // by object: it should be rewritten
+	refCount map[segmentAt]int64
+	live     []int64 // by object: bytes that are in use
+	state    int64   // total size of all segments in use
+	pinned   []bool  // by object: it contains something that compaction cannot rewrite
+	sparse   []bool  // by object: it should be rewritten
 }
 
 // segmentAt identifies a segment.
@@ -26,13 +26,13 @@ type segmentAt struct {
 // measure returns the usage of the objects of manifest.
 func measure(manifest *pb.Manifest) usage {
 	n := len(manifest.Objects)
-	u := usage{sharers: map[segmentAt]int64{}, live: make([]int64, n), stays: make([]bool, n), sparse: make([]bool, n)}
+	u := usage{refCount: map[segmentAt]int64{}, live: make([]int64, n), pinned: make([]bool, n), sparse: make([]bool, n)}
 	add := func(object uint32, offset, length int64) {
 		at := segmentAt{object, offset}
-		if u.sharers[at] == 0 {
+		if u.refCount[at] == 0 {
 			u.live[object] += length
 		}
-		u.sharers[at]++
+		u.refCount[at]++
 	}
 	for _, r := range checkpoint.References(manifest) {
 		add(r.Object, r.Offset, r.Length)
@@ -40,7 +40,7 @@ func measure(manifest *pb.Manifest) usage {
 	u.state = sum(u.live)
 	section := func(object uint32, offset, length int64) {
 		add(object, offset, length)
-		u.stays[object] = true
+		u.pinned[object] = true
 	}
 	for s := range checkpoint.Sections(manifest) {
 		section(s.Object, s.Offset, s.Length)
@@ -50,15 +50,15 @@ func measure(manifest *pb.Manifest) usage {
 	}
 	for _, p := range manifest.Pins {
 		for _, o := range p.Objects {
-			u.live[o], u.stays[o] = manifest.Objects[o].Size, true
+			u.live[o], u.pinned[o] = manifest.Objects[o].Size, true
 		}
 	}
 	return u
 }
 
-// share returns the part of a segment's size that is attributed to one of its references.
-func (u usage) share(r *pb.Reference) int64 {
-	return max(1, r.Length/u.sharers[segmentAt{r.Object, r.Offset}])
+// apportioned returns the part of a segment's size that is attributed to one of its references.
+func (u usage) apportioned(r *pb.Reference) int64 {
+	return max(1, r.Length/u.refCount[segmentAt{r.Object, r.Offset}])
 }
 
 // markSparse chooses objects to be rewritten. It does so only if the dead bytes exceed both 1/slack
@@ -68,7 +68,7 @@ func (u usage) markSparse(manifest *pb.Manifest, slack, least int64) {
 	var dead int64
 	var order []int
 	for i, o := range manifest.Objects {
-		if d := o.Size - u.live[i]; d > 0 && !u.stays[i] {
+		if d := o.Size - u.live[i]; d > 0 && !u.pinned[i] {
 			dead += d
 			order = append(order, i)
 		}

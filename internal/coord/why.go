@@ -103,7 +103,7 @@ func addFindings(to *[]string, found []string) {
 
 func seconds(d time.Duration) string { return d.Round(time.Second).String() }
 
-func percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }
+func percent(fraction float64) string { return fmt.Sprintf("%.0f %%", 100*fraction) }
 
 // workers finds groups without a worker, silent workers, and reassignments that wait.
 func (e *explanation) workers() {
@@ -211,7 +211,7 @@ func (s SplitStatus) reading() bool { return !s.Ended && !s.Idle }
 // already reported the cause.
 func (e *explanation) splits() {
 	var unstarted []SplitStatus
-	var low *SplitStatus
+	var lowest *SplitStatus
 	started := false
 	for i, s := range e.Splits {
 		switch {
@@ -220,8 +220,8 @@ func (e *explanation) splits() {
 			unstarted = append(unstarted, s)
 		case s.Started:
 			started = true
-			if low == nil || s.WatermarkUs < low.WatermarkUs {
-				low = &e.Splits[i]
+			if lowest == nil || s.WatermarkUs < lowest.WatermarkUs {
+				lowest = &e.Splits[i]
 			}
 		}
 	}
@@ -243,19 +243,19 @@ func (e *explanation) splits() {
 	}
 	// Otherwise the lowest split is to blame if it stands still while another one that is ahead of
 	// it advances.
-	if low == nil || low.Still < stuckAfter || !slices.ContainsFunc(e.Splits, func(s SplitStatus) bool {
-		return s.reading() && s.Started && s.WatermarkUs > low.WatermarkUs && s.Still < low.Still
+	if lowest == nil || lowest.Still < stuckAfter || !slices.ContainsFunc(e.Splits, func(s SplitStatus) bool {
+		return s.reading() && s.Started && s.WatermarkUs > lowest.WatermarkUs && s.Still < lowest.Still
 	}) {
 		return // no other split is ahead of it
 	}
 	text := fmt.Sprintf(
 		"split %q of source %q%s has held the watermark at %s for %s",
-		low.ID, low.Source, e.at(low.Group), checkpoint.Instant(low.WatermarkUs), seconds(low.Still))
+		lowest.ID, lowest.Source, e.at(lowest.Group), checkpoint.Instant(lowest.WatermarkUs), seconds(lowest.Still))
 	switch {
-	case low.LagRows == 0:
+	case lowest.LagRows == 0:
 		text += ": it has no new rows (with an idle timeout for the source, the watermark would rise without it)"
-	case low.LagRows > 0:
-		text += fmt.Sprintf(": %d of its rows have not been read", low.LagRows)
+	case lowest.LagRows > 0:
+		text += fmt.Sprintf(": %d of its rows have not been read", lowest.LagRows)
 	}
 	e.why.Stuck = append(e.why.Stuck, text)
 }
@@ -271,26 +271,26 @@ func (e *explanation) at(group uint32) string {
 // partitions finds partitions whose watermark stands still although that of the sources has
 // advanced.
 func (e *explanation) partitions() {
-	low := int64(math.MaxInt64)
+	lowest := int64(math.MaxInt64)
 	for _, s := range e.Splits {
 		if s.reading() {
 			if !s.Started {
 				return
 			}
-			low = min(low, s.WatermarkUs)
+			lowest = min(lowest, s.WatermarkUs)
 		}
 	}
-	if low == math.MaxInt64 { // no split has rows at present, so the watermark has stopped where the manifest says
+	if lowest == math.MaxInt64 { // no split has rows at present, so the watermark has stopped where the manifest says
 		now, idle := checkpoint.SourceWatermark(e.Manifest.Sources...)
 		if idle {
 			return
 		}
-		low = int64(now)
+		lowest = int64(now)
 	}
 	var found []string
 	for _, w := range e.Workers {
 		for i, l := range w.Load.GetLanes() {
-			if l.HasWatermark && l.WatermarkUs < low && w.LaneStill[i] >= stuckAfter {
+			if l.HasWatermark && l.WatermarkUs < lowest && w.LaneStill[i] >= stuckAfter {
 				found = append(found, fmt.Sprintf(
 					"the watermark of %s of stage %d at %s has been at %s for %s, behind that of the sources",
 					e.partitionsOf(l), l.Stage, w.Name, checkpoint.Instant(l.WatermarkUs), seconds(w.LaneStill[i])))
@@ -321,14 +321,14 @@ func (e *explanation) flow() {
 	var full, blocked, throttled []string
 	for _, w := range e.Workers {
 		var behind *pb.LaneLoad // the lane with a full queue in the last stage is the one that all others wait for
-		var room, turn float64
+		var blockedFraction, throttledFraction float64
 		for _, l := range w.Load.GetLanes() {
 			if l.Full >= fullQueue &&
 				(behind == nil || l.Stage > behind.Stage || l.Stage == behind.Stage && l.Full > behind.Full) {
 				behind = l
 			}
 			if l.Hi == 0 {
-				room, turn = max(room, l.Blocked), max(turn, l.Throttled)
+				blockedFraction, throttledFraction = max(blockedFraction, l.Blocked), max(throttledFraction, l.Throttled)
 			}
 		}
 		switch {
@@ -340,12 +340,12 @@ func (e *explanation) flow() {
 				text += fmt.Sprintf(", and blocked by the queue behind it for %s", percent(behind.Blocked))
 			}
 			full = append(full, text)
-		case room >= mostly:
+		case blockedFraction >= mostly:
 			blocked = append(blocked, fmt.Sprintf(
-				"the sources at %s are blocked by full queues behind them for %s of the time", w.Name, percent(room)))
-		case turn >= mostly:
+				"the sources at %s are blocked by full queues behind them for %s of the time", w.Name, percent(blockedFraction)))
+		case throttledFraction >= mostly:
 			throttled = append(throttled, fmt.Sprintf(
-				"the sources at %s are held to --rate for %s of the time", w.Name, percent(turn)))
+				"the sources at %s are held to --rate for %s of the time", w.Name, percent(throttledFraction)))
 		}
 	}
 	addFindings(&e.why.Slow, full)

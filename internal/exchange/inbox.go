@@ -27,7 +27,7 @@ type Event struct {
 	Input     int          // the input of the stage that it belongs to; not set for a barrier
 	Batch     *batch.Batch // may be nil; the consumer takes over one reference
 	Watermark base.Time    // the minimum over all producers of the input; valid if Rose
-	Rose      bool
+	Advanced  bool
 	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
 }
 
@@ -50,7 +50,7 @@ type queue struct {
 	input, producer int
 	items           []Message     // at most capacity items, so that a ring buffer would save little
 	bytes           int64         // size of their batches
-	barred          bool          // its barrier has been taken, and others are missing
+	aligning        bool          // its barrier has been taken, and others are missing
 	space           chan struct{} // signalled when a message is taken
 }
 
@@ -140,7 +140,7 @@ func (in *Inbox) Take() (Event, bool) {
 		p := in.next
 		in.next = (p + 1) % len(in.queues)
 		q := &in.queues[p]
-		if q.barred || len(q.items) == 0 {
+		if q.aligning || len(q.items) == 0 {
 			idle++
 			continue
 		}
@@ -164,7 +164,7 @@ func (in *Inbox) Take() (Event, bool) {
 // do: a barrier before the last one, or a watermark that does not raise that of the input.
 func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 	if m.Barrier != 0 {
-		q.barred = true
+		q.aligning = true
 		if in.blocked++; in.blocked < len(in.queues) {
 			return Event{}, false
 		}
@@ -172,15 +172,15 @@ func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 		return Event{Barrier: m.Barrier}, true
 	}
 	ev := Event{Input: q.input, Batch: m.Batch}
-	ev.Watermark, ev.Rose = in.inputs[q.input].tracker.Set(q.producer, m.Watermark)
-	return ev, ev.Batch != nil || ev.Rose
+	ev.Watermark, ev.Advanced = in.inputs[q.input].tracker.Set(q.producer, m.Watermark)
+	return ev, ev.Batch != nil || ev.Advanced
 }
 
 // unblock reopens all queues after the last barrier has arrived.
 func (in *Inbox) unblock() {
 	in.blocked = 0
 	for i := range in.queues {
-		in.queues[i].barred = false
+		in.queues[i].aligning = false
 	}
 }
 

@@ -66,11 +66,11 @@ func TestWatermarkIsTheLeastOfAnInput(t *testing.T) {
 		t.Fatalf("got %+v, want nothing before the first watermark of producer 1", ev)
 	}
 	put(t, in, 1, Message{Watermark: 30})
-	if ev, ok := in.Take(); !ok || !ev.Rose || ev.Watermark != 30 || ev.Input != 0 {
+	if ev, ok := in.Take(); !ok || !ev.Advanced || ev.Watermark != 30 || ev.Input != 0 {
 		t.Fatalf("got %+v, want 30 on input 0", ev)
 	}
 	put(t, in, 2, Message{Watermark: 10})
-	if ev, ok := in.Take(); !ok || !ev.Rose || ev.Watermark != 10 || ev.Input != 1 {
+	if ev, ok := in.Take(); !ok || !ev.Advanced || ev.Watermark != 10 || ev.Input != 1 {
 		t.Fatalf("got %+v, want 10 on input 1: inputs do not hold each other back", ev)
 	}
 }
@@ -80,7 +80,7 @@ func TestWatermarksJoinWhatWaits(t *testing.T) {
 	put(t, in, 0, Message{Batch: rows(1), Watermark: 5})
 	put(t, in, 0, Message{Watermark: 9}) // the queue is full, so it is merged into the batch's message
 	ev, _ := in.Take()
-	if ev.Batch == nil || !ev.Rose || ev.Watermark != 9 {
+	if ev.Batch == nil || !ev.Advanced || ev.Watermark != 9 {
 		t.Fatalf("got %+v, want the batch with watermark 9", ev)
 	}
 }

@@ -21,7 +21,7 @@ const (
 	overLimit   = 1.25 // of the limit, for resident memory
 	ofAvailable = 0.92 // of the available memory, for memory that the kernel cannot reclaim
 	afterGC     = 0.96 // of a threshold; a process that stays above would do little but collect garbage
-	hopeless    = 1.08 // of a threshold
+	hardLimit   = 1.08 // of a threshold
 
 	drainTimeout = 3 * time.Second
 	sampleEvery  = 2 * time.Millisecond
@@ -94,7 +94,7 @@ func (g *Guard) drain(reserve int64) *ExceededError {
 	for until := g.clock.Now().Add(drainTimeout); ; {
 		g.collect()
 		err := g.above(afterGC, reserve)
-		if err == nil || g.above(hopeless, 0) != nil || g.clock.Now().After(until) {
+		if err == nil || g.above(hardLimit, 0) != nil || g.clock.Now().After(until) {
 			return err
 		}
 		_ = g.clock.Sleep(context.Background(), sampleEvery) // this context never ends

@@ -51,10 +51,10 @@ func (c *coordinator) now() time.Time { return c.j.now.Add(c.ahead) }
 
 func newStore(j *job) checkpoint.Store {
 	return checkpoint.Store{
-		Bucket:   faulty{j.bucket, j},
-		Paths:    j.paths,
-		Clock:    simClock{clock.Real(), j.world},
-		Patience: time.Minute,
+		Bucket:  faulty{j.bucket, j},
+		Paths:   j.paths,
+		Clock:   simClock{clock.Real(), j.world},
+		Timeout: time.Minute,
 	}
 }
 
@@ -109,10 +109,10 @@ func (j *job) startCoordinator() {
 		CompactionTimeout: openFor,
 		Settle:            300 * time.Millisecond,
 		Silence:           20 * time.Second,
-		Policy:            coord.Policy{Level0: 3, FanIn: 8, SmallBytes: 10, Ratio: 3, Share: 1, Slack: 1},
+		Policy:            coord.Policy{Level0: 3, FanIn: 8, SmallBytes: 10, Ratio: 3, BudgetDivisor: 1, Slack: 1},
 		Retain:            2,
 		RetainEvery:       4 * time.Second,
-		Listed:            j.listed,
+		TargetEntries:     j.listed,
 		SkipLost:          map[string]bool{"src": c.skips},
 	}
 	if j.invocations {

@@ -19,13 +19,13 @@ type group struct {
 	ledger   *checkpoint.Ledger
 	lanes    [2]sourceLane
 
-	pos    map[int]int                    // next row of each split
-	splits map[int]*pb.Split              // each split in the newest manifest that lists it
-	silent map[int]silence                // silence of each split without rows
-	parts  map[uint32][]*part             // partitions by stage
-	read   map[uint32]*checkpoint.Reading // progress of reading exchanges, by stage
-	sent   map[uint32][]row               // rows for exchanges, by stage
-	news   bool                           // there is something to commit besides rows
+	pos    map[int]int                           // next row of each split
+	splits map[int]*pb.Split                     // each split in the newest manifest that lists it
+	silent map[int]silence                       // silence of each split without rows
+	parts  map[uint32][]*part                    // partitions by stage
+	read   map[uint32]*checkpoint.ExchangeCursor // progress of reading exchanges, by stage
+	sent   map[uint32][]row                      // rows for exchanges, by stage
+	news   bool                                  // there is something to commit besides rows
 
 	stale            bool              // an object was missing; see behind
 	hold             bool              // the coordinator has asked sources to pause
@@ -58,13 +58,13 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 		j:        k.j,
 		id:       id,
 		manifest: manifest,
-		shared:   checkpoint.Shared(manifest),
+		shared:   checkpoint.Distributed(manifest),
 		ledger:   checkpoint.NewLedger(manifest, id),
 		pos:      map[int]int{},
 		splits:   map[int]*pb.Split{},
 		silent:   map[int]silence{},
 		parts:    map[uint32][]*part{},
-		read:     map[uint32]*checkpoint.Reading{},
+		read:     map[uint32]*checkpoint.ExchangeCursor{},
 		sent:     map[uint32][]row{},
 		open:     map[place]uint64{},
 		written:  map[section][]row{},
@@ -76,7 +76,7 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 	}
 	g.join()
 	for _, stage := range []uint32{1, 2} {
-		g.read[stage] = checkpoint.NewReading(manifest, stage, id)
+		g.read[stage] = checkpoint.NewExchangeCursor(manifest, stage, id)
 		if g.j.rules[ForgetsRead] {
 			for _, p := range g.read[stage].Parts {
 				clear(p.Read)
@@ -356,7 +356,7 @@ func (g *group) progress() {
 	g.k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
 		Generation: generation,
 		Rows:       g.rows,
-		Pending:    g.news || len(g.published) > 0 || g.swept || len(g.results) > 0 || g.ledger.Waits(),
+		Pending:    g.news || len(g.published) > 0 || g.swept || len(g.results) > 0 || g.ledger.NeedsResubmit(),
 		Ended:      g.ended(),
 		Compacted:  uint32(len(g.results)),
 	}}})

@@ -28,12 +28,12 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	if term, generation := g.ledger.Fence(); g.j.rules[NoAskedUnder] && c.Term == term {
 		c = &pb.Snapshot{Term: term, Generation: generation, Snapshot: c.Snapshot, Hold: c.Hold}
 	}
-	take, again := g.ledger.Asked(c)
+	take, again := g.ledger.Request(c)
 	if !take {
 		return
 	}
 	if again {
-		f := g.ledger.Again(c.Snapshot, g.j.name(), g.j.name)
+		f := g.ledger.Resubmit(c.Snapshot, g.j.name(), g.j.name)
 		if g.j.rules[OldNumbers] {
 			for i, o := range f.Report.Outputs {
 				o.Key.Number = g.lastReport.Outputs[i].Key.Number
@@ -175,7 +175,7 @@ func (g *group) upload() {
 		g.j.stats["cuts too large to keep"]++
 		f.bodies = tooLarge(f.bodies)
 	}
-	g.ledger.Filed(f.report, f.bodies)
+	g.ledger.Submit(f.report, f.bodies)
 	g.lastReport = f.report
 	g.pending = nil
 	if g.k.conn != nil {

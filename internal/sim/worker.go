@@ -146,7 +146,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 	case *pb.ToWorker_Assignment:
 		a := m.Assignment
 		k.claims = false
-		if !a.GoOn {
+		if !a.Resume {
 			if j.rules[GoesOn] && g != nil && g.id == a.Group && g.owns(a.Manifest) {
 				g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
 				g.committed(a.Manifest)
@@ -155,7 +155,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 			k.begin(a.Manifest, a.Group)
 			return
 		}
-		if g == nil || g.id != a.Group || !g.ledger.GoOn(a.Manifest, g.start) && !j.rules[AnyClaim] {
+		if g == nil || g.id != a.Group || !g.ledger.Resume(a.Manifest, g.start) && !j.rules[AnyClaim] {
 			k.register()
 			return
 		}
@@ -190,7 +190,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 			g.tasks = append(g.tasks, m.Compaction)
 		}
 	case *pb.ToWorker_Stop:
-		again := m.Stop.Again
+		again := m.Stop.Reconnect
 		k.lost()
 		if !again {
 			k.drop()

@@ -111,9 +111,9 @@ func workerScenarios() []scenario {
 			s.plan.holdLate = true
 			s.reports(late, func(r *pb.Report) bool { return s.current.Epoch > 0 })
 			c := s.leads("a report of all stages is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
-			s.must("rows are sent in memory", len(s.current.Exchanges) == 0 && !checkpoint.Shared(s.current))
+			s.must("rows are sent in memory", len(s.current.Exchanges) == 0 && !checkpoint.Distributed(s.current))
 			s.workers[1].frozen = 0
-			s.until("two groups share the partitions", func() bool { return checkpoint.Shared(s.current) })
+			s.until("two groups share the partitions", func() bool { return checkpoint.Distributed(s.current) })
 			s.after(c.deliverDelayed, "refused: another generation")
 		}},
 		{"zombie worker reports after reassignment", 3, func(s *script) {

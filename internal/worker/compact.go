@@ -28,11 +28,11 @@ type compactor struct {
 	log         *slog.Logger
 	memory      *objstate.Memory // nil: unbounded
 	ttls        func(table string) []objstate.TTL
-	nudge       func() // called when there is something to report
+	notify      func() // called when there is something to report
 	quick, long chan *pb.CompactionTask
 
 	mu   sync.Mutex
-	done []*compaction.Done
+	done []*compaction.Result
 }
 
 // gatherFor is how long the compactor waits for more tasks after the first one of a batch.
@@ -68,7 +68,7 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 					continue
 				}
 				c.run(ctx, batch)
-				c.nudge()
+				c.notify()
 			}
 		case <-ctx.Done():
 			return
@@ -134,7 +134,7 @@ func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error)
 }
 
 // add keeps results for the next report.
-func (c *compactor) add(done ...*compaction.Done) {
+func (c *compactor) add(done ...*compaction.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.done = append(c.done, done...)

@@ -63,9 +63,9 @@ type resources struct {
 	storage  *storage
 	sinks    map[string]connectors.Sink // committed sinks, by node name
 	in, out  map[string]*lane.Counter   // by source and by committed sink
-	troubles troubles
-	// nudge makes the worker send its progress soon, because there is something new to cut.
-	nudge func()
+	troubles retryTracker
+	// notify makes the worker send its progress soon, because there is something new to cut.
+	notify func()
 	// send sends a report to the coordinator, if there is one.
 	send func(context.Context, *pb.Report)
 }
@@ -120,7 +120,7 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 		Memory:    r.memory,
 		Unread:    r.cfg.Unread,
 		Flows:     r.in,
-		Nudge:     r.nudge,
+		Notify:    r.notify,
 		Guard:     r.cfg.Guard,
 		Upload: func(ctx context.Context, n exchange.Snapshot, body objstore.Pieces) (string, error) {
 			key := ledger.Pack(uint64(n), r.cfg.Clock.Random(8))

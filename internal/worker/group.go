@@ -38,7 +38,7 @@ type group struct {
 	closing      atomic.Bool       // whether the requested snapshot closes all outputs
 	snapshotting atomic.Bool       // whether a snapshot is requested whose report has not been filed
 	manifests    chan *pb.Manifest // the latest committed manifest, for the publisher and user code; capacity 1
-	again        chan uint64       // number of a snapshot that files the uncommitted one again; capacity 1
+	resubmits    chan uint64       // number of a snapshot that files the uncommitted one again; capacity 1
 	failed       chan error        // the first failure; capacity 1
 	cancel       context.CancelFunc
 	goroutines   sync.WaitGroup
@@ -68,12 +68,12 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 		loads:     lane.NewLoads(lanes, clock.Now()),
 		phases:    phases{clock: clock, observe: res.cfg.Observe},
 		manifests: make(chan *pb.Manifest, 1),
-		again:     make(chan uint64, 1),
+		resubmits: make(chan uint64, 1),
 		failed:    make(chan error, 1),
 		cancel:    cancel,
 	}
 	g.manifest.Store(manifest)
-	g.report(manifest)
+	g.initReporting(manifest)
 	lanes.Start(ctx, g.fail)
 	g.goroutines.Go(func() { g.serveSnapshots(ctx) })
 	g.goroutines.Go(func() { g.serveManifests(ctx) })
@@ -84,8 +84,8 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	return g, nil
 }
 
-// report creates everything that contributes to the group's reports.
-func (g *group) report(manifest *pb.Manifest) {
+// initReporting creates everything that contributes to the group's reports.
+func (g *group) initReporting(manifest *pb.Manifest) {
 	cfg, storage, memory := &g.res.cfg, g.res.storage, g.res.memory
 	kept, largest := int64(sectionBudget), int64(0)
 	if memory != nil {
@@ -105,7 +105,7 @@ func (g *group) report(manifest *pb.Manifest) {
 		cache:   cache,
 		slots:   make(chan struct{}, publications(cfg.Lanes, memory)),
 		fail:    g.fail,
-		nudge:   g.res.nudge,
+		notify:  g.res.notify,
 		failBad: cfg.FailOnBad,
 		begun:   map[string]bool{},
 		known:   map[outputKey]bool{},
@@ -121,7 +121,7 @@ func (g *group) report(manifest *pb.Manifest) {
 		log:      cfg.Log,
 		memory:   memory,
 		ttls:     g.lanes.TTLs,
-		nudge:    g.res.nudge,
+		notify:   g.res.notify,
 		quick:    make(chan *pb.CompactionTask, maxTasks),
 		long:     make(chan *pb.CompactionTask, maxTasks),
 	}
@@ -182,8 +182,8 @@ func (g *group) serveSnapshots(ctx context.Context) {
 			}
 			err = g.reporter.write(ctx, c, finished, g.closing.Load())
 			g.lanes.Written(c)
-		case n := <-g.again:
-			err = g.reporter.again(ctx, n)
+		case n := <-g.resubmits:
+			err = g.reporter.resubmit(ctx, n)
 		case <-ctx.Done():
 			return
 		}
@@ -198,18 +198,18 @@ func (g *group) serveSnapshots(ctx context.Context) {
 // snapshot handles a request for a snapshot. After a takeover, the first snapshot may instead file again the one
 // that the previous coordinator did not commit.
 func (g *group) snapshot(c *pb.Snapshot) {
-	take, again := g.ledger.Asked(c)
+	take, again := g.ledger.Request(c)
 	if !take {
 		return
 	}
 	g.snapshotting.Store(true)
 	if again {
-		g.again <- c.Snapshot
+		g.resubmits <- c.Snapshot
 		return
 	}
 	g.phases.next(Align)
 	g.closing.Store(c.Close)
-	g.lanes.Ask(exchange.Snapshot(c.Snapshot), c.Hold)
+	g.lanes.Trigger(exchange.Snapshot(c.Snapshot), c.Hold)
 }
 
 // serveManifests passes committed manifests to user code, beside the worker's loop, which must not wait for
@@ -242,7 +242,7 @@ func (g *group) committed(manifest *pb.Manifest) {
 // resume continues the group under a new coordinator, with the term and generation of manifest. It
 // reports whether that is possible.
 func (g *group) resume(manifest *pb.Manifest) bool {
-	if !g.ledger.GoOn(manifest, g.ownRows) {
+	if !g.ledger.Resume(manifest, g.ownRows) {
 		return false
 	}
 	g.committed(manifest)
@@ -279,8 +279,8 @@ func (g *group) progress(now time.Time) *pb.Progress {
 
 // pending reports whether a snapshot would commit anything besides rows.
 func (g *group) pending(now time.Time) bool {
-	return g.lanes.Touched() || g.publisher.pending() || g.compactor.finished() > 0 || g.outputs.anyDue(now) ||
-		g.ledger.Waits()
+	return g.lanes.Dirty() || g.publisher.pending() || g.compactor.finished() > 0 || g.outputs.anyDue(now) ||
+		g.ledger.NeedsResubmit()
 }
 
 // loadEvery is how often a worker reports its load.
@@ -292,7 +292,7 @@ func (g *group) load(now time.Time) *pb.Load {
 		return nil
 	}
 	l := g.loads.Measure(now)
-	l.SnapshotPhase = g.phases.under()
+	l.SnapshotPhase = g.phases.current()
 	l.Trouble, l.TroubleUs = g.res.trouble(now)
 	l.Troubles = append(l.Troubles, g.res.troubles.sinks(now)...)
 	return l

@@ -24,7 +24,7 @@ const minPart = 1 << 20
 // outputs tracks the open outputs of a group. Only the goroutine that writes snapshots uses it, except
 // for anyDue.
 type outputs struct {
-	open  map[lane.Place]*openOutput
+	open  map[lane.OutputSlot]*openOutput
 	rolls map[string]roll // by sink
 	sinks map[string]connectors.Sink
 	cache *sectionCache
@@ -58,7 +58,7 @@ func newOutputs(
 	manifest *pb.Manifest, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
 ) *outputs {
 	o := &outputs{
-		open:    map[lane.Place]*openOutput{},
+		open:    map[lane.OutputSlot]*openOutput{},
 		rolls:   map[string]roll{},
 		sinks:   sinks,
 		cache:   cache,
@@ -84,7 +84,7 @@ func newOutputs(
 		for _, s := range out.Sections {
 			x.bytes += s.Length
 		}
-		o.open[lane.Place{Sink: out.Sink, Range: out.Range}] = x
+		o.open[lane.OutputSlot{Sink: out.Sink, Range: out.Range}] = x
 	}
 	o.noteDue()
 	return o
@@ -94,19 +94,19 @@ func newOutputs(
 // close: by size or age, at the end of input, if no lane of the group writes to their place any
 // more, or all of them if closing is set.
 func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, closing bool) {
-	said := map[lane.Place]*pb.ReportOutput{}
+	reported := map[lane.OutputSlot]*pb.ReportOutput{}
 	for _, s := range c.Outputs {
-		x, ro := o.open[s.Place], said[s.Place]
+		x, ro := o.open[s.Slot], reported[s.Slot]
 		if ro == nil {
 			ro = &pb.ReportOutput{}
-			said[s.Place] = ro
+			reported[s.Slot] = ro
 		}
 		if x == nil {
 			x = &openOutput{number: r.Snapshot, opened: now, layout: o.layout.Load()}
-			o.open[s.Place] = x
+			o.open[s.Slot] = x
 			ro.Schema = pack.EncodeSchema(s.Schema)
 		}
-		ro.Key = &pb.OutputKey{Sink: s.Place.Sink, Range: s.Place.Range, Number: x.number}
+		ro.Key = &pb.OutputKey{Sink: s.Slot.Sink, Range: s.Slot.Range, Number: x.number}
 		ro.OpenedUs = x.opened.UnixMicro()
 		sec := s.Section(p)
 		sec.Signs = s.Signs
@@ -121,22 +121,22 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 	}
 	// An output may close without new rows, so all of them are checked.
 	for at, x := range o.open {
-		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Places, at) {
+		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Slots, at) {
 			continue
 		}
-		if c.Partial() && connectors.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Places, at) {
+		if c.Partial() && connectors.IsTransactional(o.sinks[at.Sink]) && slices.Contains(c.Slots, at) {
 			continue // its readers must not see a part of a source transaction
 		}
-		if said[at] == nil {
-			said[at] = &pb.ReportOutput{
+		if reported[at] == nil {
+			reported[at] = &pb.ReportOutput{
 				Key:      &pb.OutputKey{Sink: at.Sink, Range: at.Range, Number: x.number},
 				OpenedUs: x.opened.UnixMicro(),
 			}
 		}
-		said[at].Close = true
+		reported[at].Close = true
 		delete(o.open, at)
 	}
-	for _, ro := range said {
+	for _, ro := range reported {
 		r.Outputs = append(r.Outputs, ro)
 	}
 	o.noteDue()
@@ -149,14 +149,14 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 // that opens the outputs was filed again.
 func (o *outputs) renumber(r *pb.Report) {
 	for _, ro := range r.Outputs {
-		if x := o.open[lane.Place{Sink: ro.Key.Sink, Range: ro.Key.Range}]; x != nil {
+		if x := o.open[lane.OutputSlot{Sink: ro.Key.Sink, Range: ro.Key.Range}]; x != nil {
 			x.number = ro.Key.Number
 		}
 	}
 }
 
 // due reports whether an output has reached the size, age or layout at which it closes.
-func (o *outputs) due(at lane.Place, x *openOutput, now time.Time) bool {
+func (o *outputs) due(at lane.OutputSlot, x *openOutput, now time.Time) bool {
 	r := o.rolls[at.Sink]
 	return o.ordered[at.Sink] && x.layout != o.layout.Load() || x.bytes >= r.bytes || now.Sub(x.opened) >= r.age
 }

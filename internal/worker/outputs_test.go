@@ -16,10 +16,10 @@ import (
 func TestSectionsOfOneOutput(t *testing.T) {
 	o := newOutputs(&pb.Manifest{}, 0, nil, newSectionCache(0), 0)
 	o.rolls["out"] = roll{rollBytes, rollAge}
-	at := lane.Place{Sink: "out", Range: "all"}
-	section := lane.OutputRows{Place: at, Schema: arrow.NewSchema(nil, nil), Data: objstore.Pieces{[]byte("rows")}, Rows: 1}
+	at := lane.OutputSlot{Sink: "out", Range: "all"}
+	section := lane.OutputRows{Slot: at, Schema: arrow.NewSchema(nil, nil), Data: objstore.Pieces{[]byte("rows")}, Rows: 1}
 	for snapshot, closing := range []bool{false, true} {
-		c := &lane.Encoded{Places: []lane.Place{at}, Outputs: []lane.OutputRows{section, section}}
+		c := &lane.Encoded{Slots: []lane.OutputSlot{at}, Outputs: []lane.OutputRows{section, section}}
 		r, p := &pb.Report{Snapshot: uint64(7 + snapshot)}, pack.NewWriter(0, func() string { return "pack" })
 		o.report(r, p, c, time.Now(), closing)
 		if len(r.Outputs) != 1 || len(r.Outputs[0].Sections) != 2 || r.Outputs[0].Key.Number != 7 ||

@@ -44,8 +44,8 @@ func (c *phases) next(p SnapshotPhase) (took time.Duration) {
 	return took
 }
 
-// under returns the current phase, or "".
-func (c *phases) under() string {
+// current returns the current phase, or "".
+func (c *phases) current() string {
 	if p := c.now.Load(); p != nil {
 		return string(*p)
 	}

@@ -40,7 +40,7 @@ type publisher struct {
 	ordered map[string]bool // sinks whose outputs are published one after another
 	fail    func(error)     // ends the job
 	failBad bool            // a refused row ends the job
-	nudge   func()          // called when there is something to report
+	notify  func()          // called when there is something to report
 
 	mu       sync.Mutex
 	wg       sync.WaitGroup
@@ -162,7 +162,7 @@ func (p *publisher) work(ctx context.Context, yield bool, do func() error, note 
 		p.mu.Lock()
 		note()
 		p.mu.Unlock()
-		p.nudge()
+		p.notify()
 	})
 }
 
@@ -170,7 +170,7 @@ func (p *publisher) work(ctx context.Context, yield bool, do func() error, note 
 // With yield, it gives up its slot between attempts: a table may be waiting for the rows of another
 // sink. Only ordered outputs yield, since few of them can be in progress.
 func (p *publisher) retry(ctx context.Context, yield bool, do func() error) error {
-	t := trouble{of: p.storage.troubles}
+	t := retryState{of: p.storage.troubles}
 	defer t.over()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
 		err := guarded(do)
@@ -229,14 +229,14 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)", id)
 		return refused, base.WithKind(base.Invalid, err)
 	}
-	sift := newSieve(p, sink, id)
+	filter := newRejectFilter(p, sink, id)
 	for part, sections := range partsOf(sink, o.Sections) {
 		next, err := p.parts(ctx, manifest, o, sections, part == 0)
 		if err != nil {
 			return refused, fmt.Errorf("publish %s: %w", id, err)
 		}
 		id.Part = part
-		if err := deliver(ctx, sink, id, next, sift); err != nil {
+		if err := deliver(ctx, sink, id, next, filter); err != nil {
 			return refused, err
 		}
 	}
@@ -244,21 +244,21 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		p.flows[o.Sink].Add(s.Rows, s.Length)
 		p.cache.drop(manifest.Objects[s.Object].Key, s.Offset)
 	}
-	if sift != nil {
-		refused = sift.refused
+	if filter != nil {
+		refused = filter.refused
 	}
 	return refused, nil
 }
 
 // deliver passes the rows of next to a sink in one call. sift may be nil.
-func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, sift *sieve) (err error) {
+func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, filter *rejectFilter) (err error) {
 	read := func() ([]arrow.RecordBatch, bool, error) {
 		recs, more, err := next()
 		if err == nil && !connectors.TakesDictionaries(sink) { // it may have replaced one that does
 			recs, err = pack.WithoutDictionaries(recs)
 		}
-		if err == nil && sift != nil {
-			recs, err = sift.section(ctx, recs)
+		if err == nil && filter != nil {
+			recs, err = filter.section(ctx, recs)
 		}
 		return recs, more, err
 	}
@@ -266,7 +266,7 @@ func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, 
 	defer rows.close()
 	if rows.fill() {
 		if s, ok := sink.(connectors.RejectingSink); ok {
-			err = s.PublishOrReject(ctx, id, rows, sift.reject)
+			err = s.PublishOrReject(ctx, id, rows, filter.reject)
 		} else {
 			err = publishTo(ctx, sink, id, rows)
 		}
@@ -276,7 +276,7 @@ func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, 
 	}
 	// A sink reads no rows of an output that it has published before, but the refused rows have not
 	// been counted yet.
-	for sift != nil && rows.Next() {
+	for filter != nil && rows.Next() {
 	}
 	// A section that could not be read may be readable at the next attempt, so its error takes
 	// precedence over the sink's.

@@ -13,13 +13,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
-// sieve keeps the rows of one output that its sink refuses as dead letters.
+// rejectFilter keeps the rows of one output that its sink refuses as dead letters.
 //
 // The letters of a section are written before the sink sees any of its rows, and so before it can
 // make the output visible. Their name follows from that of the output. An attempt that is repeated
 // after a crash therefore writes the same letters again in place of the first ones, and no row is
 // lost between the two.
-type sieve struct {
+type rejectFilter struct {
 	*publisher
 	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes
 	id       connectors.OutputID
@@ -28,19 +28,19 @@ type sieve struct {
 	refused  refusals
 }
 
-// newSieve returns the sieve for one attempt to publish an output, or nil if the sink takes every
+// newRejectFilter returns the sieve for one attempt to publish an output, or nil if the sink takes every
 // row.
-func newSieve(p *publisher, sink connectors.Sink, id connectors.OutputID) *sieve {
+func newRejectFilter(p *publisher, sink connectors.Sink, id connectors.OutputID) *rejectFilter {
 	_, rejects := sink.(connectors.RejectingSink)
 	if r, ok := sink.(connectors.Refuser); ok || rejects {
-		return &sieve{publisher: p, sink: r, id: id}
+		return &rejectFilter{publisher: p, sink: r, id: id}
 	}
 	return nil
 }
 
 // section returns the rows of the next section that the sink accepts. It takes over the references
 // to the records.
-func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
+func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
 	if s.sink == nil {
 		return recs, nil
 	}
@@ -83,7 +83,7 @@ func (s *sieve) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.
 
 // reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is named
 // after its row.
-func (s *sieve) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connectors.Refusal) error {
+func (s *rejectFilter) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connectors.Refusal) error {
 	letter, err := s.letters(nil, batch, offset, []connectors.Refusal{r})
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (s *sieve) reject(ctx context.Context, batch arrow.RecordBatch, offset int,
 	return s.write(ctx, s.id.Range+"-row", offset+r.Row, letter)
 }
 
-func (s *sieve) write(ctx context.Context, rng string, index int, letters []byte) error {
+func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters []byte) error {
 	id := s.id
 	id.Sink, id.Range = deadSink, fmt.Sprintf("%s/%s.%d", s.id.Sink, rng, index)
 	return s.writeLetters(ctx, id, s.storage.paths.Refused(s.run, s.id.Sink, rng, s.id.Number, index), letters)
@@ -113,7 +113,7 @@ func releaseAll(recs []arrow.RecordBatch) {
 }
 
 // letters appends the dead letters of the refused rows of a batch.
-func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal) ([]byte, error) {
+func (s *rejectFilter) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal) ([]byte, error) {
 	for _, r := range refused {
 		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
 		letter := lane.RefusedRow(s.id.Sink, rows, r.Row, r.Reason, where)
@@ -132,7 +132,7 @@ func (s *sieve) letters(to []byte, rows arrow.RecordBatch, offset int, refused [
 }
 
 // warn logs the first refusal of each sink. The reason may quote a value, so it is left out.
-func (s *sieve) warn(r connectors.Refusal) {
+func (s *rejectFilter) warn(r connectors.Refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.begin("refusal/" + s.id.Sink) {

@@ -49,21 +49,21 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 		FreezeUs: c.Pause().Microseconds(),
 		EncodeUs: x.clock.Now().Sub(began).Microseconds(),
 	}
-	return x.file(ctx, p.Filed(r))
+	return x.submit(ctx, p.Submission(r))
 }
 
-// again files the snapshot that the previous coordinator has not committed, under number n.
-func (x *reporter) again(ctx context.Context, n uint64) error {
+// resubmit files the snapshot that the previous coordinator has not committed, under number n.
+func (x *reporter) resubmit(ctx context.Context, n uint64) error {
 	random := func() string { return x.clock.Random(8) }
-	f := x.ledger.Again(n, random(), random)
+	f := x.ledger.Resubmit(n, random(), random)
 	x.outputs.renumber(f.Report)
 	x.outputs.cache.clear() // it knows the rows of this snapshot by the old names of their objects
-	return x.file(ctx, f)
+	return x.submit(ctx, f)
 }
 
-// file uploads the objects of a report and then sends the report. If the coordinator is gone, that
+// submit uploads the objects of a report and then sends the report. If the coordinator is gone, that
 // is not an error: the ledger keeps the report for the next one.
-func (x *reporter) file(ctx context.Context, f *checkpoint.Filed) error {
+func (x *reporter) submit(ctx context.Context, f *checkpoint.Submission) error {
 	x.phases.next(Upload)
 	defer x.phases.next("")
 	began, bytes := x.clock.Now(), 0
@@ -77,7 +77,7 @@ func (x *reporter) file(ctx context.Context, f *checkpoint.Filed) error {
 		now := x.clock.Now()
 		t.UploadUs, t.UploadedUs, t.Bytes = now.Sub(began).Microseconds(), now.UnixMicro(), int64(bytes)
 	}
-	x.ledger.Filed(f.Report, f.Bodies)
+	x.ledger.Submit(f.Report, f.Bodies)
 	x.send(ctx, f.Report)
 	return nil
 }

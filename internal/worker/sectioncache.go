@@ -10,7 +10,7 @@ import (
 // does not grow beyond its budget.
 type sectionCache struct {
 	mu    sync.Mutex
-	room  int64 // bytes left of the budget
+	free  int64 // bytes left of the budget
 	items map[sectionAt]cached
 }
 
@@ -25,7 +25,7 @@ type cached struct {
 }
 
 func newSectionCache(budget int64) *sectionCache {
-	return &sectionCache{room: budget, items: map[sectionAt]cached{}}
+	return &sectionCache{free: budget, items: map[sectionAt]cached{}}
 }
 
 // put adds the records of a section, and takes over the references to them. Without room it drops
@@ -33,13 +33,13 @@ func newSectionCache(budget int64) *sectionCache {
 func (c *sectionCache) put(object string, offset int64, recs []arrow.RecordBatch, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.room < bytes {
+	if c.free < bytes {
 		for _, r := range recs {
 			r.Release()
 		}
 		return
 	}
-	c.room -= bytes
+	c.free -= bytes
 	c.items[sectionAt{object, offset}] = cached{recs, bytes}
 }
 
@@ -65,7 +65,7 @@ func (c *sectionCache) clear() {
 		for _, r := range it.recs {
 			r.Release()
 		}
-		c.room += it.bytes
+		c.free += it.bytes
 	}
 	clear(c.items)
 }
@@ -78,6 +78,6 @@ func (c *sectionCache) drop(object string, offset int64) {
 	for _, r := range c.items[at].recs {
 		r.Release()
 	}
-	c.room += c.items[at].bytes
+	c.free += c.items[at].bytes
 	delete(c.items, at)
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// troubles tracks operations that have failed and are being retried: requests to the bucket, and to
+// retryTracker tracks operations that have failed and are being retried: requests to the bucket, and to
 // the destinations of sinks. Any goroutine may use it.
-type troubles struct {
+type retryTracker struct {
 	retries atomic.Int64
 
-	mu    sync.Mutex
-	under map[*trouble]bool
+	mu     sync.Mutex
+	active map[*retryState]bool
 }
 
-// trouble is one such operation.
-type trouble struct {
-	of    *troubles
+// retryState is one such operation.
+type retryState struct {
+	of    *retryTracker
 	since time.Time // of its first failure
 	err   error
 	sink  string // whose destination fails; empty: the bucket does
@@ -40,7 +40,7 @@ func (e *sinkError) Error() string { return e.err.Error() }
 func (e *sinkError) Unwrap() error { return e.err }
 
 // failed records a failure that will be retried.
-func (t *trouble) failed(now time.Time, err error) {
+func (t *retryState) failed(now time.Time, err error) {
 	t.of.retries.Add(1)
 	t.of.mu.Lock()
 	defer t.of.mu.Unlock()
@@ -52,28 +52,28 @@ func (t *trouble) failed(now time.Time, err error) {
 	if errors.As(err, &of) {
 		t.sink = of.sink
 	}
-	if t.of.under == nil {
-		t.of.under = map[*trouble]bool{}
+	if t.of.active == nil {
+		t.of.active = map[*retryState]bool{}
 	}
-	t.of.under[t] = true
+	t.of.active[t] = true
 }
 
 // over records that the operation has succeeded or was given up.
-func (t *trouble) over() {
+func (t *retryState) over() {
 	t.of.mu.Lock()
 	defer t.of.mu.Unlock()
-	delete(t.of.under, t)
+	delete(t.of.active, t)
 }
 
 // bucket returns the last error of the request to the bucket that has failed for the longest time,
 // and that time in microseconds. It returns "" if there is none.
-func (t *troubles) bucket(now time.Time) (text string, us int64) {
+func (t *retryTracker) bucket(now time.Time) (text string, us int64) {
 	x := t.longest(now)[""]
 	return x.GetError(), x.GetUs()
 }
 
 // sinks returns the same for each sink whose destination fails.
-func (t *troubles) sinks(now time.Time) (all []*pb.Trouble) {
+func (t *retryTracker) sinks(now time.Time) (all []*pb.Trouble) {
 	found := t.longest(now)
 	delete(found, "")
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -83,11 +83,11 @@ func (t *troubles) sinks(now time.Time) (all []*pb.Trouble) {
 }
 
 // longest returns the longest trouble by sink.
-func (t *troubles) longest(now time.Time) map[string]*pb.Trouble {
+func (t *retryTracker) longest(now time.Time) map[string]*pb.Trouble {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	found := map[string]*pb.Trouble{}
-	for x := range t.under {
+	for x := range t.active {
 		if us := now.Sub(x.since).Microseconds(); found[x.sink] == nil || us > found[x.sink].Us {
 			found[x.sink] = &pb.Trouble{Name: x.sink, Sink: true, Error: x.err.Error(), Us: us}
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 func TestTroubles(t *testing.T) {
-	var all troubles
-	older, newer := trouble{of: &all}, trouble{of: &all}
+	var all retryTracker
+	older, newer := retryState{of: &all}, retryState{of: &all}
 	if text, _ := all.bucket(time.Unix(9, 0)); text != "" {
 		t.Errorf("without a failure: %q", text)
 	}

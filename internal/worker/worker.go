@@ -29,8 +29,8 @@ type Coordinator interface {
 // group for the next one.
 type Worker struct {
 	*resources
-	nudges chan struct{}
-	conn   atomic.Pointer[Coordinator] // nil: the worker is not registered with a coordinator
+	notifications chan struct{}
+	conn          atomic.Pointer[Coordinator] // nil: the worker is not registered with a coordinator
 
 	lastProgress *pb.Progress // sent last on this connection; nil: none
 	lastSent     time.Time
@@ -48,17 +48,17 @@ const maxPanics = 3
 
 // New returns a worker without a group. Serve or Run start it.
 func New(cfg Config) *Worker {
-	w := &Worker{resources: newResources(cfg), nudges: make(chan struct{}, 1)}
-	w.nudge = func() {
+	w := &Worker{resources: newResources(cfg), notifications: make(chan struct{}, 1)}
+	w.notify = func() {
 		select {
-		case w.nudges <- struct{}{}:
+		case w.notifications <- struct{}{}:
 		default:
 		}
 	}
 	w.resources.send = func(ctx context.Context, r *pb.Report) {
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}})
 		w.reported.Store(true)
-		w.nudge()
+		w.notify()
 	}
 	return w
 }
@@ -190,7 +190,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 			if err := w.failure(ctx, &failures, g.manifest.Load(), err); err != nil {
 				return err
 			}
-		case <-w.nudges:
+		case <-w.notifications:
 			w.progress(ctx)
 		case <-tick.C():
 			tick = w.cfg.Clock.NewTimer(progressEvery)
@@ -207,10 +207,10 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 }
 
 // The worker looks for new progress every progressEvery. Without any it still sends a message every
-// signOfLife, so that the coordinator knows it to be alive.
+// heartbeatInterval, so that the coordinator knows it to be alive.
 const (
-	progressEvery = 10 * time.Millisecond
-	signOfLife    = time.Second
+	progressEvery     = 10 * time.Millisecond
+	heartbeatInterval = time.Second
 )
 
 // receive returns the messages of a connection, and the error that ends it.
@@ -243,13 +243,13 @@ func (w *Worker) registration() *pb.FromWorker {
 	}}}
 }
 
-// snapshotPatience bounds how long a worker delays its registration to finish the snapshot that the previous
+// snapshotTimeout bounds how long a worker delays its registration to finish the snapshot that the previous
 // coordinator requested.
-const snapshotPatience = 2 * time.Second
+const snapshotTimeout = 2 * time.Second
 
 // awaitSnapshot waits until the group's last snapshot is filed. Before that the group cannot be claimed.
 func (w *Worker) awaitSnapshot(ctx context.Context) error {
-	for until := w.cfg.Clock.Now().Add(snapshotPatience); w.cfg.Clock.Now().Before(until); {
+	for until := w.cfg.Clock.Now().Add(snapshotTimeout); w.cfg.Clock.Now().Before(until); {
 		if g := w.current(); g == nil || !g.snapshotting.Load() {
 			return nil
 		}
@@ -283,7 +283,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	g := w.current()
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
-		if m.Assignment.GoOn {
+		if m.Assignment.Resume {
 			return false, w.resume(ctx, m.Assignment.Manifest, m.Assignment.Group)
 		}
 		return false, w.restart(ctx, m.Assignment.Manifest, m.Assignment.Group)
@@ -306,7 +306,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 			g.compactor.offer(m.Compaction)
 		}
 	case *pb.ToWorker_Stop:
-		if m.Stop.Again {
+		if m.Stop.Reconnect {
 			return true, lost(errors.New(m.Stop.Reason))
 		}
 		if m.Stop.Refused {
@@ -397,14 +397,14 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 }
 
 // progress sends the group's progress to the coordinator if it has changed, and otherwise once
-// every signOfLife. It adds the load if that is due.
+// every heartbeatInterval. It adds the load if that is due.
 func (w *Worker) progress(ctx context.Context) {
 	now, p := w.cfg.Clock.Now(), &pb.Progress{}
 	g := w.current()
 	if g != nil {
 		p = g.progress(now)
 	}
-	if !w.reported.Swap(false) && proto.Equal(p, w.lastProgress) && now.Sub(w.lastSent) < signOfLife {
+	if !w.reported.Swap(false) && proto.Equal(p, w.lastProgress) && now.Sub(w.lastSent) < heartbeatInterval {
 		return
 	}
 	w.lastProgress, w.lastSent = p, now

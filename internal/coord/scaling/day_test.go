@@ -61,7 +61,7 @@ func simulate(day []float64) dayResult {
 		if moving > 0 {
 			moving--
 		} else {
-			n := min(shareRate(there), came-read)
+			n := min(clusterRate(there), came-read)
 			read += n
 			busy = n / workerRate
 		}
@@ -90,9 +90,9 @@ func simulate(day []float64) dayResult {
 	return res
 }
 
-// shareRate returns how many rows per second n workers read if rows are spread evenly over the
+// clusterRate returns how many rows per second n workers read if rows are spread evenly over the
 // partitions. The worker with the most partitions limits all of them.
-func shareRate(n int) float64 {
+func clusterRate(n int) float64 {
 	busiest := (dayPartitions + n - 1) / n
 	return workerRate * float64(dayPartitions) / float64(busiest)
 }

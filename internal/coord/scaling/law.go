@@ -145,12 +145,12 @@ func (p Past) step(l Limits, d Decision, now, most int, at time.Time) Decision {
 			d.Workers, d.Reason = d.Wanted, Up
 		}
 	case d.Wanted < now:
-		low := max(d.Wanted, p.Highest)
+		lowest := max(d.Wanted, p.Highest)
 		switch {
-		case !p.Full || low >= now:
+		case !p.Full || lowest >= now:
 			d.Reason = DownWaits
 		default:
-			d.Workers, d.Reason = low, Down
+			d.Workers, d.Reason = lowest, Down
 		}
 	}
 	return d

@@ -90,7 +90,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return nil, err
 	}
 	if w.Lateness > 0 {
-		t.Columns = append(t.Columns, &pb.Column{Name: "pane", Type: types.Int64.String(), Nullable: true, Role: pb.Role_PANE})
+		t.Columns = append(t.Columns, &pb.Column{Name: "pane", Type: types.Int64.String(), Nullable: true, Role: pb.Role_FIRING})
 	}
 	return []*pb.Table{t}, nil
 }

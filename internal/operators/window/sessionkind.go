@@ -29,7 +29,7 @@ func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	t.Columns = append(t.Columns, operator.ColumnsOf(sessionColumns(w.Lateness > 0))...)
 	if w.Lateness > 0 {
-		t.Columns[len(t.Columns)-1].Role = pb.Role_PANE
+		t.Columns[len(t.Columns)-1].Role = pb.Role_FIRING
 	}
 	return []*pb.Table{t}, nil
 }

@@ -68,7 +68,7 @@ func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partitio
 			out = append(out, &pb.Partition{Lo: p.Lo, Hi: p.Hi, Group: p.Group})
 		}
 	} else {
-		st := checkpoint.NewStage(0, d.now.Partitions, checkpoint.Listed(1))
+		st := checkpoint.NewStage(0, d.now.Partitions, checkpoint.TargetEntries(1))
 		count, out = st.Count, st.Partitions
 		for _, p := range out {
 			p.Group = d.owner()

@@ -31,9 +31,9 @@ func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 
 // Obsolete returns the report entry for a task that was skipped because it is not current. It has
 // no term, so it changes nothing. The coordinator learns from it that no result will follow.
-func Obsolete(t *pb.CompactionTask) *Done {
+func Obsolete(t *pb.CompactionTask) *Result {
 	k := t.Compaction
-	return &Done{Task: &pb.Compaction{
+	return &Result{Task: &pb.Compaction{
 		Snapshot: k.Snapshot,
 		Stage:    k.Stage,
 		Lo:       k.Lo,
@@ -43,7 +43,7 @@ func Obsolete(t *pb.CompactionTask) *Done {
 }
 
 // Failed returns the report entry for a task that has failed. Like that of an obsolete one, it changes nothing.
-func Failed(t *pb.CompactionTask) *Done {
+func Failed(t *pb.CompactionTask) *Result {
 	d := Obsolete(t)
 	d.Task.Failed = true
 	return d

@@ -38,8 +38,8 @@ type Runner struct {
 	Limit  int64                             // size of an output at which its task fails; 0: none
 }
 
-// Done is the result of a task.
-type Done struct {
+// Result is the result of a task.
+type Result struct {
 	Task    *pb.Compaction // references to inputs index Inputs, references to outputs index Written
 	Inputs  []*pb.Object
 	Written []*pb.Object // may be shared with other tasks of the batch
@@ -52,8 +52,8 @@ type Done struct {
 // Run runs tasks of the same term and snapshot. Tasks that are not current as of manifest are skipped.
 // Ranges that several tasks read near each other are fetched together, and small outputs share an
 // object.
-func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.CompactionTask) []*Done {
-	var done, sharing []*Done
+func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.CompactionTask) []*Result {
+	var done, sharing []*Result
 	var current []*pb.CompactionTask
 	var reads []span
 	for _, t := range tasks {
@@ -78,7 +78,7 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 	for _, t := range current {
 		d, err := b.run(t)
 		if err != nil {
-			done = append(done, b.giveUp(d, err))
+			done = append(done, b.abort(d, err))
 			continue
 		}
 		sharing = append(sharing, d)
@@ -109,8 +109,8 @@ type sharedObject struct {
 	err     error
 }
 
-func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
-	d := &Done{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
+func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
+	d := &Result{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
 	m := objstate.Compaction{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
 	if m.Target == 0 {
 		m.Target = outputBytes
@@ -136,7 +136,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Done, error) {
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
 		if len(seg) < sharedBytes && d.sharedIn == nil {
-			d.small, d.sharedIn = len(d.Task.Outputs)-1, b.share(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
+			d.small, d.sharedIn = len(d.Task.Outputs)-1, b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
 			ref.Offset = int64(len(d.sharedIn.body))
 			d.sharedIn.body = append(d.sharedIn.body, seg...)
 			return nil
@@ -161,7 +161,7 @@ func widest(inputs []*pb.Reference) *pb.Reference {
 		func(a, b *pb.Reference) int { return cmp.Compare(a.PeriodHi-a.PeriodLo, b.PeriodHi-b.PeriodLo) })
 }
 
-func (b *batch) share(l lifetime) *sharedObject {
+func (b *batch) sharedObjectFor(l lifetime) *sharedObject {
 	if b.shared[l] == nil {
 		b.shared[l] = &sharedObject{}
 	}
@@ -169,14 +169,14 @@ func (b *batch) share(l lifetime) *sharedObject {
 }
 
 // finish writes the shared objects, and returns the results of the tasks.
-func (b *batch) finish(tasks []*Done) (done []*Done) {
+func (b *batch) finish(tasks []*Result) (done []*Result) {
 	for _, d := range tasks {
 		if s := d.sharedIn; s != nil {
 			if s.written == nil && s.err == nil {
 				s.written, s.err = b.write(d.Task, s.body)
 			}
 			if s.err != nil {
-				done = append(done, b.giveUp(d, s.err))
+				done = append(done, b.abort(d, s.err))
 				continue
 			}
 			d.Task.Outputs[d.small].Object = uint32(len(d.Written))
@@ -196,8 +196,8 @@ func (b *batch) write(k *pb.Compaction, body []byte) (*pb.Object, error) {
 	return o, nil
 }
 
-// giveUp deletes the objects that only the failed task has written to. It returns the entry for the report.
-func (b *batch) giveUp(d *Done, err error) *Done {
+// abort deletes the objects that only the failed task has written to. It returns the entry for the report.
+func (b *batch) abort(d *Result, err error) *Result {
 	for _, o := range d.Written {
 		b.Delete(b.ctx, o.Key)
 	}
@@ -207,7 +207,7 @@ func (b *batch) giveUp(d *Done, err error) *Done {
 
 // AddTo adds the results of tasks to a report. Offset is the number of objects that will precede
 // those of the report.
-func AddTo(r *pb.Report, offset int, done []*Done) {
+func AddTo(r *pb.Report, offset int, done []*Result) {
 	listed := map[*pb.Object]uint32{} // indexes of written objects, which tasks may share
 	for _, d := range done {
 		base := uint32(offset + len(r.Objects))
@@ -235,7 +235,7 @@ func IsLong(t *pb.CompactionTask) bool {
 	for _, r := range t.Compaction.Inputs {
 		n += r.Length
 	}
-	return n >= checkpoint.LongMerge
+	return n >= checkpoint.LargeCompactionBytes
 }
 
 // Inputs returns the segments that a task merges.

@@ -140,7 +140,7 @@ func TestOutputsOfASize(t *testing.T) {
 
 // Small outputs of a batch share an object if they belong to the same period. A report lists
 // the object once.
-func TestSmallOutputsShare(t *testing.T) {
+func TestSmallOutputsUseOneObject(t *testing.T) {
 	b := newFixture(t, 10, 20, 30, 40)
 	refs := b.manifest.Stages[0].Partitions[0].Refs
 	for i, r := range refs {

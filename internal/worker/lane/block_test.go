@@ -44,7 +44,7 @@ func TestLargeOutputHasSeveralSections(t *testing.T) {
 	for range 9 {
 		batches = append(batches, textRow(make([]byte, 5<<20)))
 	}
-	rows := &pendingRows{place: Place{"out", "all"}, schema: textSchema, batches: batches, n: 9, bytes: 45 << 20}
+	rows := &pendingRows{place: OutputSlot{"out", "all"}, schema: textSchema, batches: batches, n: 9, bytes: 45 << 20}
 	e, err := (&Snapshot{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -31,10 +31,10 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		group:     group,
 		stages:    len(opt.Graph.Stages),
 		snapshots: newSnapshotter(opt.Hold),
-		progress:  newProgress(opt.Nudge),
+		progress:  newProgress(opt.Notify),
 	}
-	s.room.memory, s.room.limit = opt.Memory, cmp.Or(opt.Unread, defaultUnread)
-	s.room.held.limit = backlogOf(opt.Memory)
+	s.backpressure.memory, s.backpressure.limit = opt.Memory, cmp.Or(opt.Unread, defaultUnread)
+	s.backpressure.held.limit = backlogOf(opt.Memory)
 	s.manifest.Store(manifest)
 	if manifest.Ended {
 		return s, nil
@@ -62,7 +62,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 			return nil, err
 		}
 	}
-	s.dealer = newDealer(manifest, group, s.sources)
+	s.splitAssigner = newSplitAssigner(manifest, group, s.sources)
 	return s, nil
 }
 
@@ -184,17 +184,17 @@ func (b *builder) reader(ctx context.Context, st *planner.Stage) error {
 		return nil
 	}
 	r := &exchangeReader{
-		stage:     st.ID,
-		inboxes:   s.inboxes,
-		storage:   b.opt.Storage,
-		progress:  b.set.progress,
-		snapshots: b.set.snapshots,
-		wake:      make(chan struct{}, 1),
-		room:      &b.set.room,
-		manifests: make(chan *pb.Manifest, 1),
-		drain:     !b.shared,
-		done:      ctx.Done(),
-		read:      checkpoint.NewReading(b.manifest, uint32(st.ID), b.set.group),
+		stage:        st.ID,
+		inboxes:      s.inboxes,
+		storage:      b.opt.Storage,
+		progress:     b.set.progress,
+		snapshots:    b.set.snapshots,
+		wake:         make(chan struct{}, 1),
+		backpressure: &b.set.backpressure,
+		manifests:    make(chan *pb.Manifest, 1),
+		drain:        !b.shared,
+		done:         ctx.Done(),
+		read:         checkpoint.NewExchangeCursor(b.manifest, uint32(st.ID), b.set.group),
 	}
 	r.manifests <- b.manifest
 	lane, used := 0, 0
@@ -271,26 +271,26 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	base := lane{
 		scope:     scope{stage: st.ID, meter: newMeter(b.opt.Clock, base.NoTime)},
 		index:     i,
-		low:       base.NoTime,
-		touched:   new(atomic.Bool),
-		held:      &b.set.room.held,
+		watermark: base.NoTime,
+		dirty:     new(atomic.Bool),
+		held:      &b.set.backpressure.held,
 		spiller:   b.spiller(ctx),
 		copyState: func() bool { return false },
 	}
 	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
 	if !st.Keyed() {
 		l := &sourceLane{
-			lane:      base,
-			clock:     b.opt.Clock,
-			limit:     b.limit,
-			align:     b.align,
-			progress:  b.set.progress,
-			snapshots: b.set.snapshots,
-			room:      &b.set.room,
-			turns:     newTurns(b.stages[st.ID].n, b.opt.Memory),
-			wake:      make(chan struct{}, 1),
-			found:     checkpoint.Discoveries(b.manifest),
-			env:       b.env(),
+			lane:         base,
+			clock:        b.opt.Clock,
+			limit:        b.limit,
+			align:        b.align,
+			progress:     b.set.progress,
+			snapshots:    b.set.snapshots,
+			backpressure: &b.set.backpressure,
+			scheduler:    newSplitScheduler(b.stages[st.ID].n, b.opt.Memory),
+			wake:         make(chan struct{}, 1),
+			found:        checkpoint.Discoveries(b.manifest),
+			env:          b.env(),
 		}
 		l.env.MaxRows = chunkRows(b.opt.Rate)
 		b.set.sources = append(b.set.sources, l)
@@ -302,20 +302,20 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	}
 	s := b.stages[st.ID]
 	l := &keyedLane{
-		lane:      base,
-		inbox:     s.inboxes[i],
-		clock:     b.opt.Clock,
-		progress:  b.set.progress,
-		snapshots: b.set.snapshots,
-		room:      &b.set.room,
-		poke:      make(chan struct{}, 1),
+		lane:         base,
+		inbox:        s.inboxes[i],
+		clock:        b.opt.Clock,
+		progress:     b.set.progress,
+		snapshots:    b.set.snapshots,
+		backpressure: &b.set.backpressure,
+		wake:         make(chan struct{}, 1),
 	}
 	b.set.keyed = append(b.set.keyed, l)
 	l.ranges = s.ranges[i]
 	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.manifest, st.ID, l.ranges)[0], len(st.Inputs))
-	l.low = slices.Min(l.watermarks)
+	l.watermark = slices.Min(l.watermarks)
 	l.copyState = l.copySome
-	l.meter.low.Store(int64(l.low))
+	l.meter.watermark.Store(int64(l.watermark))
 	dec, err := rowkey.NewDecoder(st.KeyFields)
 	if err != nil {
 		return err
@@ -342,16 +342,16 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 				src.Spec.Name, src.Spec.Impl)
 		}
 		in := &sourceInput{
-			name:   src.Spec.Name,
-			spec:   src.Spec.Source,
-			impl:   impl,
-			share:  b.set.shared.Of(src.Spec.Name),
-			schema: src.Out.Columns,
-			where:  src.Where,
-			flow:   b.opt.Flows[src.Spec.Name],
-			to:     heads[src.Spec.ID],
-			sent:   base.NoTime,
-			peers:  b.peers[src.Spec.Name],
+			name:         src.Spec.Name,
+			spec:         src.Spec.Source,
+			impl:         impl,
+			sharedClient: b.set.clients.Of(src.Spec.Name),
+			schema:       src.Out.Columns,
+			where:        src.Where,
+			flow:         b.opt.Flows[src.Spec.Name],
+			to:           heads[src.Spec.ID],
+			sent:         base.NoTime,
+			peers:        b.peers[src.Spec.Name],
 		}
 		var err error
 		if in.time, err = stateless.EventTime(src.Spec.Source, src.Out.Columns); err != nil {

@@ -28,7 +28,7 @@ func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.I
 // positions may be inside a transaction.
 func (l *sourceLane) openLogs() error {
 	var names []string
-	splits := map[string][]*splitRun{}
+	splits := map[string][]*activeSplit{}
 	for _, s := range l.splits {
 		if source, ok := s.in.impl.(connectors.CaptureSource); ok {
 			name := source.Capture().Log
@@ -57,7 +57,7 @@ func (l *sourceLane) openLogs() error {
 	return nil
 }
 
-func (s *splitRun) capturedTable() connectors.CapturedTable {
+func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	t := connectors.CapturedTable{
 		Name:     s.in.name,
 		Source:   s.in.impl.(connectors.CaptureSource),
@@ -99,7 +99,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		if !s.in.normalized() || rows == nil || opOf(rows.Columns(), 0) != connectors.OpTruncate {
 			continue
 		}
-		l.touched.Store(true)
+		l.dirty.Store(true)
 		if more, err := s.in.to[0].(*localShuffle).truncateSome(); more || err != nil {
 			return err
 		}
@@ -124,7 +124,7 @@ func (e *localShuffle) truncateSome() (more bool, err error) {
 	for _, in := range e.to {
 		b := batch.New(nil, nil, 0, nil)
 		b.Truncate = replies
-		if err := e.put(in, exchange.Message{Batch: b, Watermark: e.low}); err != nil {
+		if err := e.put(in, exchange.Message{Batch: b, Watermark: e.watermark}); err != nil {
 			return false, err
 		}
 	}
@@ -154,19 +154,19 @@ func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	if l.snapshots.hold.Load() {
 		timeout = stoppingTimeout
 	}
-	for ctx.Err() == nil && !l.room.blocked() && l.clock.Now().Sub(began) < timeout {
+	for ctx.Err() == nil && !l.backpressure.blocked() && l.clock.Now().Sub(began) < timeout {
 		c := l.openTransaction()
 		if c == nil {
 			break
 		}
 		if d := l.limit.left(); d > 0 {
-			l.pause(ctx, forTurn, d, nil)
+			l.pause(ctx, forRateLimit, d, nil)
 			continue
 		}
 		if err := l.readLog(ctx, c); err != nil {
 			return err
 		}
-		if c.pending == nil && !slices.ContainsFunc(c.splits, func(s *splitRun) bool { return s.retry.IsZero() }) {
+		if c.pending == nil && !slices.ContainsFunc(c.splits, func(s *activeSplit) bool { return s.retry.IsZero() }) {
 			l.pause(ctx, forInput, pollInterval, nil)
 		}
 	}

@@ -59,26 +59,26 @@ func sameTypes(a, b *batch.Batch) bool {
 	return true
 }
 
-// shareDictionaries prepares the batches of a section, which have the same types. If the dictionary of a batch is the
+// unifyDictionaries prepares the batches of a section, which have the same types. If the dictionary of a batch is the
 // beginning of that of the next one, it gets the latter, so that the section has it only once. Columns whose dictionary
 // takes more than their texts become plain.
-func shareDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
+func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 	for i := range batches[0].Cols {
 		if batches[0].Cols[i].DataType().ID() != arrow.DICTIONARY {
 			continue
 		}
 		var last *array.Dictionary
-		texts, dictionaries := int64(0), int64(0)
+		plainBytes, dictionaries := int64(0), int64(0)
 		for k := len(batches) - 1; k >= 0; k-- {
 			c := batches[k].Cols[i].(*array.Dictionary)
-			texts += batch.Bytes(batches[k].Cols[i : i+1])
-			if last != nil && isStart(c.Dictionary(), last.Dictionary()) {
+			plainBytes += batch.Bytes(batches[k].Cols[i : i+1])
+			if last != nil && isPrefix(c.Dictionary(), last.Dictionary()) {
 				setColumn(schema, &batches[k], i, withDictionary(c, last))
 				continue
 			}
 			last, dictionaries = c, dictionaries+batch.Bytes([]arrow.Array{c.Dictionary()})
 		}
-		if dictionaries <= texts {
+		if dictionaries <= plainBytes {
 			continue
 		}
 		for k := range batches {
@@ -92,8 +92,8 @@ func shareDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 	return nil
 }
 
-// isStart reports whether the texts of a are in the same memory as the first ones of b.
-func isStart(a, b arrow.Array) bool {
+// isPrefix reports whether the texts of a are in the same memory as the first ones of b.
+func isPrefix(a, b arrow.Array) bool {
 	if a.Data() == b.Data() {
 		return true
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // A section has a growing dictionary once, and none if it would be larger than the texts.
-func TestShareDictionaries(t *testing.T) {
+func TestUnifyDictionaries(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	build := batch.NewBuilder(schema)
 	build.FindRepeats()
@@ -35,7 +35,7 @@ func TestShareDictionaries(t *testing.T) {
 			b, texts := next(50*i, c.rows)
 			batches, want = append(batches, b), append(want, texts)
 		}
-		if err := shareDictionaries(schema, batches); err != nil {
+		if err := unifyDictionaries(schema, batches); err != nil {
 			t.Fatal(err)
 		}
 		for k, b := range batches {

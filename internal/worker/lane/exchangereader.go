@@ -21,18 +21,18 @@ import (
 // that a manifest lists, the watermarks of that manifest apply. Its barriers fall between two exchanges, so
 // the position of a partition is simply the last snapshot that it has read of each group.
 type exchangeReader struct {
-	stage     int
-	inputs    []readerInput
-	inboxes   []*exchange.Inbox // of the lanes
-	storage   Storage
-	read      *checkpoint.Reading
-	progress  *progress
-	snapshots *snapshotter
-	room      *room
-	wake      chan struct{}     // signalled for a snapshot
-	manifests chan *pb.Manifest // the latest committed manifest; capacity 1
-	drain     bool              // read only the rows left in the bucket; newer ones arrive in memory
-	done      <-chan struct{}
+	stage        int
+	inputs       []readerInput
+	inboxes      []*exchange.Inbox // of the lanes
+	storage      Storage
+	read         *checkpoint.ExchangeCursor
+	progress     *progress
+	snapshots    *snapshotter
+	backpressure *backpressure
+	wake         chan struct{}     // signalled for a snapshot
+	manifests    chan *pb.Manifest // the latest committed manifest; capacity 1
+	drain        bool              // read only the rows left in the bucket; newer ones arrive in memory
+	done         <-chan struct{}
 }
 
 // readerInput is one input of the stage.
@@ -52,7 +52,7 @@ func (r *exchangeReader) run(ctx context.Context) error {
 	manifest := <-r.manifests
 	adopted := false // whether manifest's watermarks have been passed on
 	for ctx.Err() == nil {
-		if c := r.snapshots.asked(); c > last && !r.drain {
+		if c := r.snapshots.requested(); c > last && !r.drain {
 			last = c
 			if err := r.snapshot(c); err != nil {
 				return err
@@ -62,7 +62,7 @@ func (r *exchangeReader) run(ctx context.Context) error {
 		// Watermarks come only after all exchanges of the manifest. Passed on earlier, they would close
 		// windows whose rows are still in the bucket.
 		if e := r.read.Next(manifest); e != nil {
-			if !r.drain && r.room.exhausted() {
+			if !r.drain && r.backpressure.exhausted() {
 				select {
 				case <-r.wake:
 				case <-ctx.Done():
@@ -145,7 +145,7 @@ func (r *exchangeReader) deliver(ctx context.Context, manifest *pb.Manifest, e *
 
 // decode returns the rows or sums of a block.
 func (in *readerInput) decode(e *pb.Exchange, block []byte) ([]*batch.Batch, error) {
-	if e.Sums {
+	if e.PartialAggregates {
 		return decodeSums(block, in.sums)
 	}
 	return decodeBlock(block, in.rows, in.keys)

@@ -15,14 +15,14 @@ import (
 // keyedLane runs the operators of a keyed stage on the events of its inbox.
 type keyedLane struct {
 	lane
-	inbox     *exchange.Inbox
-	entry     [][]target // by input of the stage: the targets of its rows
-	clock     clock.Clock
-	progress  *progress
-	snapshots *snapshotter
-	room      *room
-	poke      chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
-	ticked    atomic.Bool   // the processing-time timers that were due at the start have fired
+	inbox        *exchange.Inbox
+	entry        [][]target // by input of the stage: the targets of its rows
+	clock        clock.Clock
+	progress     *progress
+	snapshots    *snapshotter
+	backpressure *backpressure
+	wake         chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
+	ticked       atomic.Bool   // the processing-time timers that were due at the start have fired
 
 	copying  *part // the lane's part of the last snapshot, until all its state is copied
 	prepares int   // how often the lane has prepared for the next barrier
@@ -54,7 +54,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		if l.room.update() {
+		if l.backpressure.update() {
 			l.snapshots.wake()
 		}
 		holds, err := l.prepare()
@@ -82,7 +82,7 @@ func (l *keyedLane) announce() error {
 // propagate passes the watermark of an input to the operators that read it.
 func (l *keyedLane) propagate(input int) error {
 	for _, t := range l.entry[input] {
-		if err := t.watermark(l.watermarks[input]); err != nil {
+		if err := t.advance(l.watermarks[input]); err != nil {
 			return err
 		}
 	}
@@ -104,22 +104,22 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	// After a restart the producers announce watermarks that this lane had passed before. They have
 	// no effect.
-	if !ev.Rose || ev.Watermark <= l.watermarks[ev.Input] {
+	if !ev.Advanced || ev.Watermark <= l.watermarks[ev.Input] {
 		return nil
 	}
 	l.watermarks[ev.Input] = ev.Watermark
-	l.low = slices.Min(l.watermarks)
-	l.touched.Store(true)
+	l.watermark = slices.Min(l.watermarks)
+	l.dirty.Store(true)
 	if err := l.propagate(ev.Input); err != nil {
 		return err
 	}
-	l.meter.low.Store(int64(l.low))
+	l.meter.watermark.Store(int64(l.watermark))
 	l.noteEnd()
 	return nil
 }
 
-// holdsBack reports whether some operators emit their changes only at a barrier.
-func (l *keyedLane) holdsBack() bool {
+// buffersChanges reports whether some operators emit their changes only at a barrier.
+func (l *keyedLane) buffersChanges() bool {
 	return slices.ContainsFunc(l.nodes, func(n *node) bool {
 		_, ok := n.op.(operator.Flusher)
 		return ok
@@ -133,7 +133,7 @@ const maxPrepares = 64
 // prepare emits some of the changes that operators hold back, if a barrier is about to come. It returns true
 // if they hold many more.
 func (l *keyedLane) prepare() (more bool, err error) {
-	if exchange.Snapshot(l.snapshots.coming.Load()) <= l.passed {
+	if exchange.Snapshot(l.snapshots.triggered.Load()) <= l.passed {
 		return false, nil
 	}
 	holds := false
@@ -175,7 +175,7 @@ func (l *keyedLane) copySome() bool {
 	}
 	began := l.meter.clock.Now()
 	done := l.copying.copy(copyRows)
-	l.copying.froze = max(l.copying.froze, l.meter.clock.Now().Sub(began))
+	l.copying.stall = max(l.copying.stall, l.meter.clock.Now().Sub(began))
 	if done {
 		l.snapshots.add(l.passed, l.copying)
 		l.copying = nil
@@ -185,7 +185,7 @@ func (l *keyedLane) copySome() bool {
 
 // noteEnd records, once, that all rows have been processed and all windows have fired.
 func (l *keyedLane) noteEnd() {
-	if l.low == base.EndOfTime && !l.ended {
+	if l.watermark == base.EndOfTime && !l.ended {
 		l.ended = true
 		l.progress.laneEnded()
 	}
@@ -199,11 +199,11 @@ func (l *keyedLane) tick() error {
 			if err := n.tick(now); err != nil {
 				return err
 			}
-			l.touched.Store(true)
+			l.dirty.Store(true)
 		}
 	}
 	if !l.ticked.Swap(true) {
-		l.progress.nudge()
+		l.progress.notify()
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (l *keyedLane) wait(ctx context.Context) {
 	defer l.meter.end()
 	select {
 	case <-l.inbox.Ready():
-	case <-l.poke:
+	case <-l.wake:
 	case <-due:
 	case <-ctx.Done():
 	}

@@ -14,19 +14,19 @@ import (
 // that they hold for the next snapshot. Only the lane's goroutine uses it.
 type lane struct {
 	scope
-	index    int
-	nodes    []*node
-	times    []operatorTime
-	tickers  []*node
-	sinks    []*sinkNode
-	shuffles []*localShuffle
-	remotes  []*remoteShuffle
-	states   []*operatorState // keyed stages only
-	ranges   []rowkey.Range   // of the lane's partitions
-	held     *backlog         // shared by the lanes of the group
-	low      base.Time        // watermark up to which the lane has processed its input
-	ended    bool             // whether all input has been processed
-	touched  *atomic.Bool     // whether a snapshot would commit more than rows: time has passed, a split has ended
+	index     int
+	nodes     []*node
+	times     []operatorTime
+	tickers   []*node
+	sinks     []*sinkNode
+	shuffles  []*localShuffle
+	remotes   []*remoteShuffle
+	states    []*operatorState // keyed stages only
+	ranges    []rowkey.Range   // of the lane's partitions
+	held      *backlog         // shared by the lanes of the group
+	watermark base.Time        // watermark up to which the lane has processed its input
+	ended     bool             // whether all input has been processed
+	dirty     *atomic.Bool     // whether a snapshot would commit more than rows: time has passed, a split has ended
 
 	watermarks []base.Time // keyed stages only: by input of the stage; low is their minimum
 
@@ -54,20 +54,20 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		}
 	}
 	p := &part{
-		stage:   l.stage,
-		index:   l.index,
-		ranges:  l.ranges,
-		low:     l.low,
-		keep:    l.held.limit,
-		counts:  map[string]counts{},
-		dropped: l.dropped,
-		ended:   l.ended,
+		stage:     l.stage,
+		index:     l.index,
+		ranges:    l.ranges,
+		watermark: l.watermark,
+		keep:      l.held.limit,
+		counts:    map[string]counts{},
+		dropped:   l.dropped,
+		ended:     l.ended,
 	}
 	p.watermarks = slices.Clone(l.watermarks)
 	l.dropped = 0
-	l.touched.Store(false)
+	l.dirty.Store(false)
 	for _, s := range l.states {
-		p.frozen = append(p.frozen, s.Freeze(s.node.low, uint64(n)))
+		p.frozen = append(p.frozen, s.Freeze(s.node.watermark, uint64(n)))
 	}
 	for _, s := range l.sinks {
 		p.places = append(p.places, s.place)
@@ -79,7 +79,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	}
 	l.takeRows(p)
 	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
-	p.froze = l.meter.clock.Now().Sub(began)
+	p.stall = l.meter.clock.Now().Sub(began)
 	for _, e := range l.shuffles {
 		if err := e.barrier(n); err != nil {
 			return nil, err
@@ -96,7 +96,7 @@ func (l *lane) takeRows(p *part) {
 			p.bytes += r.bytes
 		}
 	}
-	p.dead, p.deaths, p.causes = l.dead.take()
+	p.dead, p.deadRows, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))
 	for _, e := range l.remotes {
 		r := e.take()

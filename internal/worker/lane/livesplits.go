@@ -9,25 +9,25 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// dealer passes the splits that come and go in committed manifests to the source lanes. Only the
+// splitAssigner passes the splits that come and go in committed manifests to the source lanes. Only the
 // worker's goroutine uses it.
-type dealer struct {
+type splitAssigner struct {
 	group  uint32
 	lanes  []*sourceLane
 	lane   map[splitKey]int // by split: index of its lane
 	varies map[string]bool  // sources whose splits may be added, or wait for others
 }
 
-// splitNews describes the sources as of a committed manifest.
-type splitNews struct {
+// splitUpdate describes the sources as of a committed manifest.
+type splitUpdate struct {
 	splits map[splitKey]*pb.Split // the lane's, of the sources that vary
 	place  map[splitKey]int       // in the manifest, where new splits are in the order in which they are to be read
 	high   map[string]base.Time   // by source: its recorded watermark
 	found  uint64                 // the discoveries of the manifest
 }
 
-func newDealer(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *dealer {
-	d := &dealer{group: group, lanes: lanes, lane: map[splitKey]int{}, varies: map[string]bool{}}
+func newSplitAssigner(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *splitAssigner {
+	d := &splitAssigner{group: group, lanes: lanes, lane: map[splitKey]int{}, varies: map[string]bool{}}
 	for _, src := range manifest.Sources {
 		d.varies[src.Name] = src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return len(s.After) > 0 })
 	}
@@ -41,15 +41,15 @@ func newDealer(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *dealer
 
 // committed gives each lane its splits of a new manifest. A new split goes to the lane that reads the
 // fewest.
-func (d *dealer) committed(manifest *pb.Manifest) {
+func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	if len(d.lanes) == 0 {
 		return
 	}
-	news, reading := make([]*splitNews, len(d.lanes)), make([]int, len(d.lanes))
+	update, reading := make([]*splitUpdate, len(d.lanes)), make([]int, len(d.lanes))
 	place := map[splitKey]int{}
 	var added []splitKey
-	for i := range news {
-		news[i] = &splitNews{
+	for i := range update {
+		update[i] = &splitUpdate{
 			splits: map[splitKey]*pb.Split{},
 			place:  place,
 			high:   map[string]base.Time{},
@@ -60,7 +60,7 @@ func (d *dealer) committed(manifest *pb.Manifest) {
 	d.lane = make(map[splitKey]int, len(old))
 	listed := map[splitKey]*pb.Split{}
 	for _, src := range manifest.Sources {
-		for _, n := range news {
+		for _, n := range update {
 			if src.HasWatermark {
 				n.high[src.Name] = base.Time(src.WatermarkUs)
 			}
@@ -76,7 +76,7 @@ func (d *dealer) committed(manifest *pb.Manifest) {
 			listed[k], place[k] = s, len(place)
 			if i, ok := old[k]; !ok {
 				added = append(added, k)
-			} else if d.lane[k], news[i].splits[k] = i, s; !s.Ended {
+			} else if d.lane[k], update[i].splits[k] = i, s; !s.Ended {
 				reading[i]++
 			}
 		}
@@ -86,47 +86,47 @@ func (d *dealer) committed(manifest *pb.Manifest) {
 		if checkpoint.SourceOf(manifest, k.source).Sequential {
 			i = sequentialLane
 		}
-		d.lane[k], news[i].splits[k] = i, listed[k]
+		d.lane[k], update[i].splits[k] = i, listed[k]
 		reading[i]++
 	}
 	for i, l := range d.lanes {
-		l.news.Store(news[i])
+		l.update.Store(update[i])
 	}
 }
 
 // adopt brings the lane's splits up to date with the latest committed manifest. It reports whether
 // there was one.
 func (l *sourceLane) adopt() bool {
-	news := l.news.Swap(nil)
-	if news == nil {
+	update := l.update.Swap(nil)
+	if update == nil {
 		return false
 	}
-	l.found = news.found
+	l.found = update.found
 	known := map[splitKey]bool{}
-	l.splits = slices.DeleteFunc(slices.Clone(l.splits), func(s *splitRun) bool { // other goroutines read the old list
+	l.splits = slices.DeleteFunc(slices.Clone(l.splits), func(s *activeSplit) bool { // other goroutines read the old list
 		k := s.key()
 		known[k] = true
-		n := news.splits[k]
+		n := update.splits[k]
 		if n == nil {
 			return s.in.live && s.ended // has left the manifest
 		}
 		s.waits, s.settled = len(n.After) > 0, n.Settled
 		if n.HasWatermark && s.rows == 0 {
-			s.low = max(s.low, base.Time(n.WatermarkUs))
+			s.watermark = max(s.watermark, base.Time(n.WatermarkUs))
 		}
 		return false
 	})
 	for _, in := range l.inputs {
-		if high, ok := news.high[in.name]; ok {
+		if high, ok := update.high[in.name]; ok {
 			in.high = max(in.high, high)
 		}
-		var joined []*splitRun
-		for k, s := range news.splits {
+		var joined []*activeSplit
+		for k, s := range update.splits {
 			if k.source == in.name && !known[k] {
 				joined = append(joined, resumed(in, s))
 			}
 		}
-		slices.SortFunc(joined, func(a, b *splitRun) int { return cmp.Compare(news.place[a.key()], news.place[b.key()]) })
+		slices.SortFunc(joined, func(a, b *activeSplit) int { return cmp.Compare(update.place[a.key()], update.place[b.key()]) })
 		l.splits = append(l.splits, joined...)
 	}
 	l.showSplits()
@@ -158,7 +158,7 @@ func (l *sourceLane) showSplits() {
 }
 
 // shownSplits returns the splits of the lane. Any goroutine may call it.
-func (l *sourceLane) shownSplits() []*splitRun {
+func (l *sourceLane) shownSplits() []*activeSplit {
 	if all := l.shown.Load(); all != nil {
 		return *all
 	}
@@ -168,5 +168,5 @@ func (l *sourceLane) shownSplits() []*splitRun {
 // over reports whether the lane has read its input, and none can follow.
 func (l *sourceLane) over() bool {
 	return !slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.live }) &&
-		!slices.ContainsFunc(l.splits, func(s *splitRun) bool { return !s.ended })
+		!slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return !s.ended })
 }

@@ -17,8 +17,8 @@ type Loads struct {
 	set    *Set
 	at     time.Time // of the last measurement
 	meters map[*meter]meterReading
-	times  map[*atomic.Int64]int64 // of operators, in nanoseconds
-	lags   map[*splitRun]*splitLag // of unbounded splits
+	times  map[*atomic.Int64]int64    // of operators, in nanoseconds
+	lags   map[*activeSplit]*splitLag // of unbounded splits
 }
 
 // NewLoads returns a measurement that begins now.
@@ -27,9 +27,9 @@ func NewLoads(s *Set, now time.Time) *Loads {
 		set:    s,
 		meters: map[*meter]meterReading{},
 		times:  map[*atomic.Int64]int64{},
-		lags:   map[*splitRun]*splitLag{},
+		lags:   map[*activeSplit]*splitLag{},
 	}
-	begin := func(m *meter) { _, l.meters[m] = m.shares(meterReading{}, now) }
+	begin := func(m *meter) { _, l.meters[m] = m.utilization(meterReading{}, now) }
 	for _, x := range s.sources {
 		begin(x.meter)
 	}
@@ -46,7 +46,7 @@ func (l *Loads) Since() time.Time { return l.at }
 func (l *Loads) Measure(now time.Time) *pb.Load {
 	load := &pb.Load{}
 	troubles := map[string]*pb.Trouble{} // by source: the longest one
-	maps.DeleteFunc(l.lags, func(s *splitRun, _ *splitLag) bool { return s.status.Load().ended })
+	maps.DeleteFunc(l.lags, func(s *activeSplit, _ *splitLag) bool { return s.status.Load().ended })
 	for _, src := range l.set.sources {
 		for _, s := range src.shownSplits() {
 			if x := l.split(s, now); x != nil {
@@ -71,7 +71,7 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 
 // noteTrouble records that the reader of a split cannot reach its source, if that has lasted longer
 // than for the other splits of the source.
-func noteTrouble(longest map[string]*pb.Trouble, s *splitRun, now time.Time) {
+func noteTrouble(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) {
 	lagger := s.lagger.Load()
 	if lagger == nil {
 		return
@@ -100,22 +100,22 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 			l.times[o.nanos] = spent
 		}
 	}
-	var s laneShares
-	s, l.meters[of.meter] = of.meter.shares(l.meters[of.meter], now)
+	var s utilization
+	s, l.meters[of.meter] = of.meter.utilization(l.meters[of.meter], now)
 	x.Busy, x.Blocked, x.Throttled = s.busy, s.blocked, s.throttled
-	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(base.Time(of.meter.low.Load()))
+	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(base.Time(of.meter.watermark.Load()))
 	return x
 }
 
 // split returns the progress and lag of a split, or nil if no lane is reading it. The manifest is then
 // up to date.
-func (l *Loads) split(s *splitRun, now time.Time) *pb.SplitLoad {
+func (l *Loads) split(s *activeSplit, now time.Time) *pb.SplitLoad {
 	status := s.status.Load()
 	if status == nil || status.ended {
 		return nil
 	}
 	x := &pb.SplitLoad{Source: s.source, Id: string(s.id), Rows: status.rows, Idle: status.idle}
-	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(status.low)
+	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(status.watermark)
 	lag := connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	if lagger := s.lagger.Load(); lagger != nil {
 		lag = (*lagger).Lag()

@@ -14,7 +14,7 @@ type localShuffle struct {
 	to        []*exchange.Inbox
 	producer  int // the lane's number in each inbox
 	done      <-chan struct{}
-	low       base.Time // watermark sent last
+	watermark base.Time // watermark sent last
 	meter     *meter
 	copyState func() bool     // see lane
 	readers   func() []target // where the rows enter a lane of the next stage
@@ -25,7 +25,7 @@ func (e *localShuffle) batch(b *batch.Batch) error {
 		if part == nil {
 			continue
 		}
-		if err := e.put(e.to[i], exchange.Message{Batch: part, Watermark: e.low}); err != nil {
+		if err := e.put(e.to[i], exchange.Message{Batch: part, Watermark: e.watermark}); err != nil {
 			return err
 		}
 	}
@@ -36,13 +36,13 @@ func (e *localShuffle) takesDictionaries(made bool) bool {
 	return !made && e.keys.takesDictionaries() && takeDictionaries(e.readers(), made)
 }
 
-func (e *localShuffle) watermark(w base.Time) error {
-	e.low = w
+func (e *localShuffle) advance(w base.Time) error {
+	e.watermark = w
 	return e.send(exchange.Message{Watermark: w})
 }
 
 func (e *localShuffle) barrier(n exchange.Snapshot) error {
-	return e.send(exchange.Message{Watermark: e.low, Barrier: n})
+	return e.send(exchange.Message{Watermark: e.watermark, Barrier: n})
 }
 
 func (e *localShuffle) send(m exchange.Message) error {
@@ -65,7 +65,7 @@ func (e *localShuffle) put(in *exchange.Inbox, m exchange.Message) error {
 			return nil
 		}
 	}
-	e.meter.begin(forRoom)
+	e.meter.begin(forBackpressure)
 	defer e.meter.end()
 	return in.Put(e.done, e.producer, m)
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// waiting is the reason for which a lane waits.
-type waiting int32
+// waitReason is the reason for which a lane waits.
+type waitReason int32
 
 const (
-	forInput waiting = iota + 1
-	forRoom          // backpressure
-	forTurn          // the limit of rows per second
+	forInput        waitReason = iota + 1
+	forBackpressure            // backpressure
+	forRateLimit               // the limit of rows per second
 )
 
 // meter measures how a lane spends its time. The lane calls begin and end around each wait, so rows
@@ -22,26 +22,26 @@ const (
 // connectors. So does the wait for a turn under a rate limit, because another worker could not read
 // those rows sooner either.
 type meter struct {
-	clock clock.Clock
-	low   atomic.Int64    // the lane's watermark
-	spent [4]atomic.Int64 // nanoseconds of finished waits, by reason
-	kind  atomic.Int32    // reason of the current wait; 0: none
-	since atomic.Int64    // start of the current wait
+	clock     clock.Clock
+	watermark atomic.Int64    // the lane's watermark
+	spent     [4]atomic.Int64 // nanoseconds of finished waits, by reason
+	kind      atomic.Int32    // reason of the current wait; 0: none
+	since     atomic.Int64    // start of the current wait
 
 	// The operator that is running, and since when. Only the lane uses them.
 	operator *atomic.Int64 // nil: none
 	from     int64
 }
 
-func newMeter(c clock.Clock, low base.Time) *meter {
+func newMeter(c clock.Clock, watermark base.Time) *meter {
 	m := &meter{clock: c}
-	m.low.Store(int64(low))
+	m.watermark.Store(int64(watermark))
 	return m
 }
 
-func (m *meter) begin(k waiting) {
+func (m *meter) begin(k waitReason) {
 	now := m.clock.Now().UnixNano()
-	m.book(now)
+	m.charge(now)
 	m.since.Store(now)
 	m.kind.Store(int32(k))
 }
@@ -56,12 +56,12 @@ func (m *meter) end() {
 // work says which operator runs from now on, by the counter for its time; nil: none.
 func (m *meter) work(operator *atomic.Int64) {
 	now := m.clock.Now().UnixNano()
-	m.book(now)
+	m.charge(now)
 	m.operator, m.from = operator, now
 }
 
-// book adds the time until now to that of the running operator.
-func (m *meter) book(now int64) {
+// charge adds the time until now to that of the running operator.
+func (m *meter) charge(now int64) {
 	if m.operator != nil {
 		m.operator.Store(m.operator.Load() + now - m.from)
 	}
@@ -85,23 +85,23 @@ type meterReading struct {
 	waited [4]time.Duration // by reason
 }
 
-// laneShares are fractions of a lane's time.
-type laneShares struct {
+// utilization are fractions of a lane's time.
+type utilization struct {
 	busy, blocked float64
 	throttled     float64 // included in busy
 }
 
-// shares returns how the lane has spent its time since an earlier reading, and the new reading.
-func (m *meter) shares(before meterReading, now time.Time) (s laneShares, r meterReading) {
+// utilization returns how the lane has spent its time since an earlier reading, and the new reading.
+func (m *meter) utilization(before meterReading, now time.Time) (s utilization, r meterReading) {
 	r = m.waited(now)
 	d := now.Sub(before.at)
 	if d <= 0 {
 		return s, before
 	}
-	share := func(x time.Duration) float64 { return min(1, max(0, float64(x)/float64(d))) }
-	spent := func(k waiting) time.Duration { return r.waited[k] - before.waited[k] }
-	s.busy = share(d - spent(forInput) - spent(forRoom))
-	s.blocked, s.throttled = share(spent(forRoom)), share(spent(forTurn))
+	fraction := func(x time.Duration) float64 { return min(1, max(0, float64(x)/float64(d))) }
+	spent := func(k waitReason) time.Duration { return r.waited[k] - before.waited[k] }
+	s.busy = fraction(d - spent(forInput) - spent(forBackpressure))
+	s.blocked, s.throttled = fraction(spent(forBackpressure)), fraction(spent(forRateLimit))
 	return s, r
 }
 

@@ -13,30 +13,30 @@ import (
 func TestMeterTellsWorkFromWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMeter(clock.Real(), 0)
-		_, before := m.shares(meterReading{}, time.Now())
+		_, before := m.utilization(meterReading{}, time.Now())
 		time.Sleep(500 * time.Millisecond) // working
 		m.begin(forInput)
 		time.Sleep(300 * time.Millisecond)
 		m.end()
-		m.begin(forRoom)
+		m.begin(forBackpressure)
 		time.Sleep(200 * time.Millisecond)
-		got, before := m.shares(before, time.Now()) // during a wait
-		if want := (laneShares{busy: 0.5, blocked: 0.2}); got != want {
+		got, before := m.utilization(before, time.Now()) // during a wait
+		if want := (utilization{busy: 0.5, blocked: 0.2}); got != want {
 			t.Errorf("in the first second: %+v, want %+v", got, want)
 		}
 		time.Sleep(time.Second)
-		if got, before = m.shares(before, time.Now()); got != (laneShares{blocked: 1}) {
+		if got, before = m.utilization(before, time.Now()); got != (utilization{blocked: 1}) {
 			t.Errorf("in a second without room downstream: %+v, want blocked", got)
 		}
 		time.Sleep(250 * time.Millisecond)
 		m.end()
 		time.Sleep(750 * time.Millisecond)
-		if got, before = m.shares(before, time.Now()); got != (laneShares{busy: 0.75, blocked: 0.25}) {
+		if got, before = m.utilization(before, time.Now()); got != (utilization{busy: 0.75, blocked: 0.25}) {
 			t.Errorf("in a second that began with a wait of 250 ms: %+v, want 0.75 and 0.25", got)
 		}
-		m.begin(forTurn)
+		m.begin(forRateLimit)
 		time.Sleep(time.Second)
-		if got, _ = m.shares(before, time.Now()); got != (laneShares{busy: 1, throttled: 1}) {
+		if got, _ = m.utilization(before, time.Now()); got != (utilization{busy: 1, throttled: 1}) {
 			t.Errorf("in a second under the rate limit: %+v, want busy and throttled", got)
 		}
 	})
@@ -88,7 +88,7 @@ func TestTimeOfOperators(t *testing.T) {
 		time.Sleep(time.Second)
 		leaveInner := s.enter(call{time: &second})
 		time.Sleep(10 * time.Second)
-		m.begin(forRoom)
+		m.begin(forBackpressure)
 		time.Sleep(100 * time.Second)
 		m.end()
 		time.Sleep(10 * time.Second)

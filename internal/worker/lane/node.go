@@ -15,7 +15,7 @@ import (
 // on its goroutine.
 type target interface {
 	batch(b *batch.Batch) error // takes over one reference
-	watermark(w base.Time) error
+	advance(w base.Time) error
 }
 
 // nodeState is the keyed state of a node, which decides how many rows the operator gets at a time.
@@ -26,15 +26,15 @@ type nodeState interface {
 
 // node is an operator in a lane, with its targets. It is the operator's Collector.
 type node struct {
-	scope  *scope
-	name   string
-	op     operator.Operator
-	key    []arrow.Field // see bind.Node
-	to     []target
-	late   []target // for late rows; empty: they are counted and dropped
-	counts counts
-	low    base.Time    // the operator's watermark
-	time   atomic.Int64 // see call
+	scope     *scope
+	name      string
+	op        operator.Operator
+	key       []arrow.Field // see bind.Node
+	to        []target
+	late      []target // for late rows; empty: they are counted and dropped
+	counts    counts
+	watermark base.Time    // the operator's watermark
+	time      atomic.Int64 // see call
 
 	state    nodeState    // nil: the operator has none
 	throttle func() error // see lane.throttle; may be nil
@@ -63,9 +63,9 @@ func (n *node) process(in int, b *batch.Batch) error {
 	return err
 }
 
-func (n *node) watermark(w base.Time) error {
-	if w > n.low { // the operator was opened with its committed watermark
-		n.low = w
+func (n *node) advance(w base.Time) error {
+	if w > n.watermark { // the operator was opened with its committed watermark
+		n.watermark = w
 		leave := n.scope.enter(n.call(nil))
 		err := n.op.Watermark(w, n)
 		leave()
@@ -74,12 +74,12 @@ func (n *node) watermark(w base.Time) error {
 		}
 	}
 	for _, t := range n.to {
-		if err := t.watermark(w); err != nil {
+		if err := t.advance(w); err != nil {
 			return err
 		}
 	}
 	for _, t := range n.late {
-		if err := t.watermark(w); err != nil {
+		if err := t.advance(w); err != nil {
 			return err
 		}
 	}
@@ -185,9 +185,9 @@ type mergeInput struct {
 
 func (t mergeInput) batch(b *batch.Batch) error { return t.merge.node.from(t.i, b) }
 
-func (t mergeInput) watermark(w base.Time) error {
+func (t mergeInput) advance(w base.Time) error {
 	if w, rose := t.merge.tracker.Set(t.i, w); rose {
-		return t.merge.node.watermark(w)
+		return t.merge.node.advance(w)
 	}
 	return nil
 }

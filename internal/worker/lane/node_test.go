@@ -13,8 +13,8 @@ import (
 
 // inputsSeen is an operator that records where its batches come from.
 type inputsSeen struct {
-	batches []int
-	lows    []base.Time
+	batches    []int
+	watermarks []base.Time
 }
 
 func (o *inputsSeen) Batch(in int, b *batch.Batch, out operator.Collector) error {
@@ -23,7 +23,7 @@ func (o *inputsSeen) Batch(in int, b *batch.Batch, out operator.Collector) error
 }
 
 func (o *inputsSeen) Watermark(w base.Time, _ operator.Collector) error {
-	o.lows = append(o.lows, w)
+	o.watermarks = append(o.watermarks, w)
 	return nil
 }
 
@@ -36,11 +36,11 @@ func TestInputsOfAnOperator(t *testing.T) {
 		if err := (mergeInput{m, in}).batch(batch.New(nil, nil, 1, nil)); err != nil {
 			t.Fatal(err)
 		}
-		if err := (mergeInput{m, in}).watermark(base.Time(10 * (in + 1))); err != nil {
+		if err := (mergeInput{m, in}).advance(base.Time(10 * (in + 1))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if !slices.Equal(op.batches, []int{1, 0, 1}) || !slices.Equal(op.lows, []base.Time{10}) {
-		t.Errorf("batches of inputs %v, want 1, 0 and 1; watermarks %v, want 10", op.batches, op.lows)
+	if !slices.Equal(op.batches, []int{1, 0, 1}) || !slices.Equal(op.watermarks, []base.Time{10}) {
+		t.Errorf("batches of inputs %v, want 1, 0 and 1; watermarks %v, want 10", op.batches, op.watermarks)
 	}
 }

@@ -81,11 +81,11 @@ func newAligner(lanes int) *aligner {
 }
 
 // set sets the watermark from which a lane reads on.
-func (a *aligner) set(lane int, low base.Time) {
+func (a *aligner) set(lane int, watermark base.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.next[lane] != low {
-		a.next[lane] = low
+	if a.next[lane] != watermark {
+		a.next[lane] = watermark
 		close(a.changed)
 		a.changed = make(chan struct{})
 	}
@@ -100,7 +100,7 @@ func (a *aligner) advanced(lane int, by base.Time) {
 
 // ahead returns nil if a lane may read rows from low on. If low is far ahead of the lowest lane,
 // ahead returns a channel that closes when any lane moves. The lowest lane never waits.
-func (a *aligner) ahead(lane int, low base.Time) <-chan struct{} {
+func (a *aligner) ahead(lane int, watermark base.Time) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	least := base.EndOfTime
@@ -110,7 +110,7 @@ func (a *aligner) ahead(lane int, low base.Time) <-chan struct{} {
 		}
 	}
 	slack := max(minSlack, stepSlack*a.step[lane])
-	if low == base.NoTime || least == base.EndOfTime || least >= low || least != base.NoTime && low-least <= slack {
+	if watermark == base.NoTime || least == base.EndOfTime || least >= watermark || least != base.NoTime && watermark-least <= slack {
 		return nil
 	}
 	return a.changed

@@ -11,17 +11,17 @@ type progress struct {
 	lanes  int64         // set before the lanes run
 	done   atomic.Int64  // lanes that have reached the end of input
 	fresh  atomic.Bool   // rows have been read since the last snapshot, and the worker knows it
-	nudge  func()        // makes the worker report progress soon
+	notify func()        // makes the worker report progress soon
 }
 
-func newProgress(nudge func()) *progress { return &progress{nudge: nudge} }
+func newProgress(notify func()) *progress { return &progress{notify: notify} }
 
 // read counts rows. The first ones after a snapshot are reported at once, because the interval to the
 // next snapshot starts with them.
 func (p *progress) read(n int64) {
 	p.rows.Add(n)
 	if !p.fresh.Swap(true) {
-		p.nudge()
+		p.notify()
 	}
 }
 

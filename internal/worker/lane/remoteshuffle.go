@@ -106,7 +106,7 @@ func (e *remoteShuffle) count(bytes int64) {
 	e.held.add(bytes)
 }
 
-func (e *remoteShuffle) watermark(base.Time) error { return nil } // readers take it from the committed manifest
+func (e *remoteShuffle) advance(base.Time) error { return nil } // readers take it from the committed manifest
 
 // take removes and returns the rows sent since the last snapshot.
 func (e *remoteShuffle) take() *remoteRows {
@@ -178,7 +178,7 @@ func encodeRemote(parts []*remoteRows, sums bool) (*pb.Exchange, []byte, error) 
 	if sums && to.sums == nil {
 		return nil, nil, nil
 	}
-	x := &pb.Exchange{Stage: uint32(to.stage), Input: uint32(to.input), Sums: sums}
+	x := &pb.Exchange{Stage: uint32(to.stage), Input: uint32(to.input), PartialAggregates: sums}
 	var out []byte
 	for i := range to.blocks {
 		var rows []*batch.Batch

@@ -11,11 +11,11 @@ import (
 // defaultUnread is the default of Config.Unread.
 const defaultUnread = 256 << 20
 
-// room decides whether a group's sources may read. Changed state stays in memory until it is
+// backpressure decides whether a group's sources may read. Changed state stays in memory until it is
 // committed, and rows for sinks and other groups until they are written. If there is much of
 // either, the sources wait for a snapshot, which is requested early. They also wait for other groups
 // that are slow to read this group's rows from the bucket. Any goroutine may use it.
-type room struct {
+type backpressure struct {
 	memory *objstate.Memory
 	limit  int64 // bytes of exchanges that others have not read
 	held   backlog
@@ -29,26 +29,26 @@ type room struct {
 }
 
 // blocked reports whether the sources must wait.
-func (r *room) blocked() bool { return r.exhausted() || r.behind.Load() }
+func (r *backpressure) blocked() bool { return r.exhausted() || r.behind.Load() }
 
 // exhausted reports whether memory is full until the next snapshot. Exchange readers then wait too.
-func (r *room) exhausted() bool { return r.full.Load() || r.spilled.Load() || r.held.full() }
+func (r *backpressure) exhausted() bool { return r.full.Load() || r.spilled.Load() || r.held.full() }
 
 // wantsSnapshot reports whether so much is held that a snapshot should be taken before the interval ends.
-func (r *room) wantsSnapshot() bool {
+func (r *backpressure) wantsSnapshot() bool {
 	return r.memory.NeedsSnapshot() || r.held.wantsSnapshot() || r.stalled.Load() > 0
 }
 
 // update re-evaluates the memory for state, and reports whether sources that waited for it may
 // resume.
-func (r *room) update() (resume bool) {
+func (r *backpressure) update() (resume bool) {
 	full := r.memory.Full()
 	return r.full.Swap(full) && !full
 }
 
 // updateUnread re-evaluates how far other groups are behind, as of manifest, and reports whether
 // sources that waited for them may resume.
-func (r *room) updateUnread(manifest *pb.Manifest, group uint32) (resume bool) {
+func (r *backpressure) updateUnread(manifest *pb.Manifest, group uint32) (resume bool) {
 	behind := unread(manifest, group) > r.limit
 	return r.behind.Swap(behind) && !behind
 }

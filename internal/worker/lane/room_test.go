@@ -9,8 +9,8 @@ import (
 
 // Sources wait while other groups have too much to read of their own group's rows. Rows of other
 // groups do not matter.
-func TestRoomForUnreadRows(t *testing.T) {
-	r := room{memory: (*objstate.Memory)(nil), limit: 100}
+func TestBackpressureFromUnreadRows(t *testing.T) {
+	r := backpressure{memory: (*objstate.Memory)(nil), limit: 100}
 	manifest := func(own, others int64) *pb.Manifest {
 		return &pb.Manifest{Exchanges: []*pb.Exchange{
 			{Group: 1, Blocks: []*pb.Block{{Length: own / 2}, {Length: own - own/2}}},

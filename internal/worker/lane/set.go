@@ -35,7 +35,7 @@ type Options struct {
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
 	Unread    int64               // bytes of exchanges that other groups may leave unread before the sources wait
 	Flows     map[string]*Counter // by source
-	Nudge     func()              // called when there is something new to cut
+	Notify    func()              // called when there is something new to cut
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
 	// Upload stores a pack of an open snapshot, and returns its key. Any lane may call it.
 	Upload func(context.Context, exchange.Snapshot, objstore.Pieces) (key string, err error)
@@ -55,19 +55,19 @@ type Storage interface {
 // Set is all lanes of a group, with the readers of its exchanges. They start from one manifest, and
 // fail together. Any goroutine may call its methods.
 type Set struct {
-	group     uint32
-	stages    int
-	manifest  atomic.Pointer[pb.Manifest] // the latest committed manifest
-	sources   []*sourceLane
-	shared    connectors.SharedClients // clients and the like, by source
-	dealer    *dealer                  // nil if the job has read all input
-	keyed     []*keyedLane
-	inboxes   []*exchange.Inbox
-	readers   []*exchangeReader
-	unsent    atomic.Int64 // bytes for other groups that wait for a snapshot
-	snapshots *snapshotter
-	room      room
-	progress  *progress
+	group         uint32
+	stages        int
+	manifest      atomic.Pointer[pb.Manifest] // the latest committed manifest
+	sources       []*sourceLane
+	clients       connectors.SharedClients // clients and the like, by source
+	splitAssigner *splitAssigner           // nil if the job has read all input
+	keyed         []*keyedLane
+	inboxes       []*exchange.Inbox
+	readers       []*exchangeReader
+	unsent        atomic.Int64 // bytes for other groups that wait for a snapshot
+	snapshots     *snapshotter
+	backpressure  backpressure
+	progress      *progress
 
 	fail       func(error)
 	goroutines sync.WaitGroup
@@ -84,8 +84,8 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 		s.snapshots.wakes = append(s.snapshots.wakes, l.wake)
 	}
 	for _, l := range s.keyed {
-		if l.holdsBack() {
-			s.snapshots.holding = append(s.snapshots.holding, l.poke)
+		if l.buffersChanges() {
+			s.snapshots.buffering = append(s.snapshots.buffering, l.wake)
 		}
 	}
 	s.snapshots.lanes = len(s.sources) + len(s.keyed)
@@ -140,7 +140,7 @@ func (s *Set) failed(err error) {
 // reads any more, so nothing is lost by that.
 func (s *Set) Close() (stats []objstate.Stats, err error) {
 	s.goroutines.Wait()
-	err = s.shared.Close()
+	err = s.clients.Close()
 	for _, in := range s.inboxes {
 		in.Drain()
 	}
@@ -153,11 +153,11 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 	return stats, err
 }
 
-// Ask requests a snapshot from all lanes. With hold, the sources read nothing behind it until the next
+// Trigger requests a snapshot from all lanes. With hold, the sources read nothing behind it until the next
 // request. At most one snapshot may be open.
-func (s *Set) Ask(snapshot exchange.Snapshot, hold bool) {
+func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 	s.progress.fresh.Store(false)
-	s.snapshots.ask(snapshot, hold)
+	s.snapshots.trigger(snapshot, hold)
 }
 
 // Snapshots returns the channel of complete snapshots.
@@ -171,16 +171,16 @@ func (s *Set) CaughtUp() uint64 {
 			return 0
 		}
 	}
-	low := uint64(math.MaxUint64)
+	watermark := uint64(math.MaxUint64)
 	for _, l := range s.sources {
-		low = min(low, l.caughtUp.Load())
+		watermark = min(watermark, l.caughtUp.Load())
 	}
-	return low
+	return watermark
 }
 
 // Written records that a snapshot is in the bucket, which makes room for new rows.
 func (s *Set) Written(c *Snapshot) {
-	if spilled := s.room.spilled.Swap(false); s.room.held.written(c.held()) || spilled {
+	if spilled := s.backpressure.spilled.Swap(false); s.backpressure.held.written(c.held()) || spilled {
 		s.snapshots.wake()
 	}
 }
@@ -195,22 +195,22 @@ func (s *Set) Attach() { s.snapshots.setDetached(false) }
 // Adopt adopts a newly committed manifest. It does not wait.
 func (s *Set) Adopt(manifest *pb.Manifest) {
 	s.manifest.Store(manifest)
-	if s.dealer != nil {
-		s.dealer.committed(manifest)
+	if s.splitAssigner != nil {
+		s.splitAssigner.committed(manifest)
 	}
 	for _, r := range s.readers {
 		if !r.drain {
 			r.update(manifest)
 		}
 	}
-	if s.room.updateUnread(manifest, s.group) {
+	if s.backpressure.updateUnread(manifest, s.group) {
 		s.snapshots.wake()
 	}
 	// Changed state may be evicted once it is committed, which idle lanes must do too.
-	if s.room.memory != nil {
+	if s.backpressure.memory != nil {
 		for _, l := range s.keyed {
 			select {
-			case l.poke <- struct{}{}:
+			case l.wake <- struct{}{}:
 			default:
 			}
 		}
@@ -235,15 +235,15 @@ func (s *Set) NotifyReaders(manifest *pb.Manifest) {
 	}
 }
 
-// Touched reports whether a snapshot would commit anything besides rows.
-func (s *Set) Touched() bool {
+// Dirty reports whether a snapshot would commit anything besides rows.
+func (s *Set) Dirty() bool {
 	for _, l := range s.keyed {
-		if l.touched.Load() {
+		if l.dirty.Load() {
 			return true
 		}
 	}
 	for _, l := range s.sources {
-		if l.touched.Load() {
+		if l.dirty.Load() {
 			return true
 		}
 	}
@@ -252,7 +252,7 @@ func (s *Set) Touched() bool {
 
 // WantsSnapshot reports whether the lanes hold so much that a snapshot should be taken before the interval
 // ends.
-func (s *Set) WantsSnapshot() bool { return s.room.wantsSnapshot() }
+func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() }
 
 // Rows returns the number of rows that the lanes have read, from sources and from other groups.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
@@ -290,16 +290,16 @@ func (s *Set) Largest() (op string, bytes int64) {
 	for _, l := range s.keyed {
 		nodes = append(nodes, l.nodes...)
 	}
-	sums := map[string]int64{}
+	totals := map[string]int64{}
 	for _, n := range nodes {
 		if n.state != nil {
-			sums[n.name] += n.state.Bytes()
+			totals[n.name] += n.state.Bytes()
 		}
 		if b, ok := n.op.(operator.Buffering); ok {
-			sums[n.name] += b.Buffered()
+			totals[n.name] += b.Buffered()
 		}
-		if sums[n.name] > bytes {
-			op, bytes = n.name, sums[n.name]
+		if totals[n.name] > bytes {
+			op, bytes = n.name, totals[n.name]
 		}
 	}
 	return op, bytes

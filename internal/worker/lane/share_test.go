@@ -80,7 +80,7 @@ func sharedManifest(r *rand.Rand, n int) *pb.Manifest {
 }
 
 // A worker finds the same facts in its share of a manifest as in the manifest itself.
-func TestShareOfManifest(t *testing.T) {
+func TestProjectedManifest(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		n := 1 + r.IntN(5)
@@ -90,8 +90,8 @@ func TestShareOfManifest(t *testing.T) {
 		}
 		was := proto.Clone(manifest)
 		for g := range uint32(n) {
-			share := checkpoint.ShareOf(manifest, g)
-			if got, want := lookups(share, g), lookups(manifest, g); got != want {
+			projected := checkpoint.Project(manifest, g)
+			if got, want := lookups(projected, g), lookups(manifest, g); got != want {
 				t.Fatalf("seed %d: group %d finds\n%s\nin its share, and in the root\n%s", seed, g, got, want)
 			}
 		}
@@ -104,9 +104,9 @@ func TestShareOfManifest(t *testing.T) {
 // lookups returns everything that the worker of a group looks up in a manifest.
 func lookups(manifest *pb.Manifest, g uint32) (text string) {
 	say := func(x ...any) { text += fmt.Sprintln(x...) }
-	low, idle := checkpoint.SourceWatermark(manifest.Sources...)
-	say("owners", checkpoint.Owners(manifest), checkpoint.Shared(manifest))
-	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), low, idle, checkpoint.RowsRead(manifest), unread(manifest, g))
+	watermark, idle := checkpoint.SourceWatermark(manifest.Sources...)
+	say("owners", checkpoint.Owners(manifest), checkpoint.Distributed(manifest))
+	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), watermark, idle, checkpoint.RowsRead(manifest), unread(manifest, g))
 	say(checkpoint.Feed{Sources: []string{"src"}}.Watermark(manifest))
 	say(checkpoint.Feed{Stage: 1}.Watermark(manifest))
 	say(checkpoint.GroupOf(manifest, g))
@@ -122,7 +122,7 @@ func lookups(manifest *pb.Manifest, g uint32) (text string) {
 			say(p.WatermarkUs, p.Inputs, manifest.Objects[p.Refs[0].Object].Key)
 		}
 	}
-	read := checkpoint.NewReading(manifest, 1, g)
+	read := checkpoint.NewExchangeCursor(manifest, 1, g)
 	for e := read.Next(manifest); e != nil; e = read.Next(manifest) {
 		from, to, off, n := read.Span(e)
 		say("exchange", e.Group, e.Snapshot, manifest.Objects[e.Object].Key, off, n, rowsOf(e))
@@ -148,7 +148,7 @@ func lookups(manifest *pb.Manifest, g uint32) (text string) {
 }
 
 // The total size of all shares grows with the size of the manifest, not with the number of workers.
-func TestShareIsSmall(t *testing.T) {
+func TestProjectionIsSmall(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 5))
 	manifest := sharedManifest(r, 16)
 	for _, p := range manifest.Stages[0].Partitions {
@@ -158,7 +158,7 @@ func TestShareIsSmall(t *testing.T) {
 	}
 	all := 0
 	for g := range uint32(16) {
-		all += proto.Size(checkpoint.ShareOf(manifest, g))
+		all += proto.Size(checkpoint.Project(manifest, g))
 	}
 	if size := proto.Size(manifest); all > 2*size {
 		t.Errorf("the shares of 16 workers have %d bytes in total, and the root has %d", all, size)

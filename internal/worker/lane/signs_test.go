@@ -222,7 +222,7 @@ func laneBounds(lanes int) (bounds []uint32) {
 // throughMemory passes batches through the exchange between lanes of one process.
 func throughMemory(lanes int) func(*testing.T, []*batch.Batch) []*batch.Batch {
 	return func(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
-		e := &localShuffle{keys: testKeyer(t), scatter: batch.NewScatter(laneBounds(lanes)), low: base.NoTime}
+		e := &localShuffle{keys: testKeyer(t), scatter: batch.NewScatter(laneBounds(lanes)), watermark: base.NoTime}
 		for range lanes {
 			e.to = append(e.to, exchange.NewInbox([]int{1}, 1000, 1<<30))
 		}
@@ -285,7 +285,7 @@ func throughBucket(blocks int) func(*testing.T, []*batch.Batch) []*batch.Batch {
 
 // throughOutput passes batches through the sections of an output, which have no event times.
 func throughOutput(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
-	s := &sinkNode{place: Place{Sink: "out"}, schema: signedSchema, held: &backlog{}}
+	s := &sinkNode{place: OutputSlot{Sink: "out"}, schema: signedSchema, held: &backlog{}}
 	signs := false
 	for _, b := range in {
 		signs = signs || slices.ContainsFunc(signedRows(t, b), signedRow.retracts)

@@ -17,7 +17,7 @@ import (
 
 // sinkNode keeps the rows of a committed sink until the next snapshot.
 type sinkNode struct {
-	place  Place
+	place  OutputSlot
 	schema *arrow.Schema
 	rows   []*batch.Batch
 	n      int64
@@ -30,7 +30,7 @@ type sinkNode struct {
 // pendingRows holds the rows that a lane has for one sink in one snapshot. The owner releases the
 // batches.
 type pendingRows struct {
-	place   Place
+	place   OutputSlot
 	schema  *arrow.Schema
 	batches []*batch.Batch
 	n       int64
@@ -70,7 +70,7 @@ func (n *node) dropRowData() {
 	}
 }
 
-func (s *sinkNode) watermark(base.Time) error { return nil }
+func (s *sinkNode) advance(base.Time) error { return nil }
 
 // take removes and returns the rows since the last snapshot, or nil if there are none.
 func (s *sinkNode) take() *pendingRows {
@@ -129,4 +129,4 @@ func (s *immediateNode) batch(b *batch.Batch) error {
 	return nil
 }
 
-func (s *immediateNode) watermark(base.Time) error { return nil }
+func (s *immediateNode) advance(base.Time) error { return nil }

@@ -33,18 +33,18 @@ type part struct {
 	stage, index int
 	reader       bool           // the part has nothing but inputs
 	ranges       []rowkey.Range // of the lane's partitions
-	places       []Place
-	low          base.Time
+	places       []OutputSlot
+	watermark    base.Time
 	watermarks   []base.Time        // by input of a keyed stage
 	frozen       []*objstate.Frozen // by operator
-	froze        time.Duration      // time that the lane took to freeze
+	stall        time.Duration      // time that the lane took to freeze
 	rows         []*pendingRows
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
 	counts       map[string]counts
 	bytes        int64 // taken from the backlog
 	dead         []byte
-	deaths       int64
+	deadRows     int64
 	causes       causes
 	dropped      int64
 	ended        bool
@@ -59,22 +59,22 @@ func (p *part) copy(n int) (done bool) {
 	return !slices.ContainsFunc(p.frozen, func(f *objstate.Frozen) bool { return !f.Copy(n) })
 }
 
-// Place identifies an output among the open ones: at most one is open in each place.
-type Place struct{ Sink, Range string }
+// OutputSlot identifies an output among the open ones: at most one is open in each place.
+type OutputSlot struct{ Sink, Range string }
 
 // splitState is the state of a split that a snapshot reports.
 type splitState struct {
-	source   string
-	id       connectors.SplitID
-	added    uint64 // as in pb.Split
-	position connectors.Position
-	rows     int64
-	dead     int64
-	low      base.Time
-	done     float64
-	ended    bool
-	idling   bool  // idle as of the last snapshot
-	readUs   int64 // as in pb.Split
+	source    string
+	id        connectors.SplitID
+	added     uint64 // as in pb.Split
+	position  connectors.Position
+	rows      int64
+	dead      int64
+	watermark base.Time
+	done      float64
+	ended     bool
+	idling    bool  // idle as of the last snapshot
+	readUs    int64 // as in pb.Split
 
 	problem     string // why it was set aside
 	interrupted bool   // as in pb.Split
@@ -90,7 +90,7 @@ type position struct {
 // Pause returns the longest time for which a lane stood still to freeze its data.
 func (c *Snapshot) Pause() (longest time.Duration) {
 	for _, p := range c.parts {
-		longest = max(longest, p.froze)
+		longest = max(longest, p.stall)
 	}
 	return longest
 }
@@ -105,7 +105,7 @@ func (c *Snapshot) held() (n int64) {
 
 // Encoded is the data of a snapshot in the form in which it is stored.
 type Encoded struct {
-	Places    []Place      // where the lanes write output
+	Slots     []OutputSlot // where the lanes write output
 	Outputs   []OutputRows // in the order of the lanes
 	lanes     []*encoded   // by stage and number
 	exchanges []encodedExchange
@@ -129,7 +129,7 @@ type segmentBytes struct {
 // OutputRows is an encoded section of output rows. Records holds the same rows if they stay in
 // memory until they are published.
 type OutputRows struct {
-	Place   Place
+	Slot    OutputSlot
 	Schema  *arrow.Schema
 	Data    objstore.Pieces
 	Records []arrow.RecordBatch
@@ -177,7 +177,7 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	})
 	var remote []*remoteRows
 	for _, x := range e.lanes {
-		e.Places = append(e.Places, x.places...)
+		e.Slots = append(e.Slots, x.places...)
 		e.Outputs = append(e.Outputs, x.outputs...)
 		remote = append(remote, x.remote...)
 		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
@@ -202,7 +202,7 @@ func (e *encoded) encode() error {
 		keep := r.bytes <= e.keep // larger ones are read back to be published
 		for len(r.batches) > 0 {
 			n, rows := firstSection(r.batches)
-			if err := shareDictionaries(r.schema, r.batches[:n]); err != nil {
+			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
 				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
 			}
 			schema, signs := withRowColumns(r.schema, r.batches[:n])
@@ -275,8 +275,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 			Id:           string(s.id),
 			Position:     string(s.position),
 			Rows:         s.rows,
-			WatermarkUs:  int64(s.low),
-			HasWatermark: s.low != base.NoTime,
+			WatermarkUs:  int64(s.watermark),
+			HasWatermark: s.watermark != base.NoTime,
 			Ended:        s.ended,
 			Done:         s.done,
 			Dead:         s.dead,
@@ -307,8 +307,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 			Stage:        uint32(e.stage),
 			Lo:           rng.Lo,
 			Hi:           rng.Hi,
-			WatermarkUs:  int64(e.low),
-			HasWatermark: e.low != base.NoTime,
+			WatermarkUs:  int64(e.watermark),
+			HasWatermark: e.watermark != base.NoTime,
 			Expired:      expired,
 			Refs:         refs[rng],
 			Inputs:       inputs[partitionAt{e.stage, rng.Lo}],
@@ -325,7 +325,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 		addDead(p.Uploaded(d.at, d.rows))
 	}
 	if len(e.dead) > 0 {
-		addDead(p.Section(objstore.Pieces{e.dead}, e.deaths))
+		addDead(p.Section(objstore.Pieces{e.dead}, e.deadRows))
 	}
 }
 

@@ -13,15 +13,15 @@ import (
 // Lanes whose operators hold changes back come first. They emit most of the changes while rows still arrive,
 // because at the barrier they would stand still for it.
 type snapshotter struct {
-	lanes    int
-	holding  []chan struct{} // wakes the lanes that hold changes back
-	coming   atomic.Uint64   // number of the barrier for which they prepare
-	behind   atomic.Int64    // how many of them are not prepared yet
-	wakes    []chan struct{} // of the source lanes and exchange readers
-	want     atomic.Uint64   // number of the last requested barrier
-	hold     atomic.Bool     // whether the sources wait behind that barrier
-	detached atomic.Bool     // whether the sources wait because there is no coordinator
-	complete chan *Snapshot  // capacity 1, because one snapshot is in flight
+	lanes      int
+	buffering  []chan struct{} // wakes the lanes that hold changes back
+	triggered  atomic.Uint64   // number of the barrier for which they prepare
+	unprepared atomic.Int64    // how many of them are not prepared yet
+	wakes      []chan struct{} // of the source lanes and exchange readers
+	want       atomic.Uint64   // number of the last requested barrier
+	hold       atomic.Bool     // whether the sources wait behind that barrier
+	detached   atomic.Bool     // whether the sources wait because there is no coordinator
+	complete   chan *Snapshot  // capacity 1, because one snapshot is in flight
 
 	mu    sync.Mutex
 	held  bool          // value of hold from the coming barrier on
@@ -38,35 +38,35 @@ func newSnapshotter(hold bool) *snapshotter {
 	return c
 }
 
-// ask requests barrier n from the source lanes, once the other lanes are prepared. With hold, they read
+// trigger requests barrier n from the source lanes, once the other lanes are prepared. With hold, they read
 // nothing behind it until the next request.
-func (c *snapshotter) ask(n exchange.Snapshot, hold bool) {
+func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	c.mu.Lock()
 	c.held = hold
-	c.behind.Store(int64(len(c.holding)))
-	c.coming.Store(uint64(n))
+	c.unprepared.Store(int64(len(c.buffering)))
+	c.triggered.Store(uint64(n))
 	close(c.next)
 	c.next = make(chan struct{})
 	c.mu.Unlock()
 	if c.lanes == 0 {
 		c.complete <- &Snapshot{Number: n}
 	}
-	if len(c.holding) == 0 {
+	if len(c.buffering) == 0 {
 		c.request()
 	}
-	wakeAll(c.holding)
+	wakeAll(c.buffering)
 }
 
 // latest returns the number of the last requested snapshot, and a channel that the next request closes.
 func (c *snapshotter) latest() (exchange.Snapshot, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return exchange.Snapshot(c.coming.Load()), c.next
+	return exchange.Snapshot(c.triggered.Load()), c.next
 }
 
 // prepared is called by each lane that holds changes back, once for each barrier.
 func (c *snapshotter) prepared() {
-	if c.behind.Add(-1) == 0 {
+	if c.unprepared.Add(-1) == 0 {
 		c.request()
 	}
 }
@@ -76,15 +76,15 @@ func (c *snapshotter) request() {
 	c.mu.Lock()
 	c.hold.Store(c.held)
 	c.mu.Unlock()
-	c.want.Store(c.coming.Load())
+	c.want.Store(c.triggered.Load())
 	c.wake()
 }
 
 // setDetached makes the sources wait while there is no coordinator, or lets them continue. It also
 // ends a hold: the coordinator that ordered it is gone, and its successor knows nothing of it.
-func (c *snapshotter) setDetached(alone bool) {
-	c.detached.Store(alone)
-	if !alone {
+func (c *snapshotter) setDetached(detached bool) {
+	c.detached.Store(detached)
+	if !detached {
 		c.mu.Lock()
 		c.held = false // of a barrier that is still to come
 		c.hold.Store(false)
@@ -105,8 +105,8 @@ func wakeAll(wakes []chan struct{}) {
 	}
 }
 
-// asked returns the number of the last requested barrier.
-func (c *snapshotter) asked() exchange.Snapshot { return exchange.Snapshot(c.want.Load()) }
+// requested returns the number of the last requested barrier.
+func (c *snapshotter) requested() exchange.Snapshot { return exchange.Snapshot(c.want.Load()) }
 
 // add adds the part of one lane to cut n.
 func (c *snapshotter) add(n exchange.Snapshot, p *part) {

@@ -22,11 +22,11 @@ import (
 )
 
 // read reads one chunk of a split and passes its rows to the operators.
-func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
+func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if s.log != nil {
 		return l.readLog(ctx, s.log)
 	}
-	if err := l.turns.admit(s, l.splits); err != nil {
+	if err := l.scheduler.admit(s, l.splits); err != nil {
 		return err
 	}
 	if s.reader == nil {
@@ -34,13 +34,13 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 		if err := s.open(ctx, l.env, l.wake); err != nil {
 			return l.lost(s, err)
 		}
-		l.turns.opened(began, l.clock.Now())
+		l.scheduler.opened(began, l.clock.Now())
 	}
 	chunk, err := s.reader.Read(ctx)
 	if errors.Is(err, io.EOF) {
 		s.ended, s.done = true, 1
 		l.caught(s)
-		l.touched.Store(true) // other groups learn it from the manifest
+		l.dirty.Store(true) // other groups learn it from the manifest
 		return s.close()
 	}
 	if err != nil {
@@ -50,7 +50,7 @@ func (l *sourceLane) read(ctx context.Context, s *splitRun) error {
 }
 
 // consume passes the rows of a chunk to the operators and moves the split's position. It releases the chunk.
-func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
+func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	for _, bad := range chunk.Bad {
 		if err := l.dead.record(s.in.name, string(s.id), bad); err != nil {
 			return err
@@ -83,10 +83,10 @@ func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
 		// The reader has passed records without rows, such as those of an aborted transaction. The
 		// next snapshot commits the position, so that the source can let go of them.
 		s.noteEmpty(now)
-		l.touched.Store(true)
+		l.dirty.Store(true)
 	}
 	s.retry = time.Time{}
-	before := s.low
+	before := s.watermark
 	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
 		if err := l.take(s, chunk, now); err != nil {
 			return err
@@ -94,8 +94,8 @@ func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
 	} else if chunk.Rows != nil {
 		chunk.Rows.Release()
 	}
-	if s.low = max(s.low, s.deferred); chunk.Unordered {
-		s.low, s.deferred = before, s.low
+	if s.watermark = max(s.watermark, s.deferred); chunk.Unordered {
+		s.watermark, s.deferred = before, s.watermark
 	}
 	// The position moves after the rows have passed the operators. After a failure in between, the
 	// group restarts and reads them again.
@@ -110,7 +110,7 @@ func (l *sourceLane) consume(s *splitRun, chunk connectors.Chunk) error {
 // lost handles an error of a split's reader. If rows no longer exist, and the job may go on without
 // them, the split continues behind the gap. If the reader asks for it, the split is set aside.
 // Otherwise lost returns an error.
-func (l *sourceLane) lost(s *splitRun, err error) error {
+func (l *sourceLane) lost(s *activeSplit, err error) error {
 	if aside := (*connectors.SetAside)(nil); errors.As(err, &aside) && s.in.live {
 		return l.setAside(s, aside)
 	}
@@ -128,12 +128,12 @@ func (l *sourceLane) lost(s *splitRun, err error) error {
 	l.env.Log.Warn("rows are lost", "source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
 	s.in.counts.lost += max(0, gap.Rows)
 	s.position = gap.Next
-	l.touched.Store(true)
+	l.dirty.Store(true)
 	return s.close()
 }
 
 // setAside ends a split at its current position, so that the other splits and the watermark continue.
-func (l *sourceLane) setAside(s *splitRun, why *connectors.SetAside) error {
+func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	s.ended, s.interrupted = true, why.Interrupted
 	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
 	// After an interruption, the lane is behind until a discovery has found the successor.
@@ -141,7 +141,7 @@ func (l *sourceLane) setAside(s *splitRun, why *connectors.SetAside) error {
 		l.env.Log.Warn("a split is set aside until it can be read", "source", s.in.name, "split", s.id, "reason", s.problem)
 		l.caught(s)
 	}
-	l.touched.Store(true)
+	l.dirty.Store(true)
 	return s.close()
 }
 
@@ -158,7 +158,7 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 
 // take passes the rows of a chunk to the operators, in batches of about batch.MaxBytes, and
 // releases the chunk. Most sources return chunks of that size already.
-func (l *sourceLane) take(s *splitRun, chunk connectors.Chunk, now time.Time) error {
+func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time) error {
 	rec, needed := chunk.Rows, chunk.Needed
 	defer rec.Release()
 	for from := int64(0); from < rec.NumRows(); {
@@ -178,7 +178,7 @@ func (l *sourceLane) take(s *splitRun, chunk connectors.Chunk, now time.Time) er
 
 // process passes rows to the operators and raises the split's watermark. needed has the rows that
 // they do not drop, or is nil. The first row has the number first in its split. process releases rec.
-func (l *sourceLane) process(s *splitRun, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
+func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
 	if s.dictionaries {
 		normalize = batch.NormalizeRepeats
@@ -198,7 +198,7 @@ func (l *sourceLane) process(s *splitRun, rec arrow.RecordBatch, needed []int32,
 	b.Source, b.Split, b.FirstRow = s.in.name, string(s.id), first
 	s.in.counts.in += int64(b.N)
 	s.in.flow.Add(int64(b.N), b.Bytes())
-	low := s.low
+	watermark := s.watermark
 	if s.in.time != nil {
 		top, sel, err := l.times(s, b, now)
 		if err != nil {
@@ -207,7 +207,7 @@ func (l *sourceLane) process(s *splitRun, rec arrow.RecordBatch, needed []int32,
 		}
 		b.Sel = sel
 		if top != base.NoTime {
-			low = max(low, top-base.Time(s.in.spec.MaxDelay.Microseconds()))
+			watermark = max(watermark, top-base.Time(s.in.spec.MaxDelay.Microseconds()))
 		}
 	}
 	s.in.counts.out += int64(b.Len())
@@ -220,14 +220,14 @@ func (l *sourceLane) process(s *splitRun, rec arrow.RecordBatch, needed []int32,
 	} else if err := send(s.in.to, b); err != nil {
 		return err
 	}
-	s.low = low
+	s.watermark = watermark
 	return nil
 }
 
 // times sets the event times of b. It returns the greatest one and a selection of the rows to pass
 // on, or nil for all of them. Rows without a usable time become dead letters. Those that another split
 // is to provide are left out.
-func (l *sourceLane) times(s *splitRun, b *batch.Batch, now time.Time) (base.Time, []int32, error) {
+func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) (base.Time, []int32, error) {
 	col, err := s.in.time.Eval(b.Cols, b.N)
 	var failed *kernel.RowErrors
 	if err != nil && !errors.As(err, &failed) {

@@ -16,25 +16,25 @@ import (
 // sourceLane reads splits and runs the operators of stage 0.
 type sourceLane struct {
 	lane
-	inputs    []*sourceInput
-	splits    []*splitRun
-	logs      []*changeLog
-	shown     atomic.Pointer[[]*splitRun] // splits, for other goroutines
-	news      atomic.Pointer[splitNews]   // from the latest committed manifest; nil: adopted
-	env       connectors.Env
-	clock     clock.Clock
-	limit     *limiter
-	align     *aligner
-	progress  *progress
-	snapshots *snapshotter
-	room      *room
-	turns     turns
-	front     base.Time     // lowest watermark of the splits that may have rows
-	wake      chan struct{} // signalled for a snapshot, for new rows, and when sources may resume
-	reads     uint64        // number of reads, which orders the splits by their last one
-	found     uint64        // the discoveries as of which splits is up to date
-	behind    int           // splits that have not caught up with their input since the lane started
-	caughtUp  atomic.Uint64 // as in pb.Progress
+	inputs       []*sourceInput
+	splits       []*activeSplit
+	logs         []*changeLog
+	shown        atomic.Pointer[[]*activeSplit] // splits, for other goroutines
+	update       atomic.Pointer[splitUpdate]    // from the latest committed manifest; nil: adopted
+	env          connectors.Env
+	clock        clock.Clock
+	limit        *limiter
+	align        *aligner
+	progress     *progress
+	snapshots    *snapshotter
+	backpressure *backpressure
+	scheduler    splitScheduler
+	front        base.Time     // lowest watermark of the splits that may have rows
+	wake         chan struct{} // signalled for a snapshot, for new rows, and when sources may resume
+	reads        uint64        // number of reads, which orders the splits by their last one
+	found        uint64        // the discoveries as of which splits is up to date
+	behind       int           // splits that have not caught up with their input since the lane started
+	caughtUp     atomic.Uint64 // as in pb.Progress
 }
 
 // run reads until the context ends, which the failure of any lane causes.
@@ -68,7 +68,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 		}
 		// A barrier comes before anything else, because all other lanes wait for it.
-		if c := l.snapshots.asked(); c > last {
+		if c := l.snapshots.requested(); c > last {
 			last = c
 			if err := l.finishTransactions(ctx); err != nil && ctx.Err() == nil {
 				return err
@@ -83,8 +83,8 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Stand still if the input has ended, if the group has no room for more rows, if a snapshot
 		// holds the sources for a rescale, or if there is no coordinator to commit anything.
 		now := l.clock.Now()
-		s, low := l.next(now)
-		full, over := l.room.blocked(), s == nil && l.over()
+		s, watermark := l.next(now)
+		full, over := l.backpressure.blocked(), s == nil && l.over()
 		if over || full || l.snapshots.hold.Load() || l.snapshots.detached.Load() {
 			if over {
 				if err := l.finish(); err != nil {
@@ -93,7 +93,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 			waits := forInput
 			if full {
-				waits = forRoom
+				waits = forBackpressure
 			}
 			l.meter.begin(waits)
 			select {
@@ -120,17 +120,17 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Wait if the lane is far ahead of others in event time, or has used up its rate. After
 		// each wait it chooses anew: a silent split may have received rows, and no split must
 		// become idle only because its lane did not ask.
-		if changed := l.align.ahead(l.index, low); changed != nil {
+		if changed := l.align.ahead(l.index, watermark); changed != nil {
 			l.pause(ctx, forInput, l.nextRetry(now), changed)
 			continue
 		}
 		if d := l.limit.left(); d > 0 {
-			l.pause(ctx, forTurn, d, nil)
+			l.pause(ctx, forRateLimit, d, nil)
 			continue
 		}
 		l.reads++
 		s.lastRead = l.reads
-		before := s.low
+		before := s.watermark
 		if err := l.read(ctx, s); err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -140,11 +140,11 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		if s.ended && s.in.sequential {
 			l.queueSplits()
 		}
-		l.turns.extend(l.clock.Now())
-		l.turns.done(s)
+		l.scheduler.extend(l.clock.Now())
+		l.scheduler.done(s)
 		s.publishStatus()
 		if before != base.NoTime {
-			l.align.advanced(l.index, s.low-before)
+			l.align.advanced(l.index, s.watermark-before)
 		}
 		if err := l.advance(); err != nil {
 			return err
@@ -166,7 +166,7 @@ func (l *sourceLane) countBehind() {
 }
 
 // caught records that a split has no rows left at present.
-func (l *sourceLane) caught(s *splitRun) {
+func (l *sourceLane) caught(s *activeSplit) {
 	if s.caught {
 		return
 	}
@@ -177,13 +177,13 @@ func (l *sourceLane) caught(s *splitRun) {
 // noteCaughtUp tells the worker if all splits have caught up, once their watermark has been passed on.
 func (l *sourceLane) noteCaughtUp() {
 	if l.behind == 0 && l.caughtUp.Swap(l.found+1) != l.found+1 {
-		l.progress.nudge()
+		l.progress.notify()
 	}
 }
 
 // pause waits for d, or without limit if d is 0. It returns early if changed closes, a split may
 // have rows, a snapshot is requested, or the context ends.
-func (l *sourceLane) pause(ctx context.Context, why waiting, d time.Duration, changed <-chan struct{}) {
+func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration, changed <-chan struct{}) {
 	var due <-chan time.Time
 	if d > 0 {
 		t := l.clock.NewTimer(d)
@@ -213,27 +213,27 @@ func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 // advance passes on the watermarks that have risen, and updates the lane's position for event-time
 // alignment.
 func (l *sourceLane) advance() error {
-	l.low = base.EndOfTime
+	l.watermark = base.EndOfTime
 	for _, in := range l.inputs {
 		w := l.watermarkOf(in)
 		if w > in.sent {
 			in.sent = w
 			for _, t := range in.to {
-				if err := t.watermark(w); err != nil {
+				if err := t.advance(w); err != nil {
 					return err
 				}
 			}
 		}
-		l.low = min(l.low, in.sent)
+		l.watermark = min(l.watermark, in.sent)
 	}
-	l.meter.low.Store(int64(l.low))
+	l.meter.watermark.Store(int64(l.watermark))
 	next := base.EndOfTime // where the lane will read next; splits without rows hold no other lane back
 	for _, s := range l.splits {
 		if !s.ended && !s.waits && s.in.time != nil && !s.silence.Quiet() {
-			next = min(next, s.low)
+			next = min(next, s.watermark)
 		}
 		if s.idle() != s.idling {
-			l.touched.Store(true) // other groups learn it from the manifest
+			l.dirty.Store(true) // other groups learn it from the manifest
 		}
 	}
 	l.front = next

@@ -18,14 +18,14 @@ import (
 
 // spiller uploads the packs of one lane.
 type spiller struct {
-	group     uint32
-	manifest  *atomic.Pointer[pb.Manifest] // the latest committed manifest
-	snapshots *snapshotter
-	room      *room
-	progress  *progress
-	done      <-chan struct{}
-	upload    func(exchange.Snapshot, *pack.Spill) error
-	guard     *memlimit.Guard
+	group        uint32
+	manifest     *atomic.Pointer[pb.Manifest] // the latest committed manifest
+	snapshots    *snapshotter
+	backpressure *backpressure
+	progress     *progress
+	done         <-chan struct{}
+	upload       func(exchange.Snapshot, *pack.Spill) error
+	guard        *memlimit.Guard
 }
 
 // openSnapshot returns the number of the lane's next snapshot. If the coordinator has not requested that snapshot
@@ -38,16 +38,16 @@ func (l *lane) openSnapshot() (exchange.Snapshot, error) {
 		if n > l.passed {
 			return n, nil
 		}
-		l.spiller.room.stalled.Add(1)
-		l.spiller.progress.nudge()
-		l.meter.begin(forRoom)
+		l.spiller.backpressure.stalled.Add(1)
+		l.spiller.progress.notify()
+		l.meter.begin(forBackpressure)
 		select {
 		case <-changed:
 		case <-l.spiller.done:
 			return 0, exchange.ErrStopped
 		}
 		l.meter.end()
-		l.spiller.room.stalled.Add(-1)
+		l.spiller.backpressure.stalled.Add(-1)
 	}
 }
 
@@ -97,7 +97,7 @@ func (l *lane) spillRows(n exchange.Snapshot) error {
 		l.spilled.exchanges = append(l.spilled.exchanges, x)
 	}
 	if len(e.dead) > 0 {
-		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deaths})
+		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deadRows})
 	}
 	l.dead.why = e.causes // the barrier reports them
 	if err := l.spiller.upload(n, p); err != nil {

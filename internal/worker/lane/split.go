@@ -24,28 +24,28 @@ import (
 
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
-	name    string
-	spec    *plan.SourceSpec
-	impl    connectors.Source
-	schema  *arrow.Schema // of the columns that are read
-	columns []string      // all columns of the source
-	share   shareFunc
-	live    bool            // splits may be added, so the source does not end
-	high    base.Time       // the watermark that the manifest records
-	time    *kernel.Program // computes the event time; nil: the rows have none
-	where   *plan.Expr      // a condition for rows to have an effect; nil: all have one
-	flow    *Counter
-	to      []target
-	sent    base.Time // watermark sent last
-	peers   *sourcePeers
-	counts  counts
-	unknown []*pb.UnknownField // since the lane started
+	name         string
+	spec         *plan.SourceSpec
+	impl         connectors.Source
+	schema       *arrow.Schema // of the columns that are read
+	columns      []string      // all columns of the source
+	sharedClient sharedClientFunc
+	live         bool            // splits may be added, so the source does not end
+	high         base.Time       // the watermark that the manifest records
+	time         *kernel.Program // computes the event time; nil: the rows have none
+	where        *plan.Expr      // a condition for rows to have an effect; nil: all have one
+	flow         *Counter
+	to           []target
+	sent         base.Time // watermark sent last
+	peers        *sourcePeers
+	counts       counts
+	unknown      []*pb.UnknownField // since the lane started
 
 	sequential bool // as in pb.Source
 }
 
-// shareFunc is the type of connectors.Env.Share.
-type shareFunc = func(key string, open func() (io.Closer, error)) (io.Closer, error)
+// sharedClientFunc is the type of connectors.Env.Share.
+type sharedClientFunc = func(key string, open func() (io.Closer, error)) (io.Closer, error)
 
 // setColumns adopts the source's columns from the schema in the manifest.
 func (in *sourceInput) setColumns(schema []byte) error {
@@ -71,8 +71,8 @@ func (in *sourceInput) takesDictionaries() bool {
 	})
 }
 
-// splitRun is a split that a lane is reading.
-type splitRun struct {
+// activeSplit is a split that a lane is reading.
+type activeSplit struct {
 	in       *sourceInput
 	split    connectors.Split
 	reader   connectors.Reader
@@ -90,20 +90,20 @@ type splitRun struct {
 	retry        time.Time           // the reader is not asked earlier than this
 	parked       bool                // closed to free its place; will be reopened at its position
 	notifies     bool                // the reader announces new rows by setting poked
-	poked        atomic.Bool
+	notified     atomic.Bool
 	listener     atomic.Pointer[connectors.CommitListener]
 	lagger       atomic.Pointer[connectors.Lagger]
 	status       atomic.Pointer[splitStatus] // nil: not read since the group started
 }
 
 // idle reports whether the split has answered "nothing" for its source's idle timeout.
-func (s *splitRun) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
+func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
 
-func (s *splitRun) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
+func (s *activeSplit) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
 
 // noteEmpty records that the split had no rows at now, and decides when to ask it again. It reports
 // whether the reader knows that nothing is left.
-func (s *splitRun) noteEmpty(now time.Time) (nothing bool) {
+func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.spec.Idle
 	var lag connectors.Lag
 	if l := s.lagger.Load(); l != nil {
@@ -126,11 +126,11 @@ func (s *splitRun) noteEmpty(now time.Time) (nothing bool) {
 }
 
 // open opens the split at its position unless it is open.
-func (s *splitRun) open(ctx context.Context, env connectors.Env, wake chan<- struct{}) error {
+func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan<- struct{}) error {
 	if s.reader != nil {
 		return nil
 	}
-	env.Columns, env.Share = s.in.columns, s.in.share
+	env.Columns, env.Share = s.in.columns, s.in.sharedClient
 	needed, err := s.in.needed(env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
@@ -147,7 +147,7 @@ func (s *splitRun) open(ctx context.Context, env connectors.Env, wake chan<- str
 }
 
 // attach connects the split to the optional interfaces of its reader.
-func (s *splitRun) attach(r any, wake chan<- struct{}) {
+func (s *activeSplit) attach(r any, wake chan<- struct{}) {
 	if c, ok := r.(connectors.CommitListener); ok {
 		s.listener.Store(&c)
 		c.Committed(s.position)
@@ -158,7 +158,7 @@ func (s *splitRun) attach(r any, wake chan<- struct{}) {
 	if n, ok := r.(connectors.Notifier); ok {
 		s.notifies = true
 		n.Notify(func() {
-			s.poked.Store(true)
+			s.notified.Store(true)
 			select {
 			case wake <- struct{}{}:
 			default:
@@ -168,7 +168,7 @@ func (s *splitRun) attach(r any, wake chan<- struct{}) {
 }
 
 // close closes the split's reader, if any.
-func (s *splitRun) close() error {
+func (s *activeSplit) close() error {
 	if s.reader == nil {
 		return nil
 	}
@@ -180,54 +180,54 @@ func (s *splitRun) close() error {
 // splitStatus is the progress of a split as seen by other goroutines. The lane publishes a new one
 // after each chunk.
 type splitStatus struct {
-	rows  int64
-	low   base.Time
-	done  float64
-	ended bool
-	quiet bool // the last read returned no rows
-	idle  bool
+	rows      int64
+	watermark base.Time
+	done      float64
+	ended     bool
+	quiet     bool // the last read returned no rows
+	idle      bool
 }
 
 // publishStatus makes the progress of the split visible to other goroutines.
-func (s *splitRun) publishStatus() {
-	s.status.Store(&splitStatus{s.rows, s.low, s.done, s.ended, s.silence.Quiet(), s.idle()})
+func (s *activeSplit) publishStatus() {
+	s.status.Store(&splitStatus{s.rows, s.watermark, s.done, s.ended, s.silence.Quiet(), s.idle()})
 }
 
 // parkable reports whether a split can be closed and reopened. Readers of live data learn of
 // commits and announce new rows, so they stay open.
-func (s *splitRun) parkable() bool {
+func (s *activeSplit) parkable() bool {
 	return s.reader != nil && s.split.Bounded && !s.notifies && s.listener.Load() == nil
 }
 
 // resumed returns a split with its committed position and watermark.
-func resumed(in *sourceInput, s *pb.Split) *splitRun {
-	r := &splitRun{
+func resumed(in *sourceInput, s *pb.Split) *activeSplit {
+	r := &activeSplit{
 		in:       in,
 		deferred: base.NoTime,
 		waits:    len(s.After) > 0,
 		settled:  s.Settled,
 		split:    connectors.Split{ID: connectors.SplitID(s.Id), Version: s.Version, Bytes: s.Bytes, Bounded: s.Bounded},
 	}
-	r.from, r.until = clip(in.impl, r.split.ID)
+	r.from, r.until = timeBounds(in.impl, r.split.ID)
 	r.splitState = splitState{
-		source:   in.name,
-		id:       r.split.ID,
-		added:    s.Added,
-		position: connectors.Position(s.Position),
-		rows:     s.Rows,
-		dead:     s.Dead,
-		low:      checkpoint.WatermarkOf(s),
-		done:     s.Done,
-		ended:    s.Ended,
-		readUs:   s.ReadUs,
+		source:    in.name,
+		id:        r.split.ID,
+		added:     s.Added,
+		position:  connectors.Position(s.Position),
+		rows:      s.Rows,
+		dead:      s.Dead,
+		watermark: checkpoint.WatermarkOf(s),
+		done:      s.Done,
+		ended:     s.Ended,
+		readUs:    s.ReadUs,
 	}
 	r.problem, r.interrupted = s.Problem, s.Interrupted
 	r.silence = timers.ResumeIdleDetector(time.Duration(s.SilentUs) * time.Microsecond)
 	return r
 }
 
-// clip returns the event times that a split provides, see connectors.Clipper.
-func clip(impl connectors.Source, id connectors.SplitID) (from, until int64) {
+// timeBounds returns the event times that a split provides, see connectors.Clipper.
+func timeBounds(impl connectors.Source, id connectors.SplitID) (from, until int64) {
 	from, until = earliest, math.MaxInt64
 	if c, ok := impl.(connectors.Clipper); ok {
 		a, b := c.Clip(id)
@@ -243,7 +243,7 @@ func clip(impl connectors.Source, id connectors.SplitID) (from, until int64) {
 
 // changeLog is the captured tables of a lane that share a change log, and therefore a reader.
 type changeLog struct {
-	splits  []*splitRun // one for each table
+	splits  []*activeSplit // one for each table
 	reader  connectors.LogReader
 	pending []connectors.Chunk // read, but waiting for the end of their truncation
 }

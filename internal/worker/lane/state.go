@@ -92,7 +92,7 @@ func (s *operatorState) spill() error {
 	if err != nil {
 		return err
 	}
-	l.spiller.room.spilled.Store(true)
+	l.spiller.backpressure.spilled.Store(true)
 	if f, ok := s.node.op.(operator.EarlyFlusher); ok {
 		leave := l.enter(s.node.call(nil))
 		err := f.FlushEarly(s.node)
@@ -102,7 +102,7 @@ func (s *operatorState) spill() error {
 	}
 	p := pack.NewSpill()
 	var segments []segmentBytes
-	err = s.FreezeEarly(s.node.low, uint64(n)).Encode(func(seg []byte, m objstate.Meta) error {
+	err = s.FreezeEarly(s.node.watermark, uint64(n)).Encode(func(seg []byte, m objstate.Meta) error {
 		segments = append(segments, segmentBytes{meta: m, spilled: p.Add(seg)})
 		return nil
 	})

@@ -21,15 +21,15 @@ func (r idleReader) Close() error {
 }
 
 // A lane closes the split that it read least recently when it needs a place, and never a live one.
-func TestPlacesOfOpenSplits(t *testing.T) {
+func TestOpenSplitLimit(t *testing.T) {
 	closed := 0
 	in := &sourceInput{name: "in"}
-	var all []*splitRun
+	var all []*activeSplit
 	for i := range 5 {
 		id := splitState{id: connectors.SplitID("abcde"[i : i+1])}
-		all = append(all, &splitRun{in: in, split: connectors.Split{Bounded: i > 0}, splitState: id})
+		all = append(all, &activeSplit{in: in, split: connectors.Split{Bounded: i > 0}, splitState: id})
 	}
-	turns := turns{places: 2}
+	turns := splitScheduler{maxOpen: 2}
 	open := func() (ids string) {
 		for _, s := range all {
 			if s.reader != nil {
@@ -62,47 +62,47 @@ func TestPlacesOfOpenSplits(t *testing.T) {
 }
 
 // A reopened split is read for a whole turn. Any other one is read again only to see its end.
-func TestTurns(t *testing.T) {
-	s := &splitRun{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
-	turns := turns{places: 1}
-	if err := turns.admit(s, []*splitRun{s}); err != nil {
+func TestSplitQuantum(t *testing.T) {
+	s := &activeSplit{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
+	turns := splitScheduler{maxOpen: 1}
+	if err := turns.admit(s, []*activeSplit{s}); err != nil {
 		t.Fatal(err)
 	}
 	n := 0
-	other := &splitRun{in: s.in}
-	for turns.done(s); turns.same == s; turns.done(s) {
+	other := &activeSplit{in: s.in}
+	for turns.done(s); turns.current == s; turns.done(s) {
 		turns.done(other) // a silent split that is asked in between
 		n++
 	}
-	if n != turnReads-1 {
-		t.Errorf("a reopened split is read %d times more, want %d", n, turnReads-1)
+	if n != quantumReads-1 {
+		t.Errorf("a reopened split is read %d times more, want %d", n, quantumReads-1)
 	}
 	s.done = 1
-	if turns.done(s); turns.same != s {
+	if turns.done(s); turns.current != s {
 		t.Error("a split that has given its last row is not read to its end")
 	}
 	s.silence.RecordEmpty(time.Now(), 0)
-	if turns.done(s); turns.same != nil {
+	if turns.done(s); turns.current != nil {
 		t.Error("the lane stays with a split that has nothing to give")
 	}
 	s.silence, s.ended = timers.IdleDetector{}, true
-	if turns.done(s); turns.same != nil {
+	if turns.done(s); turns.current != nil {
 		t.Error("the lane stays with a split that has ended")
 	}
 }
 
 // A split that took long to reopen is read for as long.
-func TestTurnsPay(t *testing.T) {
-	s := &splitRun{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
-	turns := turns{places: 1}
-	if err := turns.admit(s, []*splitRun{s}); err != nil {
+func TestSplitQuantumAmortizesOpen(t *testing.T) {
+	s := &activeSplit{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
+	turns := splitScheduler{maxOpen: 1}
+	if err := turns.admit(s, []*activeSplit{s}); err != nil {
 		t.Fatal(err)
 	}
 	now := time.Unix(0, 0)
 	turns.opened(now, now.Add(time.Second))
 	now = now.Add(time.Second)
 	n := 0
-	for turns.same = s; turns.same == s; n++ {
+	for turns.current = s; turns.current == s; n++ {
 		now = now.Add(10 * time.Millisecond)
 		turns.extend(now)
 		turns.done(s)
@@ -112,7 +112,7 @@ func TestTurnsPay(t *testing.T) {
 	}
 }
 
-func TestPlacesByMemory(t *testing.T) {
+func TestOpenSplitLimitFollowsMemory(t *testing.T) {
 	var got []int
 	for _, c := range []struct {
 		lanes int
@@ -122,7 +122,7 @@ func TestPlacesByMemory(t *testing.T) {
 		if c.state > 0 {
 			m = objstate.NewMemory(c.state)
 		}
-		got = append(got, newTurns(c.lanes, m).places)
+		got = append(got, newSplitScheduler(c.lanes, m).maxOpen)
 	}
 	if want := []int{32, 16, 1, 3, 1, 16}; !slices.Equal(got, want) {
 		t.Errorf("places %v, want %v", got, want)

@@ -30,7 +30,7 @@ func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 	for _, s := range l.splits {
 		if s.in == in {
 			own.Add(timers.Split{
-				Watermark: s.low,
+				Watermark: s.watermark,
 				Idle:      s.idle(),
 				Ended:     s.ended,
 				Bounded:   s.split.Bounded && !s.interrupted,
@@ -50,9 +50,9 @@ func (l *lane) committedWatermark(inputs []uint32) base.Time {
 	if len(inputs) == 0 {
 		return base.NoTime
 	}
-	low := base.EndOfTime
+	watermark := base.EndOfTime
 	for _, i := range inputs {
-		low = min(low, l.watermarks[i])
+		watermark = min(watermark, l.watermarks[i])
 	}
-	return low
+	return watermark
 }

@@ -72,7 +72,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	switch {
 	case spec.Publishes():
 		s := &sinkNode{
-			place:  Place{spec.Name, l.rangeName(b.set.group)},
+			place:  OutputSlot{spec.Name, l.rangeName(b.set.group)},
 			schema: n.In[0].Columns,
 			held:   l.held,
 			codes:  connectors.TakesDictionaries(spec.Impl),
@@ -99,9 +99,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	if err != nil {
 		return fail(err)
 	}
-	state, low := &operatorState{}, l.committedWatermark(n.Inputs)
+	state, watermark := &operatorState{}, l.committedWatermark(n.Inputs)
 	if l.stage > 0 {
-		if state, err = b.state(ctx, l, low); err != nil {
+		if state, err = b.state(ctx, l, watermark); err != nil {
 			return fail(err)
 		}
 	}
@@ -112,14 +112,14 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Latest: b.latest,
 		External: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
-			env.Share = b.set.shared.Of(spec.Name)
+			env.Share = b.set.clients.Of(spec.Name)
 			return f(ctx, env)
 		},
 	})
 	if err != nil {
 		return fail(err)
 	}
-	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, low: low, throttle: l.throttle}
+	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.to, node.late = b.splitLate(to[spec.ID])
 	if state.Store != nil && state.InUse() {
 		state.attach(node)
@@ -169,7 +169,7 @@ func (b *builder) shuffle(ctx context.Context, n *planner.Node, l *lane) (target
 			}
 			e := &localShuffle{
 				done:      ctx.Done(),
-				low:       base.NoTime,
+				watermark: base.NoTime,
 				producer:  to.first[i] + l.index,
 				to:        to.inboxes,
 				keys:      k,
@@ -232,14 +232,14 @@ func (b *builder) spiller(ctx context.Context) spiller {
 		return nil
 	}
 	return spiller{
-		group:     set.group,
-		manifest:  &set.manifest,
-		snapshots: set.snapshots,
-		room:      &set.room,
-		progress:  set.progress,
-		done:      ctx.Done(),
-		upload:    upload,
-		guard:     opt.Guard,
+		group:        set.group,
+		manifest:     &set.manifest,
+		snapshots:    set.snapshots,
+		backpressure: &set.backpressure,
+		progress:     set.progress,
+		done:         ctx.Done(),
+		upload:       upload,
+		guard:        opt.Guard,
 	}
 }
 

@@ -22,9 +22,9 @@ const (
 	fullBytes = 64 << 20
 	// sharedBytes is the largest size at which state and sections share an object.
 	sharedBytes = 4 << 20
-	// aloneBytes is the size from which data gets an object of its own, because copying it into one with
+	// dedicatedBytes is the size from which data gets an object of its own, because copying it into one with
 	// others would take as long as writing it. Smaller objects would cost more requests.
-	aloneBytes = 8 << 20
+	dedicatedBytes = 8 << 20
 	// sectionRows is the number of rows up to which small batches are combined into a record of a section.
 	sectionRows = 4096
 	// smallRows is the number of rows below which a batch is small. A record takes about a kilobyte more than its rows,
@@ -40,11 +40,11 @@ func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 // Writer assembles the objects of one snapshot. State lives long and sections become garbage soon, so
 // they share an object only while both are small.
 type Writer struct {
-	name  func() string // returns a new name for an object
-	apart bool          // state and sections have objects of their own
-	objs  []*pb.Object
-	data  []objstore.Pieces // by object
-	last  [2]int            // by kind: index of the current object, plus one
+	name          func() string // returns a new name for an object
+	separateKinds bool          // state and sections have objects of their own
+	objs          []*pb.Object
+	data          []objstore.Pieces // by object
+	last          [2]int            // by kind: index of the current object, plus one
 
 	uploaded map[*pb.Object]uint32 // index plus one of each object that is already in the bucket
 }
@@ -60,21 +60,21 @@ const (
 
 // NewWriter returns a Writer for the given number of bytes, which name gives new names for objects.
 func NewWriter(size int, name func() string) *Writer {
-	return &Writer{name: name, apart: size > sharedBytes}
+	return &Writer{name: name, separateKinds: size > sharedBytes}
 }
 
 // Add appends b to the current object of its kind, and returns the object and the offset. b must
 // not be changed any more.
 func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 	size := objstore.Pieces(b).Len()
-	if !p.apart {
+	if !p.separateKinds {
 		kind = State
 	}
-	at, alone := p.last[kind]-1, size >= aloneBytes
-	if at < 0 || alone || p.objs[at].Size+int64(size) > fullBytes {
+	at, dedicated := p.last[kind]-1, size >= dedicatedBytes
+	if at < 0 || dedicated || p.objs[at].Size+int64(size) > fullBytes {
 		p.objs = append(p.objs, &pb.Object{Key: p.name()})
 		p.data = append(p.data, nil)
-		if at = len(p.data) - 1; !alone {
+		if at = len(p.data) - 1; !dedicated {
 			p.last[kind] = at + 1
 		}
 	}
@@ -93,9 +93,9 @@ func (p *Writer) Section(b objstore.Pieces, rows int64) *pb.Section {
 // Objects returns the objects so far, in the order of their indexes.
 func (p *Writer) Objects() []*pb.Object { return p.objs }
 
-// Filed returns a report together with the bodies of the objects in p.
-func (p *Writer) Filed(r *pb.Report) *checkpoint.Filed {
-	f := &checkpoint.Filed{Report: r, Bodies: map[string]objstore.Pieces{}}
+// Submission returns a report together with the bodies of the objects in p.
+func (p *Writer) Submission(r *pb.Report) *checkpoint.Submission {
+	f := &checkpoint.Submission{Report: r, Bodies: map[string]objstore.Pieces{}}
 	for i, o := range p.objs {
 		if p.uploaded[o] == 0 {
 			f.Bodies[o.Key] = p.data[i]
@@ -127,7 +127,7 @@ func encode(to io.Writer, schema *arrow.Schema, batches []*batch.Batch, keep boo
 	var recs []arrow.RecordBatch
 	w := ipc.NewWriter(to, ipc.WithSchema(schema))
 	for len(batches) > 0 {
-		k := together(batches)
+		k := coalesceCount(batches)
 		rec, err := combine(schema, batches[:k])
 		if err != nil {
 			return nil, err
@@ -149,8 +149,8 @@ func encode(to io.Writer, schema *arrow.Schema, batches []*batch.Batch, keep boo
 	return recs, nil
 }
 
-// together returns how many of the first batches form a record: one that is not small, or several small ones.
-func together(batches []*batch.Batch) int {
+// coalesceCount returns how many of the first batches form a record: one that is not small, or several small ones.
+func coalesceCount(batches []*batch.Batch) int {
 	if batches[0].Len() >= smallRows {
 		return 1
 	}
