@@ -82,7 +82,7 @@ func (p *Proc[K, In, Out]) OnRows(f func([]In) error) { p.onRows = f }
 func (p *Proc[K, In, Out]) Emit(o Out) {
 	p.out.Append(unseen(&o))
 	runtime.KeepAlive(&o)
-	p.host.Emitted(p.out.Text())
+	p.host.Emitted(p.out.StringBytes())
 }
 
 // unseen returns p, but hides it from the compiler's escape analysis. Otherwise the row would be moved to the heap, with

@@ -103,7 +103,7 @@ func withRoom[T uncleared.Value](s []T, n int) []T {
 	if cap(s)-len(s) >= n {
 		return s
 	}
-	return append(uncleared.Room[T](len(s)+n), s...)
+	return append(uncleared.WithCap[T](len(s)+n), s...)
 }
 
 // keyLength estimates the average length of the keys in some slots, with their own suffixes. Unless all have

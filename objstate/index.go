@@ -103,7 +103,7 @@ func (x *index) take(hash uint64, key []byte) (slot uint32) {
 
 // KeysOf returns the hashes and keys of slots.
 func (x *index) KeysOf(slots []uint32) ([]uint64, rowkey.Column) {
-	hashes, offsets, size := uncleared.Room[uint64](len(slots)), uncleared.Room[int32](len(slots)+1), 0
+	hashes, offsets, size := uncleared.WithCap[uint64](len(slots)), uncleared.WithCap[int32](len(slots)+1), 0
 	for _, slot := range slots {
 		hashes, offsets = append(hashes, x.Hash(slot)), append(offsets, int32(size))
 		size += len(x.Key(slot))

@@ -52,7 +52,7 @@ func (c *Column) extend(n, room int) {
 func extended[T int64 | float64 | bool | uint8](s []T, n, room int) []T {
 	old := len(s)
 	if n > cap(s) {
-		s = append(uncleared.Room[T](max(n, room)), s...)
+		s = append(uncleared.WithCap[T](max(n, room)), s...)
 	}
 	s = s[:n]
 	clear(s[old:])

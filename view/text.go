@@ -24,7 +24,7 @@ func Text(c arrow.Array, i int) string {
 		}
 		return text.FormatTimestamp(c.Value(i))
 	case *array.Decimal128:
-		return decimal.Text(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)
+		return decimal.Format(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)
 	case *array.Date32:
 		return text.FormatDate(c.Value(i))
 	case *array.String: // these would be read as null, and as JSON

@@ -104,6 +104,6 @@ func (b *Batch) Release() {
 	}
 }
 
-// Shared reports whether the memory of the columns is recycled after the last reference is
+// Pooled reports whether the memory of the columns is recycled after the last reference is
 // released. The columns must then not be used any longer than the batch.
-func (b *Batch) Shared() bool { return b.shared }
+func (b *Batch) Pooled() bool { return b.shared }

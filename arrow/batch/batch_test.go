@@ -99,7 +99,7 @@ func TestScatter(t *testing.T) {
 	t.Run("split", func(t *testing.T) { testScatter(t, (*Scatter).Split) })
 	t.Run("share", func(t *testing.T) {
 		testScatter(t, func(s *Scatter, b *Batch) []*Batch {
-			parts := s.Share(b)
+			parts := s.SplitZeroCopy(b)
 			for i, part := range parts {
 				if part != nil {
 					parts[i] = Compact(part)
@@ -237,7 +237,7 @@ func TestNormalize(t *testing.T) {
 		}
 		got.Release()
 	}
-	if list := arrow.ListOf(arrow.PrimitiveTypes.Int64); Carried(list) || !Carried(arrow.BinaryTypes.LargeString) {
+	if list := arrow.ListOf(arrow.PrimitiveTypes.Int64); Supported(list) || !Supported(arrow.BinaryTypes.LargeString) {
 		t.Error("a list is carried, or long text is not")
 	}
 }

@@ -52,9 +52,9 @@ func Canonical(t arrow.DataType) arrow.DataType {
 	return nil
 }
 
-// Carried reports whether a job can carry values of type t. A source may have columns of other
+// Supported reports whether a job can carry values of type t. A source may have columns of other
 // types, such as lists, as long as the job does not use them.
-func Carried(t arrow.DataType) bool { return Canonical(t) != nil }
+func Supported(t arrow.DataType) bool { return Canonical(t) != nil }
 
 // NormalizeSchema returns the schema with canonical types and without metadata. Types that jobs do
 // not support stay as they are.
@@ -73,8 +73,10 @@ func NormalizeSchema(s *arrow.Schema) *arrow.Schema {
 // keeps its reference of rec.
 func Normalize(rec arrow.RecordBatch) (arrow.RecordBatch, error) { return normalize(rec, false) }
 
-// NormalizeRepeats is Normalize, but columns of text may stay dictionaries.
-func NormalizeRepeats(rec arrow.RecordBatch) (arrow.RecordBatch, error) { return normalize(rec, true) }
+// NormalizeKeepDictionaries is Normalize, but columns of text may stay dictionaries.
+func NormalizeKeepDictionaries(rec arrow.RecordBatch) (arrow.RecordBatch, error) {
+	return normalize(rec, true)
+}
 
 func normalize(rec arrow.RecordBatch, repeats bool) (arrow.RecordBatch, error) {
 	same := true
@@ -256,9 +258,9 @@ func convertTimes(c *array.Timestamp) arrow.Array {
 	return array.MakeFromData(d)
 }
 
-// OwnTimes converts timestamps in place. The caller must hold the only reference to c, which OwnTimes takes
+// NormalizeTimestampsInPlace converts timestamps in place. The caller must hold the only reference to c, which NormalizeTimestampsInPlace takes
 // over, and c must not be a slice of another array.
-func OwnTimes(c *array.Timestamp) arrow.Array {
+func NormalizeTimestampsInPlace(c *array.Timestamp) arrow.Array {
 	defer c.Release()
 	d := c.Data()
 	values := fixed[int64](d)
@@ -302,8 +304,8 @@ func scale(out, in []int64, by int64) {
 	}
 }
 
-// Plain returns a column of the values of a dictionary. The caller must release it.
-func Plain(c arrow.Array) (arrow.Array, error) { return convert(c, Canonical(c.DataType())) }
+// DecodeDictionary returns a column of the values of a dictionary. The caller must release it.
+func DecodeDictionary(c arrow.Array) (arrow.Array, error) { return convert(c, Canonical(c.DataType())) }
 
 // convertDictionary looks up each row's value. A row is null if it has no index, or if that of a null.
 func convertDictionary(c *array.Dictionary, to arrow.DataType) (arrow.Array, error) {

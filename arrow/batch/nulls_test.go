@@ -23,7 +23,7 @@ func TestNormalizeNullsOfDictionaries(t *testing.T) {
 				t.Fatal(err)
 			}
 			kind := &arrow.DictionaryType{IndexType: index, ValueType: arrow.BinaryTypes.String}
-			got, err := Plain(array.NewDictionaryArray(kind, indexes, values))
+			got, err := DecodeDictionary(array.NewDictionaryArray(kind, indexes, values))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -50,17 +50,17 @@ func (r *Rows) Add(time int64, hash uint64, key []byte) {
 	r.Keys.Offsets = append(r.Keys.Offsets, int32(len(r.Keys.Bytes)))
 }
 
-// Room returns no rows, but memory for a few more than r has. Operators that collect rows with Add begin each
+// Preallocate returns no rows, but memory for a few more than r has. Operators that collect rows with Add begin each
 // batch with it, because the next one is mostly about as large as the last.
-func (r *Rows) Room() Rows {
+func (r *Rows) Preallocate() Rows {
 	more := func(n int) int { return n + n/8 + 1 }
 	return Rows{
-		Times:  uncleared.Room[int64](more(len(r.Times))),
-		Signs:  uncleared.Room[int8](more(len(r.Signs))),
-		Hashes: uncleared.Room[uint64](more(len(r.Hashes))),
+		Times:  uncleared.WithCap[int64](more(len(r.Times))),
+		Signs:  uncleared.WithCap[int8](more(len(r.Signs))),
+		Hashes: uncleared.WithCap[uint64](more(len(r.Hashes))),
 		Keys: rowkey.Column{
 			Bytes:   uncleared.Make(more(len(r.Keys.Bytes)))[:0],
-			Offsets: append(uncleared.Room[int32](more(len(r.Keys.Offsets))), 0),
+			Offsets: append(uncleared.WithCap[int32](more(len(r.Keys.Offsets))), 0),
 		},
 	}
 }

@@ -53,15 +53,15 @@ func (s *Scatter) Split(b *Batch) []*Batch {
 // better for more lanes.
 const mostSharing = 4
 
-// Share is Split for batches that are soon processed: a few lanes select their rows of the same columns, without a copy.
-func (s *Scatter) Share(b *Batch) []*Batch {
+// SplitZeroCopy is Split for batches that are soon processed: a few lanes select their rows of the same columns, without a copy.
+func (s *Scatter) SplitZeroCopy(b *Batch) []*Batch {
 	for _, c := range b.Cols {
 		c.NullN() // Arrow caches the count at its first use, which the lanes must not race for
 	}
 	if n := len(s.bounds); n == 0 || n >= mostSharing {
 		return s.Split(b)
 	}
-	s.perm = uncleared.Room[int32](b.N) // the batches keep it
+	s.perm = uncleared.WithCap[int32](b.N) // the batches keep it
 	return s.divide(b, func(idx []int32) *Batch {
 		b.Retain()
 		return Select(b, idx)

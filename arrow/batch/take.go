@@ -16,8 +16,8 @@ func Take(c arrow.Array, idx []int32) arrow.Array {
 	return gather(c, idx, nil)
 }
 
-// CutRows divides ascending row numbers before row n. It counts those of the rest from n, in place.
-func CutRows(rows []int32, n int) (first, rest []int32) {
+// SplitSelection divides ascending row numbers before row n. It counts those of the rest from n, in place.
+func SplitSelection(rows []int32, n int) (first, rest []int32) {
 	k, _ := slices.BinarySearch(rows, int32(n))
 	first, rest = rows[:k:k], rows[k:]
 	for i := range rest {

@@ -138,8 +138,8 @@ func Float(v Num, scale int32) float64 {
 	return f
 }
 
-// Text formats a decimal with all digits of its scale.
-func Text(v Num, scale int32) string { return v.ToString(scale) }
+// Format formats a decimal with all digits of its scale.
+func Format(v Num, scale int32) string { return v.ToString(scale) }
 
 // Parse parses a number with or without a decimal point and an exponent. The result has the
 // smallest scale that holds all digits, but not less than 0. ok reports whether s is a number that

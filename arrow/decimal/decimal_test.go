@@ -68,12 +68,12 @@ func TestAgainstBigIntegers(t *testing.T) {
 			ten(to)).Cmp(new(big.Int).Mul(y, ten(from))); got != want {
 			t.Fatalf("%s/10^%d against %s/10^%d: %d, want %d", x, from, y, to, got, want)
 		}
-		text := Text(a, from)
+		text := Format(a, from)
 		if f, _ := strconv.ParseFloat(text, 64); Float(a, from) != f {
 			t.Fatalf("%s as a float: %v, want %v", text, Float(a, from), f)
 		}
 		if back, ok := ParseAs(text, &arrow.Decimal128Type{Precision: MaxDigits, Scale: from}); !ok || back != a {
-			t.Fatalf("%s came back as %s, %v", text, Text(back, from), ok)
+			t.Fatalf("%s came back as %s, %v", text, Format(back, from), ok)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestParse(t *testing.T) {
 			38): "", "": "", "-": "", ".": "", "1e": "", "1,5": "", "0x1": "", "Inf": "", "1e999999999999": "",
 		"1.5e39": "", "--1": "", "1e-39": ""} {
 		v, scale, ok := Parse(text)
-		if got := Text(v, scale); ok != (want != "") || ok && got != want {
+		if got := Format(v, scale); ok != (want != "") || ok && got != want {
 			t.Errorf("%q is %s, %v; want %q", text, got, ok, want)
 		}
 	}

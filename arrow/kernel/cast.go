@@ -244,7 +244,7 @@ func formatter(t arrow.DataType) func(*vec, int) string {
 	case isText(t):
 		return func(v *vec, i int) string { return v.text(i) }
 	case isDecimal(t):
-		return func(v *vec, i int) string { return decimal.Text(v.decs[i], scaleOf(t)) }
+		return func(v *vec, i int) string { return decimal.Format(v.decs[i], scaleOf(t)) }
 	case isFloat(t):
 		return func(v *vec, i int) string { return strconv.FormatFloat(v.floats[i], 'g', -1, 64) }
 	case isBool(t):

@@ -220,7 +220,7 @@ func (o *rescale) eval(f *frame) *vec {
 	for i, x := range a.decs {
 		v, _, ok := decimal.Rescale(x, o.from, o.to.Scale)
 		if !(ok && decimal.Fits(v, o.to.Precision)) && !out.isNull(i) {
-			f.fail(i, fmt.Sprintf("%s does not fit %s", decimal.Text(x, o.from), o.to))
+			f.fail(i, fmt.Sprintf("%s does not fit %s", decimal.Format(x, o.from), o.to))
 		}
 		out.decs[i] = v
 	}
@@ -264,7 +264,7 @@ func (o *decimalToInt) eval(f *frame) *vec {
 		if v := int64(whole.LowBits()); whole == decimal128.FromI64(v) {
 			out.ints[i] = v
 		} else if !out.isNull(i) {
-			f.fail(i, fmt.Sprintf("%s is not an int64", decimal.Text(x, o.scale)))
+			f.fail(i, fmt.Sprintf("%s is not an int64", decimal.Format(x, o.scale)))
 		}
 	}
 	return out

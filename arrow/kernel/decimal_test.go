@@ -224,7 +224,7 @@ func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat
 	var have *big.Rat
 	switch a := got.(type) {
 	case *array.Decimal128:
-		have = rat(decimal.Text(a.Value(i), scaleOf(a.DataType())))
+		have = rat(decimal.Format(a.Value(i), scaleOf(a.DataType())))
 	case *array.Int64:
 		have = big.NewRat(a.Value(i), 1)
 	case *array.Boolean:

@@ -76,7 +76,7 @@ func (o *sinceEpoch) eval(f *frame) *vec {
 		}
 		us, ok := shifted(a.decs[i], o.power-o.scale)
 		if !ok {
-			f.fail(i, fmt.Sprintf("%s %s since 1970 is not a time", decimal.Text(a.decs[i], o.scale), o.unit))
+			f.fail(i, fmt.Sprintf("%s %s since 1970 is not a time", decimal.Format(a.decs[i], o.scale), o.unit))
 		}
 		out.ints[i] = us
 	}

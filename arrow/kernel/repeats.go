@@ -46,7 +46,7 @@ func (o *ofText) eval(f *frame) *vec {
 	if !ok || !o.know(d, f.n) {
 		return o.node.eval(f)
 	}
-	rows := rowkey.TextNumbers(d)
+	rows := rowkey.DictionaryIndices(d)
 	for i, x := range rows {
 		if len(o.bad) == 0 {
 			break

@@ -25,7 +25,7 @@ func (c *Column) resize(n, size int) {
 		c.Bytes = uncleared.Make(n * size)
 	}
 	if cap(c.Offsets) < n+1 {
-		c.Offsets = uncleared.Room[int32](n + 1)
+		c.Offsets = uncleared.WithCap[int32](n + 1)
 	}
 	c.Bytes, c.Offsets = c.Bytes[:n*size], c.Offsets[:n+1]
 	for i := range c.Offsets {

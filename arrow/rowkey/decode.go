@@ -126,9 +126,9 @@ func (d *Decoder) Split(key []byte, ends []int) ([]int, error) {
 	return ends, nil
 }
 
-// Text returns the value of a field of text, given exactly its bytes. It shares their memory. Null is
+// String returns the value of a field of text, given exactly its bytes. It shares their memory. Null is
 // empty text.
-func Text(field string) string {
+func String(field string) string {
 	if field[0] == null {
 		return ""
 	}

@@ -17,7 +17,7 @@ func Hash(c Column, dst []uint64) []uint64 {
 		return dst
 	}
 	if len(dst) == 0 && cap(dst) < n {
-		dst = uncleared.Room[uint64](n)
+		dst = uncleared.WithCap[uint64](n)
 	}
 	dst = slices.Grow(dst, n)
 	if c.AllEqual() {

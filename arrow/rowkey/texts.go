@@ -9,9 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// Texts encodes the keys of rows whose only key column is a dictionary of texts. Each text is encoded and hashed once for
+// DictionaryEncoder encodes the keys of rows whose only key column is a dictionary of texts. Each text is encoded and hashed once for
 // all batches that have the same dictionary. Only one goroutine may use it.
-type Texts struct {
+type DictionaryEncoder struct {
 	of     arrow.ArrayData // the dictionary
 	keys   Column          // of its texts, and at last of null, with some bytes behind them
 	hashes []uint64
@@ -26,7 +26,7 @@ type narrowKey struct{ hash, bytes uint64 }
 const shortKey = 16
 
 // Encode sets dst to the keys of the rows, and returns their hashes. It reuses the memory of both.
-func (t *Texts) Encode(e *Encoder, rows *array.Dictionary, dst *Column, hashes []uint64) []uint64 {
+func (t *DictionaryEncoder) Encode(e *Encoder, rows *array.Dictionary, dst *Column, hashes []uint64) []uint64 {
 	if of := rows.Dictionary(); t.of != of.Data() {
 		e.Encode([]arrow.Array{of}, of.Len(), &t.keys)
 		t.width = t.keys.Width()
@@ -36,15 +36,15 @@ func (t *Texts) Encode(e *Encoder, rows *array.Dictionary, dst *Column, hashes [
 		t.keys.Bytes = append(t.keys.Bytes, make([]byte, shortKey)...)
 		t.findNarrow()
 	}
-	of := TextNumbers(rows)
+	of := DictionaryIndices(rows)
 	if rows.NullN() == 0 && t.width > 0 {
 		return t.pickNarrow(of, dst, hashes)
 	}
 	return t.pick(of, dst, hashes)
 }
 
-// TextNumbers returns the number of each row's text in a dictionary. The number of null is that behind the last text.
-func TextNumbers(rows *array.Dictionary) []int32 {
+// DictionaryIndices returns the number of each row's text in a dictionary. The number of null is that behind the last text.
+func DictionaryIndices(rows *array.Dictionary) []int32 {
 	numbers := rows.Indices().(*array.Int32).Int32Values()
 	if rows.NullN() == 0 {
 		return numbers
@@ -58,7 +58,7 @@ func TextNumbers(rows *array.Dictionary) []int32 {
 	return out
 }
 
-func (t *Texts) findNarrow() {
+func (t *DictionaryEncoder) findNarrow() {
 	if t.narrow = t.narrow[:0]; t.width > 8 {
 		t.width = 0
 	}
@@ -68,13 +68,13 @@ func (t *Texts) findNarrow() {
 }
 
 // pickNarrow is pick for keys of the same small width.
-func (t *Texts) pickNarrow(of []int32, dst *Column, hashes []uint64) []uint64 {
+func (t *DictionaryEncoder) pickNarrow(of []int32, dst *Column, hashes []uint64) []uint64 {
 	dst.resize(len(of), t.width)
 	if cap(dst.Bytes) < len(dst.Bytes)+8 {
 		dst.Bytes = uncleared.Make(len(dst.Bytes) + 8)[:len(dst.Bytes)]
 	}
 	if cap(hashes) < len(of) {
-		hashes = uncleared.Room[uint64](len(of))
+		hashes = uncleared.WithCap[uint64](len(of))
 	}
 	hashes = hashes[:len(of)]
 	b := dst.Bytes[:len(dst.Bytes)+8]
@@ -88,12 +88,12 @@ func (t *Texts) pickNarrow(of []int32, dst *Column, hashes []uint64) []uint64 {
 }
 
 // pick sets dst to the keys of the given texts, and returns their hashes.
-func (t *Texts) pick(of []int32, dst *Column, hashes []uint64) []uint64 {
+func (t *DictionaryEncoder) pick(of []int32, dst *Column, hashes []uint64) []uint64 {
 	if cap(hashes) < len(of) {
-		hashes = uncleared.Room[uint64](len(of))
+		hashes = uncleared.WithCap[uint64](len(of))
 	}
 	if cap(dst.Offsets) < len(of)+1 {
-		dst.Offsets = uncleared.Room[int32](len(of) + 1)
+		dst.Offsets = uncleared.WithCap[int32](len(of) + 1)
 	}
 	hashes, dst.Offsets = hashes[:len(of)], dst.Offsets[:len(of)+1]
 	at := int32(0)

@@ -19,7 +19,7 @@ func TestTexts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var coded Texts
+	var coded DictionaryEncoder
 	var got, want Column
 	var hashes []uint64
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String}

@@ -210,7 +210,7 @@ func plainSetter(f field, c arrow.Array) setter {
 	case *array.Decimal128:
 		scale := c.DataType().(*arrow.Decimal128Type).Scale
 		if f.typ.Kind() == reflect.String {
-			return func(p unsafe.Pointer, i int) { *(*string)(p) = decimal.Text(c.Value(i), scale) }
+			return func(p unsafe.Pointer, i int) { *(*string)(p) = decimal.Format(c.Value(i), scale) }
 		}
 		return func(p unsafe.Pointer, i int) { *(*float64)(p) = decimal.Float(c.Value(i), scale) }
 	}

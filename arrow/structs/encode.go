@@ -56,8 +56,8 @@ func (e *Encoder[T]) Append(v *T) {
 // Len returns the number of rows since the last Flush.
 func (e *Encoder[T]) Len() int { return e.b.Len() }
 
-// Text returns the total size of their string and binary values.
-func (e *Encoder[T]) Text() int { return e.b.Text() }
+// StringBytes returns the total size of their string and binary values.
+func (e *Encoder[T]) StringBytes() int { return e.b.StringBytes() }
 
 // Truncate removes all rows from row n on.
 func (e *Encoder[T]) Truncate(n int) { e.b.Truncate(n) }

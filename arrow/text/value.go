@@ -73,7 +73,7 @@ func PlainFormatter(c arrow.Array) Formatter {
 	case *array.Decimal128:
 		scale := c.DataType().(*arrow.Decimal128Type).Scale
 		return func(dst []byte, i int) ([]byte, error) {
-			return append(dst, decimal.Text(c.Value(i), scale)...), nil
+			return append(dst, decimal.Format(c.Value(i), scale)...), nil
 		}
 	case *array.Float64:
 		return func(dst []byte, i int) ([]byte, error) { return appendNumber(dst, c.Value(i), 64), nil }

@@ -1,7 +1,7 @@
 package uncleared
 
-// Pieces is a sequence of bytes in several parts, which stay where they are as it grows.
-type Pieces struct {
+// Chunks is a sequence of bytes in several parts, which stay where they are as it grows.
+type Chunks struct {
 	list     [][]byte
 	size     int
 	block    []byte // memory for copied bytes
@@ -12,7 +12,7 @@ type Pieces struct {
 const leastBlock, largestBlock = 4 << 10, 256 << 10
 
 // Write implements io.Writer. It copies b.
-func (p *Pieces) Write(b []byte) (int, error) {
+func (p *Chunks) Write(b []byte) (int, error) {
 	n := len(b)
 	p.size += n
 	for len(b) > 0 {
@@ -31,7 +31,7 @@ func (p *Pieces) Write(b []byte) (int, error) {
 }
 
 // Keep appends pieces without a copy. Their memory must not be changed any more.
-func (p *Pieces) Keep(pieces ...[]byte) {
+func (p *Chunks) Keep(pieces ...[]byte) {
 	for _, b := range pieces {
 		p.size += len(b)
 	}
@@ -40,7 +40,7 @@ func (p *Pieces) Keep(pieces ...[]byte) {
 }
 
 // Len returns the number of bytes.
-func (p *Pieces) Len() int { return p.size }
+func (p *Chunks) Len() int { return p.size }
 
 // List returns the parts.
-func (p *Pieces) List() [][]byte { return p.list }
+func (p *Chunks) List() [][]byte { return p.list }

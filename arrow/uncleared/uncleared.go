@@ -33,8 +33,8 @@ type Value interface {
 	~bool | ~int8 | ~uint8 | ~int32 | ~uint32 | ~int64 | ~uint64 | ~float64
 }
 
-// Room returns an empty slice with room for n values.
-func Room[T Value](n int) []T {
+// WithCap returns an empty slice with room for n values.
+func WithCap[T Value](n int) []T {
 	var zero T
 	b := Make(n * int(unsafe.Sizeof(zero)))
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), n)[:0]
@@ -43,8 +43,8 @@ func Room[T Value](n int) []T {
 // Buffer is a sequence of bytes that grows.
 type Buffer struct{ data []byte }
 
-// On returns a Buffer that appends to data.
-func On(data []byte) *Buffer { return &Buffer{data} }
+// NewBuffer returns a Buffer that appends to data.
+func NewBuffer(data []byte) *Buffer { return &Buffer{data} }
 
 // Grow makes room for n more bytes.
 func (b *Buffer) Grow(n int) {

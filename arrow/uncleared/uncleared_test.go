@@ -51,7 +51,7 @@ func BenchmarkMake(b *testing.B) {
 // The parts are those that were written and kept, in their order.
 func TestPieces(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	var p uncleared.Pieces
+	var p uncleared.Chunks
 	var want []byte
 	for i := range 3000 {
 		b := bytes.Repeat([]byte{byte(i)}, rng.IntN(1<<rng.IntN(14)))

@@ -59,14 +59,14 @@ func (c *column) reset() {
 	case arrow.BOOL:
 		c.bits = make([]bool, 0, n)
 	case arrow.STRING, arrow.BINARY:
-		c.offs = append(uncleared.Room[int32](n+1), 0)
+		c.offs = append(uncleared.WithCap[int32](n+1), 0)
 		c.bytes = uncleared.Make(size)[:0]
 	case arrow.FLOAT32, arrow.FLOAT64:
-		c.flts = uncleared.Room[float64](n)
+		c.flts = uncleared.WithCap[float64](n)
 	case arrow.DECIMAL128:
 		c.decs = make([]decimal128.Num, 0, n)
 	default:
-		c.ints = uncleared.Room[int64](n)
+		c.ints = uncleared.WithCap[int64](n)
 	}
 }
 
@@ -78,8 +78,8 @@ func (b *Builder) Len() int {
 	return b.cols[0].n
 }
 
-// Text returns the total size of the string and binary values.
-func (b *Builder) Text() int { return b.text }
+// StringBytes returns the total size of the string and binary values.
+func (b *Builder) StringBytes() int { return b.text }
 
 func (c *column) added() {
 	c.n++
@@ -210,8 +210,8 @@ func (b *Builder) Truncate(n int) {
 	}
 }
 
-// Values returns the number of values in a column. It exceeds Len while a row is being appended.
-func (b *Builder) Values(col int) int { return b.cols[col].n }
+// ColumnLen returns the number of values in a column. It exceeds Len while a row is being appended.
+func (b *Builder) ColumnLen(col int) int { return b.cols[col].n }
 
 // TruncateColumn removes the values of a column from row n on.
 func (b *Builder) TruncateColumn(col, n int) {

@@ -38,9 +38,9 @@ const (
 	plainBatches = 64
 )
 
-// FindRepeats lets the columns of text be dictionaries, with indexes of 32 bits, in the batches in which texts repeat. It
+// EnableDictionaries lets the columns of text be dictionaries, with indexes of 32 bits, in the batches in which texts repeat. It
 // must be called before the first row is appended.
-func (b *Builder) FindRepeats() {
+func (b *Builder) EnableDictionaries() {
 	for i := range b.cols {
 		if c := &b.cols[i]; c.t.ID() == arrow.STRING || c.t.ID() == arrow.BINARY {
 			c.repeats = &repeats{coded: true}
@@ -52,7 +52,7 @@ func (b *Builder) FindRepeats() {
 func (r *repeats) begin(rows int) {
 	r.wait = max(0, r.wait-1)
 	if r.coded = r.wait == 0; r.coded {
-		r.indexes = uncleared.Room[int32](rows)
+		r.indexes = uncleared.WithCap[int32](rows)
 	}
 }
 
@@ -73,7 +73,7 @@ func (r *repeats) index(v string) (i int32, ok bool) {
 	if r.known == nil {
 		// The memory must not move, because all batches refer to it. Its unused part costs nothing.
 		r.known, r.text = map[string]int32{}, uncleared.Make(mostTextBytes)[:0]
-		r.ends = append(uncleared.Room[int32](mostTexts+1), 0)
+		r.ends = append(uncleared.WithCap[int32](mostTexts+1), 0)
 	}
 	at := len(r.text)
 	r.text = append(r.text, v...)
@@ -115,7 +115,7 @@ func (c *column) appendText(v string) {
 // expand makes the batch's column plain, and forgets the dictionary.
 func (c *column) expand() {
 	r := c.repeats
-	c.offs = append(uncleared.Room[int32](cap(r.indexes)+1), 0)
+	c.offs = append(uncleared.WithCap[int32](cap(r.indexes)+1), 0)
 	for k, i := range r.indexes {
 		if c.valid == nil || c.valid[k] {
 			c.bytes = append(c.bytes, r.text[r.ends[i]:r.ends[i+1]]...)

@@ -31,7 +31,7 @@ func TestRepeats(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, b := rand.New(rand.NewPCG(1, 2)), NewBuilder(repeatsSchema)
-			b.FindRepeats()
+			b.EnableDictionaries()
 			var last arrow.Array
 			for range 4 {
 				var want []string
@@ -58,8 +58,8 @@ func TestRepeats(t *testing.T) {
 						size += len(v)
 					}
 				}
-				if b.Text() != size {
-					t.Errorf("the builder has %d bytes of text, want %d", b.Text(), size)
+				if b.StringBytes() != size {
+					t.Errorf("the builder has %d bytes of text, want %d", b.StringBytes(), size)
 				}
 				last = b.Build()[0]
 				if last.Len() != len(want) {
@@ -81,7 +81,7 @@ func TestRepeats(t *testing.T) {
 // A column of nulls has no dictionary, for which readers would have to be prepared.
 func TestRepeatsOfNull(t *testing.T) {
 	b := NewBuilder(repeatsSchema)
-	b.FindRepeats()
+	b.EnableDictionaries()
 	b.AppendNull(0)
 	if c := b.Build()[0]; c.DataType().ID() != arrow.STRING || c.NullN() != 1 {
 		t.Errorf("the column is %v of type %s, want a null string", c, c.DataType())

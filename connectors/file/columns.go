@@ -91,7 +91,7 @@ func (c fastColumn) some(n int64, rows []int32) (arrow.Array, error) {
 // canonical converts new timestamps in place. All other types are canonical already.
 func canonical(c arrow.Array, err error) (arrow.Array, error) {
 	if times, ok := c.(*array.Timestamp); ok && err == nil {
-		return batch.OwnTimes(times), nil
+		return batch.NormalizeTimestampsInPlace(times), nil
 	}
 	return c, err
 }

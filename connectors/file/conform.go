@@ -58,7 +58,7 @@ func conform(c arrow.Array, to arrow.Field) (arrow.Array, error) {
 	case !asBytes && (wider(from, to.Type) == nil || to.Type.ID() == arrow.FLOAT32):
 		return nil, fmt.Errorf("is %s, not %s", from, to.Type)
 	}
-	plain, err := batch.Plain(c)
+	plain, err := batch.DecodeDictionary(c)
 	if err != nil {
 		return nil, fmt.Errorf("is damaged: %w", err)
 	}

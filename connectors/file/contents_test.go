@@ -39,7 +39,7 @@ func convert(t *testing.T, s file.Source, to file.Format) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	schema = arrow.NewSchema(slices.DeleteFunc(schema.Fields(), func(f arrow.Field) bool { return !batch.Carried(f.Type) }), nil)
+	schema = arrow.NewSchema(slices.DeleteFunc(schema.Fields(), func(f arrow.Field) bool { return !batch.Supported(f.Type) }), nil)
 	var out strings.Builder
 	for _, split := range splits {
 		r, err := s.Open(t.Context(), connectors.Env{}, schema, split, "")

@@ -35,7 +35,7 @@ func growing() (recs []arrow.RecordBatch) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	for range 2 {
 		b := batch.NewBuilder(schema)
-		b.FindRepeats()
+		b.EnableDictionaries()
 		for i := range 4 {
 			for k := range 2000 {
 				b.AppendString(0, fmt.Sprint("a text that repeats ", k%(100*(i+1))))

@@ -84,7 +84,7 @@ type division struct {
 // partFile is the file of one partition.
 type partFile struct {
 	folder string
-	body   uncleared.Pieces
+	body   uncleared.Chunks
 	writer writer // nil until there are rows
 }
 
@@ -173,7 +173,7 @@ func (d *division) encode(ctx context.Context, end bool) error {
 			if !end {
 				return nil
 			}
-			defer func() { f.body = uncleared.Pieces{} }() // lets the garbage collector free it
+			defer func() { f.body = uncleared.Chunks{} }() // lets the garbage collector free it
 			return d.put(ctx, f.folder, f.body.List())
 		})
 	}

@@ -20,7 +20,7 @@ import (
 
 // encode returns the rows in a format. Equal rows give equal bytes.
 func encode(f Format, rows array.RecordReader) (objstore.Pieces, error) {
-	var b uncleared.Pieces
+	var b uncleared.Chunks
 	err := Write(&b, f, rows)
 	return b.List(), err
 }

@@ -97,7 +97,7 @@ func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, e
 				fields[k], from[f.Name] = f, file
 			case f.Type.ID() == arrow.NULL:
 				fields[k].Nullable = true
-			case batch.Carried(f.Type) && wider(fields[k].Type, f.Type) == nil:
+			case batch.Supported(f.Type) && wider(fields[k].Type, f.Type) == nil:
 				return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is %s in %s and %s in %s; "+
 					"if the files are CSV or JSON lines, give the source a Schema", f.Name, fields[k].Type, from[f.Name], f.Type, file))
 			default:
@@ -112,7 +112,7 @@ func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, e
 // hasAll checks that a file has all columns of the first one that jobs can use.
 func hasAll(first string, a *arrow.Schema, other string, b *arrow.Schema) error {
 	for _, f := range a.Fields() {
-		if batch.Carried(f.Type) && !b.HasField(f.Name) {
+		if batch.Supported(f.Type) && !b.HasField(f.Name) {
 			return lacksColumn(first, f.Name, other)
 		}
 	}

@@ -222,7 +222,7 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	r.left.Store(r.total - r.row)
 	c = connectors.Chunk{After: connectors.Position(fmt.Sprintf("row %d", r.row)),
 		Done: float64(r.row) / float64(max(1, r.total))}
-	c.Needed, r.rows = batch.CutRows(r.rows, int(n))
+	c.Needed, r.rows = batch.SplitSelection(r.rows, int(n))
 	c.Rows, err = ordered(part, r.schema, r.repeats)
 	return c, err
 }
@@ -301,7 +301,7 @@ func ordered(rec arrow.RecordBatch, schema *arrow.Schema, repeats bool) (arrow.R
 	defer wanted.Release()
 	normalize := batch.Normalize
 	if repeats {
-		normalize = batch.NormalizeRepeats
+		normalize = batch.NormalizeKeepDictionaries
 	}
 	norm, err := normalize(wanted)
 	if err != nil {

@@ -41,7 +41,7 @@ func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema
 			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is in %s as well as in the names of folders: "+
 				"remove it from the partitions to read it from the files", f.Name, file))
 		}
-		if !batch.Carried(f.Type) {
+		if !batch.Supported(f.Type) {
 			return nil, sabot.WithKind(sabot.Invalid,
 				fmt.Errorf("partition %q has type %s, which cannot be read from the name of a folder", f.Name, f.Type))
 		}
@@ -145,7 +145,7 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 		return arrow.NewSchema([]arrow.Field{{Name: "\x00", Type: arrow.BinaryTypes.String, Nullable: true}}, nil), nil
 	}
 	for _, c := range batch.NormalizeSchema(schema).Fields() {
-		if batch.Carried(c.Type) && (among == nil || slices.Contains(among, c.Name)) {
+		if batch.Supported(c.Type) && (among == nil || slices.Contains(among, c.Name)) {
 			return arrow.NewSchema([]arrow.Field{c}, nil), nil
 		}
 	}

@@ -129,7 +129,7 @@ func lacksColumn(first, name, other string) error {
 func (s Source) declared() (*arrow.Schema, error) {
 	if s.Schema != nil {
 		for _, f := range s.Schema.Fields() {
-			if !batch.Carried(f.Type) {
+			if !batch.Supported(f.Type) {
 				return nil, sabot.WithKind(sabot.Invalid,
 					fmt.Errorf("column %q has type %s, which cannot be read from text", f.Name, f.Type))
 			}

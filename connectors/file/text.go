@@ -117,7 +117,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	// Read records until the chunk is full. Bad records count as well, since they take memory too.
 	read, raw := 0, 0 // records; bytes of bad ones
-	for ; read < r.maxRows && r.build.Text()+raw < batch.MaxBytes; read++ {
+	for ; read < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
 		rec, line, err := r.in.next()
 		if errors.Is(err, io.EOF) || errors.Is(err, errNotYet) || errors.Is(err, errUnfinished) {
 			if read == 0 {

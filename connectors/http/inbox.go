@@ -114,7 +114,7 @@ func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Tim
 			return 0, err
 		}
 	}
-	before, size := b.build.Text(), int64(0)
+	before, size := b.build.StringBytes(), int64(0)
 	for i, m := range messages {
 		if err := b.decoder.Decode(ctx, b.build, m); err != nil {
 			return 0, fmt.Errorf("object %d: %w", i+1, err)
@@ -129,7 +129,7 @@ func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Tim
 			b.build.AppendNull(b.id)
 		}
 		// Rows can be far larger than the body: even {} fills every column and repeats the id.
-		size = int64(b.build.Text() - before + 8*(i+1)*b.schema.NumFields())
+		size = int64(b.build.StringBytes() - before + 8*(i+1)*b.schema.NumFields())
 		if memory != nil && size > memory.budget.limit {
 			return 0, refusal(http.StatusRequestEntityTooLarge,
 				"the rows need more than %d bytes: send smaller requests, or raise --memory", memory.budget.limit)

@@ -80,7 +80,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	var chunk connectors.Chunk
 	rows, raw := 0, 0 // raw: bytes of bad records, which take memory too
 	var rec record
-	for rows+len(chunk.Bad) < r.maxRows && r.build.Text()+raw < batch.MaxBytes {
+	for rows+len(chunk.Bad) < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes {
 		ok, err := r.next(&rec)
 		if err != nil && rows+len(chunk.Bad) > 0 {
 			break // the next call returns the error again

@@ -60,7 +60,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	var c connectors.Chunk
 	rows, moved := 0, false
-	for rows+len(c.Bad) < r.most && r.build.Text() < mostText {
+	for rows+len(c.Bad) < r.most && r.build.StringBytes() < mostText {
 		if r.record == nil {
 			record, err := r.fetcher.next()
 			if err != nil && !moved {

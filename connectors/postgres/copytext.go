@@ -186,7 +186,7 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 		}
 		return appendTime(b, c.Value(i).ToTime(), "-01-02")
 	case *array.Decimal128:
-		return append(b, decimal.Text(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)...)
+		return append(b, decimal.Format(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)...)
 	}
 	return appendText(b, col.ValueStr(i)) // jobs have no other types
 }

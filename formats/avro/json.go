@@ -22,7 +22,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 		if !ok {
 			in.invalid("a decimal has more than %d digits", decimal.MaxDigits)
 		}
-		return append(dst, decimal.Text(v, s.scale)...)
+		return append(dst, decimal.Format(v, s.scale)...)
 	case s.logical == "date":
 		return append(text.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":

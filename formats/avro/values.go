@@ -209,7 +209,7 @@ func decimalBytes(s *schema, c *array.Decimal128) func(i int) ([]byte, error) {
 	return func(i int) ([]byte, error) {
 		v, exact, ok := decimal.Rescale(c.Value(i), scale, s.scale)
 		if !ok || !exact || !decimal.Fits(v, s.digits) {
-			return nil, errors.New(decimal.Text(c.Value(i), scale) + " does not fit the decimal of the schema")
+			return nil, errors.New(decimal.Format(c.Value(i), scale) + " does not fit the decimal of the schema")
 		}
 		b := binary.BigEndian.AppendUint64(nil, uint64(v.HighBits()))
 		b = binary.BigEndian.AppendUint64(b, v.LowBits())

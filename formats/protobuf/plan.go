@@ -127,7 +127,7 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 	}
 	row := 0
 	if len(p.entries) > 0 {
-		row = to.Values(p.entries[0].column.At)
+		row = to.ColumnLen(p.entries[0].column.At)
 	}
 	for at := 0; at < len(m); {
 		tag, n := binary.Uvarint(m[at:])
@@ -154,7 +154,7 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 			return invalid("field %d at byte %d of %d ends too early", number, at, len(m))
 		}
 		at = end
-		if to.Values(e.column.At) > row { // of several values, the last one counts
+		if to.ColumnLen(e.column.At) > row { // of several values, the last one counts
 			to.TruncateColumn(e.column.At, row)
 		}
 		switch e.code {
@@ -224,7 +224,7 @@ func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
 		}
 	}
 	for _, e := range p.entries {
-		if to.Values(e.column.At) > row {
+		if to.ColumnLen(e.column.At) > row {
 			continue
 		}
 		var err error

@@ -107,7 +107,7 @@ func (b *binder) projected() map[string]*arrow.Schema {
 		var fields []arrow.Field
 		for _, f := range n.Out.Columns.Fields() {
 			by := in[f.Name]
-			if by != nil && !batch.Carried(f.Type) {
+			if by != nil && !batch.Supported(f.Type) {
 				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
 					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
 					f.Name, n.Spec.Name, f.Type)
@@ -117,7 +117,7 @@ func (b *binder) projected() map[string]*arrow.Schema {
 			}
 		}
 		if len(fields) == 0 { // the job only counts rows, and a batch needs at least one column
-			i := slices.IndexFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool { return batch.Carried(f.Type) })
+			i := slices.IndexFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool { return batch.Supported(f.Type) })
 			if i < 0 {
 				b.problem(n.Spec, "jobs do not support the type of any of its columns: %s", n.Out)
 				continue

@@ -340,7 +340,7 @@ func (w *Writer) grow(n int) {
 		each := w.Len()/w.rows + 3 // with the row's part of the filter
 		size = len(w.dst) + n + 64<<10 + each*(w.expected-w.rows)*33/32
 	}
-	w.dst = append(uncleared.Room[byte](size), w.dst...)
+	w.dst = append(uncleared.WithCap[byte](size), w.dst...)
 }
 
 // bufferExtra is more than a buffer takes in a segment besides its uncompressed bytes.

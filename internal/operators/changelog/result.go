@@ -88,7 +88,7 @@ func (r *ResultReader) Next() (recs []arrow.RecordBatch, err error) {
 		for i := range rows.Len() {
 			r.rows.AppendStored(out, 0, rows, i)
 			out.AppendString(len(r.rows.Fields), connectors.OpInsert)
-			if n++; operator.BatchFull(n, out.Text()) || i == rows.Len()-1 {
+			if n++; operator.BatchFull(n, out.StringBytes()) || i == rows.Len()-1 {
 				b := batch.New(r.schema, out.Build(), n, nil)
 				recs, n = append(recs, batch.ToRecord(b)), 0
 				b.Release()

@@ -134,10 +134,10 @@ func release(cols []arrow.Array) {
 // returns their number.
 func (c *changedGroups) compute(slots []uint32) (n int, err error) {
 	k := c.of.keys
-	for n < len(slots) && !operator.BatchFull(n, c.now.Text()) {
-		some, before := slots[n:min(n+c.some.Next(), len(slots))], c.now.Text()
+	for n < len(slots) && !operator.BatchFull(n, c.now.StringBytes()) {
+		some, before := slots[n:min(n+c.some.Next(), len(slots))], c.now.StringBytes()
 		for i, s := range some {
-			if operator.BatchFull(0, c.now.Text()) {
+			if operator.BatchFull(0, c.now.StringBytes()) {
 				some = some[:i]
 				break
 			}
@@ -146,7 +146,7 @@ func (c *changedGroups) compute(slots []uint32) (n int, err error) {
 			}
 		}
 		c.of.aggs.Emit(k.Cols, some, c.now, c.keys)
-		c.some.Built(len(some), c.now.Text()-before)
+		c.some.Built(len(some), c.now.StringBytes()-before)
 		n += len(some)
 	}
 	return n, nil

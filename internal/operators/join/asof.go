@@ -179,7 +179,7 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 		left.AppendTo(a.due.columns, 0, left.entries.Cols, a.one[:])
 		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
 		a.due.slots = append(a.due.slots, slot)
-		if operator.BatchFull(len(a.due.slots), a.due.columns.Text()) {
+		if operator.BatchFull(len(a.due.slots), a.due.columns.StringBytes()) {
 			return a.match(out)
 		}
 		return nil

@@ -20,7 +20,7 @@ type LookupKind struct{ operator.Stateless }
 // TableColumns returns a table's columns of supported types, in the form that a plan stores.
 func TableColumns(s *arrow.Schema) (out []plan.Column) {
 	for _, f := range batch.NormalizeSchema(s).Fields() {
-		if batch.Carried(f.Type) {
+		if batch.Supported(f.Type) {
 			out = append(out, plan.Column{Name: f.Name, Type: f.Type.String(), Nullable: f.Nullable})
 		}
 	}

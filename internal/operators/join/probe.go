@@ -202,7 +202,7 @@ func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
 				return nil
 			}
 			s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))
-			if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.Text()) {
+			if operator.BatchFull(len(s.unmatched.ends), s.unmatched.columns.StringBytes()) {
 				return j.emitter.emitUnmatched(j, i, out)
 			}
 			return nil

@@ -226,7 +226,7 @@ func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error)
 		if r.Op == plan.OpCol {
 			of, _ := schema.FieldsByName(r.Column)
 			f.Nullable = of[0].Nullable
-			if !batch.Carried(f.Type) {
+			if !batch.Supported(f.Type) {
 				bad = append(bad, fmt.Errorf("column %q has type %s, which jobs do not support", r.Name, f.Type))
 			}
 		}

@@ -29,7 +29,7 @@ func Plain(c arrow.Array) arrow.Array {
 		return c
 	}
 	defer c.Release()
-	texts, err := batch.Plain(c)
+	texts, err := batch.DecodeDictionary(c)
 	if err != nil { // unreachable: texts need no conversion
 		panic(err)
 	}

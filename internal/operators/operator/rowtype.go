@@ -101,7 +101,7 @@ func (t RowType) Field(name string) (arrow.Field, error) {
 		return arrow.Field{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(t.Names(), ", "),
 			base.DidYouMean(name, t.Names()))
 	}
-	if !batch.Carried(f[0].Type) {
+	if !batch.Supported(f[0].Type) {
 		return f[0], fmt.Errorf("column %q has type %s, which jobs do not support", name, types.Name(f[0].Type))
 	}
 	return f[0], nil

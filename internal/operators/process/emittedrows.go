@@ -43,7 +43,7 @@ func (e *emittedRows) take(keys *objstate.Keys) (rows batch.Rows) {
 	if !e.bare {
 		rows.Times = e.times
 		rows.Hashes, rows.Keys = keys.KeysOf(e.slots)
-		e.times, e.slots = uncleared.Room[int64](e.n+e.n/8+1), e.slots[:0]
+		e.times, e.slots = uncleared.WithCap[int64](e.n+e.n/8+1), e.slots[:0]
 	}
 	e.n, e.kept, e.text = 0, 0, 0
 	return rows

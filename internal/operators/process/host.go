@@ -47,7 +47,7 @@ func (h host) field(i int) string {
 func (h host) Key(i int) any { return h.p.decoder.Value(i, h.field(i)) }
 
 // KeyText implements udf.Host.
-func (h host) KeyText(i int) string { return rowkey.Text(h.field(i)) }
+func (h host) KeyText(i int) string { return rowkey.String(h.field(i)) }
 
 // KeyInt implements udf.Host.
 func (h host) KeyInt(i int) int64 { return rowkey.Int(h.field(i)) }

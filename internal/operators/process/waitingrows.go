@@ -103,7 +103,7 @@ func (b *rowBuilder) Add(slot, x uint32) error {
 }
 
 // full reports whether the collected rows fill a batch.
-func (b *rowBuilder) full() bool { return operator.BatchFull(b.columns.Len(), b.columns.Text()) }
+func (b *rowBuilder) full() bool { return operator.BatchFull(b.columns.Len(), b.columns.StringBytes()) }
 
 // take returns the collected rows, or nil if there are none.
 func (b *rowBuilder) take() *batch.Batch {

@@ -70,7 +70,7 @@ func newKeepLast(n *operator.Node, lane operator.Lane) *keepLast {
 }
 
 // UseDictionaries implements RepeatsText.
-func (l *keepLast) UseDictionaries() { l.out.FindRepeats() }
+func (l *keepLast) UseDictionaries() { l.out.EnableDictionaries() }
 
 // TakesDictionaries implements TakesDictionaries.
 func (l *keepLast) TakesDictionaries(int) (takes, passes bool) { return true, false }

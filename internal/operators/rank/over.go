@@ -271,7 +271,7 @@ func (o *over) emitFrames(out operator.Collector) error {
 // emitResults appends the current row of each frame to the output, with its aggregates.
 func (o *over) emitResults(out operator.Collector) error {
 	for from := 0; from < len(o.frames); {
-		some, before := o.frames[from:min(from+o.some.Next(), len(o.frames))], o.out.Text()
+		some, before := o.frames[from:min(from+o.some.Next(), len(o.frames))], o.out.StringBytes()
 		o.shown, o.results = o.shown[:0], o.results[:0]
 		for k, f := range some {
 			o.shown, o.results = append(o.shown, f.row), append(o.results, uint32(from+k))
@@ -279,7 +279,7 @@ func (o *over) emitResults(out operator.Collector) error {
 		}
 		o.rows.AppendTo(o.out.Builder, 0, o.rows.Entries.Cols, o.shown)
 		o.aggs.Emit(o.acc.Cols, o.results, o.out.Builder, len(o.rows.Fields))
-		o.some.Built(len(some), o.out.Text()-before)
+		o.some.Built(len(some), o.out.StringBytes()-before)
 		if err := o.out.FlushFull(out); err != nil {
 			return err
 		}

@@ -91,7 +91,7 @@ func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, dated bool
 const datedWidth = base.Time(60_000_000)
 
 // UseDictionaries implements RepeatsText.
-func (t *top) UseDictionaries() { t.out.FindRepeats() }
+func (t *top) UseDictionaries() { t.out.EnableDictionaries() }
 
 // TakesDictionaries implements TakesDictionaries.
 func (t *top) TakesDictionaries(int) (takes, passes bool) { return true, false }

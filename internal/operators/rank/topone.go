@@ -61,7 +61,7 @@ func newTopOne(n *operator.Node, lane operator.Lane) *topOne {
 }
 
 // UseDictionaries implements RepeatsText.
-func (t *topOne) UseDictionaries() { t.out.FindRepeats() }
+func (t *topOne) UseDictionaries() { t.out.EnableDictionaries() }
 
 // TakesDictionaries implements TakesDictionaries.
 func (t *topOne) TakesDictionaries(int) (takes, passes bool) { return true, false }

@@ -45,7 +45,7 @@ func (r *ChangeBuilder) AddAll(keys *objstate.Keys, slots []uint32, sign int8, o
 
 // FlushFull passes on the rows collected so far if they fill a batch.
 func (r *ChangeBuilder) FlushFull(out operator.Collector) error {
-	if operator.BatchFull(len(r.data.Signs), r.Text()) {
+	if operator.BatchFull(len(r.data.Signs), r.StringBytes()) {
 		return r.Flush(out)
 	}
 	return nil
@@ -66,6 +66,6 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	if !r.minus {
 		b.Signs = nil
 	}
-	r.data, r.minus = r.data.Room(), false
+	r.data, r.minus = r.data.Preallocate(), false
 	return out.Emit(b)
 }

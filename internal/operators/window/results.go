@@ -59,15 +59,15 @@ func (r *windowResults) Add(key []byte, hash uint64, w windowBounds, at base.Tim
 // AddAll is add for many keys of a window. Slots are those of the keys and of their accumulators.
 func (r *windowResults) addAll(t *objstate.Table, w windowBounds, slots []uint32, panes []int64, out operator.Collector) error {
 	for len(slots) > 0 {
-		n, most, before := 0, min(len(slots), r.some.Next(), operator.EmitRows-len(r.rows.Times)), r.out.Text()
-		for n < most && (n == 0 || !operator.BatchFull(0, r.out.Text())) {
+		n, most, before := 0, min(len(slots), r.some.Next(), operator.EmitRows-len(r.rows.Times)), r.out.StringBytes()
+		for n < most && (n == 0 || !operator.BatchFull(0, r.out.StringBytes())) {
 			if err := r.addKey(t.Key(slots[n]), t.Hash(slots[n]), w.end-1); err != nil {
 				return err
 			}
 			n++
 		}
 		r.addValues(w, t.Cols, slots[:n], panes[:min(n, len(panes))])
-		r.some.Built(n, r.out.Text()-before)
+		r.some.Built(n, r.out.StringBytes()-before)
 		if err := r.flushFull(out); err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (r *windowResults) addValues(w windowBounds, cols []objstate.Column, slots 
 
 // FlushFull passes on the results if they fill a batch.
 func (r *windowResults) flushFull(out operator.Collector) error {
-	if !operator.BatchFull(len(r.rows.Times), r.out.Text()) {
+	if !operator.BatchFull(len(r.rows.Times), r.out.StringBytes()) {
 		return nil
 	}
 	return r.flush(out)
@@ -115,7 +115,7 @@ func (r *windowResults) flush(out operator.Collector) error {
 	if r.untimed {
 		b.Times = nil
 	}
-	r.rows = r.rows.Room()
+	r.rows = r.rows.Preallocate()
 	r.rows.Signs = nil // all results are inserts
 	return out.Emit(b)
 }

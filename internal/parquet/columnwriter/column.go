@@ -25,7 +25,7 @@ type column struct {
 	known      int        // values of the dictionary that pages refer to
 	knownBytes int        // their size
 
-	done         uncleared.Pieces // finished pages
+	done         uncleared.Chunks // finished pages
 	size         int64            // of these pages before compression
 	plain, coded int32            // number of these pages that have values, and indexes in the dictionary
 	rows, nulls  int64

@@ -137,7 +137,7 @@ func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 	for c, f := range schema.Fields() {
 		v := cols[c].GetOneForMarshal(i)
 		if d, ok := cols[c].(*array.Decimal128); ok && d.IsValid(i) {
-			v = json.Number(decimal.Text(d.Value(i), d.DataType().(*arrow.Decimal128Type).Scale))
+			v = json.Number(decimal.Format(d.Value(i), d.DataType().(*arrow.Decimal128Type).Scale))
 		}
 		if word := infinityAt(cols[c], i); word != "" && v != nil {
 			v = word

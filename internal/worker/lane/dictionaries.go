@@ -82,7 +82,7 @@ func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 			continue
 		}
 		for k := range batches {
-			plain, err := batch.Plain(batches[k].Cols[i])
+			plain, err := batch.DecodeDictionary(batches[k].Cols[i])
 			if err != nil {
 				return err
 			}

@@ -15,7 +15,7 @@ import (
 func TestUnifyDictionaries(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	build := batch.NewBuilder(schema)
-	build.FindRepeats()
+	build.EnableDictionaries()
 	next := func(from, rows int) (*batch.Batch, []string) {
 		var want []string
 		for i := range rows {

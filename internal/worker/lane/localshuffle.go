@@ -21,7 +21,7 @@ type localShuffle struct {
 }
 
 func (e *localShuffle) batch(b *batch.Batch) error {
-	for i, part := range e.scatter.Share(e.keys.keyed(batch.Compact(b))) {
+	for i, part := range e.scatter.SplitZeroCopy(e.keys.keyed(batch.Compact(b))) {
 		if part == nil {
 			continue
 		}

@@ -38,8 +38,8 @@ type keyer struct {
 	encoder *rowkey.Encoder
 	fields  []arrow.Field
 	columns []int
-	texts   rowkey.Texts // for a column of text that comes as a dictionary
-	memory  sync.Pool    // of *keyMemory; any goroutine may release a batch
+	texts   rowkey.DictionaryEncoder // for a column of text that comes as a dictionary
+	memory  sync.Pool                // of *keyMemory; any goroutine may release a batch
 }
 
 // takesDictionaries reports whether columns of text may be dictionaries.

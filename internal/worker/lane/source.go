@@ -167,7 +167,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 		part := rest.NewSlice(0, n)
 		rest.Release()
 		var here []int32
-		here, needed = batch.CutRows(needed, int(n))
+		here, needed = batch.SplitSelection(needed, int(n))
 		if err := l.process(s, part, here, s.rows+from, now); err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
 	if s.dictionaries {
-		normalize = batch.NormalizeRepeats
+		normalize = batch.NormalizeKeepDictionaries
 	}
 	norm, err := normalize(rec)
 	rec.Release()

@@ -109,7 +109,7 @@ func (p *Writer) Submission(r *pb.Report) *checkpoint.Submission {
 // over the references to the batches and releases each batch once it is written, so that rows are
 // not in memory twice.
 func Encode(out []byte, schema *arrow.Schema, batches []*batch.Batch) ([]byte, error) {
-	buf := uncleared.On(out)
+	buf := uncleared.NewBuffer(out)
 	buf.Grow(encodedSize(batches))
 	_, err := encode(buf, schema, batches, false)
 	return buf.Bytes(), err
@@ -185,7 +185,7 @@ func combine(schema *arrow.Schema, batches []*batch.Batch) (arrow.RecordBatch, e
 			b.Release()
 		}
 	}()
-	if len(batches) == 1 && !batches[0].Shared() {
+	if len(batches) == 1 && !batches[0].Pooled() {
 		return array.NewRecordBatch(schema, batches[0].Cols, int64(batches[0].N)), nil
 	}
 	rows := 0

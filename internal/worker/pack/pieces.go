@@ -6,12 +6,12 @@ import "github.com/sabot-stream/sabot/arrow/uncleared"
 const copiedBytes = 16 << 10
 
 // pieces collects written bytes, and copies only small parts. The memory of the others must not change any more.
-type pieces struct{ uncleared.Pieces }
+type pieces struct{ uncleared.Chunks }
 
 // Write implements io.Writer.
 func (p *pieces) Write(b []byte) (int, error) {
 	if len(b) < copiedBytes {
-		return p.Pieces.Write(b)
+		return p.Chunks.Write(b)
 	}
 	p.Keep(b)
 	return len(b), nil
