@@ -80,7 +80,7 @@ func newCapturedTrial(t *testing.T, db *servertest.Database, seed uint64, mode s
 }
 
 func (c *capturedTrial) play() {
-	c.t.Log(c.query.SQL)
+	c.t.Logf("%s; %d lanes, rate %d, memory %d", c.query.SQL, c.opt.Lanes, c.opt.Rate, c.opt.Memory)
 	c.start()
 	c.converge()
 	c.db.Exec(fmt.Sprintf(`create table seen (x xid8 primary key, answer text);
@@ -110,14 +110,16 @@ func (c *capturedTrial) play() {
 		c.converge()
 		for _, seen := range c.db.Rows("select answer from seen") {
 			if atomic && !slices.Contains(c.answers, seen) {
-				c.t.Fatalf("round %d: the sink committed a result that the query never had", round)
+				c.t.Fatalf("round %d: the sink committed %q, but the query's answers were %q", round, seen, c.answers)
 			}
 		}
 	}
 }
 
+// digest returns SQL for all rows of a query as one string, with long values abbreviated.
 func digest(query string) string {
-	return "select md5(coalesce(string_agg(r::text, ';' order by r::text), '')) from (" + query + ") r"
+	return `select coalesce(string_agg(regexp_replace(r::text, '([xy])[xy]{9,}', '\1...') || length(r::text), ';'
+		order by r::text), '') from (` + query + ") r"
 }
 
 // exec runs SQL of the application, and records the query's answer after it. Like any application, it
