@@ -73,7 +73,7 @@ func keyDecoder[K any](in *arrow.Schema, key []string, h udf.Host) (func() K, er
 func keySetter(v reflect.Value, i int, h udf.Host) func() {
 	switch p := v.Addr().Interface().(type) {
 	case *string:
-		return func() { *p = h.KeyText(i) }
+		return func() { *p = h.KeyString(i) }
 	case *int64:
 		return func() { *p = h.KeyInt(i) }
 	}

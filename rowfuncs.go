@@ -139,7 +139,7 @@ func (l *rowFuncLane[In, Out]) Row(i int) error {
 }
 
 func (l *rowFuncLane[In, Out]) Emitted() int         { return l.out.Len() }
-func (l *rowFuncLane[In, Out]) EmittedText() int     { return l.out.StringBytes() }
+func (l *rowFuncLane[In, Out]) EmittedBytes() int    { return l.out.StringBytes() }
 func (l *rowFuncLane[In, Out]) Truncate(n int)       { l.out.Truncate(n) }
 func (l *rowFuncLane[In, Out]) Flush() []arrow.Array { return l.out.Flush() }
 

@@ -76,15 +76,15 @@ func (s sequence) Identity() string {
 	return text
 }
 
-// Clip implements connectors.Clipper.
-func (s sequence) Clip(split connectors.SplitID) (from, until time.Time) {
+// TimeBounds implements connectors.TimeBounded.
+func (s sequence) TimeBounds(split connectors.SplitID) (from, until time.Time) {
 	id, follows := strings.CutPrefix(string(split), nextPrefix)
 	source := s.first
 	if follows {
 		source = s.next
 	}
-	if c, ok := source.(connectors.Clipper); ok {
-		from, until = c.Clip(connectors.SplitID(id))
+	if c, ok := source.(connectors.TimeBounded); ok {
+		from, until = c.TimeBounds(connectors.SplitID(id))
 	}
 	switch {
 	case s.at.IsZero():
@@ -328,8 +328,8 @@ func (s sequence) Open(ctx context.Context, env connectors.Env, schema *arrow.Sc
 // envOfNext returns the environment of the next source. Both sources may share values of the same
 // name, which must not be confused.
 func envOfNext(env connectors.Env) connectors.Env {
-	if share := env.Share; share != nil {
-		env.Share = func(key string, open func() (io.Closer, error)) (io.Closer, error) {
+	if share := env.SharedClient; share != nil {
+		env.SharedClient = func(key string, open func() (io.Closer, error)) (io.Closer, error) {
 			return share(nextPrefix+key, open)
 		}
 	}

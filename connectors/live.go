@@ -147,11 +147,11 @@ type Lagger interface {
 	Lag() Lag
 }
 
-// Troubled is implemented by readers that repeat failed requests themselves. A job's status then names
+// OutageReporter is implemented by readers that repeat failed requests themselves. A job's status then names
 // the cause of the delay.
-type Troubled interface {
+type OutageReporter interface {
 	Lagger
-	// Trouble returns the error because of which the reader has no new rows, and since when. It is nil
+	// Outage returns the error because of which the reader has no new rows, and since when. It is nil
 	// if the source answers. Like Lag, it does no I/O and may be called from any goroutine.
-	Trouble() (since time.Time, err error)
+	Outage() (since time.Time, err error)
 }

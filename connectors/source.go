@@ -137,14 +137,14 @@ type Env struct {
 	Needed *Needed
 	// Dictionaries is for Open: columns of text may be Arrow dictionaries with indexes of 32 bits, in some chunks or all.
 	Dictionaries bool
-	// Share returns the value that open has made for this key, and calls open if there is none yet.
+	// SharedClient returns the value that open has made for this key, and calls open if there is none yet.
 	// All readers of one source in this process share the values, such as a client with its
 	// connections; other sources have their own. Share may be called from any goroutine; concurrent
 	// calls with one key wait for a single open. If open fails, every waiting call returns its error,
 	// and the next call tries again. The value outlives the reader that made it and must not depend
 	// on a context passed to Open. The engine closes it after it has closed all readers of the
 	// source. Share is set for Open and Discover, and nil for Describe and sinks.
-	Share func(key string, open func() (io.Closer, error)) (io.Closer, error)
+	SharedClient func(key string, open func() (io.Closer, error)) (io.Closer, error)
 }
 
 // Needed describes the rows of a source that have an effect in the job. A reader that can read columns apart may
@@ -192,13 +192,13 @@ type Notifier interface {
 	Notify(wake func())
 }
 
-// Clipper is a Source some of whose splits overlap in event time. The engine ignores the rows that
+// TimeBounded is a Source some of whose splits overlap in event time. The engine ignores the rows that
 // another split is to provide.
-type Clipper interface {
+type TimeBounded interface {
 	Source
-	// Clip returns the event times of the rows that a split provides: not before from, and before
+	// TimeBounds returns the event times of the rows that a split provides: not before from, and before
 	// until. A zero time is no limit. The result must not change.
-	Clip(SplitID) (from, until time.Time)
+	TimeBounds(SplitID) (from, until time.Time)
 }
 
 // Identifier is implemented by sources and sinks that have a location. A job that is restarted

@@ -94,8 +94,8 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 	if f.err != nil {
 		return Reply{}, reported(f.err)
 	}
-	job, mail := f.job(), &connectors.Mail{Messages: messagesOf(event)}
-	res, err := run.Invoke(connectors.WithMail(ctx, mail), job, f.opt)
+	job, mail := f.job(), &connectors.Inbox{Messages: messagesOf(event)}
+	res, err := run.Invoke(connectors.WithInbox(ctx, mail), job, f.opt)
 	if err != nil {
 		return Reply{}, reported(err)
 	}

@@ -60,13 +60,13 @@ func (r *localRun) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.L
 // list asks a source of manifest for its present splits. It does not change manifest.
 func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
 	env := connectors.Env{
-		Job:      r.plan.Job,
-		Run:      manifest.Run,
-		Log:      r.opt.Log,
-		Now:      r.opt.Clock.Now,
-		Share:    r.shared.Of(source),
-		Starting: starting,
-		SkipLost: r.plan.Node(source).Source.SkipLost,
+		Job:          r.plan.Job,
+		Run:          manifest.Run,
+		Log:          r.opt.Log,
+		Now:          r.opt.Clock.Now,
+		SharedClient: r.shared.Of(source),
+		Starting:     starting,
+		SkipLost:     r.plan.Node(source).Source.SkipLost,
 	}
 	src := checkpoint.SourceOf(manifest, source)
 	l := r.listingOf(manifest, src)

@@ -59,51 +59,51 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 	if err != nil {
 		return nil, err
 	}
-	g := &get{table: t, snap: v.snap, wants: wants, out: make([][]Row, len(wants))}
-	shares := g.shares()
+	g := &multiGet{table: t, snap: v.snap, wants: wants, out: make([][]Row, len(wants))}
+	lookups := g.lookups()
 	all, ctx2 := errgroup.WithContext(ctx)
-	for _, s := range shares {
+	for _, s := range lookups {
 		all.Go(func() error {
-			p, err := v.parts.get(t, s.meta, len(v.snap.partitions(t)))
+			p, err := v.readers.get(t, s.meta, len(v.snap.partitions(t)))
 			if err != nil {
 				return err
 			}
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.use(v.snap, s.meta, reader(ctx2, v.fetcher.Fetch))
+			p.use(v.snap, s.meta, fetchFunc(ctx2, v.fetcher.Fetch))
 			p.found.begin(t.stored)
 			return g.read(p, s)
 		})
 	}
 	if err := all.Wait(); err != nil {
-		return nil, v.failed(ctx, v.snap, name, err)
+		return nil, v.readError(ctx, v.snap, name, err)
 	}
 	return g.out, nil
 }
 
-// get is a call of GetAll.
-type get struct {
+// multiGet is a call of GetAll.
+type multiGet struct {
 	*table
 	snap  *version
 	wants []objstate.LookupKey
 	out   [][]Row
 }
 
-// share is the part of a get that concerns one partition.
-type share struct {
+// partitionLookup is the part of a get that concerns one partition.
+type partitionLookup struct {
 	meta  *pb.Partition
 	wants []int // indices into get.wants
 }
 
-// shares divides the wanted keys by partition.
-func (g *get) shares() (out []*share) {
+// lookups divides the wanted keys by partition.
+func (g *multiGet) lookups() (out []*partitionLookup) {
 	parts := g.snap.partitions(g.table)
-	by := make([]*share, len(parts))
+	by := make([]*partitionLookup, len(parts))
 	for n, w := range g.wants {
 		h := uint64(rowkey.Hash32(w.Hash))
 		i := sort.Search(len(parts), func(i int) bool { return parts[i].Hi > h })
 		if by[i] == nil {
-			by[i] = &share{meta: parts[i]}
+			by[i] = &partitionLookup{meta: parts[i]}
 			out = append(out, by[i])
 		}
 		by[i].wants = append(by[i].wants, n)
@@ -112,7 +112,7 @@ func (g *get) shares() (out []*share) {
 }
 
 // read looks up a share's keys in its partition, and builds their rows.
-func (g *get) read(p *part, s *share) error {
+func (g *multiGet) read(p *partitionReader, s *partitionLookup) error {
 	wants := make([]objstate.LookupKey, len(s.wants))
 	for i, n := range s.wants {
 		wants[i] = g.wants[n]

@@ -16,43 +16,43 @@ import (
 // filterBytes limits the memory for the filters of one table, in all partitions together.
 const filterBytes = 64 << 20
 
-// parts holds the partitions that a view has read, with the indexes of their segments. The zero
+// readerCache holds the partitions that a view has read, with the indexes of their segments. The zero
 // value is not usable.
-type parts struct {
+type readerCache struct {
 	mu sync.Mutex
-	of map[partKey]*part
+	of map[readerKey]*partitionReader
 }
 
-type partKey struct {
+type readerKey struct {
 	table  string
 	lo, hi uint64
 }
 
-// part is one partition of one table. It survives a refresh of the view, so that segments that both
+// partitionReader is one partition of one table. It survives a refresh of the view, so that segments that both
 // checkpoints have are not opened again.
-type part struct {
+type partitionReader struct {
 	mu     sync.Mutex
 	snap   *version
 	meta   *pb.Partition
 	reader *objstate.Reader
 	fetch  objstate.Fetch // of the current call
-	found  found
+	found  lookupResult
 }
 
-func (p *parts) clear() {
+func (p *readerCache) clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.of)
 }
 
-// keep drops the parts of tables and partitions that a checkpoint does not have.
-func (p *parts) keep(s *version) {
+// retain drops the parts of tables and partitions that a checkpoint does not have.
+func (p *readerCache) retain(s *version) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	found := map[partKey]bool{}
+	found := map[readerKey]bool{}
 	for _, t := range s.tables {
 		for _, m := range s.partitions(t) {
-			found[partKey{t.Name, m.Lo, m.Hi}] = true
+			found[readerKey{t.Name, m.Lo, m.Hi}] = true
 		}
 	}
 	for k := range p.of {
@@ -63,22 +63,22 @@ func (p *parts) keep(s *version) {
 }
 
 // get returns the part for a partition, and creates it if necessary.
-func (p *parts) get(t *table, m *pb.Partition, partitions int) (*part, error) {
+func (p *readerCache) get(t *table, m *pb.Partition, partitions int) (*partitionReader, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k := partKey{t.Name, m.Lo, m.Hi}
+	k := readerKey{t.Name, m.Lo, m.Hi}
 	if x := p.of[k]; x != nil {
 		return x, nil
 	}
-	x, err := newPart(t, m, partitions)
+	x, err := newPartitionReader(t, m, partitions)
 	if err == nil {
 		p.of[k] = x
 	}
 	return x, err
 }
 
-func newPart(t *table, m *pb.Partition, partitions int) (*part, error) {
-	x := &part{}
+func newPartitionReader(t *table, m *pb.Partition, partitions int) (*partitionReader, error) {
+	x := &partitionReader{}
 	store, err := objstate.NewStore(objstate.Options{
 		Ranges:    []rowkey.Range{{Lo: m.Lo, Hi: m.Hi}},
 		KeyFields: t.Key,
@@ -96,13 +96,17 @@ func newPart(t *table, m *pb.Partition, partitions int) (*part, error) {
 }
 
 // use prepares the part for one call, which reads checkpoint s by f.
-func (p *part) use(s *version, m *pb.Partition, f objstate.Fetch) { p.snap, p.meta, p.fetch = s, m, f }
+func (p *partitionReader) use(s *version, m *pb.Partition, f objstate.Fetch) {
+	p.snap, p.meta, p.fetch = s, m, f
+}
 
 // lookup reads the newest rows of the wanted keys, including deletes, into p.found.
-func (p *part) lookup(wants []objstate.LookupKey) error { return p.reader.Find(wants, p.found.add) }
+func (p *partitionReader) lookup(wants []objstate.LookupKey) error {
+	return p.reader.Find(wants, p.found.add)
+}
 
-// reader adapts a fetcher's method to objstate.Fetch.
-func reader(ctx context.Context, read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
+// fetchFunc adapts a fetcher's method to objstate.Fetch.
+func fetchFunc(ctx context.Context, read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
 	return func(spans []objstate.Span) ([][]byte, error) {
 		ranges := make([]fetch.Range, len(spans))
 		for i, s := range spans {
@@ -112,37 +116,37 @@ func reader(ctx context.Context, read func(context.Context, []fetch.Range) ([][]
 	}
 }
 
-// found collects the rows of a lookup. A full key is a key of a segment: hash, the stream's key and
+// lookupResult collects the rows of a lookup. A full key is a key of a segment: hash, the stream's key and
 // the suffix.
-type found struct {
-	rows   *segment.Rows
-	newest []int            // the newest row of each full key
-	wholes map[string]int   // index of each full key in newest
-	keys   map[string][]int // indices of the full keys of each stream key
+type lookupResult struct {
+	rows      *segment.Rows
+	newest    []int            // the newest row of each full key
+	byFullKey map[string]int   // index of each full key in newest
+	keys      map[string][]int // indices of the full keys of each stream key
 }
 
-func (f *found) begin(schema segment.Schema) {
-	*f = found{rows: segment.New(schema), wholes: map[string]int{}, keys: map[string][]int{}}
+func (f *lookupResult) begin(schema segment.Schema) {
+	*f = lookupResult{rows: segment.New(schema), byFullKey: map[string]int{}, keys: map[string][]int{}}
 }
 
 // add adds a row. Segments are read from old to new, so the last row of a full key is its newest.
-func (f *found) add(key, _ []byte, rows *segment.Rows, i int) {
+func (f *lookupResult) add(key, _ []byte, rows *segment.Rows, i int) {
 	row := f.rows.Len()
 	f.rows.Append(rows, i)
 	whole := rows.Key(i)
-	n, ok := f.wholes[string(whole)]
+	n, ok := f.byFullKey[string(whole)]
 	if ok {
 		f.newest[n] = row
 		return
 	}
 	n = len(f.newest)
 	f.newest = append(f.newest, row)
-	f.wholes[string(whole)] = n
+	f.byFullKey[string(whole)] = n
 	f.keys[string(key)] = append(f.keys[string(key)], n)
 }
 
 // of returns the newest rows of a stream key, ordered by their suffixes.
-func (f *found) of(key []byte) []int {
+func (f *lookupResult) of(key []byte) []int {
 	var rows []int
 	for _, n := range f.keys[string(key)] {
 		rows = append(rows, f.newest[n])

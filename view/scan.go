@@ -52,7 +52,7 @@ func (v *View) Batches(ctx context.Context, table string) iter.Seq2[arrow.Record
 			case errors.Is(err, errStopped):
 				return
 			case err != nil:
-				yield(nil, v.failed(ctx, s, table, err))
+				yield(nil, v.readError(ctx, s, table, err))
 				return
 			}
 		}
@@ -72,11 +72,11 @@ type scan struct {
 }
 
 func (v *View) scan(ctx context.Context, s *version, m *pb.Partition, sc *scan) error {
-	p, err := newPart(sc.table, m, len(s.partitions(sc.table)))
+	p, err := newPartitionReader(sc.table, m, len(s.partitions(sc.table)))
 	if err != nil {
 		return err
 	}
-	p.use(s, m, reader(ctx, v.fetcher.Scan))
+	p.use(s, m, fetchFunc(ctx, v.fetcher.Scan))
 	if err := p.reader.Scan(sc.row); err != nil {
 		return err
 	}

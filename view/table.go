@@ -69,15 +69,15 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	if v.Stored != nil {
 		out.stored = v.Stored
 	}
-	out.unique()
+	out.deduplicateNames()
 	withLayouts(out.More, layouts)
 	withLayouts(out.Values, layouts)
 	out.schema = out.Schema()
 	return out, nil
 }
 
-// unique renames columns that have the name of an earlier one.
-func (t *table) unique() {
+// deduplicateNames renames columns that have the name of an earlier one.
+func (t *table) deduplicateNames() {
 	seen := map[string]bool{}
 	for _, fields := range [][]arrow.Field{t.Key, t.More, t.Values} {
 		for i := range fields {

@@ -43,9 +43,9 @@ type View struct {
 	follow  bool
 	now     func() time.Time
 
-	mu    sync.RWMutex // held for reading by Get, and for writing by Refresh
-	snap  *version
-	parts parts
+	mu      sync.RWMutex // held for reading by Get, and for writing by Refresh
+	snap    *version
+	readers readerCache
 }
 
 // version is a checkpoint with its tables.
@@ -65,9 +65,9 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 		return nil, err
 	}
 	v := &View{
-		store: checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()},
-		now:   clock.Real().Now,
-		parts: parts{of: map[partKey]*part{}},
+		store:   checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()},
+		now:     clock.Real().Now,
+		readers: readerCache{of: map[readerKey]*partitionReader{}},
 	}
 	for _, o := range opts {
 		o(v)
@@ -159,10 +159,10 @@ func (v *View) Refresh(ctx context.Context) error {
 	// tables have the same columns.
 	if next.manifest.Fingerprint != v.snap.manifest.Fingerprint ||
 		!slices.EqualFunc(next.tables, v.snap.tables, (*table).same) {
-		v.parts.clear()
+		v.readers.clear()
 	}
 	v.snap = next
-	v.parts.keep(next)
+	v.readers.retain(next)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (v *View) Named(ctx context.Context, checkpoint string) (*View, error) {
 // of returns a view of another manifest of the job.
 func (v *View) of(manifest *pb.Manifest, pin *pb.Pin) *View {
 	out := &View{store: v.store, fetcher: v.fetcher, follow: v.follow, now: v.now,
-		parts: parts{of: map[partKey]*part{}}}
+		readers: readerCache{of: map[readerKey]*partitionReader{}}}
 	out.snap = out.version(manifest, pin)
 	return out
 }
@@ -225,10 +225,10 @@ func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*p
 	return v.of(manifest, pin), nil
 }
 
-// failed returns the error for a failed read of a table. If an object is missing, it reads the manifest
+// readError returns the error for a failed read of a table. If an object is missing, it reads the manifest
 // again: either the checkpoint is no longer kept, and the view is stale, or the bucket has lost an
 // object, and the state is corrupt.
-func (v *View) failed(ctx context.Context, s *version, table string, err error) error {
+func (v *View) readError(ctx context.Context, s *version, table string, err error) error {
 	if !errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("job %s at checkpoint %d: %w", s.manifest.Job, s.manifest.Epoch, err)
 	}

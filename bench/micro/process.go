@@ -102,7 +102,7 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 	if err != nil {
 		return nil, err
 	}
-	op, err := process.NewProcess(process.ProcessConfig{
+	op, err := process.New(process.Config{
 		Name:      "p",
 		In:        in.schema,
 		Out:       out,

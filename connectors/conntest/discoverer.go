@@ -30,7 +30,7 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		want := content{rows: rowsOf(t, schema, rows)}
 		rows.Release()
 		var added []connectors.Split
-		for last := time.Now(); len(added) == 0 && time.Since(last) < patience; time.Sleep(10 * time.Millisecond) {
+		for last := time.Now(); len(added) == 0 && time.Since(last) < timeout; time.Sleep(10 * time.Millisecond) {
 			added = without(s.discover(t, open(), known), known)
 		}
 		if len(added) != 1 {

@@ -39,8 +39,8 @@ func sameColumns(a, b *arrow.Schema) bool {
 	})
 }
 
-// pick reduces rows from rowsOf to the columns of the schema to.
-func pick(from, to *arrow.Schema, rows []string) []string {
+// project reduces rows from rowsOf to the columns of the schema to.
+func project(from, to *arrow.Schema, rows []string) []string {
 	out := make([]string, len(rows))
 	for r, row := range rows {
 		cells := strings.Split(row, "\t") // quoted text has no tabs

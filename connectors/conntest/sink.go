@@ -30,10 +30,10 @@ type Destination struct {
 func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBatch, bad map[string]connectors.Sink) {
 	t.Helper()
 	t.Run("same id again", func(t *testing.T) { sameID(t, open(t), rows) })
-	t.Run("same id at the same time", func(t *testing.T) { sameIDAtOnce(t, open(t), rows) })
+	t.Run("same id at the same time", func(t *testing.T) { sameIDConcurrently(t, open(t), rows) })
 	t.Run("other ids", func(t *testing.T) { otherIDs(t, open(t), rows) })
 	t.Run("in order", func(t *testing.T) { inOrder(t, open(t), rows) })
-	t.Run("ended context", func(t *testing.T) { publishEnded(t, open(t), rows) })
+	t.Run("ended context", func(t *testing.T) { publishCanceled(t, open(t), rows) })
 	t.Run("extreme values", func(t *testing.T) { extremeValues(t, open(t), rows.Schema()) })
 	t.Run("sweep", func(t *testing.T) { sweep(t, open(t), rows) })
 	t.Run("owners", func(t *testing.T) { owners(t, open(t), rows) })
@@ -82,7 +82,7 @@ func sameID(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	}
 }
 
-func sameIDAtOnce(t *testing.T, d Destination, rows arrow.RecordBatch) {
+func sameIDConcurrently(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	var all sync.WaitGroup
 	errs := make([]error, 4)
 	for i := range errs {
@@ -146,7 +146,7 @@ func inOrder(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	}
 }
 
-func publishEnded(t *testing.T, d Destination, rows arrow.RecordBatch) {
+func publishCanceled(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := d.Open().Publish(ctx, firstID(), rows); err == nil {

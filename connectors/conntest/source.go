@@ -17,8 +17,8 @@ import (
 // sizes are the values of Env.MaxRows with which a source is read.
 var sizes = []int{1, 7, 8192}
 
-// patience is how long an unbounded split may return nothing until its rows count as missing.
-const patience = 10 * time.Second
+// timeout is how long an unbounded split may return nothing until its rows count as missing.
+const timeout = 10 * time.Second
 
 // Source checks a source. Open returns a new value over the same data at each call. Want has the
 // expected rows, those of the first split first. Without it, the source is only compared with
@@ -36,7 +36,7 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 		return
 	}
 
-	s := &suite{open: open, schema: schema, splits: splits, whole: make([]content, len(splits))}
+	s := &suite{open: open, schema: schema, splits: splits, contents: make([]content, len(splits))}
 	defer s.close(t)
 	if len(want) > 0 {
 		s.total = new(int)
@@ -44,11 +44,11 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 			*s.total += int(r.NumRows())
 		}
 	}
-	s.readWhole(t)
+	s.readAll(t)
 	if len(want) > 0 {
 		expect := rowsOf(t, schema, want...)
 		var got []string
-		for _, c := range s.whole {
+		for _, c := range s.contents {
 			got = append(got, c.rows...)
 		}
 		if d := cmp.Diff(expect, got); d != "" {
@@ -60,7 +60,7 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 			t.Run(fmt.Sprintf("%s/%d rows", name, n), func(t *testing.T) { s.resume(t, p, n) })
 		}
 	}
-	t.Run("ended context", s.endedContext)
+	t.Run("ended context", s.canceledContext)
 	t.Run("Close", s.closes)
 	t.Run("changed version", s.changedVersion)
 }
@@ -97,18 +97,18 @@ func checkDescription(t *testing.T, open func() connectors.Source, schema *arrow
 
 // suite is a source under test and its expected contents.
 type suite struct {
-	open   func() connectors.Source
-	schema *arrow.Schema
-	splits []connectors.Split
-	whole  []content // contents of each split, with all columns
-	total  *int      // number of rows of all splits; nil: unknown
-	shared connectors.SharedClients
+	open     func() connectors.Source
+	schema   *arrow.Schema
+	splits   []connectors.Split
+	contents []content // contents of each split, with all columns
+	total    *int      // number of rows of all splits; nil: unknown
+	shared   connectors.SharedClients
 }
 
 // env returns the environment in which the suite opens readers.
 func (s *suite) env(maxRows int) connectors.Env {
 	e := env(maxRows)
-	e.Share = s.shared.Of("source")
+	e.SharedClient = s.shared.Of("source")
 	return e
 }
 
@@ -136,9 +136,9 @@ type mark struct {
 // after returns the part of c that follows a mark.
 func (c content) after(m mark) content { return content{rows: c.rows[m.rows:], bad: c.bad[m.bad:]} }
 
-// readWhole reads every split once. Unbounded splits are read in turn until all rows have arrived,
+// readAll reads every split once. Unbounded splits are read in turn until all rows have arrived,
 // since the suite does not know how rows are distributed among them.
-func (s *suite) readWhole(t *testing.T) {
+func (s *suite) readAll(t *testing.T) {
 	t.Helper()
 	got, unbounded := 0, []int{}
 	for i, sp := range s.splits {
@@ -146,9 +146,9 @@ func (s *suite) readWhole(t *testing.T) {
 			unbounded = append(unbounded, i)
 			continue
 		}
-		s.whole[i] = s.read(t, s.schema, i, "", 8192, nil)
-		got += len(s.whole[i].rows)
-		checkLag(t, sp.ID, s.whole[i])
+		s.contents[i] = s.read(t, s.schema, i, "", 8192, nil)
+		got += len(s.contents[i].rows)
+		checkLag(t, sp.ID, s.contents[i])
 	}
 	if len(unbounded) == 0 {
 		return
@@ -156,7 +156,7 @@ func (s *suite) readWhole(t *testing.T) {
 	if s.total == nil {
 		t.Fatal("the source has unbounded splits: pass the expected rows to conntest.Source")
 	}
-	readers := make([]*reading, len(unbounded))
+	readers := make([]*readerRun, len(unbounded))
 	for k, i := range unbounded {
 		readers[k] = s.begin(t, s.schema, i, "", 8192)
 		defer readers[k].close(t)
@@ -171,19 +171,19 @@ func (s *suite) readWhole(t *testing.T) {
 				r.wait()
 			}
 		}
-		if time.Since(last) > patience {
+		if time.Since(last) > timeout {
 			t.Fatalf("the source returned %d rows and then nothing, want %d", got, *s.total)
 		}
 	}
 	for k, i := range unbounded {
-		s.whole[i] = readers[k].content
+		s.contents[i] = readers[k].content
 		readers[k].checkEmpty(t)
 	}
 }
 
 // checkEmpty checks the lags of an unbounded split that has been read to its present end. If a reader
 // reported too early that nothing was left, the split would count as idle, and rows would be late.
-func (r *reading) checkEmpty(t *testing.T) {
+func (r *readerRun) checkEmpty(t *testing.T) {
 	t.Helper()
 	l, ok := r.reader.(connectors.Lagger)
 	if !ok {
@@ -196,7 +196,7 @@ func (r *reading) checkEmpty(t *testing.T) {
 	}
 	for last := time.Now(); !l.Lag().Empty(); r.wait() {
 		r.step(t, t.Context())
-		if time.Since(last) > patience {
+		if time.Since(last) > timeout {
 			t.Errorf("Lag of split %q is %+v at its end, want an empty one", r.split.ID, l.Lag())
 			return
 		}
@@ -216,9 +216,9 @@ func checkLag(t *testing.T, id connectors.SplitID, c content) {
 // resume reads every split in chunks of n rows, and then again from each of its positions.
 func (s *suite) resume(t *testing.T, schema *arrow.Schema, n int) {
 	for i, sp := range s.splits {
-		whole := s.read(t, schema, i, "", n, &s.whole[i])
-		if len(s.whole[i].bad) == 0 { // a record that is bad because of one column may be good without it
-			want := content{rows: pick(s.schema, schema, s.whole[i].rows)}
+		whole := s.read(t, schema, i, "", n, &s.contents[i])
+		if len(s.contents[i].bad) == 0 { // a record that is bad because of one column may be good without it
+			want := content{rows: project(s.schema, schema, s.contents[i].rows)}
 			compare(t, fmt.Sprintf("split %q from the beginning", sp.ID), want, whole)
 		}
 		for k, m := range whole.marks {
@@ -264,7 +264,7 @@ func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connector
 		}
 		return r.content
 	}
-	for last := time.Now(); len(r.content.rows) < len(expect.rows) && time.Since(last) < patience; {
+	for last := time.Now(); len(r.content.rows) < len(expect.rows) && time.Since(last) < timeout; {
 		if n := len(r.content.marks); r.step(t, t.Context()) && n < len(r.content.marks) {
 			last = time.Now()
 		} else {
@@ -275,8 +275,8 @@ func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connector
 	return r.content
 }
 
-// reading is a reader in use, with everything it has returned.
-type reading struct {
+// readerRun is a reader in use, with everything it has returned.
+type readerRun struct {
 	s       *suite
 	split   connectors.Split
 	schema  *arrow.Schema
@@ -288,14 +288,14 @@ type reading struct {
 	done    float64
 }
 
-func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int) *reading {
+func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int) *readerRun {
 	t.Helper()
 	sp := s.splits[split]
 	r, err := s.open().Open(t.Context(), s.env(n), schema, sp, at)
 	if err != nil {
 		t.Fatalf("Open split %q at position %q: %v", sp.ID, at, err)
 	}
-	out := &reading{s: s, split: sp, schema: schema, maxRows: n, reader: r, at: at}
+	out := &readerRun{s: s, split: sp, schema: schema, maxRows: n, reader: r, at: at}
 	if n, ok := r.(connectors.Notifier); ok {
 		out.woken = make(chan struct{}, 1)
 		n.Notify(func() {
@@ -309,7 +309,7 @@ func (s *suite) begin(t *testing.T, schema *arrow.Schema, split int, at connecto
 }
 
 // wait waits a moment for new rows, like the engine after a Read without any.
-func (r *reading) wait() {
+func (r *readerRun) wait() {
 	select {
 	case <-r.woken:
 	case <-time.After(time.Millisecond):
@@ -317,14 +317,14 @@ func (r *reading) wait() {
 }
 
 // lag returns the lag that the reader reports, or -1 if it does not know it.
-func (r *reading) lag() int64 {
+func (r *readerRun) lag() int64 {
 	if l, ok := r.reader.(connectors.Lagger); ok {
 		return l.Lag().Rows
 	}
 	return -1
 }
 
-func (r *reading) close(t *testing.T) {
+func (r *readerRun) close(t *testing.T) {
 	t.Helper()
 	if err := r.reader.Close(); err != nil {
 		t.Errorf("Close of split %q: %v", r.split.ID, err)
@@ -333,7 +333,7 @@ func (r *reading) close(t *testing.T) {
 
 // step reads one chunk and checks the properties that every chunk must have. It reports whether the
 // split continues.
-func (r *reading) step(t *testing.T, ctx context.Context) bool {
+func (r *readerRun) step(t *testing.T, ctx context.Context) bool {
 	t.Helper()
 	c, err := r.reader.Read(ctx)
 	if errors.Is(err, io.EOF) {

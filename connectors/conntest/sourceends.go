@@ -9,12 +9,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// endedContext checks that Read returns an error once its context has ended.
-func (s *suite) endedContext(t *testing.T) {
+// canceledContext checks that Read returns an error once its context has ended.
+func (s *suite) canceledContext(t *testing.T) {
 	for i, sp := range s.splits {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := s.begin(t, s.schema, i, "", 1)
-		if len(s.whole[i].marks) > 0 {
+		if len(s.contents[i].marks) > 0 {
 			r.step(t, ctx)
 		}
 		cancel()
@@ -28,17 +28,17 @@ func (s *suite) endedContext(t *testing.T) {
 		}
 		r.close(t)
 		if !sp.Bounded {
-			s.endsWhileWaiting(t, i)
+			s.cancelWhileWaiting(t, i)
 		}
 	}
 }
 
-// endsWhileWaiting cancels the context while Read may be waiting for rows. A source that ignores it
+// cancelWhileWaiting cancels the context while Read may be waiting for rows. A source that ignores it
 // hangs the test.
-func (s *suite) endsWhileWaiting(t *testing.T, split int) {
+func (s *suite) cancelWhileWaiting(t *testing.T, split int) {
 	t.Helper()
 	at := connectors.Position("")
-	if m := s.whole[split].marks; len(m) > 0 {
+	if m := s.contents[split].marks; len(m) > 0 {
 		at = m[len(m)-1].at
 	}
 	r := s.begin(t, s.schema, split, at, 1)
@@ -69,7 +69,7 @@ func (s *suite) closes(t *testing.T) {
 	for i, sp := range s.splits {
 		for reads := range 3 {
 			r := s.begin(t, s.schema, i, "", 1)
-			for range min(reads, len(s.whole[i].rows)) {
+			for range min(reads, len(s.contents[i].rows)) {
 				r.step(t, t.Context())
 			}
 			for try := range 2 {

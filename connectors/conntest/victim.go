@@ -23,9 +23,9 @@ var (
 // run in place of its tests. TestMain looks at it.
 const JobVariable = "SABOT_TEST_JOB"
 
-// Victim is a job whose processes are killed and frozen at random moments. They run the test's own
+// ChaosJob is a job whose processes are killed and frozen at random moments. They run the test's own
 // program.
-type Victim struct {
+type ChaosJob struct {
 	Kills, Freezes int // how often Torment does it
 
 	t      *testing.T
@@ -53,10 +53,10 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// NewVictim returns the job that TestMain knows by this name. Its processes get the arguments
+// NewChaosJob returns the job that TestMain knows by this name. Its processes get the arguments
 // besides those for a bucket and for frequent checkpoints.
-func NewVictim(t *testing.T, job string, args ...string) *Victim {
-	v := &Victim{t: t, job: job, Kills: *kills, Freezes: *freezes, random: rand.New(rand.NewPCG(1, 2))}
+func NewChaosJob(t *testing.T, job string, args ...string) *ChaosJob {
+	v := &ChaosJob{t: t, job: job, Kills: *kills, Freezes: *freezes, random: rand.New(rand.NewPCG(1, 2))}
 	v.args = append([]string{"--bucket", filepath.Join(t.TempDir(), "state"), "--checkpoint", "50ms"}, args...)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -67,7 +67,7 @@ func NewVictim(t *testing.T, job string, args ...string) *Victim {
 }
 
 // Start starts a process.
-func (v *Victim) Start(more ...string) *exec.Cmd {
+func (v *ChaosJob) Start(more ...string) *exec.Cmd {
 	v.t.Helper()
 	cmd := exec.Command(os.Args[0], append(slices.Clone(v.args), more...)...)
 	cmd.Env = append(os.Environ(), JobVariable+"="+v.job)
@@ -79,25 +79,25 @@ func (v *Victim) Start(more ...string) *exec.Cmd {
 }
 
 // Kill kills a process, and waits until it is gone.
-func (v *Victim) Kill(cmd *exec.Cmd) {
+func (v *ChaosJob) Kill(cmd *exec.Cmd) {
 	_ = cmd.Process.Kill() // it may have ended
 	_ = cmd.Wait()         // returns that it was killed
 }
 
-func (v *Victim) signal(cmd *exec.Cmd, s os.Signal) {
+func (v *ChaosJob) signal(cmd *exec.Cmd, s os.Signal) {
 	v.t.Helper()
 	if err := cmd.Process.Signal(s); err != nil {
 		v.t.Fatal(err)
 	}
 }
 
-func (v *Victim) pause() {
+func (v *ChaosJob) pause() {
 	time.Sleep(150*time.Millisecond + time.Duration(v.random.IntN(300))*time.Millisecond)
 }
 
-// Torment kills processes, one after another, and then freezes others while the next one takes
+// InjectFaults kills processes, one after another, and then freezes others while the next one takes
 // over. It calls meanwhile, unless it is nil, in the life of every process that it kills.
-func (v *Victim) Torment(meanwhile func(kill int)) {
+func (v *ChaosJob) InjectFaults(meanwhile func(kill int)) {
 	v.t.Helper()
 	for i := range v.Kills {
 		cmd := v.Start()

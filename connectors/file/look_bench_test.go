@@ -54,7 +54,7 @@ func BenchmarkLook(b *testing.B) {
 				source := file.Source{URL: dir + "/", Watch: time.Second, Order: order}
 				root := archived(ctx, b, store, source, ids)
 				var shared connectors.SharedClients
-				env := connectors.Env{Share: shared.Of("in")}
+				env := connectors.Env{SharedClient: shared.Of("in")}
 				s.listed = 0
 				peak := watchHeap()
 				b.ResetTimer()

@@ -235,7 +235,7 @@ func TestPollsByName(t *testing.T) {
 	var shared connectors.SharedClients
 	var archive []connectors.Split
 	poll := func(starting bool) int {
-		env := connectors.Env{Share: shared.Of("in"), Now: func() time.Time { return now }, Starting: starting}
+		env := connectors.Env{SharedClient: shared.Of("in"), Now: func() time.Time { return now }, Starting: starting}
 		b.listed = 0
 		d, err := file.Source{URL: "shelf://b/in/", Watch: time.Second, Order: file.ByName}.
 			DiscoverNew(ctx, env, nil, sorted(archive))

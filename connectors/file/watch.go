@@ -100,8 +100,8 @@ func (*pollHistory) Close() error { return nil }
 
 func historyOf(env connectors.Env, now time.Time) *pollHistory {
 	h := &pollHistory{audited: now}
-	if env.Share != nil {
-		if shared, err := env.Share("polls", func() (io.Closer, error) { return h, nil }); err == nil {
+	if env.SharedClient != nil {
+		if shared, err := env.SharedClient("polls", func() (io.Closer, error) { return h, nil }); err == nil {
 			return shared.(*pollHistory)
 		}
 	}

@@ -33,7 +33,7 @@ func orders(p params) *sabot.Job {
 	return job
 }
 
-// TestMain runs the job instead of the tests if this is a process of conntest.Victim.
+// TestMain runs the job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
 	if os.Getenv(conntest.JobVariable) != "" {
 		run.Main(orders)
@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 func TestInboxSurvives(t *testing.T) {
 	tier.Integration(t)
 	address, out := freeport.Must(t), t.TempDir()
-	v := conntest.NewVictim(t, "orders", "--address", address, "--output", out)
+	v := conntest.NewChaosJob(t, "orders", "--address", address, "--output", out)
 	v.Freezes = 0 // a frozen process keeps the port
 	done := make(chan struct{})
 	var clients sync.WaitGroup
@@ -80,7 +80,7 @@ func TestInboxSurvives(t *testing.T) {
 			}
 		})
 	}
-	v.Torment(nil)
+	v.InjectFaults(nil)
 	before, last := answered.Load(), v.Start()
 	tier.Wait(t, "the last process to accept requests", func() bool { return answered.Load() > before+20 })
 	close(done)

@@ -13,11 +13,11 @@ import (
 // A message that cannot be read becomes a dead letter, because its sender would only repeat it.
 type mailReader struct {
 	*inbox
-	mail *connectors.Mail
+	mail *connectors.Inbox
 }
 
 // openMail puts the mail into the inbox. Messages that have been committed before are left out.
-func openMail(ctx context.Context, h *handler, mail *connectors.Mail) (connectors.Reader, error) {
+func openMail(ctx context.Context, h *handler, mail *connectors.Inbox) (connectors.Reader, error) {
 	for _, m := range mail.Messages {
 		_, err := h.inbox.accept(ctx, m.ID, m.Body, nil)
 		if err == nil {

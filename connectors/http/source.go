@@ -84,8 +84,8 @@ func (s Source) topic() (formats.Topic, error) {
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	var bad []error
-	if mail := connectors.MailOf(ctx); mail != nil {
-		mail.Want()
+	if mail := connectors.InboxFrom(ctx); mail != nil {
+		mail.Subscribe()
 	} else if _, _, err := net.SplitHostPort(s.Listen); err != nil {
 		bad = append(bad, invalid("the address to listen on is %q, not one such as 127.0.0.1:8080", s.Listen))
 	}
@@ -168,7 +168,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if s.IDHeader != "" {
 		h.idHeaders = []string{s.IDHeader}
 	}
-	if mail := connectors.MailOf(ctx); mail != nil {
+	if mail := connectors.InboxFrom(ctx); mail != nil {
 		return openMail(ctx, h, mail)
 	}
 	if h.token, err = secret.Read(s.TokenFile); err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// TestMain runs a job instead of the tests if this is a process of conntest.Victim.
+// TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
 	switch os.Getenv(conntest.JobVariable) {
 	case "relay":
@@ -61,7 +61,7 @@ func relay(p relayParams) *sabot.Job {
 
 // disturb runs processes of a job, and kills some of them. At some point it calls grow, which adds a
 // partition. The processes that it returns run on.
-type disturb func(t *testing.T, v *conntest.Victim, grow func()) []*exec.Cmd
+type disturb func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd
 
 // Processes are killed and frozen at random moments while rows arrive, and a partition is added. In
 // the end the topic has every row once, and those of each writer in order.
@@ -79,7 +79,7 @@ func TestExactlyOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		exactlyOnce(t, []string{k.Addr}, func(t *testing.T, v *conntest.Victim, grow func()) []*exec.Cmd {
+		exactlyOnce(t, []string{k.Addr}, func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd {
 			for _, cmd := range killed(t, v, grow) {
 				v.Kill(cmd)
 			}
@@ -126,13 +126,13 @@ func deleteTopics(t *testing.T, brokers []string, topics ...string) {
 // killed runs the job in one process after another. Each is killed soon after it has published
 // something, when the last checkpoint does not know of that yet. It restarts the broker now and then.
 func killed(brokers []string, restart func()) disturb {
-	return func(t *testing.T, v *conntest.Victim, grow func()) []*exec.Cmd {
+	return func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd {
 		admin, err := kadm.NewOptClient(kgo.SeedBrokers(brokers...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer admin.Close()
-		v.Torment(func(kill int) {
+		v.InjectFaults(func(kill int) {
 			awaitRows(t, admin, "out")
 			if kill > 0 {
 				grow()
@@ -165,7 +165,7 @@ func awaitRows(t *testing.T, admin *kadm.Client, topic string) {
 }
 
 // rescaled runs the job with a number of workers that changes. One of them is killed.
-func rescaled(t *testing.T, v *conntest.Victim, grow func()) []*exec.Cmd {
+func rescaled(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd {
 	addr := freeport.Must(t)
 	all := []*exec.Cmd{v.Start("coordinator", "--listen", addr)}
 	for i := range 3 {
@@ -238,7 +238,7 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 		}
 	}()
 
-	v := conntest.NewVictim(t, "relay", append(args, "--brokers", strings.Join(brokers, ","))...)
+	v := conntest.NewChaosJob(t, "relay", append(args, "--brokers", strings.Join(brokers, ","))...)
 	running := disturb(t, v, func() {
 		if writers.Load() > partitions {
 			return

@@ -168,8 +168,8 @@ func (r *reader) Lag() connectors.Lag {
 	return lag
 }
 
-// Trouble implements connectors.Troubled.
-func (r *reader) Trouble() (since time.Time, err error) { return r.fetcher.trouble(r.partition) }
+// Outage implements connectors.OutageReporter.
+func (r *reader) Outage() (since time.Time, err error) { return r.fetcher.trouble(r.partition) }
 
 // Committed implements connectors.CommitListener.
 func (r *reader) Committed(at connectors.Position) {

@@ -284,14 +284,14 @@ func (s Source) fetcher(env connectors.Env) (f *fetcher, release func() error, e
 		}
 		return newFetcher(client, !s.Uncommitted, newGroup(cmp.Or(s.Group, "sabot-"+env.Job), client, env.Log), env), nil
 	}
-	if env.Share == nil {
+	if env.SharedClient == nil {
 		c, err := open()
 		if err != nil {
 			return nil, nil, err
 		}
 		return c.(*fetcher), c.Close, nil
 	}
-	c, err := env.Share("fetcher", open)
+	c, err := env.SharedClient("fetcher", open)
 	if err != nil {
 		return nil, nil, err
 	}

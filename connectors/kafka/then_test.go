@@ -87,9 +87,9 @@ func TestThen(t *testing.T) {
 	}
 	produce(past + 100)
 
-	v := conntest.NewVictim(t, "backfill", "--brokers", strings.Join(c.ListenAddrs(), ","), "--files",
+	v := conntest.NewChaosJob(t, "backfill", "--brokers", strings.Join(c.ListenAddrs(), ","), "--files",
 		filepath.Join(dir, "*.jsonl"), "--rate", fmt.Sprint(writers*past))
-	v.Torment(func(int) { produce(sent + 100) })
+	v.InjectFaults(func(int) { produce(sent + 100) })
 	defer v.Kill(v.Start())
 	produce(sent + 100)
 

@@ -215,7 +215,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, kept tim
 	return splits, time.Duration(hours) * time.Hour, nil
 }
 
-// shared has what the readers of a process share, see connectors.Env.Share. It has nothing to close.
+// shared has what the readers of a process share, see connectors.Env.SharedClient. It has nothing to close.
 type shared struct {
 	*kinesis.Client
 	consumer *consumer // nil without enhanced fan-out
@@ -245,10 +245,10 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 		}
 		return shared{c, nil}, err
 	}
-	if env.Share == nil {
-		env.Share = func(_ string, open func() (io.Closer, error)) (io.Closer, error) { return open() }
+	if env.SharedClient == nil {
+		env.SharedClient = func(_ string, open func() (io.Closer, error)) (io.Closer, error) { return open() }
 	}
-	client, err := env.Share("client", open)
+	client, err := env.SharedClient("client", open)
 	if err != nil {
 		return nil, err
 	}

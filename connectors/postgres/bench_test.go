@@ -32,7 +32,7 @@ func BenchmarkCopyText(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer rows.Release()
-		c := &copyText{rows: rows, columns: []boundColumn{{index: 0}, {index: 1}, {index: 2}, {index: 3}}, whole: memory}
+		c := &copyEncoder{rows: rows, columns: []boundColumn{{index: 0}, {index: 1}, {index: 2}, {index: 3}}, scratch: memory}
 		size = 0
 		for err == nil {
 			var n int
@@ -42,7 +42,7 @@ func BenchmarkCopyText(b *testing.B) {
 		if err != io.EOF {
 			b.Fatal(err)
 		}
-		return c.whole
+		return c.scratch
 	}
 	memory := read(b, nil)
 	b.Run("encode", func(b *testing.B) {

@@ -20,7 +20,7 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		if w.err() != nil {
 			return errMessage
 		}
-		if err := s.reach(ctx, commit); err != nil {
+		if err := s.advance(ctx, commit); err != nil {
 			return err
 		}
 		s.open, s.xid, s.since, s.until = true, xid, time, max(s.until, commit+1)
@@ -31,7 +31,7 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		w.bytes(9) // flags, and the LSN of the commit record
 		end := lsn(w.uint64())
 		if s.open = false; w.err() == nil {
-			return s.reach(ctx, end)
+			return s.advance(ctx, end)
 		}
 	case relationMessage:
 		r, err := parseRelation(m[1:])
@@ -180,7 +180,7 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	if err := s.checkLabels(ctx, t); err != nil {
 		return err
 	}
-	row, err := s.complete(ctx, t, op)
+	row, err := s.detoast(ctx, t, op)
 	if row != nil {
 		s.appendRow(t, op, row)
 	}

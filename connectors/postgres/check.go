@@ -15,9 +15,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// detailed adds the context that the server gives to an error, such as the row and column of a
+// withDetail adds the context that the server gives to an error, such as the row and column of a
 // value.
-func detailed(err error) error {
+func withDetail(err error) error {
 	var e *pgconn.PgError
 	if !errors.As(err, &e) {
 		return err
@@ -34,12 +34,12 @@ func detailed(err error) error {
 
 // findings collects the obstacles to a job, with the SQL that removes them.
 type findings struct {
-	wrong []string
-	sql   []string
+	problems []string
+	sql      []string
 }
 
 func (f *findings) add(sql, format string, args ...any) {
-	f.wrong = append(f.wrong, fmt.Sprintf(format, args...))
+	f.problems = append(f.problems, fmt.Sprintf(format, args...))
 	if sql != "" {
 		f.sql = append(f.sql, sql)
 	}
@@ -47,10 +47,10 @@ func (f *findings) add(sql, format string, args ...any) {
 
 // err returns an error with all findings, or nil. Hint completes "run this SQL".
 func (f *findings) err(hint string) error {
-	if len(f.wrong) == 0 {
+	if len(f.problems) == 0 {
 		return nil
 	}
-	text := strings.Join(f.wrong, "; ")
+	text := strings.Join(f.problems, "; ")
 	if len(f.sql) > 0 {
 		text += ". Run this SQL" + hint + ":\n\n" + strings.Join(f.sql, ";\n") + ";\n"
 	}
@@ -80,7 +80,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		if schema, err = schemaOr(ctx, db, given); err != nil {
 			return err
 		}
-		missing.add(createTable(plain(schema, name), rows, columns, s.Key), "table %s does not exist in %s", s.Table,
+		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key), "table %s does not exist in %s", s.Table,
 			s.database())
 	} else {
 		schema = t.schema
@@ -90,8 +90,8 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 			return err
 		}
 		s.checkKey(&f, t, d)
-		s.noteRounding(env, d, rows)
-		if err := s.checkRights(ctx, db, &f, t, d, op >= 0); err != nil {
+		s.warnRounding(env, d, rows)
+		if err := s.checkPrivileges(ctx, db, &f, t, d, op >= 0); err != nil {
 			return err
 		}
 	}
@@ -101,16 +101,16 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	}
 	if outputs == nil {
 		missing.add(createOutputs(schema), "table %s, which records the published outputs, does not exist",
-			plain(schema, outputsTable))
-	} else if err := needs(ctx, db, &f, outputs, "select", "insert", "update"); err != nil {
+			quoteIfNeeded(schema, outputsTable))
+	} else if err := requirePrivileges(ctx, db, &f, outputs, "select", "insert", "update"); err != nil {
 		return err
 	}
-	if len(f.wrong) > 0 || len(missing.wrong) > 0 && !s.Create {
+	if len(f.problems) > 0 || len(missing.problems) > 0 && !s.Create {
 		hint := ""
 		if len(missing.sql) > 0 && !s.Create {
 			hint = ", or set create: true (Create in Go) to have missing tables created"
 		}
-		f.wrong, f.sql = slices.Concat(missing.wrong, f.wrong), slices.Concat(missing.sql, f.sql)
+		f.problems, f.sql = slices.Concat(missing.problems, f.problems), slices.Concat(missing.sql, f.sql)
 		return f.err(hint)
 	}
 	for _, sql := range missing.sql {
@@ -118,11 +118,11 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 			return invalid("create a table in %s: %w. Run this SQL as a user who may:\n\n%s;\n", s.database(), err, sql)
 		}
 	}
-	if err := s.noteMissingRows(ctx, db, env, schema, t == nil); err != nil {
+	if err := s.warnMissingRows(ctx, db, env, schema, t == nil); err != nil {
 		return err
 	}
 	if outputs != nil {
-		return s.noteEarlier(ctx, db, env, outputs)
+		return s.warnEarlierRuns(ctx, db, env, outputs)
 	}
 	return nil
 }
@@ -150,17 +150,17 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 		written[field.Name] = true
 		switch c := t.column(field.Name); {
 		case c == nil:
-			f.add(fmt.Sprintf("alter table %s add column %s %s", plain(t.schema, t.name), plain(field.Name),
+			f.add(fmt.Sprintf("alter table %s add column %s %s", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(field.Name),
 				typeFor(field.Type)), "table %s has no column %q", s.Table, field.Name)
-		case c.computed: // the table computes the value itself
+		case c.generated: // the table computes the value itself
 		case !c.accepts(field.Type):
 			f.add("", "column %q of table %s is %s, which cannot hold the rows' %s: convert it in a select",
 				field.Name, s.Table, c.sqlType, field.Type)
 		}
 	}
 	for _, c := range t.columns {
-		if c.notNull && !c.filled && !written[c.name] {
-			f.add(fmt.Sprintf("alter table %s alter column %s drop not null", plain(t.schema, t.name), plain(c.name)),
+		if c.notNull && !c.hasDefault && !written[c.name] {
+			f.add(fmt.Sprintf("alter table %s alter column %s drop not null", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(c.name)),
 				"column %q of table %s must not be null, but the rows do not have it", c.name, s.Table)
 		}
 	}
@@ -175,36 +175,36 @@ func (s *Sink) checkKey(f *findings, t *table, d *destination) {
 	if !d.defers(s.Key) && !slices.ContainsFunc(t.unique, func(u []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(u)), want)
 	}) {
-		f.add(fmt.Sprintf("create unique index on %s (%s)", plain(t.schema, t.name), list(s.Key)),
+		f.add(fmt.Sprintf("create unique index on %s (%s)", quoteIfNeeded(t.schema, t.name), nameList(s.Key)),
 			"table %s has no unique index on the key (%s)", s.Table, strings.Join(s.Key, ", "))
 	}
 	for _, k := range s.Key {
 		if c := t.column(k); c != nil && !c.notNull {
-			f.add(fmt.Sprintf("alter table %s alter column %s set not null", plain(t.schema, t.name), plain(k)),
+			f.add(fmt.Sprintf("alter table %s alter column %s set not null", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(k)),
 				"column %q of the key may be null in table %s, and no null equals another", k, s.Table)
 		}
 	}
 }
 
-func (s *Sink) checkRights(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination, deletes bool) error {
-	rights := []string{"insert"}
+func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination, deletes bool) error {
+	privileges := []string{"insert"}
 	if len(s.Key) > 0 {
-		rights = append(rights, "select", "update")
+		privileges = append(privileges, "select", "update")
 		if deletes {
-			rights = append(rights, "delete")
+			privileges = append(privileges, "delete")
 		}
 	}
 	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
-		f.add(fmt.Sprintf("grant temporary on database %s to %s", plain(cmp.Or(db.Config().Database, user)), plain(user)),
+		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(cmp.Or(db.Config().Database, user)), quoteIfNeeded(user)),
 			"user %s may not create temporary tables", user)
 	}
-	return needs(ctx, db, f, t, rights...)
+	return requirePrivileges(ctx, db, f, t, privileges...)
 }
 
-// needs adds the rights on a table that the user lacks.
-func needs(ctx context.Context, db *pgx.Conn, f *findings, t *table, rights ...string) error {
+// requirePrivileges adds the rights on a table that the user lacks.
+func requirePrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, privileges ...string) error {
 	var lacks []string
-	for _, r := range rights {
+	for _, r := range privileges {
 		var may bool
 		err := db.QueryRow(ctx, "select has_table_privilege($1::bigint::oid, $2)", int64(t.oid), r).Scan(&may)
 		if err != nil {
@@ -215,9 +215,9 @@ func needs(ctx context.Context, db *pgx.Conn, f *findings, t *table, rights ...s
 		}
 	}
 	if len(lacks) > 0 {
-		f.add(fmt.Sprintf("grant %s on %s to %s", strings.Join(lacks, ", "), plain(t.schema, t.name),
-			plain(db.Config().User)), "user %s lacks the right to %s on table %s", db.Config().User,
-			strings.Join(lacks, ", "), plain(t.schema, t.name))
+		f.add(fmt.Sprintf("grant %s on %s to %s", strings.Join(lacks, ", "), quoteIfNeeded(t.schema, t.name),
+			quoteIfNeeded(db.Config().User)), "user %s lacks the right to %s on table %s", db.Config().User,
+			strings.Join(lacks, ", "), quoteIfNeeded(t.schema, t.name))
 	}
 	return nil
 }
@@ -236,9 +236,9 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 	return empty, err
 }
 
-// noteEarlier shows a notice at the first start of a run if a table without a key may have rows of
+// warnEarlierRuns shows a notice at the first start of a run if a table without a key may have rows of
 // another run of the job.
-func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connectors.Env, outputs *table) error {
+func (s *Sink) warnEarlierRuns(ctx context.Context, db *pgx.Conn, env connectors.Env, outputs *table) error {
 	if len(s.Key) > 0 || env.Published || env.Notice == nil {
 		return nil
 	}
@@ -254,6 +254,6 @@ func (s *Sink) noteEarlier(ctx context.Context, db *pgx.Conn, env connectors.Env
 	_, name := splitName(s.Table)
 	env.Notice(fmt.Sprintf("Table %s has no key and may have rows of earlier runs of this job, which stay there. "+
 		"To start over without them, empty it first: truncate %s;", s.Table,
-		plain(outputs.schema, name)))
+		quoteIfNeeded(outputs.schema, name)))
 	return nil
 }

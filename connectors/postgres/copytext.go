@@ -18,20 +18,20 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// copyText is the data of a COPY in the text format, made from rows as they are read. The server
+// copyEncoder is the data of a COPY in the text format, made from rows as they are read. The server
 // converts each value to the type of its column, so columns of any type can be written, including
 // enums and domains.
-type copyText struct {
+type copyEncoder struct {
 	rows    array.RecordReader
 	columns []boundColumn
 	// merge is set if the rows are staged for it. They then end with two more columns: whether the
 	// row is a delete, and its number. Deletes and truncates are recorded in merge.
-	merge *merge
-	op    int // index of connectors.OpColumn, or -1
-	rec   arrow.RecordBatch
-	row   int    // next row of rec
-	buf   []byte // text that has not been read yet
-	whole []byte // the memory of buf
+	merge   *merge
+	op      int // index of connectors.OpColumn, or -1
+	rec     arrow.RecordBatch
+	row     int    // next row of rec
+	buf     []byte // text that has not been read yet
+	scratch []byte // the memory of buf
 
 	mu      sync.Mutex
 	stopped bool
@@ -39,14 +39,14 @@ type copyText struct {
 
 // stop waits for a Read in progress and fails all later calls. If its connection breaks, pgx returns
 // from a COPY while its goroutine may still be reading rows that the caller is about to release.
-func (c *copyText) stop() {
+func (c *copyEncoder) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stopped = true
 }
 
 // Read implements io.Reader.
-func (c *copyText) Read(p []byte) (int, error) {
+func (c *copyEncoder) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopped {
@@ -70,8 +70,8 @@ func (c *copyText) Read(p []byte) (int, error) {
 }
 
 // encode writes rows until there are size bytes of text.
-func (c *copyText) encode(size int) {
-	b := c.whole[:0]
+func (c *copyEncoder) encode(size int) {
+	b := c.scratch[:0]
 	for ; c.row < int(c.rec.NumRows()) && len(b) < size; c.row++ {
 		if c.merge == nil {
 			b = append(appendRow(b, c.columns, c.rec, c.row, false), '\n')
@@ -92,7 +92,7 @@ func (c *copyText) encode(size int) {
 		}
 		b = append(strconv.AppendInt(b, c.merge.rows, 10), '\n')
 	}
-	c.buf, c.whole = b, b
+	c.buf, c.scratch = b, b
 }
 
 // nullKey returns the name of a key column that is null in a row, or "".
@@ -172,7 +172,7 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 	case *array.Boolean:
 		return strconv.AppendBool(b, c.Value(i))
 	case *array.String:
-		return appendText(b, c.Value(i))
+		return appendEscaped(b, c.Value(i))
 	case *array.Binary:
 		return hex.AppendEncode(append(b, `\\x`...), c.Value(i))
 	case *array.Timestamp:
@@ -188,7 +188,7 @@ func appendValue(b []byte, col arrow.Array, i int) []byte {
 	case *array.Decimal128:
 		return append(b, decimal.Format(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)...)
 	}
-	return appendText(b, col.ValueStr(i)) // jobs have no other types
+	return appendEscaped(b, col.ValueStr(i)) // jobs have no other types
 }
 
 func appendFloat(b []byte, v float64, bits int) []byte {
@@ -213,9 +213,9 @@ func appendTime(b []byte, t time.Time, rest string) []byte {
 	return append(t.AppendFormat(fmt.Appendf(b, "%04d", 1-year), rest), " BC"...)
 }
 
-// appendText appends text. Postgres stores neither the character 0 nor invalid UTF-8. Both become
+// appendEscaped appends text. Postgres stores neither the character 0 nor invalid UTF-8. Both become
 // U+FFFD, because one such value would otherwise keep the whole output from being published.
-func appendText(b []byte, s string) []byte {
+func appendEscaped(b []byte, s string) []byte {
 	from := 0
 	for i := 0; i < len(s); {
 		c := s[i]

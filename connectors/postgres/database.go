@@ -72,13 +72,13 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 	}
 	conn, err := pgx.ConnectConfig(ctx, c)
 	if err != nil {
-		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", d, reason(err)))
+		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", d, rootCause(err)))
 	}
 	return conn, nil
 }
 
-// reason shortens the error of a connection, which lists the same cause for every address.
-func reason(err error) error {
+// rootCause shortens the error of a connection, which lists the same cause for every address.
+func rootCause(err error) error {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 		return e
 	}
@@ -90,7 +90,7 @@ func reason(err error) error {
 
 // kindOf returns Retry, or Invalid if the server refuses the user, the password or the database.
 func kindOf(err error) sabot.Kind {
-	if c := code(err); strings.HasPrefix(c, "28") || c == "3D000" {
+	if c := sqlState(err); strings.HasPrefix(c, "28") || c == "3D000" {
 		return sabot.Invalid
 	}
 	return sabot.Retry
@@ -100,8 +100,8 @@ func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
 }
 
-// code returns the SQLSTATE of an error, or an empty string.
-func code(err error) string {
+// sqlState returns the SQLSTATE of an error, or an empty string.
+func sqlState(err error) string {
 	var e *pgconn.PgError
 	if errors.As(err, &e) {
 		return e.Code
@@ -120,15 +120,15 @@ const (
 // values or the constraints of the table (classes 22 and 23), the objects and permissions that the
 // statement needs (42), or a limit of the server (54).
 func permanent(err error) bool {
-	c := code(err)
+	c := sqlState(err)
 	return len(c) == 5 && (c[:2] == "22" || c[:2] == "23" || c[:2] == "42" || c[:2] == "54")
 }
 
 // identifier returns names as quoted SQL.
 func identifier(names ...string) string { return pgx.Identifier(names).Sanitize() }
 
-// plain returns a name as people write it: in quotes only if it needs them.
-func plain(names ...string) string {
+// quoteIfNeeded returns a name as people write it: in quotes only if it needs them.
+func quoteIfNeeded(names ...string) string {
 	out := make([]string, len(names))
 	for i, n := range names {
 		if out[i] = n; !isPlain(n) {

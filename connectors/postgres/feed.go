@@ -50,13 +50,13 @@ type feed struct {
 	end       atomic.Uint64 // of the server's log, as of the last verification; 0: unknown
 	outage    atomic.Pointer[outage]
 
-	side   *pgx.Conn      // for queries
-	stream *pgconn.PgConn // for the log; nil while it is not being read
+	queries *pgx.Conn      // for queries
+	stream  *pgconn.PgConn // for the log; nil while it is not being read
 
 	lsn, until  lsn       // as in position
 	since       time.Time // commit time of the last transaction
 	rows, bytes int       // decoded and not yet delivered
-	torn        bool      // the last delivery ended inside a transaction
+	partial     bool      // the last delivery ended inside a transaction
 	flushed     time.Time // when positions were last delivered
 }
 
@@ -114,10 +114,10 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if err := f.rewind(); err != nil {
 		return err
 	}
-	if f.side, err = f.connect(ctx); err != nil {
+	if f.queries, err = f.connect(ctx); err != nil {
 		return err
 	}
-	defer closeNow(f.side)
+	defer closeNow(f.queries)
 	if err := f.checkSlot(ctx); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (f *feed) rewind() (err error) {
 			f.lsn, f.until = t.at.LSN, t.at.Until
 		}
 	}
-	f.torn = f.inTransaction()
+	f.partial = f.inTransaction()
 	return nil
 }
 
@@ -188,7 +188,7 @@ func (f *feed) flush(ctx context.Context) error {
 		t.at.LSN, t.at.Until = f.lsn, f.until
 		chunks[i] = t.chunk()
 	}
-	f.rows, f.bytes, f.torn, f.flushed = 0, 0, f.inTransaction(), wall.Now()
+	f.rows, f.bytes, f.partial, f.flushed = 0, 0, f.inTransaction(), wall.Now()
 	if err := f.deliver(ctx, chunks); err != nil {
 		return err
 	}
@@ -201,8 +201,8 @@ func (f *feed) flush(ctx context.Context) error {
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
 // backpressure it keeps the replication connection alive.
 func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
-	d := delivery{chunks: chunks, inTransaction: f.torn, since: f.since}
-	if !f.torn && !f.copying() {
+	d := delivery{chunks: chunks, inTransaction: f.partial, since: f.since}
+	if !f.partial && !f.copying() {
 		d.read = f.lsn
 	}
 	for err == nil {
@@ -259,7 +259,7 @@ func (f *feed) connect(ctx context.Context) (*pgx.Conn, error) {
 	}
 	conn, err := pgx.ConnectConfig(ctx, c)
 	if err != nil {
-		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", f.db, reason(err)))
+		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", f.db, rootCause(err)))
 	}
 	return conn, nil
 }
@@ -273,7 +273,7 @@ func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
 	c.RuntimeParams["replication"], c.RuntimeParams["application_name"] = "database", f.process
 	conn, err := pgconn.ConnectConfig(ctx, &c.Config)
 	if err != nil {
-		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s for replication: %w", f.db, reason(err)))
+		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s for replication: %w", f.db, rootCause(err)))
 	}
 	return conn, nil
 }
@@ -281,7 +281,7 @@ func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
 // endOfLog returns the LSN up to which the server can send its log.
 func (f *feed) endOfLog(ctx context.Context) (lsn, error) {
 	var end int64
-	if err := f.side.QueryRow(ctx, "select (pg_current_wal_flush_lsn() - '0/0')::bigint").Scan(&end); err != nil {
+	if err := f.queries.QueryRow(ctx, "select (pg_current_wal_flush_lsn() - '0/0')::bigint").Scan(&end); err != nil {
 		return 0, fmt.Errorf("find the end of the log: %w", err)
 	}
 	return lsn(end), nil

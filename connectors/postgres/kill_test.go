@@ -64,7 +64,7 @@ func mirror(p params) *sabot.Job {
 	return job
 }
 
-// TestMain runs a job instead of the tests if this is a process of conntest.Victim.
+// TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
 	switch os.Getenv(conntest.JobVariable) {
 	case "copies", "forgetful":
@@ -94,10 +94,10 @@ func restarts(t *testing.T, p *servertest.Postgres) func(int) {
 func TestExactlyOnce(t *testing.T) {
 	p := servertest.StartPostgres(t)
 	db := p.Database(t)
-	v := conntest.NewVictim(t, "copies", "--url", db.URL)
+	v := conntest.NewChaosJob(t, "copies", "--url", db.URL)
 	rows := int64(1000 * (v.Kills + 2*v.Freezes))
 	t.Setenv(rowsVariable, fmt.Sprint(rows))
-	v.Torment(restarts(t, p))
+	v.InjectFaults(restarts(t, p))
 	if err := v.Start().Wait(); err != nil {
 		t.Fatalf("the last process: %v", err)
 	}
@@ -114,11 +114,11 @@ func TestExactlyOnce(t *testing.T) {
 // processes at moments that matter.
 func TestNumberMatters(t *testing.T) {
 	db := postgres.Server(t).Database(t)
-	v := conntest.NewVictim(t, "forgetful", "--url", db.URL)
+	v := conntest.NewChaosJob(t, "forgetful", "--url", db.URL)
 	v.Kills, v.Freezes = 8, 0
 	rows := int64(1000 * v.Kills)
 	t.Setenv(rowsVariable, fmt.Sprint(rows))
-	v.Torment(nil)
+	v.InjectFaults(nil)
 	if err := v.Start().Wait(); err != nil {
 		t.Fatalf("the last process: %v", err)
 	}
@@ -158,8 +158,8 @@ func TestMirror(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
-	v := conntest.NewVictim(t, "mirror", "--url", db.URL)
-	v.Torment(restarts(t, p))
+	v := conntest.NewChaosJob(t, "mirror", "--url", db.URL)
+	v.InjectFaults(restarts(t, p))
 	close(done)
 	<-stopped
 	last := v.Start()

@@ -186,7 +186,7 @@ func (m merge) apply(ctx context.Context, tx pgx.Tx) error {
 		return exec(m.inPlace())
 	}
 	err := exec("savepoint sabot_merge; " + m.inPlace())
-	if c := code(err); c != uniqueViolation && c != exclusionViolation {
+	if c := sqlState(err); c != uniqueViolation && c != exclusionViolation {
 		return err
 	}
 	undo := "rollback to savepoint sabot_merge; "

@@ -71,7 +71,7 @@ func TestMergeUnderConstraints(t *testing.T) {
 	duplicate := rows(t, `[{"id":"1","u":"40","g":"80"}]`, shopAs("id"), shopAs("u"), shopAs("g"))
 	check(t, s, duplicate)
 	if err := s.Publish(t.Context(), output(99), duplicate); sabot.KindOf(err) != sabot.Invalid ||
-		code(err) != uniqueViolation {
+		sqlState(err) != uniqueViolation {
 		t.Errorf("a real duplicate: %v", err)
 	}
 }

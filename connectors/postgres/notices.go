@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// noteMissingRows warns if the run has published rows, but the table has just been created or the
+// warnMissingRows warns if the run has published rows, but the table has just been created or the
 // database has no record of them.
-func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connectors.Env, schema string, created bool) error {
+func (s *Sink) warnMissingRows(ctx context.Context, db *pgx.Conn, env connectors.Env, schema string, created bool) error {
 	if !env.Published || env.Notice == nil {
 		return nil
 	}
@@ -42,8 +42,8 @@ func (s *Sink) noteMissingRows(ctx context.Context, db *pgx.Conn, env connectors
 	return nil
 }
 
-// noteRounding warns about each column in which the server rounds values without an error.
-func (s *Sink) noteRounding(env connectors.Env, d *destination, rows *arrow.Schema) {
+// warnRounding warns about each column in which the server rounds values without an error.
+func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Schema) {
 	if env.Notice == nil {
 		return
 	}
@@ -59,7 +59,7 @@ func (s *Sink) noteRounding(env connectors.Env, d *destination, rows *arrow.Sche
 		}
 		env.Notice(fmt.Sprintf("Warning: column %q of table %s is %s, so the job's %s values may lose precision. "+
 			"If that is intended, cast them in a select. Otherwise run: alter table %s alter column %s type %s;",
-			c.name, s.Table, c.baseType, types.Name(from), plain(d.schema, d.name), plain(c.name), wider))
+			c.name, s.Table, c.baseType, types.Name(from), quoteIfNeeded(d.schema, d.name), quoteIfNeeded(c.name), wider))
 	}
 }
 

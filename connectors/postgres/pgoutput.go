@@ -65,7 +65,7 @@ func (w *wire) uint64() uint64 {
 	return 0
 }
 
-func (w *wire) text() string {
+func (w *wire) cstring() string {
 	for i, c := range w.b {
 		if c == 0 {
 			s := string(w.b[:i])
@@ -108,11 +108,11 @@ type loggedType struct {
 func parseRelation(data []byte) (relation, error) {
 	w := wire{b: data}
 	r := relation{id: w.uint32()}
-	w.text() // schema
-	w.text() // name
+	w.cstring() // schema
+	w.cstring() // name
 	r.full = w.uint8() == fullIdentity[0]
 	for range w.uint16() {
-		flags, name := w.uint8(), w.text()
+		flags, name := w.uint8(), w.cstring()
 		r.columns, r.types = append(r.columns, name), append(r.types, loggedType{w.uint32(), int32(w.uint32())})
 		if flags&1 != 0 {
 			r.identity = append(r.identity, name)

@@ -20,12 +20,12 @@ func (l lsn) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (l *lsn) UnmarshalText(text []byte) error {
-	high, low, _ := strings.Cut(string(text), "/")
-	h, err := strconv.ParseUint(high, 16, 32)
+	upper, lower, _ := strings.Cut(string(text), "/")
+	h, err := strconv.ParseUint(upper, 16, 32)
 	if err != nil {
 		return err
 	}
-	lo, err := strconv.ParseUint(low, 16, 32)
+	lo, err := strconv.ParseUint(lower, 16, 32)
 	*l = lsn(h<<32 | lo)
 	return err
 }

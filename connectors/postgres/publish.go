@@ -23,7 +23,7 @@ func createOutputs(schema string) string {
 	return fmt.Sprintf(`create table %s (
 	job text, run text, sink text, range text, number bigint not null,
 	primary key (job, run, sink, range)
-)`, plain(schema, outputsTable))
+)`, quoteIfNeeded(schema, outputsTable))
 }
 
 // writer is a connection that publishes outputs.
@@ -100,7 +100,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	}
 	if err = s.publish(ctx, w, id, rows); err == nil {
 		w.used = true
-		s.orphans.Store(0)
+		s.foreignKeyFailures.Store(0)
 	}
 	return s.finish(w, err)
 }
@@ -120,16 +120,16 @@ func (s *Sink) finish(w *writer, err error) error {
 	}
 	// A connection that has been used before may know an earlier definition of the table. Its
 	// errors are therefore retried, on a new connection.
-	name := plain(w.table.schema, w.table.name)
-	if w.used || !permanent(err) || code(err) == foreignKeyViolation && s.orphans.Add(1) <= foreignKeyRetries {
+	name := quoteIfNeeded(w.table.schema, w.table.name)
+	if w.used || !permanent(err) || sqlState(err) == foreignKeyViolation && s.foreignKeyFailures.Add(1) <= foreignKeyRetries {
 		return fmt.Errorf("write to table %s: %w", name, err)
 	}
 	return sabot.Permanent(fmt.Errorf("write to table %s: %w; the rows are kept: "+
-		"correct the table and start the job again", name, detailed(err)))
+		"correct the table and start the job again", name, withDetail(err)))
 }
 
 func (s *Sink) publish(ctx context.Context, w *writer, id connectors.OutputID, rows array.RecordReader) error {
-	tx, err := w.claim(ctx, id, cmp.Or(s.patience, 10*time.Second))
+	tx, err := w.claim(ctx, id, cmp.Or(s.lockTimeout, 10*time.Second))
 	if err != nil || tx == nil {
 		return err
 	}
@@ -163,17 +163,17 @@ on conflict (job, run, sink, range) do update set number = excluded.number where
 
 // claim begins a transaction that publishes an output, and stores the number of the output in it.
 // It returns nil if the output has been published before.
-func (w *writer) claim(ctx context.Context, id connectors.OutputID, patience time.Duration) (pgx.Tx, error) {
+func (w *writer) claim(ctx context.Context, id connectors.OutputID, timeout time.Duration) (pgx.Tx, error) {
 	name := strings.Join([]string{id.Job, id.Run, id.Sink, id.Range}, "\x1f")
 	for attempt := 1; ; attempt++ {
 		tx, err := w.Begin(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if _, err = tx.Exec(ctx, fmt.Sprintf("set local lock_timeout = %d", patience.Milliseconds())); err == nil {
+		if _, err = tx.Exec(ctx, fmt.Sprintf("set local lock_timeout = %d", timeout.Milliseconds())); err == nil {
 			_, err = tx.Exec(ctx, lockRange, name)
 		}
-		if code(err) == lockNotAvailable && attempt <= 3 {
+		if sqlState(err) == lockNotAvailable && attempt <= 3 {
 			// The range has moved here from a process that has stopped in the middle of a
 			// transaction. Its connection may stay open for hours.
 			if err := tx.Rollback(ctx); err != nil {
@@ -205,7 +205,7 @@ func (w *writer) claim(ctx context.Context, id connectors.OutputID, patience tim
 // write writes rows to the table: directly if all are new, or else through a temporary table.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.OutputID, rows array.RecordReader) error {
 	columns, op := s.bind(w.table, rows.Schema())
-	text := &copyText{rows: rows, columns: columns, op: op}
+	text := &copyEncoder{rows: rows, columns: columns, op: op}
 	if len(s.Key) == 0 {
 		return copyRows(ctx, tx, w.table.sql()+" ("+strings.Join(quoted(columnNames(columns, nil)), ", ")+")", text)
 	}
@@ -252,7 +252,7 @@ func quoted(names []string) []string {
 	return out
 }
 
-func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyText) error {
+func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyEncoder) error {
 	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, "copy "+into+" from stdin")
 	from.stop()
 	if e := from.rows.Err(); e != nil {

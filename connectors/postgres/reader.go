@@ -94,8 +94,8 @@ func (r *reader) Lag() connectors.Lag {
 	return connectors.Lag{}
 }
 
-// Trouble implements connectors.Troubled.
-func (r *reader) Trouble() (time.Time, error) {
+// Outage implements connectors.OutageReporter.
+func (r *reader) Outage() (time.Time, error) {
 	if o := r.feed.outage.Load(); o != nil {
 		return o.since, o.err
 	}

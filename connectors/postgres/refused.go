@@ -254,7 +254,7 @@ func (p probe) refusal(row int, temp string, e *pgconn.PgError) connectors.Refus
 	if r.Column != "" {
 		what = fmt.Sprintf("the value of column %q", r.Column)
 	}
-	r.Reason = fmt.Sprintf("table %s cannot hold %s: %.300s", plain(p.table.schema, p.table.name), what,
+	r.Reason = fmt.Sprintf("table %s cannot hold %s: %.300s", quoteIfNeeded(p.table.schema, p.table.name), what,
 		strings.ReplaceAll(e.Message, strings.TrimPrefix(temp, "pg_temp."), p.table.name))
 	return r
 }

@@ -16,7 +16,7 @@ func (t *table) rowKey() []string {
 	case defaultIdentity:
 		return t.primary
 	case indexIdentity:
-		return t.logged
+		return t.identityKey
 	case fullIdentity:
 		if len(t.primary) > 0 {
 			return t.primary
@@ -40,7 +40,7 @@ func (t *table) uniqueRows() (index string, columns []string) {
 
 // checkIdentity adds what keeps the source from identifying the rows that change or that it copies.
 func (s Source) checkIdentity(f *findings, t *table) {
-	name := plain(t.schema, t.name)
+	name := quoteIfNeeded(t.schema, t.name)
 	index, _ := t.uniqueRows()
 	switch {
 	case len(t.rowKey()) > 0:
@@ -51,7 +51,7 @@ func (s Source) checkIdentity(f *findings, t *table) {
 	case len(t.primary) > 0:
 		f.add("alter table "+name+" replica identity default", "the log does not say which rows of table %s change", s.Table)
 	case index != "":
-		f.add("alter table "+name+" replica identity using index "+plain(index),
+		f.add("alter table "+name+" replica identity using index "+quoteIfNeeded(index),
 			"table %s has no primary key, so the log does not say which rows change", s.Table)
 	default:
 		f.add("alter table "+name+" replica identity full",

@@ -12,7 +12,7 @@ import (
 // that repairs it. Objects that Create will make are not missed.
 func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
 	var f findings
-	if err := needs(ctx, db, &f, c.table, "select"); err != nil {
+	if err := requirePrivileges(ctx, db, &f, c.table, "select"); err != nil {
 		return err
 	}
 	var level string
@@ -32,7 +32,7 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 			"the server's wal_level is %s, not logical: restart it after the change", level)
 	}
 	if !replicates {
-		f.add("alter role "+plain(user)+" replication", "user %s may not replicate", user)
+		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s may not replicate", user)
 	}
 	s.checkTable(&f, c, user)
 	if sql := s.publishTable(c); sql != "" && !s.Create {
@@ -51,13 +51,13 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 
 // publishTable returns the statement that adds the table to its publication, or "" if none is needed.
 func (s Source) publishTable(c *catalog) string {
-	name := plain(c.table.schema, c.table.name)
+	name := quoteIfNeeded(c.table.schema, c.table.name)
 	switch {
 	case c.Publication.Version == "":
 		return fmt.Sprintf("create publication %s for table %s with (publish_via_partition_root = true)",
-			plain(s.publication()), name)
+			quoteIfNeeded(s.publication()), name)
 	case c.Published == nil && c.Logged && (!c.Partitioned || c.ViaRoot):
-		return fmt.Sprintf("alter publication %s add table %s", plain(s.publication()), name)
+		return fmt.Sprintf("alter publication %s add table %s", quoteIfNeeded(s.publication()), name)
 	}
 	return ""
 }
@@ -71,7 +71,7 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 	}
 	s.checkIdentity(f, c.table)
 	if c.RowSecurity {
-		f.add("alter role "+plain(user)+" bypassrls",
+		f.add("alter role "+quoteIfNeeded(user)+" bypassrls",
 			"row-level security hides rows of table %s from user %s, but does not apply to the log", s.Table, user)
 	}
 	for _, k := range c.Key {
@@ -99,7 +99,7 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 	if c.Publication.Version == "" {
 		return
 	}
-	alter := "alter publication " + plain(s.publication())
+	alter := "alter publication " + quoteIfNeeded(s.publication())
 	if !c.Operations && !(s.InsertsOnly && c.Inserts) {
 		f.add(alter+" set (publish = 'insert, update, delete, truncate')",
 			"publication %s omits some kinds of change", s.publication())

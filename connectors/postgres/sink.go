@@ -46,9 +46,9 @@ type Sink struct {
 	// Create creates the table, and sabot_outputs beside it, if they do not exist.
 	Create bool
 
-	patience time.Duration // how long to wait for another publisher of the same range; 0: 10 s
+	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
-	orphans atomic.Int32 // consecutive attempts that violated a foreign key
+	foreignKeyFailures atomic.Int32 // consecutive attempts that violated a foreign key
 
 	mu   sync.Mutex
 	idle []*writer // connections without a transaction

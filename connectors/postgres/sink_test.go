@@ -193,7 +193,7 @@ func TestFrozenPublisher(t *testing.T) {
 	db := server.Get(t).Database(t)
 	db.Exec("create table totals (shop text, cents bigint)", createOutputs("public"))
 	frozen, owner := &Sink{URL: db.URL, Table: "totals"}, &Sink{URL: db.URL, Table: "totals"}
-	owner.patience = 100 * time.Millisecond
+	owner.lockTimeout = 100 * time.Millisecond
 	w, err := frozen.acquire(t.Context())
 	if err != nil {
 		t.Fatal(err)

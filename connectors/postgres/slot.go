@@ -22,7 +22,7 @@ type slotState struct {
 
 func (f *feed) readSlot(ctx context.Context, name string) (s slotState, err error) {
 	var confirmed *int64
-	err = f.side.QueryRow(ctx, `select (confirmed_flush_lsn - '0/0')::bigint, wal_status is not distinct from 'lost'
+	err = f.queries.QueryRow(ctx, `select (confirmed_flush_lsn - '0/0')::bigint, wal_status is not distinct from 'lost'
 		from pg_replication_slots where slot_name = $1 and database = current_database()`, name).Scan(&confirmed, &s.invalidated)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
@@ -111,13 +111,13 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 			return conn, nil
 		}
 		_ = conn.Close(ctx) // the first error is the reason
-		if code(err) != objectInUse || wall.Now().Sub(began) > slotTimeout {
+		if sqlState(err) != objectInUse || wall.Now().Sub(began) > slotTimeout {
 			return nil, fmt.Errorf("read replication slot %s: %v", f.slot, err) // the next attempt checks the slot
 		}
 		// A process that owned the tables before still holds the slot. Ending its connection also keeps it
 		// from reading on. A connection of this process ends by itself, unless another reader has it.
 		var own bool
-		err = f.side.QueryRow(ctx, `select coalesce(bool_or(a.application_name = $2), false)
+		err = f.queries.QueryRow(ctx, `select coalesce(bool_or(a.application_name = $2), false)
 			from pg_replication_slots s join pg_stat_activity a on a.pid = s.active_pid where s.slot_name = $1`,
 			f.slot, f.process).Scan(&own)
 		if err == nil && own && wall.Now().Sub(began) > slotTimeout/3 {
@@ -125,7 +125,7 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 				"to share it, or give each its own slot", f.slot)
 		}
 		if err == nil && !own {
-			_, err = f.side.Exec(ctx, `select pg_terminate_backend(active_pid) from pg_replication_slots
+			_, err = f.queries.Exec(ctx, `select pg_terminate_backend(active_pid) from pg_replication_slots
 				where slot_name = $1 and active`, f.slot)
 		}
 		if err != nil {

@@ -62,7 +62,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, invalid("replication slot %s has lost its log. Run this SQL:\n\n%s;\n%s;\n", f.slot,
 				dropSlot(f.slot), createSlot(f.slot))
 		}
-		if _, err := f.side.Exec(ctx, dropSlot(f.slot)); err != nil {
+		if _, err := f.queries.Exec(ctx, dropSlot(f.slot)); err != nil {
 			return slot, fmt.Errorf("drop replication slot %s: %w", f.slot, err)
 		}
 	}
@@ -70,15 +70,15 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 		if t.at.follows() {
 			continue
 		}
-		c, err := t.source.readCatalog(ctx, f.side, nil)
+		c, err := t.source.readCatalog(ctx, f.queries, nil)
 		if err == nil {
-			err = t.source.checkSetup(ctx, f.side, c, f.slot)
+			err = t.source.checkSetup(ctx, f.queries, c, f.slot)
 		}
 		if err != nil {
 			return slot, fmt.Errorf("source %q: %w", t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
-			if _, err := f.side.Exec(ctx, sql); code(err) == uniqueViolation || code(err) == duplicateObject {
+			if _, err := f.queries.Exec(ctx, sql); sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
 			} else if err != nil {
 				return slot, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)
@@ -119,9 +119,9 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	results, err := conn.Exec(ctx, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput").ReadAll()
 	slow.Stop()
 	switch {
-	case code(err) == limitExceeded:
+	case sqlState(err) == limitExceeded:
 		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise max_replication_slots")
-	case code(err) == duplicateObject:
+	case sqlState(err) == duplicateObject:
 		return 0, errRestart
 	case err != nil:
 		return 0, fmt.Errorf("create replication slot %s: %w", name, err)

@@ -141,7 +141,7 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	}
 	for _, t := range s.tables {
 		if t.at.follows() {
-			if err := s.verify(ctx, s.side, t); err != nil {
+			if err := s.verify(ctx, s.queries, t); err != nil {
 				return err
 			}
 		}
@@ -183,13 +183,13 @@ func (s *logStream) decode(ctx context.Context, data []byte) error {
 		if sent >= s.verified {
 			s.since = wall.Now()
 		}
-		return s.reach(ctx, sent)
+		return s.advance(ctx, sent)
 	}
 	return nil
 }
 
-// reach moves the position to an LSN between two transactions.
-func (s *logStream) reach(ctx context.Context, at lsn) error {
+// advance moves the position to an LSN between two transactions.
+func (s *logStream) advance(ctx context.Context, at lsn) error {
 	if s.stopAt != 0 {
 		at = min(at, s.stopAt)
 	}
@@ -205,7 +205,7 @@ func (s *logStream) reach(ctx context.Context, at lsn) error {
 		return errCaughtUp
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
-	if s.torn && !s.inTransaction() || s.due && s.rows > 0 || 2*s.rows >= s.maxRows {
+	if s.partial && !s.inTransaction() || s.due && s.rows > 0 || 2*s.rows >= s.maxRows {
 		s.due = false
 		return s.flush(ctx)
 	}

@@ -20,18 +20,18 @@ type table struct {
 	indexes      []string   // the names of these indexes
 	primary      []string   // of the primary key
 	replica      string     // the replica identity
-	logged       []string   // the columns of the index that is the replica identity, if one is
+	identityKey  []string   // the columns of the index that is the replica identity, if one is
 }
 
 type column struct {
-	name     string
-	sqlType  string // as in create table
-	typeID   uint32
-	modifier int32  // precision and scale of a numeric
-	category string // pg_type.typcategory
-	notNull  bool
-	filled   bool // has a default
-	computed bool // generated from other columns
+	name       string
+	sqlType    string // as in create table
+	typeID     uint32
+	modifier   int32  // precision and scale of a numeric
+	category   string // pg_type.typcategory
+	notNull    bool
+	hasDefault bool // has a default
+	generated  bool // generated from other columns
 }
 
 func (t *table) column(name string) *column {
@@ -91,8 +91,8 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	rows, err := db.Query(ctx, findColumns, int64(t.oid))
 	if err == nil {
 		t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {
-			return c, r.Scan(&c.name, &c.sqlType, &c.typeID, &c.modifier, &c.category, &c.notNull, &c.filled,
-				&c.computed)
+			return c, r.Scan(&c.name, &c.sqlType, &c.typeID, &c.modifier, &c.category, &c.notNull, &c.hasDefault,
+				&c.generated)
 		})
 	}
 	if err != nil {
@@ -110,7 +110,7 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 			t.primary = columns
 		}
 		if logged {
-			t.logged = columns
+			t.identityKey = columns
 		}
 		columns = nil
 		return nil
@@ -175,23 +175,23 @@ func createTable(name string, rows *arrow.Schema, columns []int, key []string) s
 	lines := make([]string, 0, len(columns)+1)
 	for _, i := range columns {
 		f := rows.Field(i)
-		line := "\t" + plain(f.Name) + " " + typeFor(f.Type)
+		line := "\t" + quoteIfNeeded(f.Name) + " " + typeFor(f.Type)
 		if slices.Contains(key, f.Name) {
 			line += " not null"
 		}
 		lines = append(lines, line)
 	}
 	if len(key) > 0 {
-		lines = append(lines, "\tprimary key ("+list(key)+")")
+		lines = append(lines, "\tprimary key ("+nameList(key)+")")
 	}
 	return fmt.Sprintf("create table %s (\n%s\n)", name, strings.Join(lines, ",\n"))
 }
 
-// list returns names, quoted where needed, separated by commas.
-func list(names []string) string {
+// nameList returns names, quoted where needed, separated by commas.
+func nameList(names []string) string {
 	out := make([]string, len(names))
 	for i, n := range names {
-		out[i] = plain(n)
+		out[i] = quoteIfNeeded(n)
 	}
 	return strings.Join(out, ", ")
 }

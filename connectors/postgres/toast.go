@@ -11,13 +11,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// complete returns the new row of the current change, or nil if it can be skipped.
+// detoast returns the new row of the current change, or nil if it can be skipped.
 //
 // Unless the replica identity is full, the log omits large (TOASTed) values that an update did not
 // modify. A job that stores the previous row fills them in itself. Otherwise they are read from the
 // table. If the row has changed again by then, the values come from the future, and the current
 // transaction is extended until the log has caught up with them.
-func (s *logStream) complete(ctx context.Context, t *capture, op string) (*tuple, error) {
+func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple, error) {
 	logged := &s.change.new
 	var missing []int
 	for c, at := range t.columnAt {
@@ -29,7 +29,7 @@ func (s *logStream) complete(ctx context.Context, t *capture, op string) (*tuple
 		return logged, nil
 	}
 	current, err := s.readCurrent(ctx, t, missing)
-	if code(err) == undefinedTable || code(err) == undefinedColumn {
+	if sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn {
 		return nil, errRestart // the verification of the catalog names the change
 	} else if err != nil {
 		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
@@ -74,7 +74,7 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) 
 		predicates = append(predicates, fmt.Sprintf("%s = $%d", identifier(t.layout[at]), i+1))
 		key = append(key, s.change.new.values[at])
 	}
-	result := s.side.PgConn().ExecParams(ctx, fmt.Sprintf("select %s from %s where %s", strings.Join(selected, ", "),
+	result := s.queries.PgConn().ExecParams(ctx, fmt.Sprintf("select %s from %s where %s", strings.Join(selected, ", "),
 		t.catalog.table.sql(), strings.Join(predicates, " and ")), key, nil, nil, nil).Read()
 	if result.Err != nil || len(result.Rows) == 0 {
 		return nil, result.Err
@@ -88,7 +88,7 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) 
 func (s *logStream) awaitVisible(ctx context.Context) error {
 	for s.visible != s.lsn {
 		var running bool
-		err := s.side.QueryRow(ctx, `select exists (select from pg_locks
+		err := s.queries.QueryRow(ctx, `select exists (select from pg_locks
 			where transactionid = $1::text::xid and mode = 'ExclusiveLock')`, strconv.FormatUint(uint64(s.xid), 10)).Scan(&running)
 		if err == nil && running {
 			err = wall.Sleep(ctx, time.Millisecond)

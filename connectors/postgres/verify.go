@@ -35,7 +35,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 			return err
 		}
 	}
-	if err := t.fits(c, db.Config().User); err != nil {
+	if err := t.checkPlan(c, db.Config().User); err != nil {
 		return err
 	}
 	// A source that cannot take a new snapshot continues with the log, which needs the table published.
@@ -104,8 +104,8 @@ func noneLeft(was, now []uint32) bool {
 	return len(was) > 0 && !slices.ContainsFunc(was, func(id uint32) bool { return slices.Contains(now, id) })
 }
 
-// fits returns an error if the table cannot provide the columns and the key that the job was planned with.
-func (t *capture) fits(c *catalog, user string) error {
+// checkPlan returns an error if the table cannot provide the columns and the key that the job was planned with.
+func (t *capture) checkPlan(c *catalog, user string) error {
 	var f findings
 	t.source.checkTable(&f, c, user)
 	for i, name := range t.columns {

@@ -30,7 +30,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindClock:     window.SingleKind{Clock: true},
 	plan.KindCount:     window.SingleKind{},
 	plan.KindLateRows:  stateless.LateKind{},
-	plan.KindProcess:   process.ProcessKind{},
+	plan.KindProcess:   process.Kind{},
 	plan.KindChanges:   changelog.ChangesKind{},
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindSink:      changelog.SinkKind{},

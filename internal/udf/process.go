@@ -49,8 +49,8 @@ type Host interface {
 	// Key returns field i of the current key: bool, int64 (all integers, timestamps, dates),
 	// float64, string, []byte or nil.
 	Key(i int) any
-	KeyText(i int) string // the same for a field of text; null is empty
-	KeyInt(i int) int64   // the same for a signed integer; null is 0
+	KeyString(i int) string // the same for a field of text; null is empty
+	KeyInt(i int) int64     // the same for a signed integer; null is 0
 	// KeyNumber returns a small number that the current key has for a while. Same reports whether the
 	// number has belonged to this key since the last call in which same was false.
 	KeyNumber() (number uint32, same bool)

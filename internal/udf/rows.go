@@ -15,8 +15,8 @@ type RowFunc interface {
 type RowLane interface {
 	Reset(columns []arrow.Array) error
 	Row(i int) error
-	Emitted() int     // rows emitted since the last Flush
-	EmittedText() int // bytes of text and binary values in these rows
+	Emitted() int      // rows emitted since the last Flush
+	EmittedBytes() int // bytes of text and binary values in these rows
 	Truncate(n int)
 	Flush() []arrow.Array
 }

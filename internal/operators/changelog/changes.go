@@ -26,7 +26,7 @@ type changes struct {
 	out     *arrow.Schema
 	rows    *rowstore.Rows // only compares rows
 	inserts arrow.Array    // a column of inserts, which grows as needed
-	net     netRows
+	net     consolidator
 }
 
 func newChanges(in, out *arrow.Schema) *changes {
@@ -41,7 +41,7 @@ func (c *changes) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	sel, op := b.Sel, arrow.Array(nil)
 	if b.Retracts() {
 		c.rows.Bind(b.Cols)
-		sel = c.net.of(c.rows, b)
+		sel = c.net.consolidate(c.rows, b)
 		op = opsOf(b.Signs)
 	} else {
 		if c.inserts == nil || c.inserts.Len() < b.N {
@@ -81,25 +81,25 @@ func opsOf(signs []int8) arrow.Array {
 	return b.NewArray()
 }
 
-// netRows finds the rows of a batch that remain when inserts and retractions of equal rows have
+// consolidator finds the rows of a batch that remain when inserts and retractions of equal rows have
 // cancelled each other out.
-type netRows struct {
-	sel    []int32
-	hashes []uint64
-	table  []int32 // by hash: the number of a distinct row plus one, in the next free place
-	rows   []int32 // by number of a distinct row: one of the rows that are equal to it
-	sums   []int32 // by number of a distinct row: the sum of the signs
-	number []int32 // by selected row: the number of its distinct row
+type consolidator struct {
+	sel     []int32
+	hashes  []uint64
+	table   []int32 // by hash: the number of a distinct row plus one, in the next free place
+	rows    []int32 // by number of a distinct row: one of the rows that are equal to it
+	weights []int32 // by number of a distinct row: the sum of the signs
+	number  []int32 // by selected row: the number of its distinct row
 }
 
-// of returns the selection of the remaining rows, in order. The columns of b are bound to rows.
-func (r *netRows) of(rows *rowstore.Rows, b *batch.Batch) []int32 {
+// consolidate returns the selection of the remaining rows, in order. The columns of b are bound to rows.
+func (r *consolidator) consolidate(rows *rowstore.Rows, b *batch.Batch) []int32 {
 	r.sel = operator.Selected(b, r.sel)
 	r.hashes = rows.Hashes(r.sel, r.hashes)
 	size := 1 << bits.Len(uint(2*len(r.sel)))
 	r.table = slices.Grow(r.table[:0], size)[:size]
 	clear(r.table)
-	r.rows, r.sums, r.number = r.rows[:0], r.sums[:0], r.number[:0]
+	r.rows, r.weights, r.number = r.rows[:0], r.weights[:0], r.number[:0]
 	for k, i := range r.sel {
 		at := r.hashes[k] & uint64(size-1)
 		for ; r.table[at] != 0; at = (at + 1) & uint64(size-1) {
@@ -108,16 +108,16 @@ func (r *netRows) of(rows *rowstore.Rows, b *batch.Batch) []int32 {
 			}
 		}
 		if r.table[at] == 0 {
-			r.rows, r.sums = append(r.rows, i), append(r.sums, 0)
+			r.rows, r.weights = append(r.rows, i), append(r.weights, 0)
 			r.table[at] = int32(len(r.rows))
 		}
 		n := r.table[at] - 1
-		r.sums[n] += int32(b.Signs[i])
+		r.weights[n] += int32(b.Signs[i])
 		r.number = append(r.number, n)
 	}
 	out := make([]int32, 0, len(r.sel))
 	for k, i := range r.sel {
-		sum, sign := &r.sums[r.number[k]], int32(b.Signs[i])
+		sum, sign := &r.weights[r.number[k]], int32(b.Signs[i])
 		if *sum*sign > 0 {
 			*sum -= sign
 			out = append(out, i)

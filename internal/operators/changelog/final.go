@@ -14,24 +14,24 @@ import (
 // changes since then: a row that had been emitted and is retracted has a negative number of copies, and
 // comes out as a retraction.
 type final struct {
-	keys   *objstate.Keys
-	due    *objstate.TimedEntries
-	rows   *rowstore.Set
-	out    *rowstore.ChangeBuilder
-	low    base.Time
-	ended  bool // the rows have been emitted
-	slots  []uint32
-	sel    []int32
-	hashes []uint64
+	keys      *objstate.Keys
+	due       *objstate.TimedEntries
+	rows      *rowstore.Set
+	out       *rowstore.ChangeBuilder
+	watermark base.Time
+	ended     bool // the rows have been emitted
+	slots     []uint32
+	sel       []int32
+	hashes    []uint64
 }
 
 func newFinal(n *operator.Node, lane operator.Lane) *final {
-	f := &final{keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out), low: lane.Store.Watermark()}
+	f := &final{keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out), watermark: lane.Store.Watermark()}
 	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	f.due = f.keys.TimedEntries(rows.Spec(n.Spec.Name, operator.CopiesColumn), 1, 0)
 	f.due.Sparse()
 	f.rows = rowstore.NewSet(rows, f.due.Entries, -1, objstate.TimeSuffix(operator.LastDue))
-	f.ended = f.low == base.EndOfTime
+	f.ended = f.watermark == base.EndOfTime
 	return f
 }
 
@@ -68,8 +68,8 @@ func (f *final) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 }
 
 // Watermark implements Operator.
-func (f *final) Watermark(low base.Time, _ operator.Collector) error {
-	f.low = low
+func (f *final) Watermark(watermark base.Time, _ operator.Collector) error {
+	f.watermark = watermark
 	return nil
 }
 
@@ -82,11 +82,11 @@ func (f *final) FlushSome(operator.Collector) (more bool, err error) { return fa
 // Flush implements Flusher. Operators before this one may hold back changes until their own Flush, so
 // the result is complete only now.
 func (f *final) Flush(out operator.Collector) error {
-	if f.ended || f.low != base.EndOfTime {
+	if f.ended || f.watermark != base.EndOfTime {
 		return nil
 	}
 	f.ended = true
-	err := f.due.Advance(f.low, func(slot, entry uint32) error {
+	err := f.due.Advance(f.watermark, func(slot, entry uint32) error {
 		copies, sign := f.due.Cols[f.rows.Copies].Ints[entry], int8(1)
 		if copies < 0 {
 			copies, sign = -copies, -1

@@ -20,45 +20,45 @@ import (
 // The kind of change that replaces a row, beside opInsert and opDelete.
 const opUpdate = "update"
 
-// keyChanges describes the changes of a changelog by key: at each Flush, the row that a key has now, or
+// upsertBuffer describes the changes of a changelog by key: at each Flush, the row that a key has now, or
 // the one that it has no longer. It holds the changes since the last Flush, and no state.
-type keyChanges struct {
+type upsertBuffer struct {
 	operator.Forward
-	name  string
-	key   []string
-	rows  *rowstore.Rows
-	out   *rowstore.ChangeBuilder
-	held  *rowstore.Buffer // the rows of all changes
-	signs []int8           // by change
-	hash  []uint64         // by change: of the row
-	keys  rowkey.Column
-	of    []uint64 // by change: the hash of the key
-	sel   []int32
-	sums  []uint64
-	slots []uint32
-	order []uint32
+	name        string
+	key         []string
+	rows        *rowstore.Rows
+	out         *rowstore.ChangeBuilder
+	buffer      *rowstore.Buffer // the rows of all changes
+	signs       []int8           // by change
+	rowHashes   []uint64         // by change: of the row
+	keys        rowkey.Column
+	keyHashes   []uint64 // by change: the hash of the key
+	sel         []int32
+	batchHashes []uint64
+	slots       []uint32
+	order       []uint32
 
 	store *objstate.Store // only for its memory limit
 	bytes int64           // of the changes in memory
-	file  *changeFile     // nil: all changes are in memory
+	file  *spillFile      // nil: all changes are in memory
 }
 
-func newKeyChanges(n *operator.Node, store *objstate.Store) *keyChanges {
-	c := &keyChanges{name: n.In[0].From, key: n.Spec.Changes.Key, out: rowstore.NewChangeBuilder(n.Out), store: store}
+func newUpsertBuffer(n *operator.Node, store *objstate.Store) *upsertBuffer {
+	c := &upsertBuffer{name: n.In[0].From, key: n.Spec.Changes.Key, out: rowstore.NewChangeBuilder(n.Out), store: store}
 	c.rows = rowstore.NewColumnar(n.In[0].Columns.Fields(), 0)
-	c.held = rowstore.NewBuffer(c.rows.Schema())
+	c.buffer = rowstore.NewBuffer(c.rows.Schema())
 	c.keys.Offsets = []int32{0}
 	return c
 }
 
 // Batch implements Operator.
-func (c *keyChanges) Batch(_ int, b *batch.Batch, _ operator.Collector) error {
+func (c *upsertBuffer) Batch(_ int, b *batch.Batch, _ operator.Collector) error {
 	defer b.Release()
 	c.sel = operator.Selected(b, c.sel)
 	c.rows.Bind(b.Cols)
-	c.sums = c.rows.Hashes(c.sel, c.sums)
-	from := c.held.N
-	c.held.Extend(len(c.sel))
+	c.batchHashes = c.rows.Hashes(c.sel, c.batchHashes)
+	from := c.buffer.N
+	c.buffer.Extend(len(c.sel))
 	c.slots = c.slots[:0]
 	for k, row := range c.sel {
 		sign := int8(1)
@@ -66,9 +66,9 @@ func (c *keyChanges) Batch(_ int, b *batch.Batch, _ operator.Collector) error {
 			sign = b.Signs[row]
 		}
 		c.slots = append(c.slots, uint32(from+k))
-		c.note(sign, c.sums[k], b.Hashes[row], b.Keys.At(int(row)))
+		c.record(sign, c.batchHashes[k], b.Hashes[row], b.Keys.At(int(row)))
 	}
-	c.rows.Put(c.held.Cols, c.sel, c.slots)
+	c.rows.Put(c.buffer.Cols, c.sel, c.slots)
 	const usualRow, minSpill = 192, 1 << 20
 	if c.bytes += b.Bytes(); c.store != nil && c.bytes > minSpill && c.bytes/usualRow > c.store.RowBudget() {
 		return c.spill()
@@ -76,23 +76,23 @@ func (c *keyChanges) Batch(_ int, b *batch.Batch, _ operator.Collector) error {
 	return nil
 }
 
-// note adds a change, without its row.
-func (c *keyChanges) note(sign int8, rowHash, keyHash uint64, key []byte) {
-	c.signs, c.hash, c.of = append(c.signs, sign), append(c.hash, rowHash), append(c.of, keyHash)
+// record adds a change, without its row.
+func (c *upsertBuffer) record(sign int8, rowHash, keyHash uint64, key []byte) {
+	c.signs, c.rowHashes, c.keyHashes = append(c.signs, sign), append(c.rowHashes, rowHash), append(c.keyHashes, keyHash)
 	c.keys.Bytes = append(c.keys.Bytes, key...)
 	c.keys.Offsets = append(c.keys.Offsets, int32(len(c.keys.Bytes)))
 	c.bytes += int64(48 + len(key))
 }
 
 // Buffered implements Buffering.
-func (c *keyChanges) Buffered() int64 { return c.bytes }
+func (c *upsertBuffer) Buffered() int64 { return c.bytes }
 
 // FlushSome implements Flusher. A key has one change for each checkpoint, so all changes wait for the barrier.
-func (c *keyChanges) FlushSome(operator.Collector) (more bool, err error) { return false, nil }
+func (c *upsertBuffer) FlushSome(operator.Collector) (more bool, err error) { return false, nil }
 
 // Flush implements Flusher.
-func (c *keyChanges) Flush(out operator.Collector) error {
-	emit := c.emitHeld
+func (c *upsertBuffer) Flush(out operator.Collector) error {
+	emit := c.emitBuffered
 	if c.file != nil {
 		emit = c.emitSpilled
 	}
@@ -102,19 +102,19 @@ func (c *keyChanges) Flush(out operator.Collector) error {
 	return c.out.Flush(out)
 }
 
-// emitHeld emits the net changes of the keys in memory, and removes them.
-func (c *keyChanges) emitHeld(out operator.Collector) error {
+// emitBuffered emits the net changes of the keys in memory, and removes them.
+func (c *upsertBuffer) emitBuffered(out operator.Collector) error {
 	c.order = c.order[:0]
 	for i := range c.signs {
 		c.order = append(c.order, uint32(i))
 	}
 	slices.SortFunc(c.order, func(a, b uint32) int {
-		return cmp.Or(c.compareKeys(a, b), cmp.Compare(c.hash[a], c.hash[b]), cmp.Compare(a, b))
+		return cmp.Or(c.compareKeys(a, b), cmp.Compare(c.rowHashes[a], c.rowHashes[b]), cmp.Compare(a, b))
 	})
 	for from, to := 0, 0; from < len(c.order); from = to {
 		for to = from + 1; to < len(c.order) && c.compareKeys(c.order[from], c.order[to]) == 0; to++ {
 		}
-		if err := c.Emit(c.order[from:to], out); err != nil {
+		if err := c.emitKey(c.order[from:to], out); err != nil {
 			return err
 		}
 	}
@@ -123,30 +123,30 @@ func (c *keyChanges) emitHeld(out operator.Collector) error {
 }
 
 // reset removes all changes from memory.
-func (c *keyChanges) reset() {
-	c.held.Reset()
-	c.signs, c.hash, c.of = c.signs[:0], c.hash[:0], c.of[:0]
+func (c *upsertBuffer) reset() {
+	c.buffer.Reset()
+	c.signs, c.rowHashes, c.keyHashes = c.signs[:0], c.rowHashes[:0], c.keyHashes[:0]
 	c.keys = rowkey.Column{Offsets: c.keys.Offsets[:1], Bytes: c.keys.Bytes[:0]}
 	c.bytes = 0
 }
 
-func (c *keyChanges) compareKeys(a, b uint32) int {
-	if d := cmp.Compare(c.of[a], c.of[b]); d != 0 {
+func (c *upsertBuffer) compareKeys(a, b uint32) int {
+	if d := cmp.Compare(c.keyHashes[a], c.keyHashes[b]); d != 0 {
 		return d
 	}
 	return bytes.Compare(c.keys.At(int(a)), c.keys.At(int(b)))
 }
 
-// Emit emits the net change of one key, given all its changes in the order of their rows' hashes.
-func (c *keyChanges) Emit(changes []uint32, out operator.Collector) error {
+// emitKey emits the net change of one key, given all its changes in the order of their rows' hashes.
+func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 	was, is, present := -1, -1, 0
 	for k, i := range changes {
 		sum := 0
 		for j, x := range changes[k:] { // nearly always, the equal rows are the next ones
-			if c.hash[x] != c.hash[i] {
+			if c.rowHashes[x] != c.rowHashes[i] {
 				break
 			}
-			if c.signs[x] != 0 && (j == 0 || rowstore.SameRow(c.held.Cols, i, c.held.Cols, x, 0)) {
+			if c.signs[x] != 0 && (j == 0 || rowstore.SameRow(c.buffer.Cols, i, c.buffer.Cols, x, 0)) {
 				sum += int(c.signs[x])
 				c.signs[x] = 0
 			}
@@ -160,7 +160,7 @@ func (c *keyChanges) Emit(changes []uint32, out operator.Collector) error {
 	op, row := opInsert, is
 	switch {
 	case present > 1:
-		return duplicateKey(c.name, c.key, c.rows, rowstore.Ref{Cols: c.held.Cols, At: uint32(is)})
+		return duplicateKey(c.name, c.key, c.rows, rowstore.Ref{Cols: c.buffer.Cols, At: uint32(is)})
 	case is < 0 && was < 0:
 		return nil
 	case is < 0:
@@ -168,9 +168,9 @@ func (c *keyChanges) Emit(changes []uint32, out operator.Collector) error {
 	case was >= 0:
 		op = opUpdate
 	}
-	c.rows.AppendTo(c.out.Builder, 0, c.held.Cols, []uint32{uint32(row)})
+	c.rows.AppendTo(c.out.Builder, 0, c.buffer.Cols, []uint32{uint32(row)})
 	c.out.AppendString(len(c.rows.Fields), op)
-	return c.out.Add(1, 0, c.of[row], c.keys.At(row), out)
+	return c.out.Add(1, 0, c.keyHashes[row], c.keys.At(row), out)
 }
 
 // duplicateKey returns the error for a row that shares the key of a sink with another row.

@@ -13,11 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// changeFile holds the changes of a keyChanges that do not fit into memory, partitioned by the hash of
+// spillFile holds the changes of a upsertBuffer that do not fit into memory, partitioned by the hash of
 // their keys. They cannot be emitted before the barrier, since an insert may overtake the retraction
 // that it replaces, and they are not state, since none outlives the barrier. The file is unlinked at
 // once, so it vanishes with the process.
-type changeFile struct {
+type spillFile struct {
 	file   *os.File
 	size   int64
 	blocks [changePartitions][]*io.SectionReader
@@ -37,21 +37,21 @@ type blockColumn struct {
 	Ints         []int64
 	Floats       []float64
 	Bools, Valid []bool
-	Texts        []string
+	Strings      []string
 }
 
 // spill moves all changes from memory to the file. If no file can be created, they stay in memory.
-func (c *keyChanges) spill() error {
+func (c *upsertBuffer) spill() error {
 	if c.file == nil {
 		f, err := os.CreateTemp("", "sabot-changes-*")
 		if err != nil {
 			return nil
 		}
 		_ = os.Remove(f.Name()) // at worst the file stays behind
-		c.file = &changeFile{file: f}
+		c.file = &spillFile{file: f}
 	}
 	var partitions [changePartitions][]uint32
-	for i, hash := range c.of {
+	for i, hash := range c.keyHashes {
 		partitions[hash%changePartitions] = append(partitions[hash%changePartitions], uint32(i))
 	}
 	f := c.file
@@ -73,14 +73,14 @@ func (c *keyChanges) spill() error {
 	return nil
 }
 
-func (c *keyChanges) block(changes []uint32) changeBlock {
+func (c *upsertBuffer) block(changes []uint32) changeBlock {
 	b := changeBlock{
 		Signs:     rowstore.Gather(nil, c.signs, changes),
-		RowHashes: rowstore.Gather(nil, c.hash, changes),
-		KeyHashes: rowstore.Gather(nil, c.of, changes),
+		RowHashes: rowstore.Gather(nil, c.rowHashes, changes),
+		KeyHashes: rowstore.Gather(nil, c.keyHashes, changes),
 	}
 	rows := rowstore.NewBuffer(c.rows.Schema())
-	rows.Add(c.held.Cols, changes)
+	rows.Add(c.buffer.Cols, changes)
 	for _, x := range rows.Cols {
 		b.Columns = append(b.Columns, blockColumn{x.Ints, x.Floats, x.Bools, x.Valid, x.Strings})
 	}
@@ -91,21 +91,21 @@ func (c *keyChanges) block(changes []uint32) changeBlock {
 }
 
 // restore adds the changes of a block to memory.
-func (c *keyChanges) restore(b changeBlock) {
+func (c *upsertBuffer) restore(b changeBlock) {
 	cols := make([]objstate.Column, len(b.Columns))
 	for i, x := range b.Columns {
-		cols[i] = objstate.Column{Ints: x.Ints, Floats: x.Floats, Bools: x.Bools, Valid: x.Valid, Strings: x.Texts}
+		cols[i] = objstate.Column{Ints: x.Ints, Floats: x.Floats, Bools: x.Bools, Valid: x.Valid, Strings: x.Strings}
 	}
 	c.slots = c.slots[:0]
 	for i, key := range b.Keys {
 		c.slots = append(c.slots, uint32(i))
-		c.note(b.Signs[i], b.RowHashes[i], b.KeyHashes[i], key)
+		c.record(b.Signs[i], b.RowHashes[i], b.KeyHashes[i], key)
 	}
-	c.held.Add(cols, c.slots)
+	c.buffer.Add(cols, c.slots)
 }
 
 // emitSpilled emits the net changes one partition at a time, and closes the file.
-func (c *keyChanges) emitSpilled(out operator.Collector) (err error) {
+func (c *upsertBuffer) emitSpilled(out operator.Collector) (err error) {
 	defer func() { err, c.file = errors.Join(err, c.file.file.Close()), nil }()
 	if err := c.spill(); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (c *keyChanges) emitSpilled(out operator.Collector) (err error) {
 			}
 			c.restore(b)
 		}
-		if err := c.emitHeld(out); err != nil {
+		if err := c.emitBuffered(out); err != nil {
 			return err
 		}
 	}

@@ -93,7 +93,7 @@ func (x *normalize) upsert(slot uint32, row int32, time int64, out operator.Coll
 		if x.rows.Same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
 			return nil
 		}
-		if err := x.Emit(slot, -1, out); err != nil {
+		if err := x.emit(slot, -1, out); err != nil {
 			return err
 		}
 		*copies = 0
@@ -104,7 +104,7 @@ func (x *normalize) upsert(slot uint32, row int32, time int64, out operator.Coll
 		x.rows.Put(x.keys.Cols, x.row[:], x.slot[:])
 		x.keys.Cols[normalizedTime].Ints[slot] = time
 	}
-	return x.Emit(slot, 1, out)
+	return x.emit(slot, 1, out)
 }
 
 func (x *normalize) unchanged(column int, row int32) bool {
@@ -141,7 +141,7 @@ func (x *normalize) retract(slot uint32, out operator.Collector) error {
 	if *copies == 0 {
 		return nil
 	}
-	err := x.Emit(slot, -1, out)
+	err := x.emit(slot, -1, out)
 	if *copies--; *copies == 0 {
 		x.keys.Delete(slot)
 	} else {
@@ -171,7 +171,7 @@ func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
 	return x.out.Flush(out)
 }
 
-func (x *normalize) Emit(slot uint32, sign int8, out operator.Collector) error {
+func (x *normalize) emit(slot uint32, sign int8, out operator.Collector) error {
 	x.slot[0] = slot
 	x.rows.AppendTo(x.out.Builder, 0, x.keys.Cols, x.slot[:])
 	return x.out.Add(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot), out)

@@ -43,7 +43,7 @@ func BenchmarkLookup(b *testing.B) {
 	}
 	var shared connectors.SharedClients
 	op, err := newLookup(n, operator.Lane{External: func(f func(context.Context, connectors.Env) error) error {
-		return f(b.Context(), connectors.Env{Share: shared.Of("t")})
+		return f(b.Context(), connectors.Env{SharedClient: shared.Of("t")})
 	}})
 	if err != nil {
 		b.Fatal(err)

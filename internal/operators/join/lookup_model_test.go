@@ -168,7 +168,7 @@ func openLookup(t testing.TB, spec *plan.Node, changelog bool) (operator.Operato
 	}
 	var shared connectors.SharedClients
 	return LookupKind{}.Open(n, operator.Lane{External: func(f func(context.Context, connectors.Env) error) error {
-		return f(t.Context(), connectors.Env{Now: time.Now, Log: slog.New(slog.DiscardHandler), Share: shared.Of("t")})
+		return f(t.Context(), connectors.Env{Now: time.Now, Log: slog.New(slog.DiscardHandler), SharedClient: shared.Of("t")})
 	}})
 }
 

@@ -43,7 +43,7 @@ func (f *wholeFinder) find(l *lookup, _ *batch.Batch, _ operator.Collector) (*fo
 
 // open reads the table, or waits until another lane has read it.
 func (f *wholeFinder) open(ctx context.Context, env connectors.Env) error {
-	t, err := env.Share("the whole table", func() (io.Closer, error) { return f.read(ctx, env) })
+	t, err := env.SharedClient("the whole table", func() (io.Closer, error) { return f.read(ctx, env) })
 	if err != nil {
 		return fmt.Errorf("read the table: %w", err)
 	}

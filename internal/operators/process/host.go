@@ -20,16 +20,16 @@ type host struct{ p *process }
 // currentKey is the key of the current call. Its text is copied when the function first asks for it, and
 // all fields of text are parts of the copy.
 type currentKey struct {
-	known bool
-	text  string
-	ends  []int // of its fields
+	known   bool
+	encoded string
+	ends    []int // of its fields
 }
 
 // field returns the bytes of field i of the current key.
 func (h host) field(i int) string {
 	p := h.p
 	if k := &p.key; !k.known {
-		k.text = string(p.keys.Key(p.slot))
+		k.encoded = string(p.keys.Key(p.slot))
 		var err error
 		if k.ends, err = p.decoder.Split(p.keys.Key(p.slot), k.ends[:0]); err != nil {
 			panic(fmt.Sprintf("decode key: %v", err)) // unreachable: this process has encoded the key
@@ -40,14 +40,14 @@ func (h host) field(i int) string {
 	if i > 0 {
 		from = p.key.ends[i-1]
 	}
-	return p.key.text[from:p.key.ends[i]]
+	return p.key.encoded[from:p.key.ends[i]]
 }
 
 // Key implements udf.Host.
 func (h host) Key(i int) any { return h.p.decoder.Value(i, h.field(i)) }
 
-// KeyText implements udf.Host.
-func (h host) KeyText(i int) string { return rowkey.String(h.field(i)) }
+// KeyString implements udf.Host.
+func (h host) KeyString(i int) string { return rowkey.String(h.field(i)) }
 
 // KeyInt implements udf.Host.
 func (h host) KeyInt(i int) int64 { return rowkey.Int(h.field(i)) }
@@ -67,8 +67,8 @@ func (h host) KeyLength() int { return len(h.p.keys.Key(h.p.slot)) }
 
 // Emitted implements udf.Host.
 func (h host) Emitted(text int) {
-	h.p.emitted.text = text
-	h.p.emitted.Add(int64(h.p.now), h.p.slot)
+	h.p.emitted.bytes = text
+	h.p.emitted.add(int64(h.p.now), h.p.slot)
 }
 
 // Now implements udf.Host.
@@ -80,7 +80,7 @@ func (h host) Watermark() base.Time {
 	if h.p.order != nil && !h.p.ticking {
 		return h.p.now
 	}
-	return h.p.low
+	return h.p.watermark
 }
 
 // Value implements udf.Host. The value is a column of the key table. With a TTL, a second column
@@ -93,7 +93,7 @@ func (h host) Value(d plan.StateDecl) any {
 	if d.TTL > 0 {
 		ttl.col = len(p.schema)
 		p.schema = append(p.schema, arrow.Field{Name: d.Name + "." + ttl.column(), Type: types.Int64})
-		p.expires = append(p.expires, ttl.of(d.Name, d.Name+"."+ttl.column()))
+		p.expires = append(p.expires, ttl.compactionRule(d.Name, d.Name+"."+ttl.column()))
 	}
 	base := valueCell{p: p, col: col, ttl: ttl}
 	switch d.Value.ID() {
@@ -120,7 +120,7 @@ func newCell[T any](base valueCell, of func(*objstate.Column) *[]T) *cell[T] {
 		c.values, c.valid = of(column), &column.Valid
 	})
 	if c.ttl.col >= 0 {
-		p.watch(c.ttl, c)
+		p.addSweeper(c.ttl, c)
 	}
 	return c
 }
@@ -131,15 +131,15 @@ func (h host) Timer(d plan.StateDecl, fire func(time.Time) error) udf.TimerCell 
 	id := uint8(len(p.fire))
 	p.fire = append(p.fire, fire)
 	if d.Domain == plan.ByEventTime {
-		if p.event == nil {
-			p.event = p.keys.Timers(p.cfg.Name+".timers", false)
+		if p.eventTimers == nil {
+			p.eventTimers = p.keys.Timers(p.cfg.Name+".timers", false)
 		}
-		return p.timer(p.event, id)
+		return p.timer(p.eventTimers, id)
 	}
-	if p.proc == nil {
-		p.proc = p.keys.Timers(p.cfg.Name+".ticks", true)
+	if p.wallTimers == nil {
+		p.wallTimers = p.keys.Timers(p.cfg.Name+".ticks", true)
 	}
-	return p.timer(p.proc, id)
+	return p.timer(p.wallTimers, id)
 }
 
 // valueCell is the part of a cell that does not depend on its type.
@@ -188,7 +188,7 @@ func (c *cell[T]) Get() (v T, ok bool) {
 			return v, false
 		}
 		if c.ttl.onRead && now > base.Time(c.used(slot)) {
-			c.note(slot)
+			c.logUndo(slot)
 			c.p.keys.Touch(slot)
 			c.p.keys.Cols[c.ttl.col].Ints[slot] = int64(now)
 		}
@@ -199,7 +199,7 @@ func (c *cell[T]) Get() (v T, ok bool) {
 // Put implements udf.ValueCell.
 func (c *cell[T]) Put(v T) {
 	slot := c.p.slot
-	c.note(slot)
+	c.logUndo(slot)
 	if c.ttl.col < 0 { // as set does, which the compiler does not inline
 		c.p.keys.TouchOne(slot)
 		(*c.values)[slot], (*c.valid)[slot] = v, true
@@ -214,7 +214,7 @@ func (c *cell[T]) Clear() {
 	if !c.has(slot) {
 		return
 	}
-	c.note(slot)
+	c.logUndo(slot)
 	c.p.keys.Clear(slot, c.col)
 }
 
@@ -226,8 +226,8 @@ func (c *cell[T]) set(slot uint32, v T, used int64) {
 	}
 }
 
-// note records the current key's value before the call's first change, for undo.
-func (c *cell[T]) note(slot uint32) {
+// logUndo records the current key's value before the call's first change, for undo.
+func (c *cell[T]) logUndo(slot uint32) {
 	if c.begin(c.p) {
 		c.before = cellContent[T]{(*c.values)[slot], c.used(slot), c.has(slot)}
 	}
@@ -246,7 +246,7 @@ func (c *cell[T]) undo() {
 // sweep clears the expired values among the next n slots. Only values that have expired for every
 // row that is not late are cleared.
 func (c *cell[T]) sweep(n int) {
-	now := c.ttl.passed(c.p)
+	now := c.ttl.sweepTime(c.p)
 	c.p.keys.Sweep(c.col, n, func(slot uint32) bool { return c.ttl.expired(c.used(slot), now) })
 }
 

@@ -13,11 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// ProcessKind runs a process function.
-type ProcessKind struct{}
+// Kind runs a process function.
+type Kind struct{}
 
 // Bind implements Kind. It also records the state that the function declares in the node.
-func (ProcessKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	f, ok := n.Impl.(udf.ProcessFunc)
 	if !ok {
@@ -75,7 +75,7 @@ func bindTimeOrder(p *plan.ProcessSpec, rows operator.RowType, reads []string) e
 }
 
 // Tables implements Kind.
-func (ProcessKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	values := operator.TableOf(n, operator.ValuesTable, "", "values")
 	values.Evolution = pb.Evolution_FREE
 	var tables []*pb.Table
@@ -121,8 +121,8 @@ func (ProcessKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Open implements Kind.
-func (ProcessKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	cfg := ProcessConfig{
+func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	cfg := Config{
 		Name:      n.Spec.Name,
 		In:        n.In[0].Columns,
 		Out:       n.Out.Columns,
@@ -133,18 +133,18 @@ func (ProcessKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator
 	}
 	if n.Spec.Process.InTimeOrder {
 		var fields []arrow.Field
-		cfg.Alike = true
+		cfg.TiesEqual = true
 		for _, c := range n.Spec.Process.Waiting {
-			cfg.Alike = cfg.Alike && (slices.Contains(n.In[0].Key, c.Name) || slices.Contains(n.In[0].Time, c.Name))
+			cfg.TiesEqual = cfg.TiesEqual && (slices.Contains(n.In[0].Key, c.Name) || slices.Contains(n.In[0].Time, c.Name))
 			fields = append(fields, cfg.In.Field(cfg.In.FieldIndices(c.Name)[0]))
 		}
-		cfg.Waiting = arrow.NewSchema(fields, nil)
+		cfg.Buffered = arrow.NewSchema(fields, nil)
 	}
-	return NewProcess(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
+	return New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
 }
 
 // View implements Kind.
-func (ProcessKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
 		return nil, err

@@ -31,15 +31,15 @@ func (h host) Map(d plan.StateDecl) any {
 	}
 	if d.TTL > 0 {
 		e.ttl.col = 1
-		spec.TTLs = []objstate.TTL{e.ttl.of("value", e.ttl.column())}
+		spec.TTLs = []objstate.TTL{e.ttl.compactionRule("value", e.ttl.column())}
 		spec.Schema = append(spec.Schema, arrow.Field{Name: e.ttl.column(), Type: types.Int64})
-		h.p.watch(e.ttl, e)
+		h.p.addSweeper(e.ttl, e)
 	}
 	e.Entries = h.p.keys.Entries(spec)
 	if d.Key.ID() == arrow.INT64 {
 		return mapOf(e, d.Value, rowkey.AppendInt64, intOfSuffix)
 	}
-	return mapOf(e, d.Value, rowkey.AppendString[string], textOfSuffix)
+	return mapOf(e, d.Value, rowkey.AppendString[string], stringOfSuffix)
 }
 
 // mapOf returns the map cell for values of type t.
@@ -61,8 +61,8 @@ func mapOf[K any](e *entries, t arrow.DataType, encode func([]byte, K) []byte, d
 // intOfSuffix decodes an integer from its order-preserving form; see package rowkey.
 func intOfSuffix(suffix []byte) int64 { return int64(binary.BigEndian.Uint64(suffix[1:]) ^ 1<<63) }
 
-// textOfSuffix decodes text from its order-preserving form; see package rowkey.
-func textOfSuffix(suffix []byte) string {
+// stringOfSuffix decodes text from its order-preserving form; see package rowkey.
+func stringOfSuffix(suffix []byte) string {
 	text := suffix[1 : len(suffix)-2]
 	if bytes.IndexByte(text, 0) < 0 {
 		return string(text)
@@ -77,7 +77,7 @@ func (e *entries) expired(row uint32, now base.Time) bool {
 
 // sweep removes the expired entries among the next n.
 func (e *entries) sweep(n int) {
-	now := e.ttl.passed(e.p)
+	now := e.ttl.sweepTime(e.p)
 	e.Sweep(n, func(row uint32) bool { return e.expired(row, now) })
 }
 
@@ -134,7 +134,7 @@ func (c *mapCell[K, V]) Get(k K) (v V, ok bool) {
 			return v, false
 		}
 		if c.ttl.onRead && now > base.Time(c.Cols[1].Ints[row]) {
-			c.note(c.suffix, row)
+			c.logUndo(c.suffix, row)
 			c.Touch(row)
 			c.Cols[1].Ints[row] = int64(now)
 		}
@@ -145,14 +145,14 @@ func (c *mapCell[K, V]) Get(k K) (v V, ok bool) {
 // Put implements udf.MapCell.
 func (c *mapCell[K, V]) Put(k K, v V) {
 	row := c.findEntry(k)
-	c.note(c.suffix, row)
+	c.logUndo(c.suffix, row)
 	c.set(c.suffix, row, v, c.stamp(row))
 }
 
 // Remove implements udf.MapCell.
 func (c *mapCell[K, V]) Remove(k K) {
 	if row := c.findEntry(k); row != objstate.NoSlot {
-		c.note(c.suffix, row)
+		c.logUndo(c.suffix, row)
 		c.Delete(row)
 	}
 }
@@ -160,7 +160,7 @@ func (c *mapCell[K, V]) Remove(k K) {
 // Clear implements udf.MapCell.
 func (c *mapCell[K, V]) Clear() {
 	for row := range c.Of(c.p.slot) {
-		c.note(c.Suffix(row), row)
+		c.logUndo(c.Suffix(row), row)
 		c.Delete(row)
 	}
 }
@@ -203,8 +203,8 @@ func (c *mapCell[K, V]) All(yield func(K, V) bool) {
 	}
 }
 
-// note records an entry before a change, for undo; NoSlot stands for one that does not exist.
-func (c *mapCell[K, V]) note(suffix []byte, row uint32) {
+// logUndo records an entry before a change, for undo; NoSlot stands for one that does not exist.
+func (c *mapCell[K, V]) logUndo(suffix []byte, row uint32) {
 	if c.begin(c.p) {
 		c.log = c.log[:0]
 	}

@@ -14,42 +14,42 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ProcessConfig describes a process function in one lane.
-type ProcessConfig struct {
+// Config describes a process function in one lane.
+type Config struct {
 	Name      string
 	In, Out   *arrow.Schema
 	KeyFields []arrow.Field
 	Now       func() time.Time // processing time
 	Latest    func() base.Time // see Lane
 
-	// Waiting has the columns of the rows that wait for the watermark, or is nil if the function gets
+	// Buffered has the columns of the rows that wait for the watermark, or is nil if the function gets
 	// rows in the order of their arrival. Closed is that of Lane.
-	Waiting *arrow.Schema
-	Closed  *base.Time
-	// Alike reports that the waiting rows have no columns but the key and the event time. Rows of a key that have the
+	Buffered *arrow.Schema
+	Closed   *base.Time
+	// TiesEqual reports that the waiting rows have no columns but the key and the event time. Rows of a key that have the
 	// same time are then equal, and their order does not matter.
-	Alike bool
+	TiesEqual bool
 }
 
 // process runs a process function. Value handles are columns of the keys' table, Map handles are
 // tables of entries.
 type process struct {
-	cfg     ProcessConfig
-	handler udf.RowHandler
-	keys    *objstate.Keys
-	schema  segment.Schema // of the values
-	bind    []func()       // connect the value cells to their columns
-	slots   []uint32       // by selected row of the batch
-	event   *objstate.Timers
-	proc    *objstate.Timers
-	fire    []func(time.Time) error // by timer id
-	low     base.Time               // watermark
-	swept   base.Time               // watermark before the current one; state expired by then counts as gone
-	latest  base.Time               // latest event time of the rows since the start, if some state has a TTL
-	ticking bool                    // processing-time timers are firing
-	past    bool                    // a call has set an event-time timer that is already due
-	perKey  *rowsByKey
-	order   *timeOrder // nil: rows are processed in the order of their arrival
+	cfg         Config
+	handler     udf.RowHandler
+	keys        *objstate.Keys
+	schema      segment.Schema // of the values
+	bind        []func()       // connect the value cells to their columns
+	slots       []uint32       // by selected row of the batch
+	eventTimers *objstate.Timers
+	wallTimers  *objstate.Timers
+	fire        []func(time.Time) error // by timer id
+	watermark   base.Time               // watermark
+	expiryTime  base.Time               // watermark before the current one; state expired by then counts as gone
+	latest      base.Time               // latest event time of the rows since the start, if some state has a TTL
+	ticking     bool                    // processing-time timers are firing
+	hasOverdue  bool                    // a call has set an event-time timer that is already due
+	perKey      *rowsByKey
+	order       *timeOrder // nil: rows are processed in the order of their arrival
 
 	// State with a TTL, by the clock that measures it.
 	ttls       []sweeper      // event time
@@ -62,9 +62,9 @@ type process struct {
 	slot    uint32
 	row     int // -1 in a timer
 	now     base.Time
-	age     base.Time // event time that TTLs are compared with
+	ttlTime base.Time // event time that TTLs are compared with
 	key     currentKey
-	number  uint64   // of the call
+	callID  uint64   // of the call
 	states  []undoer // all that the function has declared
 	decoder *rowkey.Decoder
 
@@ -80,32 +80,32 @@ type lastChange uint64
 
 // begin reports whether the current call has not changed the state before, and notes that it does.
 func (c *lastChange) begin(p *process) bool {
-	if uint64(*c) == p.number {
+	if uint64(*c) == p.callID {
 		return false
 	}
-	*c = lastChange(p.number)
+	*c = lastChange(p.callID)
 	return true
 }
 
 // in reports whether the current call has changed the state.
-func (c lastChange) in(p *process) bool { return uint64(c) == p.number }
+func (c lastChange) in(p *process) bool { return uint64(c) == p.callID }
 
 // sweeper is state with a TTL.
 type sweeper interface {
 	sweep(slots int) // drops the expired state in the next slots
 }
 
-// NewProcess returns the operator of a process function. It opens the function, which declares its
+// New returns the operator of a process function. It opens the function, which declares its
 // state and timers.
-func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (operator.Operator, error) {
+func New(cfg Config, fn udf.ProcessFunc, store *objstate.Store) (operator.Operator, error) {
 	p := &process{
-		cfg:    cfg,
-		keys:   store.Keys(),
-		low:    store.Watermark(),
-		swept:  store.Watermark(),
-		latest: base.NoTime,
-		slot:   objstate.NoSlot,
-		perKey: newRowsByKey(),
+		cfg:        cfg,
+		keys:       store.Keys(),
+		watermark:  store.Watermark(),
+		expiryTime: store.Watermark(),
+		latest:     base.NoTime,
+		slot:       objstate.NoSlot,
+		perKey:     newRowsByKey(),
 	}
 	var err error
 	if p.decoder, err = rowkey.NewDecoder(cfg.KeyFields); err != nil {
@@ -118,8 +118,8 @@ func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (o
 	// Open calls back into host, which adds a column for each Value handle. Only after that do the
 	// columns have their final place, and the store can learn the schema.
 	in := cfg.In
-	if cfg.Waiting != nil {
-		in = cfg.Waiting
+	if cfg.Buffered != nil {
+		in = cfg.Buffered
 	}
 	if p.handler, err = fn.Open(in, names, host{p}); err != nil {
 		return nil, err
@@ -130,8 +130,8 @@ func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (o
 	for _, bind := range p.bind {
 		bind()
 	}
-	if cfg.Waiting != nil {
-		if p.order, err = newTimeOrder(p, cfg.In, cfg.Waiting, cfg.Closed); err != nil {
+	if cfg.Buffered != nil {
+		if p.order, err = newTimeOrder(p, cfg.In, cfg.Buffered, cfg.Closed); err != nil {
 			return nil, err
 		}
 		store.BeforeFreeze(p.order.store)
@@ -139,8 +139,8 @@ func NewProcess(cfg ProcessConfig, fn udf.ProcessFunc, store *objstate.Store) (o
 	return p, nil
 }
 
-// ready updates the time that TTLs of processing time are compared with.
-func (p *process) ready() {
+// readClock updates the time that TTLs of processing time are compared with.
+func (p *process) readClock() {
 	if p.hasWallTTL {
 		p.wall = base.TimeOf(p.cfg.Now())
 	}
@@ -153,10 +153,10 @@ func (p *process) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return err
 	}
 	if p.order != nil {
-		return p.order.Add(b, out)
+		return p.order.add(b, out)
 	}
 	defer b.Release()
-	p.ready()
+	p.readClock()
 	if err := p.call(b, b.Sel, out); err != nil {
 		return err
 	}
@@ -173,8 +173,8 @@ func (p *process) call(b *batch.Batch, rows []int32, out operator.Collector) err
 		return err
 	}
 	p.slots = p.keys.Slots(b.Hashes, b.Keys, rows, p.slots)
-	if p.order != nil && (!p.cfg.Alike || p.handler.ByKey()) {
-		p.order.sorter.settle(b, p.slots)
+	if p.order != nil && (!p.cfg.TiesEqual || p.handler.ByKey()) {
+		p.order.sorter.breakTies(b, p.slots)
 	}
 	switch {
 	case !p.handler.ByKey():
@@ -196,14 +196,14 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 		if b.Times != nil {
 			p.now = base.Time(b.Times[i])
 		}
-		if p.order != nil && p.now > p.low {
-			if err := p.reach(p.now, out); err != nil {
+		if p.order != nil && p.now > p.watermark {
+			if err := p.advanceTo(p.now, out); err != nil {
 				return err
 			}
 		}
 		p.begin(slot)
 		p.row = i
-		p.age = max(p.now, p.swept)
+		p.ttlTime = max(p.now, p.expiryTime)
 		if err := p.handler.Row(i); err != nil {
 			p.rollback()
 			if err := out.Dead(b, i, err.Error()); err != nil {
@@ -215,8 +215,8 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 				return err
 			}
 		}
-		if p.past {
-			if err := p.overdue(out); err != nil {
+		if p.hasOverdue {
+			if err := p.fireOverdue(out); err != nil {
 				return err
 			}
 		}
@@ -226,7 +226,7 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 
 // begin starts a call for the key of a slot.
 func (p *process) begin(slot uint32) {
-	p.number++
+	p.callID++
 	if slot != p.slot {
 		p.slot, p.key.known = slot, false
 	}
@@ -234,7 +234,7 @@ func (p *process) begin(slot uint32) {
 
 // end completes a call, and passes the emitted rows on if there are enough of them.
 func (p *process) end(out operator.Collector) error {
-	if p.emitted.complete(); !operator.BatchFull(p.emitted.n, p.emitted.text) {
+	if p.emitted.commit(); !operator.BatchFull(p.emitted.n, p.emitted.bytes) {
 		return nil
 	}
 	return p.flush(out)
@@ -245,7 +245,7 @@ func (p *process) rollback() {
 	for _, s := range p.states {
 		s.undo()
 	}
-	p.emitted.drop()
+	p.emitted.rollback()
 	p.handler.Truncate(p.emitted.n)
 }
 
@@ -267,28 +267,28 @@ func (p *process) flush(out operator.Collector) error {
 
 // Watermark implements Operator. It fires the event-time timers that are due.
 func (p *process) Watermark(w base.Time, out operator.Collector) error {
-	p.ready()
+	p.readClock()
 	if p.order != nil {
 		if err := p.order.advance(w, out); err != nil {
 			return err
 		}
 	}
 	// Rows in time order have gone beyond the last watermark.
-	p.swept, p.low = p.low, w
+	p.expiryTime, p.watermark = p.watermark, w
 	if w == base.EndOfTime && p.cfg.Latest != nil {
 		p.latest = max(p.latest, p.cfg.Latest())
 	}
-	if p.event != nil {
-		if err := p.fireAll(p.event, w, true, out); err != nil {
+	if p.eventTimers != nil {
+		if err := p.fireAll(p.eventTimers, w, true, out); err != nil {
 			return err
 		}
 	}
 	// At the end of input, processing-time timers can no longer fire.
-	if w == base.EndOfTime && p.proc != nil {
-		out.Dropped(p.proc.Clear())
+	if w == base.EndOfTime && p.wallTimers != nil {
+		out.Dropped(p.wallTimers.Clear())
 	}
 	if w != base.EndOfTime {
-		p.swept = w
+		p.expiryTime = w
 	}
 	for _, t := range p.ttls {
 		t.sweep(operator.SweepSlots)
@@ -311,7 +311,7 @@ func (p *process) Latest() base.Time {
 	if p.order == nil {
 		return base.NoTime // rows may go on from any time
 	}
-	return p.order.top
+	return p.order.latest
 }
 
 // At implements Locator.

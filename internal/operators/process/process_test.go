@@ -46,7 +46,7 @@ func newTimedProcessOp(t testing.TB, fn udf.ProcessFunc, f *optest.Feed, d *opte
 		t.Fatal(err)
 	}
 	d.Clock = now
-	op, err := NewProcess(ProcessConfig{Name: "p", In: f.Schema, Out: out, KeyFields: f.KeyFields(), Now: now}, fn,
+	op, err := New(Config{Name: "p", In: f.Schema, Out: out, KeyFields: f.KeyFields(), Now: now}, fn,
 		d.Resume())
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func (p *processRun) Open() {
 // asleep reports whether some timers are only in segments. Keys may then be there that have no
 // other state.
 func (p *processRun) asleep() bool {
-	return p.op.event != nil && p.op.event.Unread() || p.op.proc != nil && p.op.proc.Unread()
+	return p.op.eventTimers != nil && p.op.eventTimers.Unread() || p.op.wallTimers != nil && p.op.wallTimers.Unread()
 }
 
 func (p *processRun) rows() []optest.Row {
@@ -150,7 +150,7 @@ func (p *processRun) tick(name string) {
 	at, ok := p.op.NextTick()
 	want, some := p.model.next()
 	exact := ok == some && (!ok || int64(at) == want)
-	early := p.op.proc.Unread() && (!some || ok &&
+	early := p.op.wallTimers.Unread() && (!some || ok &&
 		int64(at) <= want) // the times within a stored bucket are unknown
 	if !exact && !early {
 		t.Fatalf("%s: NextTick is %d %v, want %d %v", name, at, ok, want, some)

@@ -44,7 +44,7 @@ func (r recentRows) divide(t base.Time) (early, late recentRows) {
 	}
 	before, after := r.split(t)
 	r.Retain()
-	return r.some(before), r.some(after)
+	return r.subset(before), r.subset(after)
 }
 
 // split returns the numbers of the rows before a time, and of the others. Files are mostly in order of time, so that a
@@ -64,8 +64,8 @@ func (r recentRows) split(t base.Time) (before, after []int32) {
 	return before, after
 }
 
-// some selects some of the rows. It consumes a reference of the batch.
-func (r recentRows) some(rows []int32) recentRows {
+// subset selects some of the rows. It consumes a reference of the batch.
+func (r recentRows) subset(rows []int32) recentRows {
 	x := timeSpan{sorted: true}
 	if r.sorted {
 		x.first, x.last = base.Time(r.Times[rows[0]]), base.Time(r.Times[rows[len(rows)-1]])

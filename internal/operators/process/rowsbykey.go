@@ -11,24 +11,24 @@ import (
 // rowsByKey divides the rows of a batch by key for handlers that take all rows of a key at once. Keys
 // are in the order of their first rows, and the rows of a key in their order in the batch.
 type rowsByKey struct {
-	number []int32  // by slot: the number of its key plus one; all 0 between batches
-	slots  []uint32 // by number of the key: its slot
-	ends   []int32  // by number of the key: the end of its rows in rows
-	keys   []int32  // by row: the number of its key
-	rows   []int32  // the rows of all keys, one key after the other
-	unread []unreadRow
-	note   func(row int32, reason error) // adds to unread
+	number   []int32  // by slot: the number of its key plus one; all 0 between batches
+	slots    []uint32 // by number of the key: its slot
+	ends     []int32  // by number of the key: the end of its rows in rows
+	keys     []int32  // by row: the number of its key
+	rows     []int32  // the rows of all keys, one key after the other
+	rejected []rejectedRow
+	reject   func(row int32, reason error) // adds to unread
 }
 
-// unreadRow is a row that could not be decoded for the handler.
-type unreadRow struct {
+// rejectedRow is a row that could not be decoded for the handler.
+type rejectedRow struct {
 	row    int32
 	reason error
 }
 
 func newRowsByKey() *rowsByKey {
 	r := &rowsByKey{}
-	r.note = func(row int32, reason error) { r.unread = append(r.unread, unreadRow{row, reason}) }
+	r.reject = func(row int32, reason error) { r.rejected = append(r.rejected, rejectedRow{row, reason}) }
 	return r
 }
 
@@ -37,8 +37,8 @@ func (r *rowsByKey) begin() {
 	r.slots, r.ends, r.keys = r.slots[:0], r.ends[:0], r.keys[:0]
 }
 
-// Add appends the next row, given its key's slot.
-func (r *rowsByKey) Add(slot uint32) {
+// add appends the next row, given its key's slot.
+func (r *rowsByKey) add(slot uint32) {
 	if int(slot) >= len(r.number) {
 		r.number = append(r.number, make([]int32, int(slot)+1-len(r.number))...)
 	}
@@ -76,7 +76,7 @@ func (p *process) byKey(b *batch.Batch, sel []int32, out operator.Collector) err
 	r := p.perKey
 	r.begin()
 	for _, slot := range p.slots {
-		r.Add(slot)
+		r.add(slot)
 	}
 	r.end(sel)
 	start := int32(0)
@@ -106,8 +106,8 @@ func (p *process) byTime(b *batch.Batch, rows []int32, out operator.Collector) e
 		for end < len(rows) && p.slots[end] == slot && base.Time(b.Times[rows[end]]) == t {
 			end++
 		}
-		if t > p.low {
-			if err := p.reach(t, out); err != nil {
+		if t > p.watermark {
+			if err := p.advanceTo(t, out); err != nil {
 				return err
 			}
 		}
@@ -123,25 +123,25 @@ func (p *process) byTime(b *batch.Batch, rows []int32, out operator.Collector) e
 func (p *process) callRows(b *batch.Batch, rows []int32, slot uint32, now base.Time, out operator.Collector) error {
 	r := p.perKey
 	p.begin(slot)
-	p.row, p.now, p.age = int(rows[0]), now, max(now, p.swept)
-	r.unread = r.unread[:0]
-	err := p.handler.Rows(rows, r.note)
+	p.row, p.now, p.ttlTime = int(rows[0]), now, max(now, p.expiryTime)
+	r.rejected = r.rejected[:0]
+	err := p.handler.Rows(rows, r.reject)
 	if err != nil {
 		p.rollback()
 	}
-	if err := r.giveUp(b, rows, err, out); err != nil {
+	if err := r.deadLetter(b, rows, err, out); err != nil {
 		return err
 	}
 	if err := p.end(out); err != nil {
 		return err
 	}
-	return p.overdue(out)
+	return p.fireOverdue(out)
 }
 
 // DeadLetters sends the rows that could not be decoded to the dead letters, and all other rows too if
 // the handler's call has failed.
-func (r *rowsByKey) giveUp(b *batch.Batch, rows []int32, failed error, out operator.Collector) error {
-	unread := r.unread
+func (r *rowsByKey) deadLetter(b *batch.Batch, rows []int32, failed error, out operator.Collector) error {
+	unread := r.rejected
 	if failed == nil && len(unread) == 0 {
 		return nil
 	}

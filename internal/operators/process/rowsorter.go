@@ -22,14 +22,14 @@ type rowSorter struct {
 	next    uint32   // the number of the next row
 	tied    []int32  // rows of equal time and key, one group after the other
 	ends    []int    // of these groups in tied
-	places  []int    // of these groups in rows
+	starts  []int    // of these groups in rows
 	encoded rowkey.Column
-	texts   []rowText
+	group   []encodedRow
 }
 
-type rowText struct {
-	row  int32
-	text []byte
+type encodedRow struct {
+	row int32
+	key []byte
 }
 
 // sort returns rows with the given times and span in order of time. The result is valid until the next call.
@@ -54,10 +54,10 @@ func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
 	return s.rows
 }
 
-// settle puts rows that sort has returned in their final order. Rows of equal time come one key after the other if there
+// breakTies puts rows that sort has returned in their final order. Rows of equal time come one key after the other if there
 // are several of a key. Slots has the keys of the rows, and is sorted with them.
-func (s *rowSorter) settle(b *batch.Batch, slots []uint32) {
-	s.tied, s.ends, s.places = s.tied[:0], s.ends[:0], s.places[:0]
+func (s *rowSorter) breakTies(b *batch.Batch, slots []uint32) {
+	s.tied, s.ends, s.starts = s.tied[:0], s.ends[:0], s.starts[:0]
 	if math.MaxUint32-s.next <= uint32(len(slots)) {
 		clear(s.seen)
 		s.next = 0
@@ -73,7 +73,7 @@ func (s *rowSorter) settle(b *batch.Batch, slots []uint32) {
 		for end < len(s.rows) && b.Times[s.rows[end]] == t {
 			end++
 		}
-		if end > start+1 && s.repeats(slots[start:end]) {
+		if end > start+1 && s.hasDuplicates(slots[start:end]) {
 			s.byKey(slots, start, end)
 		}
 		start = end
@@ -83,8 +83,8 @@ func (s *rowSorter) settle(b *batch.Batch, slots []uint32) {
 	}
 }
 
-// repeats reports whether a key has several of the rows with these slots.
-func (s *rowSorter) repeats(slots []uint32) bool {
+// hasDuplicates reports whether a key has several of the rows with these slots.
+func (s *rowSorter) hasDuplicates(slots []uint32) bool {
 	first, some := s.next, false
 	for _, slot := range slots {
 		some = some || s.seen[slot] >= first
@@ -111,7 +111,7 @@ func (s *rowSorter) byKey(slots []uint32, start, end int) {
 		}
 		if to > from+1 {
 			s.tied = append(s.tied, s.rows[from:to]...)
-			s.ends, s.places = append(s.ends, len(s.tied)), append(s.places, from)
+			s.ends, s.starts = append(s.ends, len(s.tied)), append(s.starts, from)
 		}
 		from = to
 	}
@@ -122,13 +122,13 @@ func (s *rowSorter) byContent(b *batch.Batch) {
 	s.content.Encode(b.Cols, s.tied, &s.encoded)
 	from := 0
 	for g, to := range s.ends {
-		s.texts = s.texts[:0]
+		s.group = s.group[:0]
 		for k := from; k < to; k++ {
-			s.texts = append(s.texts, rowText{s.tied[k], s.encoded.At(k)})
+			s.group = append(s.group, encodedRow{s.tied[k], s.encoded.At(k)})
 		}
-		slices.SortFunc(s.texts, func(x, y rowText) int { return bytes.Compare(x.text, y.text) })
-		for k, x := range s.texts {
-			s.rows[s.places[g]+k] = x.row
+		slices.SortFunc(s.group, func(x, y encodedRow) int { return bytes.Compare(x.key, y.key) })
+		for k, x := range s.group {
+			s.rows[s.starts[g]+k] = x.row
 		}
 		from = to
 	}

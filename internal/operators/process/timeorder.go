@@ -17,18 +17,18 @@ import (
 // barrier, the others become keyed state. They do so earlier if they are too many, because the batches
 // do not count as state that can be evicted.
 type timeOrder struct {
-	p       *process
-	columns []int         // of the input: those that the function reads, and the key
-	schema  *arrow.Schema // of these columns
-	recent  []recentRows
-	count   int // of recent rows
-	bytes   int64
-	waiting *waitingRows
-	due     *rowBuilder // rows from waiting that are due
-	sorter  rowSorter
-	numbers []int32   // 0, 1, 2 and so on
-	closed  base.Time // rows up to this time are late, because the input had ended before it went on
-	top     base.Time // see Closer
+	p        *process
+	columns  []int         // of the input: those that the function reads, and the key
+	schema   *arrow.Schema // of these columns
+	recent   []recentRows
+	count    int // of recent rows
+	bytes    int64
+	waiting  *waitingRows
+	due      *rowBuilder // rows from waiting that are due
+	sorter   rowSorter
+	identity []int32   // 0, 1, 2 and so on
+	closed   base.Time // rows up to this time are late, because the input had ended before it went on
+	latest   base.Time // see Closer
 }
 
 // The most rows and bytes that wait outside of keyed state. Storing them at a barrier delays the lane by
@@ -41,7 +41,7 @@ const (
 // newTimeOrder returns the order for an input with columns in, of which schema has those that the
 // function reads.
 func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*timeOrder, error) {
-	o := &timeOrder{p: p, schema: schema, closed: base.NoTime, top: base.NoTime}
+	o := &timeOrder{p: p, schema: schema, closed: base.NoTime, latest: base.NoTime}
 	for _, f := range schema.Fields() {
 		o.columns = append(o.columns, in.FieldIndices(f.Name)[0])
 	}
@@ -57,14 +57,14 @@ func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*tim
 	return o, nil
 }
 
-// Add takes the rows of a batch, except for those that the watermark has passed already: they are late.
+// add takes the rows of a batch, except for those that the watermark has passed already: they are late.
 // It takes over one reference.
-func (o *timeOrder) Add(b *batch.Batch, out operator.Collector) error {
+func (o *timeOrder) add(b *batch.Batch, out operator.Collector) error {
 	rows := o.rows(b)
 	x := spanOf(b.Times, rows)
 	if o.isLate(x.first) || x.last == base.EndOfTime {
 		var late []int32
-		if rows, late = o.divide(b.Times, rows); len(late) > 0 {
+		if rows, late = o.splitLate(b.Times, rows); len(late) > 0 {
 			b.Retain()
 			if err := out.Late(batch.Select(b, late)); err != nil {
 				b.Release()
@@ -77,8 +77,8 @@ func (o *timeOrder) Add(b *batch.Batch, out operator.Collector) error {
 		b.Release()
 		return nil
 	}
-	o.top = max(o.top, x.last)
-	o.keep(recentRows{batch.Select(o.narrow(b), rows), x})
+	o.latest = max(o.latest, x.last)
+	o.buffer(recentRows{batch.Select(o.project(b), rows), x})
 	if o.count > recentRowsLimit || o.bytes > recentBytesLimit {
 		o.store()
 	}
@@ -86,10 +86,10 @@ func (o *timeOrder) Add(b *batch.Batch, out operator.Collector) error {
 }
 
 // isLate reports whether a row comes too late.
-func (o *timeOrder) isLate(t base.Time) bool { return t < o.p.low || t <= o.closed }
+func (o *timeOrder) isLate(t base.Time) bool { return t < o.p.watermark || t <= o.closed }
 
-// divide returns which rows are in time and which are not.
-func (o *timeOrder) divide(times []int64, rows []int32) (in, late []int32) {
+// splitLate returns which rows are in time and which are not.
+func (o *timeOrder) splitLate(times []int64, rows []int32) (in, late []int32) {
 	for _, i := range rows {
 		if t := base.Time(times[i]); o.isLate(t) || t == base.EndOfTime {
 			late = append(late, i)
@@ -100,8 +100,8 @@ func (o *timeOrder) divide(times []int64, rows []int32) (in, late []int32) {
 	return in, late
 }
 
-// narrow returns b with only the columns that the function reads. It consumes b.
-func (o *timeOrder) narrow(b *batch.Batch) *batch.Batch {
+// project returns b with only the columns that the function reads. It consumes b.
+func (o *timeOrder) project(b *batch.Batch) *batch.Batch {
 	if len(o.columns) == len(b.Cols) {
 		return b
 	}
@@ -113,8 +113,8 @@ func (o *timeOrder) narrow(b *batch.Batch) *batch.Batch {
 	return batch.Derive(b, o.schema, cols)
 }
 
-// keep lets rows wait.
-func (o *timeOrder) keep(r recentRows) {
+// buffer lets rows wait.
+func (o *timeOrder) buffer(r recentRows) {
 	if 4*len(r.Sel) < r.N {
 		r.Batch = batch.Compact(r.Batch) // frees the memory of the other rows
 		r.Sel = o.all(r.N)
@@ -133,55 +133,55 @@ func (o *timeOrder) rows(b *batch.Batch) []int32 {
 
 // all returns the numbers below n, which select all rows of a batch.
 func (o *timeOrder) all(n int) []int32 {
-	for i := len(o.numbers); i < n; i++ {
-		o.numbers = append(o.numbers, int32(i))
+	for i := len(o.identity); i < n; i++ {
+		o.identity = append(o.identity, int32(i))
 	}
-	return o.numbers[:n:n]
+	return o.identity[:n:n]
 }
 
 // store moves all recent rows to keyed state.
 func (o *timeOrder) store() {
 	for _, r := range o.recent {
-		o.waiting.Add(r.Batch)
+		o.waiting.add(r.Batch)
 		r.Release()
 	}
-	o.forget()
+	o.reset()
 }
 
-func (o *timeOrder) forget() {
+func (o *timeOrder) reset() {
 	clear(o.recent)
 	o.recent, o.count, o.bytes = o.recent[:0], 0, 0
 }
 
 // advance hands over the rows that a watermark has passed.
-func (o *timeOrder) advance(low base.Time, out operator.Collector) error {
+func (o *timeOrder) advance(watermark base.Time, out operator.Collector) error {
 	last := base.NoTime
-	err := o.waiting.AdvanceHolding(low, func(slot, x uint32) error {
+	err := o.waiting.AdvanceHolding(watermark, func(slot, x uint32) error {
 		t := o.waiting.Time(x) - 1
 		// At the end of input, everything is due, which may not fit into memory.
 		if t > last && o.due.full() {
-			if err := o.handOver(t, out); err != nil {
+			if err := o.drain(t, out); err != nil {
 				return err
 			}
 		}
 		last = t
-		return o.due.Add(slot, x)
+		return o.due.add(slot, x)
 	}, nil)
 	if err != nil {
 		return err
 	}
-	return o.handOver(low, out)
+	return o.drain(watermark, out)
 }
 
-// handOver calls the function for all rows before a time.
-func (o *timeOrder) handOver(until base.Time, out operator.Collector) error {
+// drain calls the function for all rows before a time.
+func (o *timeOrder) drain(until base.Time, out operator.Collector) error {
 	parts := o.takeRecent(until)
 	if b := o.due.take(); b != nil {
-		parts = append(parts, o.whole(b))
+		parts = append(parts, o.selectAll(b))
 	}
 	if len(parts) > 1 {
 		var err error
-		if parts, err = o.Merge(parts); err != nil {
+		if parts, err = o.merge(parts); err != nil {
 			return err
 		}
 	}
@@ -198,8 +198,8 @@ func (o *timeOrder) handOver(until base.Time, out operator.Collector) error {
 	return nil
 }
 
-// whole selects all rows of a batch that has no selection.
-func (o *timeOrder) whole(b *batch.Batch) recentRows {
+// selectAll selects all rows of a batch that has no selection.
+func (o *timeOrder) selectAll(b *batch.Batch) recentRows {
 	b.Sel = o.all(b.N)
 	return recentRows{b, spanOf(b.Times, b.Sel)}
 }
@@ -210,25 +210,25 @@ func (o *timeOrder) takeRecent(until base.Time) (parts []recentRows) {
 		return nil
 	}
 	all := slices.Clone(o.recent)
-	o.forget()
+	o.reset()
 	for _, r := range all {
 		if r.first >= until {
-			o.keep(r)
+			o.buffer(r)
 			continue
 		}
 		due, rest := r.divide(until)
 		if rest.Batch != nil {
-			o.keep(rest)
+			o.buffer(rest)
 		}
 		parts = append(parts, due)
 	}
 	return parts
 }
 
-// Merge returns the rows of several batches in at most two, of which the first has the earlier rows.
+// merge returns the rows of several batches in at most two, of which the first has the earlier rows.
 // Batches mostly follow each other in time, so the largest one need not be copied beyond the point from
 // which no other has rows.
-func (o *timeOrder) Merge(parts []recentRows) ([]recentRows, error) {
+func (o *timeOrder) merge(parts []recentRows) ([]recentRows, error) {
 	at, latest := 0, base.NoTime
 	for i, r := range parts {
 		if len(r.Sel) > len(parts[at].Sel) {
@@ -257,7 +257,7 @@ func (o *timeOrder) Merge(parts []recentRows) ([]recentRows, error) {
 		}
 		return nil, err
 	}
-	merged := []recentRows{o.whole(b)}
+	merged := []recentRows{o.selectAll(b)}
 	if late.Batch != nil {
 		merged = append(merged, late)
 	}

@@ -41,15 +41,15 @@ func BenchmarkTimeOrder(b *testing.B) {
 			b.ResetTimer()
 			for range b.N {
 				d := optest.NewDisk(b, in.Feed.KeyFields())
-				cfg := ProcessConfig{Name: "p", In: in.Feed.Schema, KeyFields: in.Feed.KeyFields(), Now: time.Now}
+				cfg := Config{Name: "p", In: in.Feed.Schema, KeyFields: in.Feed.KeyFields(), Now: time.Now}
 				var err error
 				if cfg.Out, _, err = fn.Bind(cfg.In, []string{"key"}); err != nil {
 					b.Fatal(err)
 				}
 				if c.ordered {
-					cfg.Waiting = arrow.NewSchema(cfg.In.Fields(), nil)
+					cfg.Buffered = arrow.NewSchema(cfg.In.Fields(), nil)
 				}
-				op, err := NewProcess(cfg, fn, d.Resume())
+				op, err := New(cfg, fn, d.Resume())
 				if err != nil {
 					b.Fatal(err)
 				}

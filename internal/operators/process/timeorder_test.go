@@ -138,7 +138,7 @@ func TestTimeOrder(t *testing.T) {
 		if want := len(slices.Concat(rows...)); strings.Count(fmt.Sprint(once.byKey()), "row ") != want {
 			t.Fatalf("seed %d: not all of %d rows were processed", seed, want)
 		}
-		once.op.order.forget()
+		once.op.order.reset()
 		if f.Open != 0 {
 			t.Fatalf("seed %d: %d batches were not released", seed, f.Open)
 		}
@@ -194,12 +194,12 @@ func (o *orderedRun) Open() {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	op, err := NewProcess(ProcessConfig{
+	op, err := New(Config{
 		Name:      "p",
 		In:        o.feed.Schema,
 		Out:       out,
 		KeyFields: o.feed.KeyFields(),
-		Waiting:   arrow.NewSchema(o.feed.Schema.Fields()[:3], nil),
+		Buffered:  arrow.NewSchema(o.feed.Schema.Fields()[:3], nil),
 		Closed:    o.closed,
 	}, o.fn, o.disk.Resume())
 	if err != nil {

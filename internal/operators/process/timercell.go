@@ -32,21 +32,21 @@ type timerChange struct {
 func (c *timerCell) Set(at base.Time) {
 	p := c.p
 	if t := (timers.Timer{At: at, Slot: p.slot, ID: c.id}); c.s.Set(t) {
-		c.note(timerChange{t, true})
+		c.logUndo(timerChange{t, true})
 	}
-	if c.s == p.event && (at < p.low || p.low == base.EndOfTime) {
-		p.past = true
+	if c.s == p.eventTimers && (at < p.watermark || p.watermark == base.EndOfTime) {
+		p.hasOverdue = true
 	}
 }
 
 // Cancel implements udf.TimerCell.
 func (c *timerCell) Cancel(at base.Time) {
 	if t := (timers.Timer{At: at, Slot: c.p.slot, ID: c.id}); c.s.Cancel(t) {
-		c.note(timerChange{t, false})
+		c.logUndo(timerChange{t, false})
 	}
 }
 
-func (c *timerCell) note(x timerChange) {
+func (c *timerCell) logUndo(x timerChange) {
 	if c.begin(c.p) {
 		c.log = c.log[:0]
 	}

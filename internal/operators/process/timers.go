@@ -7,22 +7,22 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// due fires the event-time timers before w.
-func (p *process) due(w base.Time, out operator.Collector) error {
-	if p.event == nil || w == base.NoTime {
+// fireBefore fires the event-time timers before w.
+func (p *process) fireBefore(w base.Time, out operator.Collector) error {
+	if p.eventTimers == nil || w == base.NoTime {
 		return nil
 	}
-	return p.fireAll(p.event, w, false, out)
+	return p.fireAll(p.eventTimers, w, false, out)
 }
 
-// overdue fires timers that a call has set in the past. This happens before the next call, so that
+// fireOverdue fires timers that a call has set in the past. This happens before the next call, so that
 // results do not depend on how rows are divided into batches.
-func (p *process) overdue(out operator.Collector) error {
-	if !p.past {
+func (p *process) fireOverdue(out operator.Collector) error {
+	if !p.hasOverdue {
 		return nil
 	}
-	p.past = false
-	return p.due(p.low, out)
+	p.hasOverdue = false
+	return p.fireBefore(p.watermark, out)
 }
 
 // fireAll fires the timers that are due, including those that are set meanwhile. With evict, the
@@ -42,16 +42,16 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 			return nil
 		}
 		p.begin(t.Slot)
-		p.row, p.now, p.age = -1, t.At, max(t.At, p.swept)
+		p.row, p.now, p.ttlTime = -1, t.At, max(t.At, p.expiryTime)
 		switch {
-		case s == p.proc:
+		case s == p.wallTimers:
 			// Processing time says nothing about the age of event-time state. Before the first watermark, the latest row does:
 			// state that is written without a time would never expire.
-			if p.age = p.low; p.low == base.NoTime {
-				p.age = p.latest
+			if p.ttlTime = p.watermark; p.watermark == base.NoTime {
+				p.ttlTime = p.latest
 			}
 		case t.At == base.EndOfTime:
-			p.age = p.lastTime()
+			p.ttlTime = p.lastTime()
 		}
 		if err := p.fire[t.ID](t.At.UTC()); err != nil {
 			p.rollback()
@@ -63,8 +63,8 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 			return err
 		}
 		// An event-time timer set by this one may be due already.
-		if s == p.proc {
-			if err := p.overdue(out); err != nil {
+		if s == p.wallTimers {
+			if err := p.fireOverdue(out); err != nil {
 				return err
 			}
 		}
@@ -73,13 +73,13 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 
 // lastTime returns the event time that the input had reached when it ended. Timers for the end of time see the state as
 // of then. Otherwise, they would also see expired state that no sweep has removed yet.
-func (p *process) lastTime() base.Time { return max(p.swept, p.latest) }
+func (p *process) lastTime() base.Time { return max(p.expiryTime, p.latest) }
 
-// reach raises the watermark to the time of the next row, if rows are processed in order of time. Timers
+// advanceTo raises the watermark to the time of the next row, if rows are processed in order of time. Timers
 // before it fire first.
-func (p *process) reach(t base.Time, out operator.Collector) error {
-	p.low = t
-	if err := p.due(t, out); err != nil {
+func (p *process) advanceTo(t base.Time, out operator.Collector) error {
+	p.watermark = t
+	if err := p.fireBefore(t, out); err != nil {
 		return err
 	}
 	p.now = t
@@ -88,10 +88,10 @@ func (p *process) reach(t base.Time, out operator.Collector) error {
 
 // NextTick implements Ticker.
 func (p *process) NextTick() (base.Time, bool) {
-	if p.proc == nil {
+	if p.wallTimers == nil {
 		return 0, false
 	}
-	at, ok := p.proc.Next()
+	at, ok := p.wallTimers.Next()
 	if at >= base.EndOfTime-1 {
 		return 0, false // dropped at the end of input
 	}
@@ -100,12 +100,12 @@ func (p *process) NextTick() (base.Time, bool) {
 
 // Tick implements Ticker. It fires the processing-time timers that are due.
 func (p *process) Tick(now base.Time, out operator.Collector) error {
-	p.ready()
-	if p.proc == nil {
+	p.readClock()
+	if p.wallTimers == nil {
 		return nil
 	}
 	p.ticking = true
-	err := p.fireAll(p.proc, now, true, out)
+	err := p.fireAll(p.wallTimers, now, true, out)
 	p.ticking = false
 	if err != nil {
 		return err

@@ -31,8 +31,8 @@ func (t ttl) column() string {
 	return "used"
 }
 
-// watch registers s to be swept as its clock advances.
-func (p *process) watch(t ttl, s sweeper) {
+// addSweeper registers s to be swept as its clock advances.
+func (p *process) addSweeper(t ttl, s sweeper) {
 	if t.wall {
 		p.wallTTLs = append(p.wallTTLs, s)
 	} else {
@@ -45,15 +45,15 @@ func (t ttl) now(p *process) base.Time {
 	if t.wall {
 		return p.wall
 	}
-	return p.age
+	return p.ttlTime
 }
 
-// passed returns the time by which state has expired for every row that is not late.
-func (t ttl) passed(p *process) base.Time {
+// sweepTime returns the time by which state has expired for every row that is not late.
+func (t ttl) sweepTime(p *process) base.Time {
 	if t.wall {
 		return p.wall
 	}
-	return p.low
+	return p.watermark
 }
 
 // stamp returns the time of last use for state that the current call writes. If there was state
@@ -74,8 +74,8 @@ func (t ttl) expired(used int64, now base.Time) bool {
 	return now != base.NoTime && now != base.EndOfTime && now-base.Time(used) >= t.length
 }
 
-// of returns the rule by which compaction drops expired values; used is the column with their times
+// compactionRule returns the rule by which compaction drops expired values; used is the column with their times
 // of last use.
-func (t ttl) of(value, used string) objstate.TTL {
+func (t ttl) compactionRule(value, used string) objstate.TTL {
 	return objstate.TTL{Value: value, LastUsed: used, Length: t.length, Wall: t.wall}
 }

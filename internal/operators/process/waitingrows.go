@@ -49,8 +49,8 @@ func newWaitingRows(keys *objstate.Keys, operator string, columns []arrow.Field)
 	}, err
 }
 
-// Add stores the selected rows of a batch.
-func (w *waitingRows) Add(b *batch.Batch) {
+// add stores the selected rows of a batch.
+func (w *waitingRows) add(b *batch.Batch) {
 	w.slots = w.keys.Slots(b.Hashes, b.Keys, b.Sel, w.slots)
 	w.content.Encode(b.Cols, b.Sel, &w.encoded)
 	rows, copies := &w.Cols[0], &w.Cols[1]
@@ -89,8 +89,8 @@ func newRowBuilder(w *waitingRows, schema *arrow.Schema) *rowBuilder {
 	return b
 }
 
-// Add appends the rows of an entry.
-func (b *rowBuilder) Add(slot, x uint32) error {
+// add appends the rows of an entry.
+func (b *rowBuilder) add(slot, x uint32) error {
 	w := b.waiting
 	row, at := []byte(w.Cols[0].Strings[x]), w.Time(x)-1
 	for range w.Cols[1].Ints[x] {

@@ -59,7 +59,7 @@ func (f *rowFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		}
 		// One input row may emit many large ones, so output is passed on as soon as it fills a
 		// batch.
-		if !operator.BatchFull(len(from), f.lane.EmittedText()) {
+		if !operator.BatchFull(len(from), f.lane.EmittedBytes()) {
 			return nil
 		}
 		err := f.flush(b, from, out)

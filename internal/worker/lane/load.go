@@ -76,11 +76,11 @@ func noteTrouble(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) 
 	if lagger == nil {
 		return
 	}
-	reader, ok := (*lagger).(connectors.Troubled)
+	reader, ok := (*lagger).(connectors.OutageReporter)
 	if !ok {
 		return
 	}
-	since, err := reader.Trouble()
+	since, err := reader.Outage()
 	if err == nil {
 		return
 	}

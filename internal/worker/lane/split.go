@@ -44,7 +44,7 @@ type sourceInput struct {
 	sequential bool // as in pb.Source
 }
 
-// sharedClientFunc is the type of connectors.Env.Share.
+// sharedClientFunc is the type of connectors.Env.SharedClient.
 type sharedClientFunc = func(key string, open func() (io.Closer, error)) (io.Closer, error)
 
 // setColumns adopts the source's columns from the schema in the manifest.
@@ -130,7 +130,7 @@ func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan<- 
 	if s.reader != nil {
 		return nil
 	}
-	env.Columns, env.Share = s.in.columns, s.in.sharedClient
+	env.Columns, env.SharedClient = s.in.columns, s.in.sharedClient
 	needed, err := s.in.needed(env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
@@ -226,11 +226,11 @@ func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 	return r
 }
 
-// timeBounds returns the event times that a split provides, see connectors.Clipper.
+// timeBounds returns the event times that a split provides, see connectors.TimeBounded.
 func timeBounds(impl connectors.Source, id connectors.SplitID) (from, until int64) {
 	from, until = earliest, math.MaxInt64
-	if c, ok := impl.(connectors.Clipper); ok {
-		a, b := c.Clip(id)
+	if c, ok := impl.(connectors.TimeBounded); ok {
+		a, b := c.TimeBounds(id)
 		if !a.IsZero() {
 			from = int64(base.TimeOf(a))
 		}

@@ -112,7 +112,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Latest: b.latest,
 		External: func(f func(context.Context, connectors.Env) error) error {
 			env := b.env()
-			env.Share = b.set.clients.Of(spec.Name)
+			env.SharedClient = b.set.clients.Of(spec.Name)
 			return f(ctx, env)
 		},
 	})

@@ -18,9 +18,9 @@ type clientKey struct{ source, name string }
 
 // sharedClient is opened once, by the first caller; the others wait for ready.
 type sharedClient struct {
-	ready chan struct{}
-	it    io.Closer
-	err   error
+	ready  chan struct{}
+	client io.Closer
+	err    error
 }
 
 var errClosed = errors.New("the source is closed, and shares no more values")
@@ -28,11 +28,11 @@ var errClosed = errors.New("the source is closed, and shares no more values")
 // Of returns the function Share of one source's Env.
 func (v *SharedClients) Of(source string) func(name string, open func() (io.Closer, error)) (io.Closer, error) {
 	return func(name string, open func() (io.Closer, error)) (io.Closer, error) {
-		return v.share(clientKey{source, name}, open)
+		return v.get(clientKey{source, name}, open)
 	}
 }
 
-func (v *SharedClients) share(k clientKey, open func() (io.Closer, error)) (it io.Closer, err error) {
+func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client io.Closer, err error) {
 	v.mu.Lock()
 	if v.closed {
 		v.mu.Unlock()
@@ -41,7 +41,7 @@ func (v *SharedClients) share(k clientKey, open func() (io.Closer, error)) (it i
 	if x := v.byKey[k]; x != nil {
 		v.mu.Unlock()
 		<-x.ready
-		return x.it, x.err
+		return x.client, x.err
 	}
 	x := &sharedClient{ready: make(chan struct{}), err: errors.New("opening the shared value panicked")}
 	if v.byKey == nil {
@@ -60,14 +60,14 @@ func (v *SharedClients) share(k clientKey, open func() (io.Closer, error)) (it i
 		case x.err != nil:
 			delete(v.byKey, k) // the next call tries again
 		case v.closed: // nobody else would close it
-			x.err = errors.Join(errClosed, x.it.Close())
+			x.err = errors.Join(errClosed, x.client.Close())
 		default:
-			v.opened = append(v.opened, x.it)
+			v.opened = append(v.opened, x.client)
 		}
-		it, err = x.it, x.err
+		client, err = x.client, x.err
 	}()
-	x.it, x.err = open()
-	return x.it, x.err
+	x.client, x.err = open()
+	return x.client, x.err
 }
 
 // Close closes all values, the latest first. Later calls of Share fail.
