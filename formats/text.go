@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // AppendNull appends a null to a column, if it may have any.
@@ -51,9 +52,9 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 		to.AppendBool(c.At, v)
 		return nil
 	case *arrow.TimestampType:
-		v, ok := text.ParseMicros(s)
+		v, ok := types.ParseMicros(s)
 		if !ok {
-			v, ok = text.ParseInfinity(s, text.InfiniteTime)
+			v, ok = types.ParseInfinity(s, types.InfiniteTime)
 		}
 		if !ok {
 			return mismatch(c.Field, s)
@@ -61,7 +62,7 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 		to.AppendInt(c.At, v)
 		return nil
 	case *arrow.Date32Type:
-		if v, ok := text.ParseInfinity(s, text.InfiniteDate); ok {
+		if v, ok := types.ParseInfinity(s, types.InfiniteDate); ok {
 			to.AppendInt(c.At, v)
 			return nil
 		}

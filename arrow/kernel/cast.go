@@ -8,7 +8,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -85,8 +84,8 @@ func (o *scaled) eval(f *frame) *vec {
 	out := &vec{ints: f.newInts(), null: a.null}
 	for i, x := range a.ints {
 		out.ints[i] = x * o.by
-		if x == text.InfiniteDate || x == -text.InfiniteDate {
-			out.ints[i] = x / text.InfiniteDate * text.InfiniteTime
+		if x == types.InfiniteDate || x == -types.InfiniteDate {
+			out.ints[i] = x / types.InfiniteDate * types.InfiniteTime
 		}
 	}
 	return out
@@ -102,8 +101,8 @@ func floorDiv(x, by int64) int64 {
 
 // dateOf returns the date of a timestamp. Infinity stays infinite.
 func dateOf(us int64) int64 {
-	if us >= text.InfiniteTime || us <= -text.InfiniteTime {
-		return max(-text.InfiniteDate, min(us, text.InfiniteDate))
+	if us >= types.InfiniteTime || us <= -types.InfiniteTime {
+		return max(-types.InfiniteDate, min(us, types.InfiniteDate))
 	}
 	return floorDiv(us, dayMicros)
 }
@@ -250,9 +249,9 @@ func formatter(t arrow.DataType) func(*vec, int) string {
 	case isBool(t):
 		return func(v *vec, i int) string { return strconv.FormatBool(v.bools[i]) }
 	case t.ID() == arrow.TIMESTAMP:
-		return func(v *vec, i int) string { return string(text.AppendTime(nil, v.ints[i])) }
+		return func(v *vec, i int) string { return string(types.AppendTime(nil, v.ints[i])) }
 	case t.ID() == arrow.DATE32:
-		return func(v *vec, i int) string { return string(text.AppendDate(nil, v.ints[i])) }
+		return func(v *vec, i int) string { return string(types.AppendDate(nil, v.ints[i])) }
 	}
 	return func(v *vec, i int) string { return strconv.FormatInt(v.ints[i], 10) }
 }

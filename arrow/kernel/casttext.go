@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -60,9 +59,9 @@ func timeIn(raw string, t arrow.DataType) (int64, bool) {
 	if raw = strings.TrimSpace(raw); len(raw) == len("2006-01-02") {
 		raw += " 00:00:00"
 	}
-	us, ok := text.ParseMicros(raw)
+	us, ok := types.ParseMicros(raw)
 	if !ok {
-		us, ok = text.ParseInfinity(raw, text.InfiniteTime)
+		us, ok = types.ParseInfinity(raw, types.InfiniteTime)
 	}
 	if t.ID() == arrow.DATE32 {
 		return dateOf(us), ok

@@ -6,17 +6,19 @@ import (
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // FormatTimestamp returns a timestamp[us] as text.
 func FormatTimestamp(us arrow.Timestamp) string { return string(AppendTimestamp(nil, us)) }
 
 // FormatDate returns a date as text.
-func FormatDate(days arrow.Date32) string { return string(AppendDate(nil, int64(days))) }
+func FormatDate(days arrow.Date32) string { return string(types.AppendDate(nil, int64(days))) }
 
 // AppendTimestamp appends a timestamp[us] as text.
 func AppendTimestamp(dst []byte, us arrow.Timestamp) []byte {
-	return AppendTime(dst, int64(us))
+	return types.AppendTime(dst, int64(us))
 }
 
 // AppendJSONString appends a string in quotes. Bytes that are not valid UTF-8 become U+FFFD.

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Formatter appends the value at an index of a column.
@@ -68,7 +69,7 @@ func PlainFormatter(c arrow.Array) Formatter {
 		return func(dst []byte, i int) ([]byte, error) { return AppendTimestamp(dst, c.Value(i)), nil }
 	case *array.Date32:
 		return func(dst []byte, i int) ([]byte, error) {
-			return AppendDate(dst, int64(c.Value(i))), nil
+			return types.AppendDate(dst, int64(c.Value(i))), nil
 		}
 	case *array.Decimal128:
 		scale := c.DataType().(*arrow.Decimal128Type).Scale

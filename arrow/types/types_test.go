@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// TypeNamed knows every type that a job supports.
+// FromArrowName knows every type that a job supports.
 func TestTypeNames(t *testing.T) {
-	for _, want := range append(PlainTypes[:len(PlainTypes):len(PlainTypes)],
+	for _, want := range append(allTypes(),
 		&arrow.Decimal128Type{Precision: 12, Scale: 3}) {
 		if got, err := FromArrowName(want.String()); err != nil || !arrow.TypeEqual(got, want) {
 			t.Errorf("%s is read as %v, %v", want, got, err)
@@ -21,4 +21,12 @@ func TestTypeNames(t *testing.T) {
 			t.Errorf("%q is read as %v, %v", name, got, err)
 		}
 	}
+}
+
+func allTypes() []arrow.DataType {
+	all := []arrow.DataType{arrow.Null}
+	for _, d := range table {
+		all = append(all, d.Type)
+	}
+	return all
 }

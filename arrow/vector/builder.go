@@ -1,4 +1,3 @@
-// Package vector builds Arrow columns one value at a time.
 package vector
 
 import (
@@ -301,20 +300,20 @@ func (c *column) buffers() []*memory.Buffer {
 	case arrow.FLOAT64:
 		return one(bytesOf(c.flts))
 	case arrow.FLOAT32:
-		return one(bytesOf(narrow[float32](c.flts)))
+		return one(bytesOf(narrowed[float32](c.flts)))
 	case arrow.DECIMAL128:
 		return one(bytesOf(c.decs))
 	case arrow.INT8, arrow.UINT8:
-		return one(bytesOf(narrow[int8](c.ints)))
+		return one(bytesOf(narrowed[int8](c.ints)))
 	case arrow.INT16, arrow.UINT16:
-		return one(bytesOf(narrow[int16](c.ints)))
+		return one(bytesOf(narrowed[int16](c.ints)))
 	case arrow.INT32, arrow.UINT32, arrow.DATE32:
-		return one(bytesOf(narrow[int32](c.ints)))
+		return one(bytesOf(narrowed[int32](c.ints)))
 	}
 	return one(bytesOf(c.ints))
 }
 
-func narrow[T int8 | int16 | int32 | float32, F int64 | float64](v []F) []T {
+func narrowed[T int8 | int16 | int32 | float32, F int64 | float64](v []F) []T {
 	out := make([]T, len(v))
 	for i, x := range v {
 		out[i] = T(x)

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // kinds is a set of types that values in text form may have.
@@ -159,7 +160,7 @@ func allDigits(s string) bool {
 
 // exactTime reports whether s is a time with at most microsecond precision.
 func exactTime(s string) bool {
-	t, ok := text.ParseTime(s)
+	t, ok := types.ParseTime(s)
 	return ok && t.Nanosecond()%int(time.Microsecond) == 0
 }
 

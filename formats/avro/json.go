@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // appendJSON reads a value and appends it as JSON, in the form that rows have in files of JSON
@@ -24,7 +25,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 		}
 		return append(dst, decimal.Format(v, s.scale)...)
 	case s.logical == "date":
-		return append(text.AppendDate(append(dst, '"'), in.long()), '"')
+		return append(types.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":
 		return append(text.AppendTimestamp(append(dst, '"'), arrow.Timestamp(in.micros(s))), '"')
 	case s.logical == "uuid" && s.kind == fixed:

@@ -23,7 +23,11 @@ import (
 // anyTypes returns every type that the columns of a stream can have.
 func anyTypes() []arrow.Field {
 	var out []arrow.Field
-	for _, t := range append(types.PlainTypes, &arrow.Decimal128Type{Precision: 30, Scale: 4}) {
+	all := []arrow.DataType{arrow.Null}
+	for _, d := range types.All() {
+		all = append(all, d.Type)
+	}
+	for _, t := range all {
 		for _, nullable := range []bool{true, false} {
 			if nullable || t.ID() != arrow.NULL {
 				out = append(out, arrow.Field{Name: fmt.Sprintf("%q, %v", t, nullable), Type: t, Nullable: nullable})

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
-	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -159,9 +159,9 @@ func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 func infinityAt(c arrow.Array, i int) string {
 	switch c := c.(type) {
 	case *array.Timestamp:
-		return text.Infinity(int64(c.Value(i)), text.InfiniteTime)
+		return types.Infinity(int64(c.Value(i)), types.InfiniteTime)
 	case *array.Date32:
-		return text.Infinity(int64(c.Value(i)), text.InfiniteDate)
+		return types.Infinity(int64(c.Value(i)), types.InfiniteDate)
 	}
 	return ""
 }

@@ -1,0 +1,152 @@
+package types
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+)
+
+// The Arrow types of the most common table entries.
+var (
+	Boolean   = arrow.FixedWidthTypes.Boolean
+	Int64     = arrow.PrimitiveTypes.Int64
+	Float64   = arrow.PrimitiveTypes.Float64
+	String    = arrow.BinaryTypes.String
+	Binary    = arrow.BinaryTypes.Binary
+	Date      = arrow.FixedWidthTypes.Date32                  // days since 1970
+	Timestamp = &arrow.TimestampType{Unit: arrow.Microsecond} // microseconds since 1970, in UTC
+)
+
+// Descriptor is an entry of the type table. Callers must not modify it.
+type Descriptor struct {
+	Name    string         // used in job files, casts and messages
+	Aliases []string       // accepted in place of Name, as is Arrow's name for Type
+	Type    arrow.DataType // for a type with parameters, the instance that Samples belong to
+	Layout  Layout         // also determines the key encoding; see package rowkey
+	Width   int            // bytes per value in an Arrow array; 0 for bits and variable widths
+	Numeric bool           // supports arithmetic, and is a number in JSON
+
+	// Samples are edge values in text form, in ascending order. The tests carry them through
+	// every operator and format.
+	Samples []string
+
+	instantiate func(name string) arrow.DataType // parses a name with parameters; nil if invalid
+	parse       func(t arrow.DataType, s string) (Value, bool)
+	format      func(dst []byte, t arrow.DataType, v Value) []byte
+}
+
+// Value is a non-null scalar. Only the field for the layout of its type is meaningful.
+type Value struct {
+	Int     int64 // for Int and Uint; 0 or 1 for Bool
+	Float   float64
+	Decimal decimal.Num
+	Bytes   string
+}
+
+var table = []*Descriptor{
+	{
+		Name: "bool", Aliases: []string{"boolean"}, Type: Boolean, Layout: Bool,
+		Samples: []string{"false", "true"},
+		parse:   parseBool, format: formatBool,
+	},
+	signed(arrow.PrimitiveTypes.Int8, 8),
+	signed(arrow.PrimitiveTypes.Int16, 16),
+	signed(arrow.PrimitiveTypes.Int32, 32),
+	signed(Int64, 64, "int", "integer", "bigint"),
+	unsigned(arrow.PrimitiveTypes.Uint8, 8),
+	unsigned(arrow.PrimitiveTypes.Uint16, 16),
+	unsigned(arrow.PrimitiveTypes.Uint32, 32),
+	unsigned(arrow.PrimitiveTypes.Uint64, 64),
+	{
+		Name: "float32", Type: arrow.PrimitiveTypes.Float32, Layout: Float, Width: 4, Numeric: true,
+		Samples: []string{"-Inf", "-1.5", "0", "1e-45", "0.1", "3.4028235e+38", "+Inf", "NaN"},
+		parse:   floatParser(32), format: floatFormatter(32),
+	},
+	{
+		Name: "float64", Aliases: []string{"float", "double"}, Type: Float64, Layout: Float, Width: 8, Numeric: true,
+		Samples: []string{"-Inf", "-1.5", "0", "5e-324", "0.1", "1.7976931348623157e+308", "+Inf", "NaN"},
+		parse:   floatParser(64), format: floatFormatter(64),
+	},
+	{
+		Name: "decimal(p, s)", Type: decimal.Computed(2), Layout: Decimal, Width: 16, Numeric: true,
+		Samples: []string{
+			"-999999999999999999999999999999999999.99", "-0.01", "0.00", "12.50", "92233720368547758.08",
+			"999999999999999999999999999999999999.99",
+		},
+		instantiate: decimalNamed, parse: parseDecimal, format: formatDecimal,
+	},
+	{
+		Name: "string", Aliases: []string{"text", "varchar"}, Type: String, Layout: Bytes,
+		Samples: []string{"", " a", "a", "a\x00b", "a, \"quoted\"\nand longer than two words", "null", "żółw"},
+		parse:   parseString, format: formatString,
+	},
+	{
+		Name: "binary", Type: Binary, Layout: Bytes,
+		Samples: []string{"", "AA==", "AAE=", "AP8=", "YQ==", "//8="},
+		parse:   parseBinary, format: formatBinary,
+	},
+	{
+		Name: "timestamp", Type: Timestamp, Layout: Int, Width: 8,
+		Samples: []string{
+			"-infinity", "0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "1970-01-01T00:00:00Z",
+			"2024-02-29T12:34:56.789Z", "9999-12-31T23:59:59.999999Z", "infinity",
+		},
+		parse: parseTimestamp, format: formatTimestamp,
+	},
+	{
+		Name: "date", Type: Date, Layout: Int, Width: 4,
+		Samples: []string{"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity"},
+		parse:   parseDate, format: formatDate,
+	},
+}
+
+// The type of the null literal is not in the table, because no column can be declared with it.
+var (
+	nullDescriptor    = &Descriptor{Name: "null", Type: arrow.Null, Layout: Null, parse: parseNothing}
+	unknownDescriptor = &Descriptor{parse: parseNothing}
+)
+
+func signed(t arrow.DataType, bits int, aliases ...string) *Descriptor {
+	limit := int64(math.MaxInt64) >> (64 - bits)
+	return &Descriptor{
+		Name: t.Name(), Aliases: aliases, Type: t, Layout: Int, Width: bits / 8, Numeric: true,
+		Samples: []string{fmt.Sprint(-limit - 1), "-1", "0", "1", fmt.Sprint(limit)},
+		parse:   intParser(bits), format: formatInt,
+	}
+}
+
+func unsigned(t arrow.DataType, bits int) *Descriptor {
+	limit := uint64(math.MaxUint64) >> (64 - bits)
+	return &Descriptor{
+		Name: t.Name(), Type: t, Layout: Uint, Width: bits / 8, Numeric: true,
+		Samples: []string{"0", "1", fmt.Sprint(limit / 2), fmt.Sprint(limit/2 + 1), fmt.Sprint(limit)},
+		parse:   uintParser(bits), format: formatUint,
+	}
+}
+
+var byID = func() (index [256]*Descriptor) {
+	index[arrow.NULL] = nullDescriptor
+	for _, d := range table {
+		index[d.Type.ID()] = d
+	}
+	return index
+}()
+
+// All returns the entries of the type table.
+func All() []*Descriptor { return slices.Clone(table) }
+
+// Describe returns the table entry for t, or for the values of a dictionary. It ignores the
+// parameters of t, such as a unit. If there is no entry, the result has the layout Unknown.
+func Describe(t arrow.DataType) *Descriptor {
+	if d := byID[t.ID()]; d != nil {
+		return d
+	}
+	if dict, ok := t.(*arrow.DictionaryType); ok {
+		return Describe(dict.ValueType)
+	}
+	return unknownDescriptor
+}

@@ -1,0 +1,139 @@
+package types
+
+import (
+	"encoding/base64"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unsafe"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+)
+
+// Parse parses the text form of a value of type t, and reports whether s is valid. It rejects
+// values that t cannot hold, such as a decimal with too many digits. Surrounding white space is
+// ignored, except in strings. The result may alias s.
+func Parse(t arrow.DataType, s string) (Value, bool) {
+	parse := Describe(t).parse
+	if v, ok := parse(t, s); ok {
+		return v, true
+	}
+	return parse(t, strings.TrimSpace(s))
+}
+
+// Format appends the text form of v, which Parse accepts. The type must be an instance of d.
+func (d *Descriptor) Format(dst []byte, t arrow.DataType, v Value) []byte { return d.format(dst, t, v) }
+
+// Format returns the text form of a value of type t, which must be in the table.
+func Format(t arrow.DataType, v Value) string { return string(Describe(t).format(nil, t, v)) }
+
+func parseNothing(arrow.DataType, string) (Value, bool) { return Value{}, false }
+
+func parseBool(_ arrow.DataType, s string) (Value, bool) {
+	if s == "1" || strings.EqualFold(s, "true") || strings.EqualFold(s, "t") {
+		return Value{Int: 1}, true
+	}
+	return Value{}, s == "0" || strings.EqualFold(s, "false") || strings.EqualFold(s, "f")
+}
+
+func formatBool(dst []byte, _ arrow.DataType, v Value) []byte {
+	return strconv.AppendBool(dst, v.Int != 0)
+}
+
+func intParser(bits int) func(arrow.DataType, string) (Value, bool) {
+	return func(_ arrow.DataType, s string) (Value, bool) {
+		v, err := strconv.ParseInt(s, 10, bits)
+		return Value{Int: v}, err == nil
+	}
+}
+
+func formatInt(dst []byte, _ arrow.DataType, v Value) []byte {
+	return strconv.AppendInt(dst, v.Int, 10)
+}
+
+func uintParser(bits int) func(arrow.DataType, string) (Value, bool) {
+	return func(_ arrow.DataType, s string) (Value, bool) {
+		v, err := strconv.ParseUint(s, 10, bits)
+		return Value{Int: int64(v)}, err == nil
+	}
+}
+
+func formatUint(dst []byte, _ arrow.DataType, v Value) []byte {
+	return strconv.AppendUint(dst, uint64(v.Int), 10)
+}
+
+func floatParser(bits int) func(arrow.DataType, string) (Value, bool) {
+	return func(_ arrow.DataType, s string) (Value, bool) {
+		v, err := strconv.ParseFloat(s, bits)
+		return Value{Float: v}, err == nil
+	}
+}
+
+// floatFormatter writes the shortest digits that round-trip. Like encoding/json, it uses an
+// exponent only for very large and very small numbers.
+func floatFormatter(bits int) func([]byte, arrow.DataType, Value) []byte {
+	return func(dst []byte, _ arrow.DataType, v Value) []byte {
+		if a := math.Abs(v.Float); a == 0 || a >= 1e-6 && a < 1e21 || math.IsNaN(a) {
+			return strconv.AppendFloat(dst, v.Float, 'f', -1, bits)
+		}
+		dst = strconv.AppendFloat(dst, v.Float, 'e', -1, bits)
+		if n := len(dst); dst[n-4] == 'e' && dst[n-2] == '0' { // shorten e-09 to e-9
+			dst = append(dst[:n-2], dst[n-1])
+		}
+		return dst
+	}
+}
+
+func parseDecimal(t arrow.DataType, s string) (Value, bool) {
+	v, ok := decimal.ParseAs(s, t.(*arrow.Decimal128Type))
+	return Value{Decimal: v}, ok
+}
+
+func formatDecimal(dst []byte, t arrow.DataType, v Value) []byte {
+	return append(dst, decimal.Format(v.Decimal, Scale(t))...)
+}
+
+func parseString(_ arrow.DataType, s string) (Value, bool) { return Value{Bytes: s}, true }
+
+func formatString(dst []byte, _ arrow.DataType, v Value) []byte { return append(dst, v.Bytes...) }
+
+func parseBinary(_ arrow.DataType, s string) (Value, bool) {
+	v, err := base64.StdEncoding.DecodeString(s)
+	return Value{Bytes: unsafe.String(unsafe.SliceData(v), len(v))}, err == nil
+}
+
+func formatBinary(dst []byte, _ arrow.DataType, v Value) []byte {
+	return base64.StdEncoding.AppendEncode(dst, unsafe.Slice(unsafe.StringData(v.Bytes), len(v.Bytes)))
+}
+
+// MicrosPerDay converts between dates and timestamps.
+const MicrosPerDay = 24 * 3600 * 1_000_000
+
+// parseTimestamp also accepts a date, which means midnight UTC.
+func parseTimestamp(_ arrow.DataType, s string) (Value, bool) {
+	if len(s) == len(time.DateOnly) {
+		t, err := time.Parse(time.DateOnly, s)
+		return Value{Int: t.UnixMicro()}, err == nil
+	}
+	us, ok := ParseMicros(s)
+	if !ok {
+		us, ok = ParseInfinity(s, InfiniteTime)
+	}
+	return Value{Int: us}, ok
+}
+
+func formatTimestamp(dst []byte, _ arrow.DataType, v Value) []byte { return AppendTime(dst, v.Int) }
+
+// parseDate also accepts a timestamp at midnight UTC. Any other time of day would be lost.
+func parseDate(_ arrow.DataType, s string) (Value, bool) {
+	if days, ok := ParseInfinity(s, InfiniteDate); ok {
+		return Value{Int: days}, true
+	}
+	v, ok := parseTimestamp(Timestamp, s)
+	return Value{Int: v.Int / MicrosPerDay}, ok && v.Int%MicrosPerDay == 0
+}
+
+func formatDate(dst []byte, _ arrow.DataType, v Value) []byte { return AppendDate(dst, v.Int) }
