@@ -42,7 +42,7 @@ func BenchmarkRunning(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for range b.N {
-				op, err := newRunning(&operator.Node{Spec: spec, In: []operator.RowType{rows}, Out: out}, operator.Lane{Store: optest.NewDisk(b, in.Feed.KeyFields()).Resume()})
+				op, err := newHashAggregate(&operator.Node{Spec: spec, In: []operator.RowType{rows}, Out: out}, operator.Lane{Store: optest.NewDisk(b, in.Feed.KeyFields()).Resume()})
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -11,26 +11,25 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// running aggregates all rows of each key. It emits changes of results when it is flushed, so that a
-// key whose rows change often costs one retraction and one new row for each checkpoint.
-type running struct {
+// hashAggregate is the group aggregation operator of one lane.
+type hashAggregate struct {
 	operator.Forward
 	aggs    *aggfunc.List
 	keys    *objstate.Keys
-	values  []*objstate.Entries // see aggregates.ValueTables
-	rows    int                 // column of state: the number of the key's rows
+	values  []*objstate.Entries // the value tables of aggs
+	rows    int                 // column index of the row count
 	slots   []uint32
 	all     operator.Selection
-	changed *changedGroups
+	changed *changeBuffer
 }
 
-func newRunning(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := groupAggregates(n)
 	if err != nil {
 		return nil, err
 	}
 	aggs.Store = lane.Store
-	r := &running{aggs: aggs, keys: lane.Store.Keys(), rows: len(aggs.Schema)}
+	r := &hashAggregate{aggs: aggs, keys: lane.Store.Keys(), rows: len(aggs.Schema)}
 	schema := append(slices.Clone(aggs.Schema), groupColumns()...)
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})
 	for _, v := range aggs.ValueTables() {
@@ -43,27 +42,27 @@ func newRunning(n *operator.Node, lane operator.Lane) (operator.Operator, error)
 			r.keys.AddSidecar(d.Sets)
 		}
 	}
-	r.changed, err = newChangedGroups(n, r)
+	r.changed, err = newChangeBuffer(n, r)
 	if err == nil && n.Spec.Aggregate.Global {
 		return newGlobalAggregate(r, lane.Store), nil
 	}
 	return r, err
 }
 
-// groupColumns returns the columns of a group besides its accumulators.
+// groupColumns returns the state columns that follow the accumulators.
 func groupColumns() segment.Schema {
 	return segment.Schema{{Name: aggfunc.RowsColumn, Type: types.Int64}}
 }
 
 // TakesDictionaries implements TakesDictionaries.
-func (r *running) TakesDictionaries(int) (takes, passes bool) {
+func (r *hashAggregate) TakesDictionaries(int) (takes, passes bool) {
 	return r.aggs.TakesDictionaries(), false
 }
 
 // Batch implements Operator.
-func (r *running) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+func (r *hashAggregate) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if aggfunc.IsPartial(b) {
-		return r.Merge(b, out)
+		return r.mergePartials(b, out)
 	}
 	b, err := r.aggs.Bind(b, out)
 	defer b.Release()
@@ -72,15 +71,17 @@ func (r *running) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	rows := r.all.Of(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
+	// Save the old results before the update destroys them.
 	changing := r.slots
 	if aggfunc.SingleGroup(changing) {
 		changing = changing[:1]
 	}
-	many := r.changed.note(changing)
+	full := r.changed.markDirty(changing)
 	rows, slots, err := r.aggs.Update(b, r.keys.Cols, rows, r.slots, out)
 	if err != nil {
 		return err
 	}
+	// Count only the accepted rows. The count decides when a group is deleted.
 	switch n := r.keys.Cols[r.rows].Ints; {
 	case b.Signs != nil:
 		for k, s := range slots {
@@ -93,18 +94,18 @@ func (r *running) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			n[s]++
 		}
 	}
-	if many {
+	if full {
 		_, err = r.changed.flushSome(out)
 	}
 	return err
 }
 
-// Merge adds the sums of a PreAggregator.
-func (r *running) Merge(b *batch.Batch, out operator.Collector) error {
+// mergePartials merges a batch of partial aggregates, and releases it.
+func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	rows, from := r.all.Of(b), aggfunc.PartialColumns(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
-	many := r.changed.note(r.slots)
+	full := r.changed.markDirty(r.slots)
 	rows, slots, err := r.aggs.MergePartials(b, r.keys.Cols, r.slots, from, rows, out)
 	if err != nil {
 		return err
@@ -113,32 +114,32 @@ func (r *running) Merge(b *batch.Batch, out operator.Collector) error {
 	for k, s := range slots {
 		n[s] += from[len(from)-1].Ints[rows[k]]
 	}
-	if many {
+	if full {
 		_, err = r.changed.flushSome(out)
 	}
 	return err
 }
 
 // FlushEarly implements EarlyFlusher.
-func (r *running) FlushEarly(out operator.Collector) error {
+func (r *hashAggregate) FlushEarly(out operator.Collector) error {
 	r.aggs.Flush()
 	return r.changed.flush(out)
 }
 
 // FlushSome implements Flusher.
-func (r *running) FlushSome(out operator.Collector) (more bool, err error) {
+func (r *hashAggregate) FlushSome(out operator.Collector) (more bool, err error) {
 	r.aggs.FlushSome()
 	return r.changed.prepare(out)
 }
 
 // Flush implements Flusher.
-func (r *running) Flush(out operator.Collector) error {
+func (r *hashAggregate) Flush(out operator.Collector) error {
 	r.aggs.Flush()
 	return r.changed.flush(out)
 }
 
-// delete deletes the state of a key.
-func (r *running) delete(slot uint32) {
+// delete removes a group and its entries in the value tables.
+func (r *hashAggregate) delete(slot uint32) {
 	r.keys.Delete(slot)
 	for _, e := range r.values {
 		for x := range e.Of(slot) {
@@ -148,4 +149,4 @@ func (r *running) delete(slot uint32) {
 }
 
 // SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
-func (r *running) SetRoundSize(keys int) { r.changed.held.Size = keys }
+func (r *hashAggregate) SetRoundSize(keys int) { r.changed.rounds.Size = keys }

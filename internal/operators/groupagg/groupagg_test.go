@@ -22,7 +22,7 @@ type runningRun struct {
 	optest.RowGenerator
 	disk    *optest.Disk
 	node    *operator.Node
-	op      *running
+	op      *hashAggregate
 	filters []optest.TestFilter // by aggregate
 	present []optest.Row
 	result  map[any]string // by key: what the operator has emitted
@@ -72,7 +72,7 @@ func (r *runningRun) Open() {
 	if err != nil {
 		r.Feed.T.Fatal(err)
 	}
-	r.op = op.(*running)
+	r.op = op.(*hashAggregate)
 	if r.round > 0 {
 		optest.SetRound(r.op, r.round)
 	}

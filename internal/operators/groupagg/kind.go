@@ -12,10 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Kind aggregates all rows of each key.
+// Kind is the operator kind for aggregation without windows.
 type Kind struct{}
 
-// Bind implements Kind. The columns of the results are the key and the aggregates.
+// Bind implements operator.Kind. The output columns are the key and the aggregates.
 func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	fields, reads, err := aggfunc.ResultFields(n.Aggregate.Aggs, rows)
@@ -28,7 +28,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 
-// Tables implements Kind.
+// Tables implements operator.Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	g, err := groupAggregates(n)
 	if err != nil {
@@ -47,24 +47,23 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		}
 		all = append(all, x)
 	}
-	if len(all) > 1 { // the values differ, although the accumulators may be the same
+	if len(all) > 1 { // the value tables depend on the kind of input, even if the accumulators do not
 		t.Terms = []*pb.Term{{Name: "input", Value: map[bool]string{true: "changelog", false: "append-only"}[n.In[0].Changelog]}}
 	}
 	return all, nil
 }
 
-// groupAggregates returns the aggregates of a node without windows.
 func groupAggregates(n *operator.Node) (*aggfunc.List, error) {
 	in := n.In[0]
 	return aggfunc.NewList(n.Spec.Aggregate.Aggs, in.Columns, aggfunc.Context{Changelog: in.Changelog, Timed: in.Timed})
 }
 
-// Open implements Kind.
+// Open implements operator.Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	return newRunning(n, lane)
+	return newHashAggregate(n, lane)
 }
 
-// View implements Kind.
+// View implements operator.Kind.
 func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {

@@ -8,27 +8,26 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// clockWindows aggregates the rows of each key in tumbling windows of processing time.
+// clockWindows aggregates each key in tumbling processing-time windows.
 //
-// The counts of a key add up to all of its rows, whatever was killed: state and results are committed
-// together, and rows that are read again belong to the window of that time. No key gets two results of
-// one window, because the end of input closes its last window for good, and the clock of the lane never
-// goes back.
+// Every row counts exactly once, even across crashes: state and results commit together, and a
+// replayed row belongs to the window in which it is replayed. No window fires twice for a key,
+// because the lane's clock is monotonic and the end of input closes the last window permanently.
 type clockWindows struct {
-	keyWindow
+	singleWindow
 	now    func() time.Time
 	size   int64
-	least  int64 // no row belongs to a window that ends earlier
+	minEnd int64 // lower bound for the end of new windows
 	latest base.Time
 }
 
 func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	w := &clockWindows{now: lane.Now, size: cfg.Spec.Size.Microseconds(), latest: base.NoTime}
 	if lane.Closed != nil {
-		w.least = w.endOf(int64(*lane.Closed)) + w.size
+		w.minEnd = w.endOf(int64(*lane.Closed)) + w.size
 	}
 	var err error
-	w.keyWindow, err = newKeyWindow(cfg, lane, true)
+	w.singleWindow, err = newSingleWindow(cfg, lane, true)
 	return w, err
 }
 
@@ -38,23 +37,23 @@ func (w *clockWindows) endOf(t int64) int64 { return t - (t%w.size+w.size)%w.siz
 // Batch implements Operator.
 func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	now := base.TimeOf(w.now())
-	// Windows that are over give their results first, so that each key has one window at a time.
-	if err := w.due(now, out); err != nil {
+	// Fire expired windows first, because a key can have only one open window.
+	if err := w.fireDue(now, out); err != nil {
 		b.Release()
 		return err
 	}
-	b, rows, err := w.open(b, out)
+	b, rows, err := w.bind(b, out)
 	defer b.Release()
 	if err != nil {
 		return err
 	}
-	w.least = max(w.least, w.endOf(int64(now)))
-	w.latest = base.Time(w.least - 1)
+	w.minEnd = max(w.minEnd, w.endOf(int64(now)))
+	w.latest = base.Time(w.minEnd - 1)
 	from, to, begun := w.column(w.from), w.column(w.to), w.keys.Cols[w.from].Valid
 	for _, s := range w.slots {
 		if !begun[s] {
-			from[s], to[s], begun[s] = w.least-w.size, w.least, true
-			w.ends.Set(timerOf(s, base.Time(w.least-1)))
+			from[s], to[s], begun[s] = w.minEnd-w.size, w.minEnd, true
+			w.ends.Set(timerOf(s, base.Time(w.minEnd-1)))
 		}
 	}
 	w.keys.Touch(w.slots...)
@@ -69,12 +68,12 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 // Latest implements Closer. It returns a processing time, which only this operator reads.
 func (w *clockWindows) Latest() base.Time { return w.latest }
 
-// Watermark implements Operator. At the end of input, all windows end.
-func (w *clockWindows) Watermark(low base.Time, out operator.Collector) error {
-	if low != base.EndOfTime {
+// Watermark implements Operator. The end of input fires all windows.
+func (w *clockWindows) Watermark(watermark base.Time, out operator.Collector) error {
+	if watermark != base.EndOfTime {
 		return nil
 	}
-	return w.due(low, out)
+	return w.fireDue(watermark, out)
 }
 
 // NextTick implements Ticker.
@@ -84,4 +83,4 @@ func (w *clockWindows) NextTick() (base.Time, bool) {
 }
 
 // Tick implements Ticker.
-func (w *clockWindows) Tick(now base.Time, out operator.Collector) error { return w.due(now, out) }
+func (w *clockWindows) Tick(now base.Time, out operator.Collector) error { return w.fireDue(now, out) }

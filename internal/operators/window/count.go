@@ -6,56 +6,57 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// countWindows aggregates the rows of each key in windows of a fixed number of rows, in order of arrival.
+// countWindows aggregates each key in windows with a fixed number of rows, in arrival order.
 type countWindows struct {
-	keyWindow
-	n int64 // rows of a window
+	singleWindow
+	n int64 // window size in rows
 }
 
 func newCountWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
-	w, err := newKeyWindow(cfg, lane, false)
+	w, err := newSingleWindow(cfg, lane, false)
 	return &countWindows{w, cfg.Spec.Rows}, err
 }
 
-// Batch implements Operator. It updates accumulators for many rows together, and whenever a window is
-// full.
+// Batch implements Operator. To keep accumulator updates vectorized, it defers them until a window
+// fills up or the batch ends.
 func (w *countWindows) Batch(_ int, b *batch.Batch, out operator.Collector) error {
-	b, rows, err := w.open(b, out)
+	b, rows, err := w.bind(b, out)
 	defer b.Release()
 	if err != nil {
 		return err
 	}
 	n := w.column(w.rows)
-	done := 0 // rows that are in the accumulators
+	done := 0 // rows[:done] have been aggregated
 	for k, s := range w.slots {
 		w.keys.Touch(s)
+		// The timer fires an incomplete window at the end of input.
 		if n[s] == 0 {
 			w.ends.Set(timerOf(s, base.EndOfTime))
 		}
 		if n[s]++; n[s] < w.n {
 			continue
 		}
-		if err := w.Add(b, rows[done:k+1], w.slots[done:k+1], out); err != nil {
+		if err := w.update(b, rows[done:k+1], w.slots[done:k+1], out); err != nil {
 			return err
 		}
-		if done = k + 1; n[s] < w.n { // a row was a dead letter
+		if done = k + 1; n[s] < w.n { // a dead letter has lowered the count again
 			continue
 		}
 		w.ends.Cancel(timerOf(s, base.EndOfTime))
-		if err := w.end(s, out); err != nil {
+		if err := w.fire(s, out); err != nil {
 			return err
 		}
-		n = w.column(w.rows) // Cancel may have read stored timers, whose keys need more slots
+		n = w.column(w.rows) // Cancel may load stored timers, which reallocates the columns
 	}
-	if err := w.Add(b, rows[done:], w.slots[done:], out); err != nil {
+	if err := w.update(b, rows[done:], w.slots[done:], out); err != nil {
 		return err
 	}
 	return w.results.flush(out)
 }
 
-// Add adds rows to the accumulators and to the bounds of their windows. It takes back the count of those
-// that become dead letters.
-func (w *countWindows) Add(b *batch.Batch, rows []int32, slots []uint32, out operator.Collector) error {
+// update aggregates rows and extends the bounds of their windows. Batch has already counted the
+// rows, so update subtracts any that become dead letters.
+func (w *countWindows) update(b *batch.Batch, rows []int32, slots []uint32, out operator.Collector) error {
 	fit, in, err := w.aggs.Update(b, w.keys.Cols, rows, slots, out)
 	if err != nil {
 		return err
@@ -82,10 +83,10 @@ func (w *countWindows) Add(b *batch.Batch, rows []int32, slots []uint32, out ope
 	return nil
 }
 
-// Watermark implements Operator. The end of input ends all windows.
-func (w *countWindows) Watermark(low base.Time, out operator.Collector) error {
-	if low != base.EndOfTime {
+// Watermark implements Operator. The end of input fires all windows.
+func (w *countWindows) Watermark(watermark base.Time, out operator.Collector) error {
+	if watermark != base.EndOfTime {
 		return nil
 	}
-	return w.due(low, out)
+	return w.fireDue(watermark, out)
 }

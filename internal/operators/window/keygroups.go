@@ -7,69 +7,69 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// keyGroups divides rows of a batch by their keys. An operator that needs the same keys in several tables
-// then looks up each key once for each table, and not each row.
+// keyGroups groups the rows of a batch by key, so that overlapping windows need one lookup per key
+// rather than per row.
 type keyGroups struct {
-	first []int32  // by group: its first row
-	of    []uint32 // by row, in the order of the rows given: its group
-	cells []uint32 // open addressing: a group plus one, or 0
+	first   []int32  // first row of each group
+	of      []uint32 // group of each row passed to build
+	buckets []uint32 // linear-probing hash table of group numbers plus one; 0 is empty
 }
 
-// divide divides the given rows.
-func (g *keyGroups) divide(hashes []uint64, keys rowkey.Column, rows []int32) {
+func (g *keyGroups) build(hashes []uint64, keys rowkey.Column, rows []int32) {
 	size := 1 << bits.Len(uint(2*len(rows)))
-	if cap(g.cells) < size {
-		g.cells = make([]uint32, size)
+	if cap(g.buckets) < size {
+		g.buckets = make([]uint32, size)
 	}
-	cells, mask := g.cells[:size], uint64(size-1)
-	clear(cells)
+	buckets, mask := g.buckets[:size], uint64(size-1)
+	clear(buckets)
 	g.first, g.of = g.first[:0], g.of[:0]
 	for _, r := range rows {
 		h := hashes[r]
 		i := h & mask
-		for ; cells[i] != 0; i = (i + 1) & mask {
-			if f := g.first[cells[i]-1]; hashes[f] == h && bytes.Equal(keys.At(int(f)), keys.At(int(r))) {
+		for ; buckets[i] != 0; i = (i + 1) & mask {
+			if f := g.first[buckets[i]-1]; hashes[f] == h && bytes.Equal(keys.At(int(f)), keys.At(int(r))) {
 				break
 			}
 		}
-		if cells[i] == 0 {
+		if buckets[i] == 0 {
 			g.first = append(g.first, r)
-			cells[i] = uint32(len(g.first))
+			buckets[i] = uint32(len(g.first))
 		}
-		g.of = append(g.of, cells[i]-1)
+		g.of = append(g.of, buckets[i]-1)
 	}
 }
 
-// someGroups is the groups that some of the rows belong to.
-type someGroups struct {
+// groupSubset is the set of key groups that occur in one target. Generation stamps avoid clearing
+// it between targets.
+type groupSubset struct {
 	groups []uint32
-	place  []uint32 // by group: its place among them, if marks says so
-	marks  []uint32 // by group: the last call of find that has found it
+	index  []uint32 // index into groups, valid if the group's mark is current
+	marks  []uint32 // generation in which each group was last seen
 	mark   uint32
 	rows   []int32
 }
 
-// Find finds the groups in a list with a group for each row. All groups are below n.
-func (s *someGroups) Find(of []uint32, n int) {
+// build collects the distinct group numbers in of, which must all be less than n.
+func (s *groupSubset) build(of []uint32, n int) {
 	if len(s.marks) < n {
-		s.marks, s.place = make([]uint32, n+n/2), make([]uint32, n+n/2)
+		s.marks, s.index = make([]uint32, n+n/2), make([]uint32, n+n/2)
 		s.mark = 0
 	}
-	if s.mark++; s.mark == 0 { // the number has wrapped around
+	if s.mark++; s.mark == 0 { // the generation has wrapped around
 		clear(s.marks)
 		s.mark = 1
 	}
 	s.groups = s.groups[:0]
 	for _, g := range of {
 		if s.marks[g] != s.mark {
-			s.marks[g], s.place[g] = s.mark, uint32(len(s.groups))
+			s.marks[g], s.index[g] = s.mark, uint32(len(s.groups))
 			s.groups = append(s.groups, g)
 		}
 	}
 }
 
-// firstOf returns a row of each group found, given the first rows of all groups.
-func (s *someGroups) firstOf(first []int32) []int32 {
+// firstRows returns one representative row for each group in the subset.
+func (s *groupSubset) firstRows(first []int32) []int32 {
 	s.rows = s.rows[:0]
 	for _, g := range s.groups {
 		s.rows = append(s.rows, first[g])
@@ -77,11 +77,11 @@ func (s *someGroups) firstOf(first []int32) []int32 {
 	return s.rows
 }
 
-// spread sets dst to a value for each row, given one for each group found.
-func (s *someGroups) spread(values, of, dst []uint32) []uint32 {
+// expand turns one value per group of the subset into one value per row. It reuses dst.
+func (s *groupSubset) expand(values, of, dst []uint32) []uint32 {
 	dst = dst[:0]
 	for _, g := range of {
-		dst = append(dst, values[s.place[g]])
+		dst = append(dst, values[s.index[g]])
 	}
 	return dst
 }

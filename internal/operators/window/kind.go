@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Kind aggregates the rows of each key in windows of fixed size.
+// Kind is the operator kind for tumbling, hopping and cumulating windows.
 type Kind struct{}
 
-// Bind implements Kind. The columns of the results are the key, the bounds of the window, the
-// aggregates, and with lateness the number of the pane.
+// Bind implements operator.Kind. The output columns are the key, the window bounds, the aggregates
+// and, if lateness is allowed, the firing number.
 func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	if !rows.Timed && n.Window.Kind != plan.ClockWindow {
@@ -52,8 +52,8 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 
-// windowTraits returns the traits of the results of windows. With lateness, a key and window may have
-// several results, and some come after the watermark has passed the window.
+// windowTraits returns the traits of the output. With allowed lateness, a window can fire
+// repeatedly and behind the watermark, so the output has neither a unique key nor time keys.
 func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 	w := n.Window
 	if w.Lateness > 0 {
@@ -61,7 +61,7 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 		return t
 	}
 	switch w.Kind {
-	case plan.CountWindow: // two windows may have equal times
+	case plan.CountWindow: // two windows of a key may have the same bounds
 		return t
 	case plan.ClockWindow:
 	case plan.TumblingWindow, plan.HoppingWindow:
@@ -76,7 +76,7 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 	return t
 }
 
-// Tables implements Kind.
+// Tables implements operator.Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
 	t := operator.TableOf(n, "window", "", "windows")
@@ -95,7 +95,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return []*pb.Table{t}, nil
 }
 
-// Open implements Kind.
+// Open implements operator.Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return New(windowConfig(n), lane)
 }
@@ -112,7 +112,7 @@ func windowConfig(n *operator.Node) Config {
 	}
 }
 
-// View implements Kind.
+// View implements operator.Kind.
 func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {

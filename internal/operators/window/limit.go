@@ -11,17 +11,18 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// maxBest is the largest number of results for which it is worth comparing each one with them.
-const maxBest = 64
+// maxLimit is the largest N worth pushing down, given that topFilter uses insertion sort.
+const maxLimit = 64
 
-// LimitOf returns the limit that a top-N by key sets to the results of a window, or nil if there is none.
+// LimitOf returns the limit that a downstream top-N, partitioned by key, can push into a window
+// operator. It returns nil if pushdown does not apply.
 func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.Limit {
 	w := window.Spec.Window
-	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || len(top.By) == 0 || top.N > maxBest || top.Within > 0 {
+	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || len(top.By) == 0 || top.N > maxLimit || top.Within > 0 {
 		return nil
 	}
 	for _, c := range key {
-		if !slices.Contains(window.Out.TimeKeys, c) { // results of one window may have different keys
+		if !slices.Contains(window.Out.TimeKeys, c) { // one window could span several top-N partitions
 			return nil
 		}
 	}
@@ -38,44 +39,44 @@ func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.L
 	return nil
 }
 
-// windowBest decides which results of a window can be among the best ones.
-type windowBest struct {
+// topFilter discards results that cannot be in the top N of their window.
+type topFilter struct {
 	limit *operator.Limit
 	agg   aggfunc.Comparable
 	at    int       // of its accumulators
-	end   base.Time // of the current window
-	leads []int64   // of the best results so far, the best one first; see Order
-	all   []int64   // scratch of keep: the leads of all results
+	end   base.Time // identifies the current window
+	top   []int64   // the N smallest sort keys so far, ascending
+	all   []int64   // scratch: the sort key of each slot
 }
 
-func newWindowBest(limit *operator.Limit, aggs *aggfunc.List) *windowBest {
+func newTopFilter(limit *operator.Limit, aggs *aggfunc.List) *topFilter {
 	i := slices.IndexFunc(aggs.Specs, func(a plan.Agg) bool { return a.Name == limit.By })
-	return &windowBest{limit: limit, agg: aggs.All[i].(aggfunc.Comparable), at: aggs.At[i]}
+	return &topFilter{limit: limit, agg: aggs.All[i].(aggfunc.Comparable), at: aggs.At[i]}
 }
 
-// keep returns those of the slots of a window whose results can be among the best ones, in the same memory. Results with
-// the same lead all pass: the operator behind the window orders them by further columns.
-func (b *windowBest) keep(end base.Time, cols []objstate.Column, slots []uint32) []uint32 {
+// keep filters slots in place. Ties all pass, because the downstream top-N may break them by other
+// columns.
+func (b *topFilter) keep(end base.Time, cols []objstate.Column, slots []uint32) []uint32 {
 	if end != b.end {
-		b.end, b.leads = end, b.leads[:0]
+		b.end, b.top = end, b.top[:0]
 	}
 	b.all = leadsOf(b.agg, cols[b.at:], slots, b.limit.Descending, b.all)
-	for _, lead := range b.all {
-		if n := len(b.leads); n == b.limit.N {
-			if lead >= b.leads[n-1] {
+	for _, key := range b.all {
+		if n := len(b.top); n == b.limit.N {
+			if key >= b.top[n-1] {
 				continue
 			}
-			b.leads = b.leads[:n-1]
+			b.top = b.top[:n-1]
 		}
-		at, _ := slices.BinarySearch(b.leads, lead)
-		b.leads = slices.Insert(b.leads, at, lead)
+		at, _ := slices.BinarySearch(b.top, key)
+		b.top = slices.Insert(b.top, at, key)
 	}
-	if len(b.leads) < b.limit.N {
+	if len(b.top) < b.limit.N {
 		return slots
 	}
-	n, worst := 0, b.leads[b.limit.N-1]
-	for k, lead := range b.all {
-		if lead <= worst {
+	n, worst := 0, b.top[b.limit.N-1]
+	for k, key := range b.all {
+		if key <= worst {
 			slots[n] = slots[k]
 			n++
 		}

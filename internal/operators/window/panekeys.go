@@ -10,30 +10,31 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// paneKeys has one slot for each key of the panes, however many panes have it. So a key is found once for each row, and
-// not again when panes are added up.
+// paneKeys interns the keys of all panes in one reference-counted table. A row's key is hashed
+// once, and panes can then be combined by slot number.
 type paneKeys struct {
-	t     *objstate.Table // also has the sums of the sliding window
-	panes []int32         // by slot: number of panes that have the key
-	gone  []uint32        // scratch of release
+	t      *objstate.Table // its columns are the accumulators of slidingWindow
+	refs   []int32         // number of panes that contain each slot
+	unused []uint32        // scratch for release
 }
 
-// pane is the rows between two multiples of the slide.
+// pane holds the partial aggregates of one slice.
 type pane struct {
 	from  int64
-	t     *objstate.Table // accumulators; the keys are in paneKeys
-	slots []uint32        // by row of t: the slot of its key
-	row   []uint32        // by that slot: the row plus one, or 0
-	// The windows up to this end have the pane's rows. A pane gets no more rows once a window has them.
-	merged base.Time
-	hashes []uint64 // of its keys, if it has been added to the state
-	keys   rowkey.Column
-	slides bool // the sliding window has it
+	t     *objstate.Table // accumulators only; the keys are in paneKeys
+	slots []uint32        // paneKeys slot of each row of t
+	row   []uint32        // inverse of slots, plus one; 0 if the key is absent
+	// merged is the end of the last window that includes this pane. After its first merge, a pane
+	// receives no more rows.
+	merged    base.Time
+	hashes    []uint64 // hashes and keys are materialized at the first merge into state
+	keys      rowkey.Column
+	inSliding bool // slidingWindow currently includes this pane
 }
 
-// of returns the rows of a pane for the keys of some rows of a batch, in the memory of dst. Keys that are new to the pane
-// get one.
-func (p *paneKeys) of(x *pane, b *batch.Batch, rows []int32, dst []uint32) []uint32 {
+// lookup returns the accumulator row in x for each of the given batch rows, adding rows for new
+// keys. It reuses dst.
+func (p *paneKeys) lookup(x *pane, b *batch.Batch, rows []int32, dst []uint32) []uint32 {
 	dst = p.t.Slots(b.Hashes, b.Keys, rows, dst)
 	if n := p.t.Limit(); n > len(x.row) {
 		x.row = operator.Resized(x.row, n+n/2)
@@ -41,7 +42,7 @@ func (p *paneKeys) of(x *pane, b *batch.Batch, rows []int32, dst []uint32) []uin
 	before := uint32(len(x.slots))
 	n, slots, row := before, slices.Grow(x.slots, len(dst)+1)[:len(x.slots)+len(dst)+1], x.row
 	for k, slot := range dst {
-		// Whether a key is new is hard to predict, so no branch depends on it.
+		// New keys are unpredictable, so this loop is written to compile to conditional moves.
 		next := n + 1
 		to := row[slot]
 		if to == 0 {
@@ -54,25 +55,25 @@ func (p *paneKeys) of(x *pane, b *batch.Batch, rows []int32, dst []uint32) []uin
 	}
 	x.slots = slots[:n]
 	x.t.Grow(len(x.slots))
-	if n := p.t.Limit(); n > len(p.panes) {
-		p.panes = operator.Resized(p.panes, n+n/2)
+	if n := p.t.Limit(); n > len(p.refs) {
+		p.refs = operator.Resized(p.refs, n+n/2)
 	}
 	for _, slot := range x.slots[before:] {
-		p.panes[slot]++
+		p.refs[slot]++
 	}
 	return dst
 }
 
-// release removes the keys of a pane that no other pane has, and empties the pane.
+// release empties a pane and removes the keys that no other pane references.
 func (p *paneKeys) release(x *pane) {
-	p.gone = p.gone[:0]
+	p.unused = p.unused[:0]
 	for _, slot := range x.slots {
 		x.row[slot] = 0
-		if p.panes[slot]--; p.panes[slot] == 0 {
-			p.gone = append(p.gone, slot)
+		if p.refs[slot]--; p.refs[slot] == 0 {
+			p.unused = append(p.unused, slot)
 		}
 	}
-	p.t.Remove(p.gone)
+	p.t.Remove(p.unused)
 	x.t.Reset()
 	x.slots = x.slots[:0]
 }

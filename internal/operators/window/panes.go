@@ -10,75 +10,77 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// panes adds up rows that belong to several windows. A pane is an interval between two multiples of the slide,
-// and belongs to as many windows as its rows do. A row is added to its pane, and the pane to each of its windows
-// when that window fires.
-//
-// Panes are not part of the state: a barrier adds them to all their windows.
+// panes buffers partial aggregates for overlapping windows. A row updates only its pane, which is
+// merged into each window when that window fires. Panes are not stored, so they are flushed into
+// their windows before every snapshot.
 type panes struct {
-	w     *window
-	able  bool // the order in which rows are added does not matter
-	begun bool
-	wait  bool      // rows of the current batch may wait in panes
-	exact base.Time // windows up to this end may have large sums, to which rows are added directly
-	all   []*pane
-	spare []*pane
-	// sliding adds up panes for windows that have no other rows; nil: the aggregates do not allow it.
+	w           *window
+	enabled     bool // windows overlap and all aggregates are commutative
+	begun       bool
+	buffering   bool      // the current batch may use panes
+	directUntil base.Time // windows up to this end may be close to overflow, and bypass panes
+	all         []*pane
+	free        []*pane
+	// sliding computes windows that have no rows in state. It is nil unless all aggregates are
+	// invertible.
 	sliding *slidingWindow
 	keys    paneKeys
 	sel     operator.Selection
 	slots   []uint32
-	budget  func() int64 // most rows that settle may add to the state at once
+	budget  func() int64 // maximum number of rows that one flush may add to state
 }
 
-// maxPaneAdditions is the number of additions that a barrier may need. Panes are added to their windows before
-// they need more, to bound the time for which the barrier stops the lane: this many take about 20 ms.
-const maxPaneAdditions = 1 << 18
+// maxPaneMerges bounds the work that is deferred to a barrier, and therefore the checkpoint stall.
+// This many accumulator merges take about 20 ms.
+const maxPaneMerges = 1 << 18
 
-// maxPaneRows limits the memory of pane.row, to 16 MB.
+// maxPaneRows limits the total size of pane.row to 16 MB.
 const maxPaneRows = 4 << 20
 
 func newPanes(w *window, store *objstate.Store) *panes {
-	p := &panes{w: w, able: w.slide > 1 && w.slide < w.size, exact: base.NoTime, budget: store.RowBudget}
+	p := &panes{w: w, enabled: w.slide > 1 && w.slide < w.size, directUntil: base.NoTime, budget: store.RowBudget}
 	for _, a := range w.aggs.All {
 		_, ok := a.(aggfunc.Commutative)
-		p.able = p.able && ok
+		p.enabled = p.enabled && ok
 	}
-	if p.able {
+	if p.enabled {
 		p.sliding = newSlidingWindow(w.aggs)
 		p.keys.t = objstate.NewTable(w.aggs.Schema)
 	}
 	return p
 }
 
-// begin is called with each batch, to which the aggregates are bound. If sums of its values might overflow, the
-// rows are added to the windows themselves, and so are later rows as long as one of these windows is open.
+// begin decides whether the bound batch may use panes. An overflow must be traced to a single row,
+// so a batch with large values updates its windows directly. So do later batches, until these
+// windows have closed.
 func (p *panes) begin() {
-	if !p.able {
+	if !p.enabled {
 		return
 	}
-	p.beginSums()
-	p.wait = !slices.ContainsFunc(p.w.aggs.All, func(a aggfunc.Aggregate) bool { return !a.(aggfunc.Commutative).Small() })
-	if !p.wait {
-		p.settle()
+	p.beginPartials()
+	p.buffering = !slices.ContainsFunc(p.w.aggs.All, func(a aggfunc.Aggregate) bool { return !a.(aggfunc.Commutative).Small() })
+	if !p.buffering {
+		p.flush()
 	}
 }
 
-// beginSums is begin for a batch of sums, which consist of small values.
-func (p *panes) beginSums() {
-	if p.wait = p.able; !p.able || p.begun {
+// beginPartials is like begin for partial aggregates, which are always built from small values.
+func (p *panes) beginPartials() {
+	if p.buffering = p.enabled; !p.enabled || p.begun {
 		return
 	}
 	p.begun = true
+	// Nothing is known about the magnitude of sums restored from a checkpoint.
 	if slices.ContainsFunc(p.w.aggs.Checked, func(a aggfunc.Checked) bool { return a != nil }) {
-		p.exact = p.w.state.StoredUntil()
+		p.directUntil = p.w.state.StoredUntil()
 	}
 }
 
-// of returns the pane of the rows from a time on, or nil if they belong into their windows directly.
-func (p *panes) of(from int64) *pane {
+// paneAt returns the pane of the slice that starts at from, or nil if the slice's rows must update
+// their windows directly.
+func (p *panes) paneAt(from int64) *pane {
 	first := base.Time(from + p.w.slide) // the end of the first window
-	if !p.wait || first <= p.w.low || first <= p.w.closed || first <= p.exact {
+	if !p.buffering || first <= p.w.watermark || first <= p.w.closed || first <= p.directUntil {
 		return nil
 	}
 	for _, x := range p.all {
@@ -87,8 +89,8 @@ func (p *panes) of(from int64) *pane {
 		}
 	}
 	x := &pane{}
-	if n := len(p.spare); n > 0 {
-		x, p.spare = p.spare[n-1], p.spare[:n-1]
+	if n := len(p.free); n > 0 {
+		x, p.free = p.free[n-1], p.free[:n-1]
 	} else {
 		x.t = objstate.NewTable(p.w.aggs.Schema)
 	}
@@ -97,34 +99,35 @@ func (p *panes) of(from int64) *pane {
 	return x
 }
 
-// end is called when the batch has been added.
+// end finishes a batch. It flushes the panes if they exceed a memory or work limit.
 func (p *panes) end(targets []target) {
 	keys := 0
 	for _, x := range p.all {
 		keys += len(x.slots)
 	}
-	if len(p.all) > maxPanes || int64(keys)*(p.w.size/p.w.slide) > min(maxPaneAdditions, p.budget()) ||
-		p.able && len(p.all)*p.keys.t.Limit() > maxPaneRows {
-		p.settle()
+	if len(p.all) > maxPanes || int64(keys)*(p.w.size/p.w.slide) > min(maxPaneMerges, p.budget()) ||
+		p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows {
+		p.flush()
 	}
-	if p.able && !p.wait {
+	if p.enabled && !p.buffering {
 		for i := range targets {
-			p.exact = max(p.exact, targets[i].end)
+			p.directUntil = max(p.directUntil, targets[i].end)
 		}
 	}
 }
 
-// settle adds all panes to the windows that have not fired, and drops them.
-func (p *panes) settle() {
+// flush merges every pane into its remaining windows and drops it.
+func (p *panes) flush() {
 	for _, x := range p.all {
 		for end := p.next(x); end <= p.w.lastEnd(x.from); end = p.next(x) {
-			p.Merge(x, base.Time(end))
+			p.merge(x, base.Time(end))
 		}
 	}
 	p.drop()
 }
 
-// next returns the end of the first window that does not have a pane yet. It may be after the pane's last one.
+// next returns the end of the next window to merge x into. The result is greater than lastEnd if no
+// window remains.
 func (p *panes) next(x *pane) int64 {
 	if x.merged == base.NoTime {
 		return x.from + p.w.slide
@@ -132,9 +135,10 @@ func (p *panes) next(x *pane) int64 {
 	return int64(x.merged) + p.w.slide
 }
 
-// fire adds the panes to the windows whose ends a watermark reaches. It emits a window that consists of panes
-// alone. The state emits the others.
-func (p *panes) fire(low base.Time, out operator.Collector) error {
+// fire handles the windows that the watermark has reached, in order. A window with no rows in state
+// is emitted directly from the sliding window. For any other window, fire only merges the panes
+// into state, and the caller emits it.
+func (p *panes) fire(watermark base.Time, out operator.Collector) error {
 	for {
 		first := int64(math.MaxInt64)
 		for _, x := range p.all {
@@ -143,12 +147,12 @@ func (p *panes) fire(low base.Time, out operator.Collector) error {
 			}
 		}
 		end := base.Time(first)
-		if first == math.MaxInt64 || end > low {
+		if first == math.MaxInt64 || end > watermark {
 			break
 		}
-		alone := p.sliding != nil && p.w.cfg.Spec.Lateness == 0 && !p.w.state.Has(end)
-		if alone {
-			if err := p.Emit(end, out); err != nil {
+		onlyPanes := p.sliding != nil && p.w.cfg.Spec.Lateness == 0 && !p.w.state.Has(end)
+		if onlyPanes {
+			if err := p.emit(end, out); err != nil {
 				return err
 			}
 		}
@@ -156,8 +160,8 @@ func (p *panes) fire(low base.Time, out operator.Collector) error {
 			if p.next(x) != first || first > p.w.lastEnd(x.from) {
 				continue
 			}
-			if x.merged = end; !alone {
-				p.Merge(x, end)
+			if x.merged = end; !onlyPanes {
+				p.merge(x, end)
 			}
 		}
 	}
@@ -165,30 +169,30 @@ func (p *panes) fire(low base.Time, out operator.Collector) error {
 	return nil
 }
 
-// Emit emits a window that consists of panes alone.
-func (p *panes) Emit(end base.Time, out operator.Collector) error {
+// emit emits a window whose rows are all in panes.
+func (p *panes) emit(end base.Time, out operator.Collector) error {
 	p.sliding.move(p.all, p.keys.t, p.w.startOf(end), end)
-	return p.w.Emit(end, p.keys.t, p.sliding.slots(), out)
+	return p.w.emit(end, p.keys.t, p.sliding.slots(), out)
 }
 
-// drop drops the panes that all their windows have.
+// drop recycles the panes that have no window left.
 func (p *panes) drop() {
 	p.all = slices.DeleteFunc(p.all, func(x *pane) bool {
 		if p.next(x) <= p.w.lastEnd(x.from) {
 			return false
 		}
-		if x.slides {
+		if x.inSliding {
 			p.sliding.subtract(x, p.keys.t)
 		}
 		p.keys.release(x)
 		x.hashes, x.keys.Offsets, x.keys.Bytes = x.hashes[:0], x.keys.Offsets[:0], x.keys.Bytes[:0]
-		p.spare = append(p.spare, x)
+		p.free = append(p.free, x)
 		return true
 	})
 }
 
-// Merge adds a pane to the window with an end.
-func (p *panes) Merge(x *pane, end base.Time) {
+// merge merges x into the state of the window with the given end.
+func (p *panes) merge(x *pane, end base.Time) {
 	x.merged = end
 	if len(x.hashes) == 0 {
 		for _, slot := range x.slots {

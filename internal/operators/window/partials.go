@@ -7,22 +7,22 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// Merge adds the sums of a PreAggregator.
-func (w *window) Merge(b *batch.Batch, out operator.Collector) error {
+// mergePartials merges a batch from a PreAggregator, and releases it.
+func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	w.refired = nil
-	w.panes.beginSums()
-	w.divide(b)
+	w.panes.beginPartials()
+	w.assign(b)
 	from := aggfunc.PartialColumns(b)
 	w.countPartlyLate(from[len(from)-1].Ints, out)
-	w.deal(b)
+	w.scatter(b)
 	if err := w.mergeChecked(b, from, out); err != nil {
 		return err
 	}
 	for i := range w.targets {
 		x := &w.targets[i]
 		w.aggs.MergeUnchecked(x.t.Cols, x.slots, from, x.rows)
-		w.changed(x, x.slots)
+		w.markDirty(x, x.slots)
 	}
 	w.panes.end(w.targets)
 	late := int64(0)
@@ -33,38 +33,39 @@ func (w *window) Merge(b *batch.Batch, out operator.Collector) error {
 	return w.refire(out)
 }
 
-// mergeChecked adds the sums in the aggregates that can overflow. Like a row, a sum that does not fit into one of its
-// windows is removed from all of them and becomes a dead letter.
+// mergeChecked merges the aggregates that can overflow. If a partial aggregate overflows in any
+// target, it is rolled back in the earlier targets and becomes a dead letter.
 func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operator.Collector) error {
 	kept := make([]int, len(w.targets))
 	for i := range w.targets {
-		w.targets[i].tried = 0
+		w.targets[i].cursor = 0
 	}
 	for k, r := range w.rows {
-		in, overflowing := w.windows[w.in[k]], ""
+		in, overflowing := w.windows[w.sliceOf[k]], ""
 		for n, i := range in {
 			x := &w.targets[i]
-			if overflowing = w.aggs.MergeChecked(x.t.Cols, x.slots[x.tried], from, uint32(r)); overflowing == "" {
+			if overflowing = w.aggs.MergeChecked(x.t.Cols, x.slots[x.cursor], from, uint32(r)); overflowing == "" {
 				continue
 			}
 			for _, i := range in[:n] {
 				x := &w.targets[i]
-				w.aggs.SubtractChecked(len(w.aggs.All), x.t.Cols, x.slots[x.tried], from, uint32(r))
+				w.aggs.SubtractChecked(len(w.aggs.All), x.t.Cols, x.slots[x.cursor], from, uint32(r))
 			}
 			if err := aggfunc.DeadSum(b, from, r, overflowing, out); err != nil {
 				return err
 			}
 			break
 		}
+		// Compact each target's rows in place, leaving out a rejected row.
 		for _, i := range in {
 			x := &w.targets[i]
 			if overflowing == "" {
-				x.rows[kept[i]], x.slots[kept[i]] = r, x.slots[x.tried]
+				x.rows[kept[i]], x.slots[kept[i]] = r, x.slots[x.cursor]
 				kept[i]++
 			}
-			x.tried++
+			x.cursor++
 		}
 	}
-	w.shorten(kept)
+	w.truncateTargets(kept)
 	return nil
 }

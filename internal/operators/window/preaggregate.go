@@ -13,34 +13,35 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// PreAggregator adds up the rows of a lane before they go to the worker that aggregates them. One row for each key,
-// and for each window or pane, replaces all of them. Its columns are accumulators, so the aggregation can merge it.
+// PreAggregator is the local phase of two-phase aggregation, also known as a combiner. Before a
+// shuffle between workers, it reduces a lane's rows to one row of accumulators per key and pane.
+// The downstream window or group aggregation merges these partial aggregates.
 type PreAggregator struct {
-	aggs   *aggfunc.List // of the operator, and the number of rows
-	slide  int64         // between the ends of windows; 0: there are none
+	aggs   *aggfunc.List // the operator's aggregates, followed by a row count
+	slide  int64         // pane width in microseconds; 0 without windows
 	schema *arrow.Schema
-	panes  []*sums
-	froms  timeNumbers // of panes
-	spare  []*objstate.Table
+	panes  []*partialPane
+	starts timeIndex // maps a start time to an index into panes
+	free   []*objstate.Table
 
-	added, kept int64 // rows since the last Take: added, and left
-	bytes       int64 // about the size of those left
-	texts       bool  // some accumulators are text
-	pause       int   // number of calls of Take for which rows are not added up, because few had the same key
-	paused      int
-	all         operator.Selection
-	slots       []uint32
+	rowsIn, rowsOut int64 // input and output rows since the last Take
+	bytes           int64 // estimated size of the output rows
+	varWidth        bool  // an accumulator has variable width
+	pause           int   // number of Take calls until pre-aggregation resumes
+	backoff         int
+	all             operator.Selection
+	slots           []uint32
 }
 
-// sums is the rows of a pane.
-type sums struct {
+// partialPane holds the partial aggregates of one slice.
+type partialPane struct {
 	from int64
 	t    *objstate.Table
-	rows []int32 // of the current batch
+	rows []int32 // its rows in the current batch
 }
 
-// NewPreAggregator returns nil if rows for the operator cannot be added up in advance: the order of rows matters, or
-// some may be retracted.
+// NewPreAggregator returns a PreAggregator for the input of n. It returns nil unless n computes
+// commutative aggregates over append-only input.
 func NewPreAggregator(n *operator.Node) *PreAggregator {
 	p := &PreAggregator{}
 	specs := aggregatesOf(n.Spec)
@@ -61,13 +62,13 @@ func NewPreAggregator(n *operator.Node) *PreAggregator {
 			return nil
 		}
 	}
-	p.texts = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return operator.IsBytes(f.Type) })
+	p.varWidth = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return operator.IsBytes(f.Type) })
 	mark := arrow.NewMetadata([]string{aggfunc.SumsKey}, []string{""})
 	p.schema = arrow.NewSchema(p.aggs.Schema, &mark)
 	return p
 }
 
-// aggregatesOf returns the aggregates of an operator that can merge sums, or nil.
+// aggregatesOf returns the aggregates of n, or nil if n cannot merge partial aggregates.
 func aggregatesOf(n *plan.Node) []plan.Agg {
 	switch n.Kind {
 	case plan.KindWindow:
@@ -78,11 +79,11 @@ func aggregatesOf(n *plan.Node) []plan.Agg {
 	return nil
 }
 
-// Schema returns the columns of the sums.
+// Schema returns the schema of the partial aggregates.
 func (p *PreAggregator) Schema() *arrow.Schema { return p.schema }
 
-// Add adds up the rows of b, which must be compact and have keys, and releases it. It returns false if b has to be
-// sent as it is.
+// Add aggregates and releases b, which must have keys and no selection. If Add returns false, the
+// caller still owns b and must send it unaggregated.
 func (p *PreAggregator) Add(b *batch.Batch) bool {
 	if p.pause > 0 || len(p.panes) >= maxPanes || b.Signs != nil {
 		return false
@@ -95,8 +96,8 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 			return false
 		}
 	}
-	p.divide(b)
-	kept := p.kept
+	p.assign(b)
+	kept := p.rowsOut
 	for _, s := range p.panes {
 		if len(s.rows) == 0 {
 			continue
@@ -105,31 +106,33 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 		p.slots = s.t.Slots(b.Hashes, b.Keys, s.rows, p.slots)
 		p.aggs.UpdateChecked(s.t.Cols, s.rows, p.slots) // small values do not overflow
 		p.aggs.UpdateUnchecked(s.t.Cols, s.rows, p.slots)
-		p.added, p.kept = p.added+int64(len(s.rows)), p.kept+int64(s.t.Size()-before)
+		p.rowsIn, p.rowsOut = p.rowsIn+int64(len(s.rows)), p.rowsOut+int64(s.t.Size()-before)
 	}
+	// Estimate the size of the new groups from the average input row.
 	if n := int64(b.N); n > 0 {
 		size := int64(32+8*len(p.aggs.Schema)) + int64(len(b.Keys.Bytes))/n
-		if p.texts {
+		if p.varWidth {
 			size += b.Bytes() / n
 		}
-		p.bytes += (p.kept - kept) * size
+		p.bytes += (p.rowsOut - kept) * size
 	}
 	b.Release()
 	return true
 }
 
-// maxPanes is the number of panes from which on rows are not added up any more. Each pane has a table of its own,
-// which does not pay if a snapshot has few rows of each: days of history, for example, and windows of a second.
+// maxPanes limits the number of panes. Each has its own table, which is wasteful for many sparse
+// panes, as when days of history are replayed into one-second windows.
 const maxPanes = 1024
 
-// noDeadLetters refuses batches with rows for which the condition of an aggregate fails.
+// noDeadLetters fails on any dead letter, so that the batch is sent unaggregated and the downstream
+// operator reports the row.
 type noDeadLetters struct{ operator.Collector }
 
 // Dead implements Collector.
 func (noDeadLetters) Dead(*batch.Batch, int, string) error { return errors.New("a condition fails") }
 
-// divide gives each pane its rows.
-func (p *PreAggregator) divide(b *batch.Batch) {
+// assign distributes the rows of b to panes.
+func (p *PreAggregator) assign(b *batch.Batch) {
 	for _, s := range p.panes {
 		s.rows = s.rows[:0]
 	}
@@ -137,7 +140,7 @@ func (p *PreAggregator) divide(b *batch.Batch) {
 		p.pane(0).rows = p.all.First(b.N)
 		return
 	}
-	var s *sums
+	var s *partialPane
 	for i, t := range b.Times {
 		if s == nil || t < s.from || t-s.from >= p.slide {
 			s = p.pane(t - (t%p.slide+p.slide)%p.slide)
@@ -146,15 +149,15 @@ func (p *PreAggregator) divide(b *batch.Batch) {
 	}
 }
 
-// pane returns the sums of a pane.
-func (p *PreAggregator) pane(from int64) *sums {
-	i, fresh := p.froms.of(from)
+// pane returns the pane that starts at from, creating it if necessary.
+func (p *PreAggregator) pane(from int64) *partialPane {
+	i, fresh := p.starts.intern(from)
 	if !fresh {
 		return p.panes[i]
 	}
-	s := &sums{from: from}
-	if n := len(p.spare); n > 0 {
-		s.t, p.spare = p.spare[n-1], p.spare[:n-1]
+	s := &partialPane{from: from}
+	if n := len(p.free); n > 0 {
+		s.t, p.free = p.free[n-1], p.free[:n-1]
 	} else {
 		s.t = objstate.NewTable(p.aggs.Schema)
 	}
@@ -162,36 +165,37 @@ func (p *PreAggregator) pane(from int64) *sums {
 	return s
 }
 
-// Bytes returns about the size of the sums.
+// Bytes estimates the size of the buffered partial aggregates.
 func (p *PreAggregator) Bytes() int64 { return p.bytes }
 
-// Take removes and returns the sums. If they are not far fewer than the rows, the next rows are not added up.
+// Take removes and returns the partial aggregates, which the caller must release. If
+// pre-aggregation did not at least halve the row count, it pauses with exponential backoff.
 func (p *PreAggregator) Take() (out []*batch.Batch) {
 	for _, s := range p.panes {
-		out = append(out, p.Batch(s))
+		out = append(out, p.build(s))
 		s.t.Reset()
-		p.spare = append(p.spare, s.t)
+		p.free = append(p.free, s.t)
 	}
 	p.panes = p.panes[:0]
-	p.froms.reset()
+	p.starts.reset()
 	switch {
 	case p.pause > 0:
 		p.pause--
-	case p.kept > p.added/2:
-		p.paused = min(2*p.paused+1, maxPause)
-		p.pause = p.paused
+	case p.rowsOut > p.rowsIn/2:
+		p.backoff = min(2*p.backoff+1, maxPause)
+		p.pause = p.backoff
 	default:
-		p.paused = 0
+		p.backoff = 0
 	}
-	p.added, p.kept, p.bytes = 0, 0, 0
+	p.rowsIn, p.rowsOut, p.bytes = 0, 0, 0
 	return out
 }
 
-// maxPause is the largest number of snapshots for which rows are not added up before it is tried again.
+// maxPause is the longest backoff, in calls of Take.
 const maxPause = 63
 
-// Batch returns the sums of a pane.
-func (p *PreAggregator) Batch(s *sums) *batch.Batch {
+// build converts a pane to a batch.
+func (p *PreAggregator) build(s *partialPane) *batch.Batch {
 	n, b := s.t.Size(), batch.NewBuilder(p.schema)
 	for i, c := range s.t.Cols {
 		for slot := range n {
@@ -204,7 +208,7 @@ func (p *PreAggregator) Batch(s *sums) *batch.Batch {
 	return out
 }
 
-// appendStored appends a value of state.
+// appendStored appends one slot of a state column.
 func appendStored(b *batch.Builder, col int, c objstate.Column, slot int) {
 	switch {
 	case c.Valid != nil && !c.Valid[slot]:

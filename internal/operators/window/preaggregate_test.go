@@ -31,7 +31,7 @@ func TestSumsForRows(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 13))
 			w := &optest.RowGenerator{R: r, Feed: optest.NewFeed(t, in, 0), Keys: 4}
 			n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}}, Spec: &plan.Node{Name: "a", Kind: kind}}
-			aggs := summable(r, n)
+			aggs := commutativeAggs(r, n)
 			if kind == plan.KindAggregate {
 				n.Spec.Aggregate = &plan.AggregateSpec{Aggs: aggs}
 			} else {
@@ -51,8 +51,8 @@ func TestSumsForRows(t *testing.T) {
 				}
 				ops = append(ops, op)
 			}
-			sums := NewPreAggregator(n)
-			if sums == nil {
+			partials := NewPreAggregator(n)
+			if partials == nil {
 				t.Fatalf("seed %d: no sums for %v", seed, aggs)
 			}
 			for step := range 20 {
@@ -66,11 +66,11 @@ func TestSumsForRows(t *testing.T) {
 				for range r.IntN(5) {
 					rows := w.Rows()
 					do(ops[0].Batch(0, w.Feed.Batch(rows, nil), want))
-					if b := w.Feed.Batch(rows, nil); !sums.Add(b) {
+					if b := w.Feed.Batch(rows, nil); !partials.Add(b) {
 						do(ops[1].Batch(0, b, got))
 					}
 				}
-				for _, b := range sums.Take() {
+				for _, b := range partials.Take() {
 					merged += b.N
 					do(ops[1].Batch(0, b, got))
 				}
@@ -116,15 +116,15 @@ func TestSumsThatOverflow(t *testing.T) {
 		r.Vals[0], r.Vals[1], r.Vals[2] = int64(7), i, int64(1)
 		return r
 	}
-	got, sums := &optest.Recorder{T: t}, NewPreAggregator(n)
-	if sums.Add(w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil)) {
+	got, partials := &optest.Recorder{T: t}, NewPreAggregator(n)
+	if partials.Add(w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil)) {
 		t.Error("a large value was added up")
 	}
 	if err := op.Batch(0, w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil), got); err != nil {
 		t.Fatal(err)
 	}
-	sums.Add(w.Feed.Batch([]optest.Row{row(3), row(3)}, nil))
-	for _, b := range sums.Take() {
+	partials.Add(w.Feed.Batch([]optest.Row{row(3), row(3)}, nil))
+	for _, b := range partials.Take() {
 		if err := op.Batch(0, b, got); err != nil {
 			t.Fatal(err)
 		}
@@ -161,14 +161,14 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, sums := &optest.Recorder{T: t}, NewPreAggregator(n)
+		got, partials := &optest.Recorder{T: t}, NewPreAggregator(n)
 		small := feed.Batch([]optest.Row{row(15, 9), row(25, 1)}, nil)
 		batches := []*batch.Batch{feed.Batch([]optest.Row{row(5, math.MaxInt64-5)}, nil), small}
 		if summed {
-			if !sums.Add(small) {
+			if !partials.Add(small) {
 				t.Fatal("small values were not added up")
 			}
-			batches = append(batches[:1], sums.Take()...)
+			batches = append(batches[:1], partials.Take()...)
 		}
 		for _, b := range batches {
 			if err := op.Batch(0, b, got); err != nil {
@@ -192,23 +192,23 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 func TestSizeOfSums(t *testing.T) {
 	in := arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64}, {Name: "text", Type: arrow.BinaryTypes.String}}, nil)
 	feed := optest.NewFeed(t, in, 0)
-	sums := NewPreAggregator(&operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
+	partials := NewPreAggregator(&operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
 		Spec: &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: []sabot.Agg{sabot.Max("text").As("text")}}}})
 	for key := range int64(10) {
-		if !sums.Add(feed.Batch([]optest.Row{{Vals: []any{key, strings.Repeat("x", 100_000)}}}, nil)) {
+		if !partials.Add(feed.Batch([]optest.Row{{Vals: []any{key, strings.Repeat("x", 100_000)}}}, nil)) {
 			t.Fatal("rows were not added up")
 		}
 	}
-	if n := sums.Bytes(); n < 1_000_000 || n > 1_100_000 {
+	if n := partials.Bytes(); n < 1_000_000 || n > 1_100_000 {
 		t.Errorf("10 texts of 100 kB are said to take %d bytes", n)
 	}
-	if sums.Take(); sums.Bytes() != 0 {
-		t.Errorf("no sums are said to take %d bytes", sums.Bytes())
+	if partials.Take(); partials.Bytes() != 0 {
+		t.Errorf("no sums are said to take %d bytes", partials.Bytes())
 	}
 }
 
-// summable returns aggregates whose rows can be added up in advance, some with a condition.
-func summable(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
+// commutativeAggs returns aggregates whose rows can be added up in advance, some with a condition.
+func commutativeAggs(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
 	for _, a := range optest.EveryAgg(n.In[0].Columns) {
 		agg, err := aggfunc.NewAggregate(a, n.In[0].Columns, aggfunc.Context{Timed: true})
 		if err != nil || aggfunc.CountsOnce(a) {

@@ -12,30 +12,28 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// windowResults collects the results of windows in batches. Their columns are the key, the bounds of
-// the window, the aggregates, and with lateness the number of the pane.
-type windowResults struct {
+// resultBuilder builds output batches with the schema that Kind.Bind returns.
+type resultBuilder struct {
 	aggs    *aggfunc.List
-	panes   bool // the results have numbers
-	untimed bool // they have no event time
+	firings bool // the output has a firing number
+	untimed bool // the output has no event time
 	schema  *arrow.Schema
-	bounds  int // the column with the start of the window
+	bounds  int // column index of window_start
 	decoder *rowkey.Decoder
 	out     *batch.Builder
-	rows    batch.Rows // of the results in out
-	slot    [1]uint32  // scratch of add
-	pane    [1]int64
-	some    operator.ChunkSizer
+	rows    batch.Rows // times and keys of the rows in out
+	slot    [1]uint32  // scratch for add
+	firing  [1]int64
+	chunks  operator.ChunkSizer
 }
 
-// windowBounds is the interval of a window.
 type windowBounds struct{ start, end base.Time }
 
-func newWindowResults(cfg Config, aggs *aggfunc.List) (*windowResults, error) {
+func newResultBuilder(cfg Config, aggs *aggfunc.List) (*resultBuilder, error) {
 	d, err := rowkey.NewDecoder(cfg.KeyFields)
-	return &windowResults{
+	return &resultBuilder{
 		aggs:    aggs,
-		panes:   cfg.Spec.Lateness > 0,
+		firings: cfg.Spec.Lateness > 0,
 		untimed: cfg.Spec.Kind == plan.ClockWindow,
 		schema:  cfg.Out,
 		bounds:  len(cfg.KeyFields),
@@ -44,46 +42,45 @@ func newWindowResults(cfg Config, aggs *aggfunc.List) (*windowResults, error) {
 	}, err
 }
 
-// Add appends the result of a window, whose accumulators are in a slot of cols. The result has event
-// time at. If there is a full batch then, add passes it on.
-func (r *windowResults) Add(key []byte, hash uint64, w windowBounds, at base.Time, cols []objstate.Column, slot uint32,
-	pane int64, out operator.Collector) error {
+// add appends the result for one slot, with event time at, and emits the batch if it is full.
+func (r *resultBuilder) add(key []byte, hash uint64, w windowBounds, at base.Time, cols []objstate.Column, slot uint32,
+	firing int64, out operator.Collector) error {
 	if err := r.addKey(key, hash, at); err != nil {
 		return err
 	}
-	r.slot[0], r.pane[0] = slot, pane
-	r.addValues(w, cols, r.slot[:], r.pane[:])
+	r.slot[0], r.firing[0] = slot, firing
+	r.addValues(w, cols, r.slot[:], r.firing[:])
 	return r.flushFull(out)
 }
 
-// AddAll is add for many keys of a window. Slots are those of the keys and of their accumulators.
-func (r *windowResults) addAll(t *objstate.Table, w windowBounds, slots []uint32, panes []int64, out operator.Collector) error {
+// addAll is like add for many keys of one window. It works in chunks to bound the batch size.
+func (r *resultBuilder) addAll(t *objstate.Table, w windowBounds, slots []uint32, firings []int64, out operator.Collector) error {
 	for len(slots) > 0 {
-		n, most, before := 0, min(len(slots), r.some.Next(), operator.EmitRows-len(r.rows.Times)), r.out.StringBytes()
+		n, most, before := 0, min(len(slots), r.chunks.Next(), operator.EmitRows-len(r.rows.Times)), r.out.StringBytes()
 		for n < most && (n == 0 || !operator.BatchFull(0, r.out.StringBytes())) {
 			if err := r.addKey(t.Key(slots[n]), t.Hash(slots[n]), w.end-1); err != nil {
 				return err
 			}
 			n++
 		}
-		r.addValues(w, t.Cols, slots[:n], panes[:min(n, len(panes))])
-		r.some.Built(n, r.out.StringBytes()-before)
+		r.addValues(w, t.Cols, slots[:n], firings[:min(n, len(firings))])
+		r.chunks.Built(n, r.out.StringBytes()-before)
 		if err := r.flushFull(out); err != nil {
 			return err
 		}
-		slots, panes = slots[n:], panes[min(n, len(panes)):]
+		slots, firings = slots[n:], firings[min(n, len(firings)):]
 	}
 	return nil
 }
 
-// addKey appends the key of a result, which has event time at.
-func (r *windowResults) addKey(key []byte, hash uint64, at base.Time) error {
+// addKey starts a result row with its key and event time.
+func (r *resultBuilder) addKey(key []byte, hash uint64, at base.Time) error {
 	r.rows.Add(int64(at), hash, key)
 	return r.decoder.AppendTo(key, r.out)
 }
 
-// addValues appends all else of the results whose keys were appended last.
-func (r *windowResults) addValues(w windowBounds, cols []objstate.Column, slots []uint32, panes []int64) {
+// addValues completes the rows that addKey has started.
+func (r *resultBuilder) addValues(w windowBounds, cols []objstate.Column, slots []uint32, firings []int64) {
 	for i, bound := range [...]base.Time{w.start, w.end} {
 		all := r.out.AppendInts(r.bounds+i, len(slots))
 		for k := range all {
@@ -91,21 +88,20 @@ func (r *windowResults) addValues(w windowBounds, cols []objstate.Column, slots 
 		}
 	}
 	r.aggs.Emit(cols, slots, r.out, r.bounds+2)
-	if r.panes {
-		copy(r.out.AppendInts(r.bounds+2+len(r.aggs.All), len(slots)), panes)
+	if r.firings {
+		copy(r.out.AppendInts(r.bounds+2+len(r.aggs.All), len(slots)), firings)
 	}
 }
 
-// FlushFull passes on the results if they fill a batch.
-func (r *windowResults) flushFull(out operator.Collector) error {
+func (r *resultBuilder) flushFull(out operator.Collector) error {
 	if !operator.BatchFull(len(r.rows.Times), r.out.StringBytes()) {
 		return nil
 	}
 	return r.flush(out)
 }
 
-// flush passes on the results collected so far.
-func (r *windowResults) flush(out operator.Collector) error {
+// flush emits the buffered results.
+func (r *resultBuilder) flush(out operator.Collector) error {
 	n := len(r.rows.Times)
 	if n == 0 {
 		return nil

@@ -16,95 +16,94 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// sessions aggregates the rows of each key in session windows.
+// sessions aggregates each key in session windows.
 //
-// Each session is an entry of its key. The entry's time is when the session fires, or earlier: a row
-// that extends a session leaves the entry where it is, and moves it only when the watermark has
-// reached it. So most rows only update accumulators.
+// Each session is a timed entry of its key, and is rescheduled lazily: extending a session leaves
+// its due time unchanged, and the entry is postponed only when the watermark reaches it. Most rows
+// therefore only update accumulators.
 type sessions struct {
-	gap      base.Time
-	lateness base.Time
-	aggs     *aggfunc.List
-	keys     *objstate.Keys
-	open     *objstate.TimedEntries
-	low      base.Time // watermark
-	closed   base.Time // sessions with rows up to this time were closed by the end of earlier input
-	top      base.Time // see Closer
-	results  *windowResults
+	gap       base.Time
+	lateness  base.Time
+	aggs      *aggfunc.List
+	keys      *objstate.Keys
+	open      *objstate.TimedEntries
+	watermark base.Time
+	closed    base.Time // an earlier end of input closed all sessions up to this time
+	latest    base.Time // see Closer
+	results   *resultBuilder
 
-	// Columns of open, behind the accumulators.
-	first, last int // times of the first and last row
-	pane        int // number of the result that has the session's rows; -1 without lateness
+	// Indexes of the columns that follow the accumulators.
+	first, last int // event times of the first and last row
+	firing      int // number of the firing that covers the current rows; -1 without lateness
 
-	slots   []uint32 // by selected row of the batch: the slot of its key
-	joined  joinedRows
-	undoes  bool // a sum can overflow, and joined rows must then be taken back
-	late    []int32
-	refired map[uint32]uint32 // sessions that late rows of the batch have changed after they fired, with their keys
+	slots       []uint32 // key slot of each selected row
+	pending     pendingRows
+	canOverflow bool // pending needs an undo log
+	late        []int32
+	refired     map[uint32]uint32 // fired sessions that this batch has changed, mapped to their key slots
 }
 
-// joinedRows is a run of rows that have joined sessions, but are not in the accumulators yet.
-type joinedRows struct {
+// pendingRows holds rows that have been assigned to sessions but not yet aggregated.
+type pendingRows struct {
 	rows    []int32
-	entries []uint32 // their sessions
+	entries []uint32 // session of each row
 
-	// Only if a sum can overflow:
-	slots  []uint32 // of their keys
-	before []extent // of the sessions before the row
+	// Undo log, kept only if a sum can overflow.
+	slots  []uint32 // key slot of each row
+	before []extent // session extent before each row
 }
 
 // extent holds the times of the first and last row of a session.
 type extent struct {
 	first, last int64
-	none        bool // the session has no rows
+	none        bool // the session did not exist
 }
 
-// newSessions returns an aggregation in session windows. A session ends when the gap has passed since
-// its last row. A row at exactly that time still joins it, so it fires when the watermark has passed
-// its end. It is closed when the watermark has passed the end by the allowed lateness. A row is late if
-// the session that it would form is closed.
+// newSessions returns a session window operator. A session ends one gap after its last row. A row
+// at exactly that time still extends it, so it fires only when the watermark is strictly past its
+// end. It closes after the allowed lateness. A row is late if its session would already be closed.
 //
-// The end of input closes all sessions. If the input goes on, later rows begin new ones, even within the
-// gap, and a row that is not later than the last one before the end is late.
+// The end of input closes all sessions. If input resumes, newer rows start new sessions, even
+// within the gap, and rows up to the latest earlier event time are late.
 func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := aggfunc.NewList(cfg.Spec.Aggs, cfg.In, aggfunc.InWindows)
 	if err != nil {
 		return nil, err
 	}
 	s := &sessions{
-		gap:      base.Time(cfg.Spec.Gap.Microseconds()),
-		lateness: base.Time(cfg.Spec.Lateness.Microseconds()),
-		aggs:     aggs,
-		keys:     lane.Store.Keys(),
-		low:      lane.Store.Watermark(),
-		closed:   base.NoTime,
-		top:      base.NoTime,
-		first:    len(aggs.Schema),
-		last:     len(aggs.Schema) + 1,
-		pane:     -1,
-		refired:  map[uint32]uint32{},
-		undoes:   slices.ContainsFunc(aggs.Checked, func(a aggfunc.Checked) bool { return a != nil }),
+		gap:         base.Time(cfg.Spec.Gap.Microseconds()),
+		lateness:    base.Time(cfg.Spec.Lateness.Microseconds()),
+		aggs:        aggs,
+		keys:        lane.Store.Keys(),
+		watermark:   lane.Store.Watermark(),
+		closed:      base.NoTime,
+		latest:      base.NoTime,
+		first:       len(aggs.Schema),
+		last:        len(aggs.Schema) + 1,
+		firing:      -1,
+		refired:     map[uint32]uint32{},
+		canOverflow: slices.ContainsFunc(aggs.Checked, func(a aggfunc.Checked) bool { return a != nil }),
 	}
 	if lane.Closed != nil {
 		s.closed = *lane.Closed
 	}
 	aggs.Store = lane.Store
-	if s.results, err = newWindowResults(cfg, aggs); err != nil {
+	if s.results, err = newResultBuilder(cfg, aggs); err != nil {
 		return nil, err
 	}
 	if s.lateness > 0 {
-		s.pane = s.last + 1
+		s.firing = s.last + 1
 	}
 	schema := slices.Concat(aggs.Schema, sessionColumns(s.lateness > 0))
 	s.open = s.keys.TimedEntries(objstate.Spec{Name: cfg.Name, Schema: schema}, max(1, s.gap/8), s.lateness)
 	return s, nil
 }
 
-// sessionColumns returns the columns of a session besides its accumulators.
-func sessionColumns(panes bool) []arrow.Field {
+// sessionColumns returns the state columns that follow the accumulators.
+func sessionColumns(firings bool) []arrow.Field {
 	out := []arrow.Field{{Name: "first", Type: types.Int64}, {Name: "last", Type: types.Int64}}
-	if panes {
-		out = append(out, paneColumn)
+	if firings {
+		out = append(out, firingColumn)
 	}
 	return out
 }
@@ -127,23 +126,24 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	s.late = nil
 	s.slots = s.keys.Slots(b.Hashes, b.Keys, b.Sel, s.slots)
+	// Each row takes the cheapest path that can handle it: extend, tryAssign or insert.
 	for k := s.extend(b, 0); k < len(s.slots); k = s.extend(b, k+1) {
 		row, slot := rowOf(b, k), s.slots[k]
 		if s.mayMissSession(slot, b.Times[row]) {
 			out.CountLate(1)
 		}
-		if s.join(row, slot, b.Times[row]) {
+		if s.tryAssign(row, slot, b.Times[row]) {
 			continue
 		}
-		// Sessions can only merge when all earlier rows are in their accumulators.
-		if err := s.Update(b, out); err != nil {
+		// insert may merge sessions, so their accumulators must be up to date.
+		if err := s.applyPending(b, out); err != nil {
 			return err
 		}
-		if err := s.place(b, row, slot, out); err != nil {
+		if err := s.insert(b, row, slot, out); err != nil {
 			return err
 		}
 	}
-	if err := s.Update(b, out); err != nil {
+	if err := s.applyPending(b, out); err != nil {
 		return err
 	}
 	if err := s.refire(out); err != nil || len(s.late) == 0 {
@@ -153,21 +153,21 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Late(batch.Select(b, s.late))
 }
 
-// mayMissSession reports whether a row is accepted although it might have continued a session that
-// has expired. That requires it to start a session, or to move the start of one.
+// mayMissSession reports whether a row will be accepted even though it might belong to an expired
+// session. Only a row that starts a session, or moves its start back, can do so.
 func (s *sessions) mayMissSession(slot uint32, t int64) bool {
 	at := base.Time(t)
-	if t > s.farthest() || at <= s.closed || at+s.lateness >= s.low && at > operator.AddSaturating(s.closed, s.gap) {
+	if t > s.maxTime() || at <= s.closed || at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap) {
 		return false
 	}
-	near, n := s.near(slot, t)
+	near, n := s.overlapping(slot, t)
 	if n == 0 {
-		return at+s.gap+s.lateness >= s.low // otherwise place drops it
+		return at+s.gap+s.lateness >= s.watermark // otherwise insert rejects it as late
 	}
 	return t < s.open.Cols[s.first].Ints[near[n-1]]
 }
 
-// rowOf returns selected row k of a batch.
+// rowOf returns the index of the k-th selected row.
 func rowOf(b *batch.Batch, k int) int32 {
 	if b.Sel != nil {
 		return b.Sel[k]
@@ -175,52 +175,48 @@ func rowOf(b *batch.Batch, k int) int32 {
 	return int32(k)
 }
 
-// extend adds selected rows to the sessions of their keys, from number k on, and returns the number of the first one
-// that needs join.
-//
-// Nearly all rows come between the first row of the key's latest session and the end of the gap after it. Sessions are
-// more than the gap apart, so such a row belongs to no other one.
+// extend is the fast path for rows that fall within their key's latest session or the gap after it.
+// Such a row cannot touch another session. extend starts at the k-th selected row and returns the
+// position of the first row that it cannot handle.
 func (s *sessions) extend(b *batch.Batch, k int) int {
 	first, last := s.open.Cols[s.first].Ints, s.open.Cols[s.last].Ints
-	gap, farthest := int64(s.gap), s.farthest()
-	top := int64(s.top)
+	gap, maxTime := int64(s.gap), s.maxTime()
+	top := int64(s.latest)
 	for ; k < len(s.slots); k++ {
 		slot, row := s.slots[k], rowOf(b, k)
 		t, x := b.Times[row], s.open.First(slot)
 		if x == objstate.NoSlot {
 			break
 		}
-		// Whether a row comes before the last one is random if rows are out of order, so no branch depends on that. Very
-		// early times, for which the difference overflows, are left to join.
+		// Avoid branching on t < was, which is unpredictable for out-of-order input. If t-gap
+		// overflows, the row falls through to tryAssign.
 		was := last[x]
-		if t < first[x] || t-gap > was || t > farthest || base.Time(t) <= s.closed || s.fired(was) {
+		if t < first[x] || t-gap > was || t > maxTime || base.Time(t) <= s.closed || s.fired(was) {
 			break
 		}
 		s.open.Touch(x)
 		last[x], top = max(was, t), max(top, t)
-		s.note(row, slot, x, extent{first: first[x], last: was})
+		s.addPending(row, slot, x, extent{first: first[x], last: was})
 	}
-	s.top = base.Time(top)
+	s.latest = base.Time(top)
 	return k
 }
 
-// note adds a row to joined.
-func (s *sessions) note(row int32, slot, x uint32, was extent) {
-	j := &s.joined
+func (s *sessions) addPending(row int32, slot, x uint32, was extent) {
+	j := &s.pending
 	j.rows, j.entries = append(j.rows, row), append(j.entries, x)
-	if s.undoes {
+	if s.canOverflow {
 		j.slots, j.before = append(j.slots, slot), append(j.before, was)
 	}
 }
 
-// join adds a row to the only session that it belongs to, or begins one. It returns false if the row
-// needs place: it is within the gap of two sessions, or of one that has fired, or comes too late to
-// begin one that has not.
-func (s *sessions) join(row int32, slot uint32, t int64) bool {
-	near, n := s.near(slot, t)
+// tryAssign assigns a row to a single existing or new session. It returns false if the row is late,
+// bridges two sessions, or belongs to a session whose end the watermark has passed.
+func (s *sessions) tryAssign(row int32, slot uint32, t int64) bool {
+	near, n := s.overlapping(slot, t)
 	was := extent{none: n == 0}
 	switch {
-	case n > 1 || t > s.farthest() || base.Time(t) <= s.closed:
+	case n > 1 || t > s.maxTime() || base.Time(t) <= s.closed:
 		return false
 	case n == 0:
 		if s.fired(t) {
@@ -236,28 +232,28 @@ func (s *sessions) join(row int32, slot uint32, t int64) bool {
 		s.open.Touch(near[0])
 		*first, *last = min(was.first, t), max(was.last, t)
 	}
-	s.top = max(s.top, base.Time(t))
-	s.note(row, slot, near[0], was)
+	s.latest = max(s.latest, base.Time(t))
+	s.addPending(row, slot, near[0], was)
 	return true
 }
 
 // Latest implements Closer.
-func (s *sessions) Latest() base.Time { return s.top }
+func (s *sessions) Latest() base.Time { return s.latest }
 
-// farthest returns the latest time of a row for which the end of its session does not overflow.
-func (s *sessions) farthest() int64 { return math.MaxInt64 - 2 - int64(s.gap+s.lateness) }
+// maxTime returns the latest event time whose session end does not overflow.
+func (s *sessions) maxTime() int64 { return math.MaxInt64 - 2 - int64(s.gap+s.lateness) }
 
-// fired reports whether the watermark has passed the end of a session with this last row.
-func (s *sessions) fired(last int64) bool { return base.Time(last)+s.gap < s.low }
+// fired reports whether the watermark has passed the end of a session whose last row is at last.
+func (s *sessions) fired(last int64) bool { return base.Time(last)+s.gap < s.watermark }
 
-// near returns the sessions of a key that a row at time t belongs to: at most one before and one after
-// it, since the sessions of a key are more than the gap apart.
-func (s *sessions) near(slot uint32, t int64) (found [2]uint32, n int) {
+// overlapping returns the key's sessions within one gap of t. There are at most two, because
+// sessions are more than the gap apart.
+func (s *sessions) overlapping(slot uint32, t int64) (found [2]uint32, n int) {
 	first, last := s.open.Cols[s.first].Ints, s.open.Cols[s.last].Ints
-	for x := range s.open.Of(slot) { // the latest first
-		// As unsigned numbers, differences of distant times do not overflow.
+	for x := range s.open.Of(slot) { // latest first
+		// Unsigned subtraction cannot overflow for distant times.
 		if t > last[x] && uint64(t)-uint64(last[x]) > uint64(s.gap) {
-			break // and so are all earlier ones
+			break // earlier sessions are even further away
 		}
 		if t >= first[x] || uint64(first[x])-uint64(t) <= uint64(s.gap) {
 			found[n] = x
@@ -267,24 +263,24 @@ func (s *sessions) near(slot uint32, t int64) (found [2]uint32, n int) {
 	return found, n
 }
 
-// due returns the time of the entry of a session that has this last row: just after its end.
+// due returns the firing time of a session whose last row is at last.
 func (s *sessions) due(last int64) base.Time { return base.Time(last) + s.gap + 1 }
 
-// begin adds a session with a row at time t, which the accumulators do not have yet.
+// begin creates a session at time t with empty accumulators.
 func (s *sessions) begin(slot uint32, t int64) (x uint32) {
 	x = s.open.Put(slot, s.due(t), nil)
 	s.open.Cols[s.first].Ints[x], s.open.Cols[s.last].Ints[x] = t, t
 	return x
 }
 
-// Update adds the joined rows to the accumulators. If a sum overflows, it takes all of them back, and
-// places them one by one.
-func (s *sessions) Update(b *batch.Batch, out operator.Collector) error {
-	j := s.joined
+// applyPending aggregates the pending rows. On overflow, it undoes their session assignments and
+// inserts them one by one.
+func (s *sessions) applyPending(b *batch.Batch, out operator.Collector) error {
+	j := s.pending
 	if len(j.rows) == 0 {
 		return nil
 	}
-	s.joined = joinedRows{j.rows[:0], j.entries[:0], j.slots[:0], j.before[:0]}
+	s.pending = pendingRows{j.rows[:0], j.entries[:0], j.slots[:0], j.before[:0]}
 	if s.aggs.UpdateChecked(s.open.Cols, j.rows, j.entries) {
 		s.aggs.UpdateUnchecked(s.open.Cols, j.rows, j.entries)
 		return nil
@@ -298,31 +294,32 @@ func (s *sessions) Update(b *batch.Batch, out operator.Collector) error {
 		s.open.Cols[s.first].Ints[x], s.open.Cols[s.last].Ints[x] = was.first, was.last
 	}
 	for k, row := range j.rows {
-		if err := s.place(b, row, j.slots[k], out); err != nil {
+		if err := s.insert(b, row, j.slots[k], out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// place adds a row to the sessions that it belongs to, which become one. Unlike join and update, it
-// handles every row.
-func (s *sessions) place(b *batch.Batch, row int32, slot uint32, out operator.Collector) error {
+// insert is the general path for one row. It handles session merging, lateness and overflow.
+func (s *sessions) insert(b *batch.Batch, row int32, slot uint32, out operator.Collector) error {
 	t := b.Times[row]
-	near, n := s.near(slot, t)
-	is := extent{first: t, last: t}
+	near, n := s.overlapping(slot, t)
+	merged := extent{first: t, last: t}
 	for _, x := range near[:n] {
-		is.first, is.last = min(is.first, s.open.Cols[s.first].Ints[x]), max(is.last, s.open.Cols[s.last].Ints[x])
+		merged.first, merged.last = min(merged.first, s.open.Cols[s.first].Ints[x]), max(merged.last, s.open.Cols[s.last].Ints[x])
 	}
-	if t > s.farthest() || base.Time(t) <= s.closed || base.Time(is.last)+s.gap+s.lateness < s.low {
+	if t > s.maxTime() || base.Time(t) <= s.closed || base.Time(merged.last)+s.gap+s.lateness < s.watermark {
 		s.late = append(s.late, row)
 		return nil
 	}
-	s.top = max(s.top, base.Time(t))
-	pane := s.nextPane(near[:n])
+	s.latest = max(s.latest, base.Time(t))
+	firing := s.nextFiring(near[:n])
 	if n == 0 {
 		near[0] = s.begin(slot, t)
 	}
+	// Check for overflow before changing any bounds, so that a rejected row does not merge
+	// sessions.
 	x, overflowing := near[0], ""
 	if n == 2 {
 		s.open.Touch(x)
@@ -335,48 +332,49 @@ func (s *sessions) place(b *batch.Batch, row int32, slot uint32, out operator.Co
 			s.open.Delete(x)
 		}
 		return out.Dead(b, int(row), fmt.Sprintf("the sum of column %q overflows in the session that ends at %s",
-			overflowing, (base.Time(is.last)+s.gap).UTC()))
+			overflowing, (base.Time(merged.last)+s.gap).UTC()))
 	}
+	// The row fits. Move may renumber the surviving session, so remove its old number from refired.
 	if n == 2 {
 		delete(s.refired, near[1])
 		s.open.Delete(near[1])
 	}
 	delete(s.refired, x)
-	x = s.open.Move(x, s.due(is.last))
+	x = s.open.Move(x, s.due(merged.last))
 	s.aggs.UpdateChecked(s.open.Cols, []int32{row}, []uint32{x})
 	s.aggs.UpdateUnchecked(s.open.Cols, []int32{row}, []uint32{x})
-	s.open.Cols[s.first].Ints[x], s.open.Cols[s.last].Ints[x] = is.first, is.last
-	if s.pane >= 0 {
-		s.open.Cols[s.pane].Ints[x], s.open.Cols[s.pane].Valid[x] = pane, true
+	s.open.Cols[s.first].Ints[x], s.open.Cols[s.last].Ints[x] = merged.first, merged.last
+	if s.firing >= 0 {
+		s.open.Cols[s.firing].Ints[x], s.open.Cols[s.firing].Valid[x] = firing, true
 	}
-	if s.fired(is.last) {
+	if s.fired(merged.last) {
 		s.refired[x] = slot
 	}
 	return nil
 }
 
-// nextPane returns the number of the result that replaces those of sessions that merge.
-func (s *sessions) nextPane(merging []uint32) (pane int64) {
-	if s.pane < 0 {
+// nextFiring returns the firing number for the union of the given sessions.
+func (s *sessions) nextFiring(merging []uint32) (firing int64) {
+	if s.firing < 0 {
 		return 0
 	}
 	for _, x := range merging {
-		n := s.open.Cols[s.pane].Ints[x]
+		n := s.open.Cols[s.firing].Ints[x]
 		if _, again := s.refired[x]; !again && s.fired(s.open.Cols[s.last].Ints[x]) {
-			n++ // the result with that number has been emitted
+			n++ // firing n has already been emitted
 		}
-		pane = max(pane, n)
+		firing = max(firing, n)
 	}
-	return pane
+	return firing
 }
 
-// refire emits the sessions that late rows have changed after they fired, once per batch.
+// refire emits one late firing for each fired session that the batch has changed.
 func (s *sessions) refire(out operator.Collector) error {
 	if len(s.refired) == 0 {
 		return nil
 	}
 	for _, x := range slices.Sorted(maps.Keys(s.refired)) {
-		if err := s.Emit(s.refired[x], x, out); err != nil {
+		if err := s.emit(s.refired[x], x, out); err != nil {
 			return err
 		}
 	}
@@ -384,15 +382,15 @@ func (s *sessions) refire(out operator.Collector) error {
 	return s.results.flush(out)
 }
 
-// Watermark implements Operator. It fires the sessions whose end low has passed.
-func (s *sessions) Watermark(low base.Time, out operator.Collector) error {
-	s.low = low
-	err := s.open.Advance(low, func(slot, x uint32) error {
+// Watermark implements Operator. It fires the sessions whose end the watermark has passed.
+func (s *sessions) Watermark(watermark base.Time, out operator.Collector) error {
+	s.watermark = watermark
+	err := s.open.Advance(watermark, func(slot, x uint32) error {
 		if due := s.due(s.open.Cols[s.last].Ints[x]); due > s.open.Time(x) {
 			s.open.Postpone(x, due) // rows have extended the session
 			return nil
 		}
-		return s.Emit(slot, x, out)
+		return s.emit(slot, x, out)
 	})
 	if err != nil {
 		return err
@@ -400,12 +398,11 @@ func (s *sessions) Watermark(low base.Time, out operator.Collector) error {
 	return s.results.flush(out)
 }
 
-// Emit appends the result of a session to the output.
-func (s *sessions) Emit(slot, x uint32, out operator.Collector) error {
-	end, pane := base.Time(s.open.Cols[s.last].Ints[x])+s.gap, int64(0)
-	if s.pane >= 0 {
-		pane = s.open.Cols[s.pane].Ints[x]
+func (s *sessions) emit(slot, x uint32, out operator.Collector) error {
+	end, firing := base.Time(s.open.Cols[s.last].Ints[x])+s.gap, int64(0)
+	if s.firing >= 0 {
+		firing = s.open.Cols[s.firing].Ints[x]
 	}
 	w := windowBounds{base.Time(s.open.Cols[s.first].Ints[x]), end}
-	return s.results.Add(s.keys.Key(slot), s.keys.Hash(slot), w, end, s.open.Cols, x, pane, out)
+	return s.results.add(s.keys.Key(slot), s.keys.Hash(slot), w, end, s.open.Cols, x, firing, out)
 }

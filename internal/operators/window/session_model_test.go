@@ -81,17 +81,17 @@ func (m *sessionModel) Batch(rows []optest.Row) (a optest.Answer) {
 	return a
 }
 
-func (m *sessionModel) Watermark(low base.Time) (a optest.Answer) {
+func (m *sessionModel) Watermark(watermark base.Time) (a optest.Answer) {
 	was := m.CurrentWatermark
-	m.CurrentWatermark = low
+	m.CurrentWatermark = watermark
 	for key, rows := range m.rows {
 		var open []optest.Row
 		for _, s := range m.sessions(rows) {
 			end := base.Time(m.end(s))
-			if end < low && end >= was {
+			if end < watermark && end >= was {
 				a.Rows = append(a.Rows, m.Result(key, s))
 			}
-			if end+base.Time(m.Spec.Lateness.Microseconds()) >= low {
+			if end+base.Time(m.Spec.Lateness.Microseconds()) >= watermark {
 				open = append(open, s...)
 				continue
 			}

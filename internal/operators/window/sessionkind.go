@@ -13,11 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// SessionKind aggregates the rows of each key in session windows. Its results have the columns of
-// other windows.
+// SessionKind is the operator kind for session windows. Its output schema is the same as for Kind.
 type SessionKind struct{ Kind }
 
-// Tables implements Kind.
+// Tables implements operator.Kind.
 func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
 	t := operator.TableOf(n, "session", "", "sessions")
@@ -34,12 +33,12 @@ func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return []*pb.Table{t}, nil
 }
 
-// Open implements Kind.
+// Open implements operator.Kind.
 func (SessionKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return newSessions(windowConfig(n), lane)
 }
 
-// View implements Kind.
+// View implements operator.Kind.
 func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
@@ -52,7 +51,7 @@ func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A session's end moves with each row, so it cannot select one.
+	// A session's end changes with every row, so it cannot serve as a subkey.
 	v.Subkey, v.Values = nil, append([]arrow.Field{
 		{Name: "window_start", Type: types.Timestamp},
 		{Name: "window_end", Type: types.Timestamp},
@@ -66,11 +65,11 @@ func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return v, nil
 }
 
-// sessionRows shows open sessions.
+// sessionRows is the state view of open sessions.
 type sessionRows struct {
 	windowRows
 	gap         base.Time
-	first, last int // columns
+	first, last int // column indexes
 }
 
 // Show implements RowView.
@@ -79,12 +78,12 @@ func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Row
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, int64(end))
 	k.aggs.Show(b, col+2, rows, i)
-	if k.pane >= 0 {
+	if k.firing >= 0 {
 		next := int64(0)
-		if c := &rows.Cols[k.pane]; !operator.IsNull(c, i) {
+		if c := &rows.Cols[k.firing]; !operator.IsNull(c, i) {
 			next = c.Ints[i]
 		}
-		if end < at.Watermark { // the result with that number has been emitted
+		if end < at.Watermark { // the stored firing has already been emitted
 			next++
 		}
 		b.AppendInt(col+2+len(k.aggs), next)

@@ -7,15 +7,15 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// slidingWindow adds up the panes of the window that fires. The next window adds one pane and subtracts
-// another, however many it has. The sums are in the table of paneKeys.
+// slidingWindow maintains the aggregates of the firing window by subtract-on-evict. Advancing adds
+// one pane and subtracts one, regardless of the window size. The accumulators are in paneKeys.t.
 type slidingWindow struct {
 	aggs    *aggfunc.List
-	panes   []int32  // by slot: the number of added panes that have the key
-	present []uint32 // scratch of slots
+	panes   []int32  // number of included panes that contain each slot
+	present []uint32 // scratch for slots
 }
 
-// newSlidingWindow returns nil if some aggregate cannot be subtracted.
+// newSlidingWindow returns nil unless all aggregates are invertible.
 func newSlidingWindow(aggs *aggfunc.List) *slidingWindow {
 	for _, a := range aggs.All {
 		if _, ok := a.(aggfunc.Invertible); !ok {
@@ -25,7 +25,7 @@ func newSlidingWindow(aggs *aggfunc.List) *slidingWindow {
 	return &slidingWindow{aggs: aggs}
 }
 
-// move makes the window that of the panes between two times.
+// move adds and subtracts panes until the window covers [start, end).
 func (s *slidingWindow) move(all []*pane, t *objstate.Table, start, end base.Time) {
 	if n := t.Limit(); n > len(s.panes) {
 		s.panes = operator.Resized(s.panes, n+n/2)
@@ -33,16 +33,16 @@ func (s *slidingWindow) move(all []*pane, t *objstate.Table, start, end base.Tim
 	for _, x := range all {
 		from := base.Time(x.from)
 		switch in := from >= start && from < end; {
-		case in && !x.slides:
-			s.Add(x, t)
-		case x.slides && !in:
+		case in && !x.inSliding:
+			s.add(x, t)
+		case x.inSliding && !in:
 			s.subtract(x, t)
 		}
 	}
 }
 
-func (s *slidingWindow) Add(x *pane, t *objstate.Table) {
-	x.slides = true
+func (s *slidingWindow) add(x *pane, t *objstate.Table) {
+	x.inSliding = true
 	s.aggs.MergeAll(t.Cols, x.slots, x.t.Cols)
 	for _, slot := range x.slots {
 		s.panes[slot]++
@@ -50,7 +50,7 @@ func (s *slidingWindow) Add(x *pane, t *objstate.Table) {
 }
 
 func (s *slidingWindow) subtract(x *pane, t *objstate.Table) {
-	x.slides = false
+	x.inSliding = false
 	s.aggs.SubtractAll(t.Cols, x.slots, x.t.Cols)
 	for _, slot := range x.slots {
 		s.panes[slot]--

@@ -13,21 +13,20 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// windowRows shows the open windows of an aggregation.
+// windowRows is the state view of open fixed windows.
 type windowRows struct {
 	size, lateness base.Time
 	cumulating     bool
 	aggs           aggfunc.Reader
-	pane           int // column with the number of the next pane; -1 without lateness
+	firing         int // column index of the firing number; -1 without lateness
 }
 
-// viewWindows returns the view of a windowed aggregation.
 func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, error) {
 	k := windowRows{
 		size:       base.Time(w.Size.Microseconds()),
 		lateness:   base.Time(w.Lateness.Microseconds()),
 		cumulating: w.Kind == plan.CumulatingWindow,
-		pane:       t.ColumnIndex("pane"),
+		firing:     t.ColumnIndex("pane"),
 	}
 	v := &operator.View{
 		Subkey: []arrow.Field{{Name: "window_end", Type: types.Timestamp}},
@@ -38,7 +37,7 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 		return nil, err
 	}
 	v.Values = append(v.Values, k.aggs.Fields()...)
-	if k.pane >= 0 {
+	if k.firing >= 0 {
 		v.Values = append(v.Values, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})
 	}
 	v.Rows = k
@@ -67,15 +66,15 @@ func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment
 	}
 	b.AppendInt(col+1, int64(start))
 	k.aggs.Show(b, col+2, rows, i)
-	if k.pane >= 0 {
-		b.AppendInt(col+2+len(k.aggs), k.nextPane(&rows.Cols[k.pane], i, end, at))
+	if k.firing >= 0 {
+		b.AppendInt(col+2+len(k.aggs), k.nextFiring(&rows.Cols[k.firing], i, end, at))
 	}
 	return nil
 }
 
-// nextPane returns the number of a window's next pane. Firing a window writes nothing, so a stored
-// 0 means 1 if the watermark shows that the window has fired.
-func (k windowRows) nextPane(c *segment.Column, i int, end base.Time, at operator.Instant) (n int64) {
+// nextFiring returns the number of a window's next firing. The on-time firing writes no state, so a
+// stored 0 means 1 once the watermark has reached the window's end.
+func (k windowRows) nextFiring(c *segment.Column, i int, end base.Time, at operator.Instant) (n int64) {
 	if !operator.IsNull(c, i) {
 		n = c.Ints[i]
 	}

@@ -69,7 +69,7 @@ type windowRun struct {
 // bruteForce is the model of a window operator.
 type bruteForce interface {
 	Batch(rows []optest.Row) optest.Answer
-	Watermark(low base.Time) optest.Answer
+	Watermark(watermark base.Time) optest.Answer
 	Reached() base.Time // the watermark
 }
 
@@ -156,14 +156,14 @@ func (w *windowRun) Step(name string) {
 		return
 	}
 	w.At += w.R.Int64N(50)
-	low := max(base.Time(w.At-w.R.Int64N(60)), w.model.Reached())
-	w.Watermark(fmt.Sprintf("%s, watermark %d", name, low), low)
+	watermark := max(base.Time(w.At-w.R.Int64N(60)), w.model.Reached())
+	w.Watermark(fmt.Sprintf("%s, watermark %d", name, watermark), watermark)
 }
 
-func (w *windowRun) Watermark(name string, low base.Time) {
+func (w *windowRun) Watermark(name string, watermark base.Time) {
 	w.Feed.T.Helper()
-	w.both(name, func() error { return w.op.Watermark(low, w.got) },
-		func(m bruteForce) optest.Answer { return m.Watermark(low) })
+	w.both(name, func() error { return w.op.Watermark(watermark, w.got) },
+		func(m bruteForce) optest.Answer { return m.Watermark(watermark) })
 }
 
 func (w *windowRun) both(name string, op func() error, step func(bruteForce) optest.Answer) {

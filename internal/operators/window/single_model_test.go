@@ -52,9 +52,9 @@ func (m *keyWindowModel) tick() []optest.Row {
 	return m.close(func(w *openWindow) bool { return m.clock() && w.end <= m.now })
 }
 
-func (m *keyWindowModel) Watermark(low base.Time) (a optest.Answer) {
-	m.CurrentWatermark = low
-	if low == base.EndOfTime {
+func (m *keyWindowModel) Watermark(watermark base.Time) (a optest.Answer) {
+	m.CurrentWatermark = watermark
+	if watermark == base.EndOfTime {
 		a.Rows = m.close(func(*openWindow) bool { return true })
 	}
 	return a

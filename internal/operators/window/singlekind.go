@@ -15,14 +15,14 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// SingleKind aggregates the rows of each key in windows of which it has one at a time: those of
-// processing time, and those by count. Its results have the columns of other windows.
+// SingleKind is the operator kind for processing-time windows (if Clock is set) and count windows.
+// Its output schema is the same as for Kind.
 type SingleKind struct {
 	Kind
 	Clock bool
 }
 
-// Tables implements Kind.
+// Tables implements operator.Kind.
 func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
 	t := operator.TableOf(n, "key window", "", "windows")
@@ -37,14 +37,14 @@ func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.Context{InWindow: true, Timed: n.In[0].Timed}); err != nil {
 		return nil, err
 	}
-	t.Columns = append(t.Columns, operator.ColumnsOf(keyWindowColumns())...)
+	t.Columns = append(t.Columns, operator.ColumnsOf(singleWindowColumns())...)
 	ends := operator.TableOf(n, operator.TimersTable, part, label)
 	ends.Timers = []*pb.Timer{{Name: "end", ProcessingTime: k.Clock}}
 	ends.Needs = t.Name
 	return []*pb.Table{t, ends}, nil
 }
 
-// Open implements Kind.
+// Open implements operator.Kind.
 func (k SingleKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	if k.Clock {
 		return newClockWindows(windowConfig(n), lane)
@@ -52,7 +52,7 @@ func (k SingleKind) Open(n *operator.Node, lane operator.Lane) (operator.Operato
 	return newCountWindows(windowConfig(n), lane)
 }
 
-// View implements Kind.
+// View implements operator.Kind.
 func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
@@ -63,7 +63,7 @@ func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	case t.Kind == operator.TimersTable:
 		return s.ViewTimers(), nil
 	case t.Kind == "key window":
-		k := keyWindowRows{first: s.ColumnIndex("first"), last: s.ColumnIndex("last")}
+		k := singleWindowRows{first: s.ColumnIndex("first"), last: s.ColumnIndex("last")}
 		if k.aggs, err = aggfunc.NewReader(s, n.Window.Aggs); err != nil {
 			return nil, err
 		}
@@ -73,23 +73,23 @@ func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return nil, operator.UnknownTable(n, t)
 }
 
-// keyWindowRows shows the open window of each key.
-type keyWindowRows struct {
+// singleWindowRows is the state view of each key's open window.
+type singleWindowRows struct {
 	aggs        aggfunc.Reader
-	first, last int // columns
+	first, last int // column indexes
 }
 
 // ExpiredBefore implements RowView.
-func (k keyWindowRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
+func (k singleWindowRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 // Live implements RowView.
-func (k keyWindowRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
+func (k singleWindowRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
 
 // Suffix implements RowView.
-func (k keyWindowRows) Suffix(any) []byte { return nil }
+func (k singleWindowRows) Suffix(any) []byte { return nil }
 
 // Show implements RowView.
-func (k keyWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+func (k singleWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, rows.Cols[k.last].Ints[i])
 	k.aggs.Show(b, col+2, rows, i)

@@ -1,0 +1,199 @@
+package groupagg
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+)
+
+// changeBuffer tracks the dirty groups, together with their last emitted results.
+type changeBuffer struct {
+	op      *hashAggregate
+	schema  *arrow.Schema
+	keys    int // number of key columns
+	decoder *rowkey.Decoder
+
+	marked   []uint32 // round in which each slot last became dirty
+	rounds   operator.Rounds[*oldResults]
+	current  *batch.Builder
+	existing []uint32 // scratch for markDirty
+	chunks   operator.ChunkSizer
+}
+
+// oldResults holds the dirty groups of one round.
+type oldResults struct {
+	slots   []uint32
+	oldRows []int32 // row in old for each element of slots, or -1 for a new group
+	old     *batch.Builder
+}
+
+func (r *oldResults) ChangedKeys() int { return len(r.slots) }
+
+func newChangeBuffer(n *operator.Node, op *hashAggregate) (*changeBuffer, error) {
+	fields := n.In[0].KeyFields()
+	d, err := rowkey.NewDecoder(fields)
+	results := arrow.NewSchema(n.Out.Columns.Fields()[len(fields):], nil)
+	return &changeBuffer{
+		op:      op,
+		schema:  n.Out.Columns,
+		keys:    len(fields),
+		decoder: d,
+		rounds:  operator.NewRounds(func() *oldResults { return &oldResults{old: batch.NewBuilder(results)} }),
+		current: batch.NewBuilder(n.Out.Columns),
+	}, err
+}
+
+// markDirty saves the current results of slots, and must be called before they are updated. It
+// reports whether the buffer is so full that the oldest round must be emitted.
+func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
+	cols := c.op.keys.Cols
+	if n := len(cols[c.op.rows].Ints); len(c.marked) < n {
+		c.marked = append(c.marked, make([]uint32, n-len(c.marked))...)
+	}
+	now, number := c.rounds.Current()
+	first, marked, oldest := len(now.slots), c.marked, c.rounds.Oldest
+	for _, s := range slots {
+		if m := marked[s]; m < oldest && c.rounds.NeedsEntry(m) {
+			marked[s] = number
+			now.slots = append(now.slots, s)
+		}
+	}
+	fresh := now.slots[first:]
+	c.op.keys.Touch(fresh...)
+	c.existing = c.existing[:0]
+	for _, s := range fresh {
+		if cols[c.op.rows].Ints[s] <= 0 {
+			now.oldRows = append(now.oldRows, -1)
+			continue
+		}
+		now.oldRows = append(now.oldRows, int32(now.old.Len()+len(c.existing)))
+		c.existing = append(c.existing, s)
+	}
+	c.op.aggs.Emit(cols, c.existing, now.old, 0)
+	return c.rounds.Grown(len(now.slots))
+}
+
+// prepare emits the oldest round ahead of a barrier, to shorten the checkpoint stall.
+func (c *changeBuffer) prepare(out operator.Collector) (more bool, err error) {
+	return c.rounds.Prepare(func(old *oldResults) error { return c.emit(old, out) })
+}
+
+// flushSome emits the oldest round.
+func (c *changeBuffer) flushSome(out operator.Collector) (more bool, err error) {
+	return c.rounds.FlushSome(func(old *oldResults) error { return c.emit(old, out) })
+}
+
+// flush emits all rounds.
+func (c *changeBuffer) flush(out operator.Collector) error {
+	return c.rounds.Flush(func(old *oldResults) error { return c.emit(old, out) })
+}
+
+// emit emits the changes of one round and deletes its empty groups.
+func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
+	if len(r.slots) == 0 {
+		return nil
+	}
+	old := r.old.Build()
+	defer release(old)
+	slots, oldRows := r.slots, r.oldRows
+	for len(slots) > 0 {
+		n, err := c.compute(slots)
+		if err != nil {
+			return err
+		}
+		if err := c.emitDiff(slots[:n], oldRows[:n], old, out); err != nil {
+			return err
+		}
+		slots, oldRows = slots[n:], oldRows[n:]
+	}
+	rows := c.op.keys.Cols[c.op.rows].Ints
+	for _, s := range r.slots {
+		if rows[s] == 0 {
+			c.op.delete(s)
+		}
+	}
+	r.slots, r.oldRows = r.slots[:0], r.oldRows[:0]
+	return nil
+}
+
+func release(cols []arrow.Array) {
+	for _, c := range cols {
+		c.Release()
+	}
+}
+
+// compute builds current results for a prefix of slots that fits in one batch, and returns the
+// length of the prefix.
+func (c *changeBuffer) compute(slots []uint32) (n int, err error) {
+	k := c.op.keys
+	for n < len(slots) && !operator.BatchFull(n, c.current.StringBytes()) {
+		some, before := slots[n:min(n+c.chunks.Next(), len(slots))], c.current.StringBytes()
+		for i, s := range some {
+			if operator.BatchFull(0, c.current.StringBytes()) {
+				some = some[:i]
+				break
+			}
+			if err := c.decoder.AppendTo(k.Key(s), c.current); err != nil {
+				return n, err
+			}
+		}
+		c.op.aggs.Emit(k.Cols, some, c.current, c.keys)
+		c.chunks.Built(len(some), c.current.StringBytes()-before)
+		n += len(some)
+	}
+	return n, nil
+}
+
+// emitDiff compares the results built by compute with the old results, and emits the changes.
+func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Array, out operator.Collector) error {
+	now := batch.New(c.schema, c.current.Build(), len(slots), nil)
+	defer now.Release()
+	rows := c.op.keys.Cols[c.op.rows].Ints
+	now.Hashes = make([]uint64, 0, len(slots))
+	now.Keys.Offsets = append(make([]int32, 0, len(slots)+1), 0)
+	for _, s := range slots {
+		now.Hashes = append(now.Hashes, c.op.keys.Hash(s))
+		now.Keys.Bytes = append(now.Keys.Bytes, c.op.keys.Key(s)...)
+		now.Keys.Offsets = append(now.Keys.Offsets, int32(len(now.Keys.Bytes)))
+	}
+	// A group whose result is unchanged emits nothing.
+	equal := rowstore.Unchanged(oldRows, old, now.Cols[c.keys:])
+	var retracted, from, inserted []int32 // from holds the row in old for each retraction
+	for k, s := range slots {
+		if equal[k] && rows[s] > 0 {
+			continue
+		}
+		if oldRows[k] >= 0 {
+			retracted, from = append(retracted, int32(k)), append(from, oldRows[k])
+		}
+		if rows[s] > 0 {
+			inserted = append(inserted, int32(k))
+		}
+	}
+	// Retractions go first, so that downstream operators never see two rows for one key.
+	if len(retracted) > 0 {
+		cols := make([]arrow.Array, 0, len(now.Cols))
+		for _, col := range now.Cols[:c.keys] {
+			cols = append(cols, batch.Take(col, retracted))
+		}
+		for _, col := range old {
+			cols = append(cols, batch.Take(col, from))
+		}
+		b := batch.New(c.schema, cols, len(retracted), nil)
+		b.Rows = now.Rows.Take(retracted)
+		b.Signs = slices.Repeat([]int8{-1}, len(retracted))
+		if err := out.Emit(b); err != nil {
+			return err
+		}
+	}
+	if len(inserted) == 0 {
+		return nil
+	}
+	now.Retain()
+	return out.Emit(batch.Select(now, inserted))
+}
