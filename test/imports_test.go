@@ -143,7 +143,8 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/Azure":              {"objstore/azure"},
 		"google.golang.org/grpc":        {"internal/control"},
 		"github.com/prometheus":         {"internal/telemetry"},
-		"github.com/twmb/franz-go":      {"connectors/kafka", "bench/kafka", "examples/live", "examples/orders"},
+		"github.com/twmb/avro":          {"formats/avro"},
+		"github.com/twmb/franz-go":      {"formats/registry", "connectors/kafka", "bench/kafka", "examples/live", "examples/orders"},
 		"github.com/jedib0t/go-pretty":  {"run", "cmd/", "examples/", "connectors/stdout"},
 	}
 	for _, p := range packages(t) {

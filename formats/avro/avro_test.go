@@ -240,7 +240,7 @@ func TestValidate(t *testing.T) {
 		"either a schema registry": {},
 		"URL such as":              {Registry: &registry.Client{URL: "localhost:8081"}},
 		"need a schema registry":   {Schema: `"string"`, Create: true},
-		"is not defined":           {Schema: `{"type":"record","name":"a","fields":[{"name":"b","type":"c"}]}`},
+		`unknown type "c"`:         {Schema: `{"type":"record","name":"a","fields":[{"name":"b","type":"c"}]}`},
 		"must not contain":         {Registry: &registry.Client{URL: "http://user:secret@localhost"}},
 	} {
 		err := f.Validate()
@@ -297,7 +297,8 @@ func FuzzSchema(f *testing.F) {
 	for _, s := range []string{orderV1, orderV2, nested, `"string"`, `{"type":{"type":"long"}}`, `["null",["int"]]`,
 		`{"type":"record","name":"r","fields":[{"name":"a","type":"r","default":{}},{"name":"b","type":"int"}]}`,
 		`{"type":"record","name":"r","fields":[{"name":"a","type":["r",{"type":"map","values":"r"}],"default":{}}]}`,
-		`{"type":"fixed","name":"f","size":-1}`, `{"type":"array"}`, `{"type":"enum","name":"e"}`} {
+		`{"type":"fixed","name":"f","size":-1}`, `{"type":"array"}`,
+		`{"type":"array","items":[]}`, `{"type":"enum","name":"e"}`} {
 		f.Add(s, []byte{0, 2, 4})
 	}
 	f.Fuzz(func(t *testing.T, text string, m []byte) {
@@ -338,4 +339,41 @@ func TestUnionNamesAmbiguousBranch(t *testing.T) {
 	want(t, rowsOf(t, optional, formats.Topic{}, []byte{2, 10}), `value={"cents":5}`)
 	enums := avro.Format{Schema: `[{"type":"enum","name":"A","symbols":["X"]},{"type":"enum","name":"B","symbols":["X"]}]`}
 	want(t, rowsOf(t, enums, formats.Topic{}, []byte{2, 0}), `value={"B":"X"}`)
+}
+
+// Old messages get the default of a new field, even if another field has an invalid default.
+func TestDefaults(t *testing.T) {
+	const fields = `{"name":"order-id","type":"long","default":9007199254740993},
+		{"name":"m","type":{"type":"map","values":"int"},"default":{"z":1,"default":2,"a":3}},
+		{"name":"r","type":"Order","default":{"id":1,"store":"s"}},
+		{"name":"u","type":["null","shop.Order","string"],"default":"x"},
+		{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":4,"scale":2},"default":"\u00ff"},
+		{"name":"n","type":"long","logicalType":"timestamp-millis","default":5}`
+	for _, first := range []string{`{"name":"a","type":"string"}`, `{"name":"a","type":"string","default":null}`} {
+		server := registrytest.New(t)
+		server.Add("order", registry.Schema{Text: orderV1})
+		record := `{"type":"record","name":"shop.T","fields":[` + first
+		old := server.Add("t-value", registry.Schema{Text: record + "]}"})
+		server.Add("t-value", registry.Schema{Text: record + "," + fields + "]}",
+			References: []registry.Reference{{Name: "shop.Order", Subject: "order", Version: 1}}})
+		message := append(registry.AppendHeader(nil, old), "\x02a"...)
+		for range 10 { // map order must not vary between replays
+			want(t, rowsOf(t, avro.Format{Registry: server.Client()}, formats.Topic{Name: "t"}, message),
+				`a=a order-id=9007199254740993 m={"a":3,"default":2,"z":1} r={"id":1,"store":"s"} u=x d=-0.01 n=5`)
+		}
+	}
+}
+
+func TestInvalidLogicalTypeIsIgnored(t *testing.T) {
+	for _, attributes := range []string{`"decimal"`, `"decimal","precision":1,"scale":2`, `"date"`, `"other"`} {
+		f := avro.Format{Schema: `{"type":"bytes","logicalType":` + attributes + "}"}
+		want(t, rowsOf(t, f, formats.Topic{}, []byte{2, 0}), "value=AA==")
+	}
+}
+
+func TestSinkRefusesNullOnlyUnion(t *testing.T) {
+	rows := arrow.NewSchema(allTypes().Fields()[:1], nil)
+	if _, err := (avro.Format{Schema: `["null"]`}).NewEncoder(t.Context(), formats.Topic{}, rows); err == nil {
+		t.Error("the encoder accepts a column that it cannot write")
+	}
 }

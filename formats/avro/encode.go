@@ -3,6 +3,7 @@ package avro
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -72,8 +73,8 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 
 // initialOf returns the encoded default of a field, or a null if it allows one.
 func initialOf(f *field) ([]byte, error) {
-	if f.initial != nil {
-		return encodeDefault(nil, f.t, f.initial)
+	if f.def.HasDefault {
+		return f.encodeDefault()
 	}
 	if k := slices.IndexFunc(f.t.branches, func(b *schema) bool { return b.kind == null }); k >= 0 {
 		return binary.AppendVarint(nil, int64(k)), nil
@@ -101,7 +102,7 @@ func writer(s *schema, c arrow.Array) (write, error) {
 func unionWriter(s *schema, c arrow.Array) (write, error) {
 	nulls := slices.IndexFunc(s.branches, func(b *schema) bool { return b.kind == null })
 	var value write
-	var err error
+	err := errors.New("the Avro schema allows only null")
 	branch := 0
 	for k, b := range s.branches {
 		if k == nulls {

@@ -1,6 +1,8 @@
 package avro
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -60,7 +62,7 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 			return nil, err
 		}
 		if f != nil {
-			if renamed := s.field(c.Name, f.aliases...); renamed != nil {
+			if renamed := s.field(c.Name, f.def.Aliases...); renamed != nil {
 				columnOf[renamed] = c
 				continue
 			}
@@ -71,16 +73,12 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 		}
 		p.missing = append(p.missing, missing)
 	}
-	isKnown := map[string]bool{}
-	for _, name := range known {
-		isKnown[name] = true
-	}
 	for i := range s.fields {
 		f := &s.fields[i]
 		c, ok := columnOf[f]
 		if !ok {
 			p.steps = append(p.steps, step{code: skipped, s: f.t})
-			if known != nil && !isKnown[f.name] {
+			if known != nil && !slices.Contains(known, f.name) {
 				p.unknown = append(p.unknown, f.name)
 			}
 			continue
@@ -121,10 +119,10 @@ func stepOf(s *schema, c formats.Column) (step, error) {
 }
 
 func constantOf(c formats.Column, f *field) (constant, error) {
-	if f == nil || f.initial == nil {
+	if f == nil || !f.def.HasDefault {
 		return constant{column: c}, nil
 	}
-	value, err := encodeDefault(nil, f.t, f.initial)
+	value, err := f.encodeDefault()
 	if err != nil {
 		return constant{}, formats.BadValue(c.Name, "column %q has an invalid default in the Avro schema: %v", c.Name, err)
 	}

@@ -1,11 +1,12 @@
 package avro
 
 import (
-	"encoding/json"
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/twmb/avro"
 )
 
 // kind is a type of the Avro specification.
@@ -28,116 +29,94 @@ const (
 	union   kind = "union"
 )
 
-var primitives = []kind{null, boolean, integer, long, float, double, octets, str}
-
-// schema is a parsed schema. Types may refer to themselves.
+// schema is a type with all name references resolved. Recursive types form cycles.
 type schema struct {
 	kind     kind
-	name     string    // full name of a record, enum or fixed
-	logical  string    // logical type, or ""
-	digits   int32     // of a decimal
-	scale    int32     // of a decimal
-	fields   []field   // of a record
-	symbols  []string  // of an enum
-	items    *schema   // of an array or a map
-	branches []*schema // of a union
-	size     int       // of a fixed
+	name     string    // record, enum, fixed: the full name
+	logical  string    // one of logicalTypes, or ""
+	digits   int32     // decimal: the precision
+	scale    int32     // decimal
+	fields   []field   // record
+	symbols  []string  // enum
+	items    *schema   // array, map
+	branches []*schema // union
+	size     int       // fixed: the length in bytes
 }
 
 type field struct {
-	name    string
-	aliases []string
-	t       *schema
-	initial json.RawMessage // the default; nil if there is none
+	name string
+	t    *schema
+	def  avro.SchemaField // the definition, for its aliases and default
 }
 
-// definition is the JSON of a type that is not just a name.
-type definition struct {
-	Type      json.RawMessage
-	Name      string
-	Namespace *string
-	Fields    []struct {
-		Name    string
-		Aliases []string
-		Type    json.RawMessage
-		Default json.RawMessage
-	}
-	Symbols     []string
-	Items       json.RawMessage
-	Values      json.RawMessage
-	Size        int
-	LogicalType string
-	Precision   int32
-	Scale       int32
-}
+// laxNames accepts names such as "order-id", as some registries and producers do.
+var laxNames = avro.WithLaxNames(nil)
 
-// parser knows the named types that have been defined.
-type parser struct{ named map[string]*schema }
-
-// parse parses a schema. Others are the schemas that it refers to, each after those that it needs.
-func parse(text string, others ...string) (*schema, error) {
-	p := parser{map[string]*schema{}}
-	for _, o := range others {
-		if _, err := p.parse([]byte(o), ""); err != nil {
+// parse parses a schema. The schemas that it references must be listed in dependency order.
+func parse(definition string, references ...string) (*schema, error) {
+	var cache avro.SchemaCache
+	for _, ref := range references {
+		if _, err := parseLeniently(&cache, ref); err != nil {
 			return nil, fmt.Errorf("parse a referenced Avro schema: %w", err)
 		}
 	}
-	s, err := p.parse([]byte(text), "")
+	s, err := parseLeniently(&cache, definition)
 	if err != nil {
 		return nil, fmt.Errorf("parse the Avro schema: %w", err)
 	}
-	return s, nil
+	return namedTypes{}.link(s.Root(), "")
 }
 
-func (p *parser) parse(text json.RawMessage, namespace string) (*schema, error) {
-	if len(text) == 0 {
-		return nil, errors.New("a type is missing")
+// namedTypes holds records, enums and fixed types by full name.
+type namedTypes map[string]*schema
+
+// link replaces name references by pointers, so that decoding needs no lookups.
+func (named namedTypes) link(n *avro.SchemaNode, namespace string) (s *schema, err error) {
+	s = &schema{kind: kind(n.Type), symbols: n.Symbols, size: n.Size}
+	// The parser also honors a logical type on the enclosing field, which the specification ignores.
+	if n.Props["logicalType"] != nil && n.OkLogicalType() && slices.Contains(logicalTypes, n.LogicalType) {
+		s.logical, s.digits, s.scale = n.LogicalType, int32(n.Precision), int32(n.Scale)
 	}
-	switch text[0] {
-	case '"':
-		var name string
-		if err := json.Unmarshal(text, &name); err != nil {
-			return nil, err
+	switch {
+	case slices.Contains([]kind{null, boolean, integer, long, float, double, octets, str}, s.kind):
+	case s.kind == list && n.Items != nil:
+		s.items, err = named.link(n.Items, namespace)
+	case s.kind == mapping && n.Values != nil:
+		s.items, err = named.link(n.Values, namespace)
+	case s.kind == union && len(n.Branches) > 0:
+		s.branches = make([]*schema, len(n.Branches))
+		for i := 0; i < len(n.Branches) && err == nil; i++ {
+			s.branches[i], err = named.link(&n.Branches[i], namespace)
 		}
-		return p.reference(name, namespace)
-	case '[':
-		return p.union(text, namespace)
+	case n.Name != "" && slices.Contains([]kind{record, "error", enum, fixed}, s.kind):
+		err = named.define(s, n)
+	default:
+		if s = cmp.Or(named[fullName(n.Type, namespace)], named[n.Type]); s == nil {
+			err = fmt.Errorf("the Avro type %q is empty, or is used before its definition", n.Type)
+		}
 	}
-	var d definition
-	if err := json.Unmarshal(text, &d); err != nil {
-		return nil, err
-	}
-	var name string
-	if json.Unmarshal(d.Type, &name) != nil { // {"type": {"type": "long", ...}}
-		return p.parse(d.Type, namespace)
-	}
-	switch k := kind(name); k {
-	case record, enum, fixed, "error":
-		return p.define(k, d, namespace)
-	case list, mapping:
-		items, err := p.parse(append(d.Items, d.Values...), namespace)
-		return &schema{kind: k, items: items}, err
-	}
-	s, err := p.reference(name, namespace)
-	if err != nil || !slices.Contains(primitives, s.kind) {
-		return s, err
-	}
-	logical := *s
-	logical.setLogical(d)
-	return &logical, nil
+	return s, err
 }
 
-func (p *parser) reference(name, namespace string) (*schema, error) {
-	if slices.Contains(primitives, kind(name)) {
-		return &schema{kind: kind(name)}, nil
+// define registers a named type before it links the fields, which may reference that type.
+func (named namedTypes) define(s *schema, n *avro.SchemaNode) error {
+	s.name = fullName(n.Name, n.Namespace)
+	named[s.name] = s
+	if s.kind == "error" {
+		s.kind = record
 	}
-	if s := p.named[fullName(name, namespace)]; s != nil {
-		return s, nil
+	namespace := s.name[:max(0, strings.LastIndexByte(s.name, '.'))]
+	for _, f := range n.Fields {
+		t, err := named.link(&f.Type, namespace)
+		if err != nil {
+			return fmt.Errorf("field %q: %w", f.Name, err)
+		}
+		if v, ok := f.Props[deferredDefault]; ok {
+			f.Default, f.HasDefault = v, true
+		}
+		s.fields = append(s.fields, field{name: f.Name, t: t, def: f})
 	}
-	if s := p.named[name]; s != nil {
-		return s, nil
-	}
-	return nil, fmt.Errorf("type %q is not defined", name)
+	return nil
 }
 
 func fullName(name, namespace string) string {
@@ -147,79 +126,12 @@ func fullName(name, namespace string) string {
 	return namespace + "." + name
 }
 
-func (p *parser) union(text json.RawMessage, namespace string) (*schema, error) {
-	var branches []json.RawMessage
-	if err := json.Unmarshal(text, &branches); err != nil {
-		return nil, err
-	}
-	s := &schema{kind: union}
-	for _, b := range branches {
-		t, err := p.parse(b, namespace)
-		if err != nil {
-			return nil, err
-		}
-		if t.kind == union {
-			return nil, errors.New("a union contains another union")
-		}
-		s.branches = append(s.branches, t)
-	}
-	return s, nil
-}
-
-// define adds a named type. It is known before its fields are parsed, because they may refer to it.
-func (p *parser) define(k kind, d definition, namespace string) (*schema, error) {
-	if d.Namespace != nil {
-		namespace = *d.Namespace
-	}
-	name := fullName(d.Name, namespace)
-	if i := strings.LastIndexByte(name, '.'); i >= 0 {
-		namespace = name[:i]
-	}
-	if d.Name == "" || p.named[name] != nil {
-		return nil, fmt.Errorf("%s %q has no name, or is defined twice", k, name)
-	}
-	if k == "error" {
-		k = record
-	}
-	s := &schema{kind: k, name: name, symbols: d.Symbols, size: d.Size}
-	p.named[name] = s
-	if k == fixed {
-		s.setLogical(d)
-		if s.size < 0 {
-			return nil, fmt.Errorf("fixed %q has size %d", name, s.size)
-		}
-	}
-	for _, f := range d.Fields {
-		t, err := p.parse(f.Type, namespace)
-		if err != nil {
-			return nil, fmt.Errorf("field %q: %w", f.Name, err)
-		}
-		s.fields = append(s.fields, field{f.Name, f.Aliases, t, f.Default})
-	}
-	return s, nil
-}
-
-// logicalTypes lists the logical types that are understood, with the types that they annotate. As
-// the specification says, others are ignored.
-var logicalTypes = map[string][]kind{
-	"decimal":                {octets, fixed},
-	"uuid":                   {str, fixed},
-	"date":                   {integer},
-	"timestamp-millis":       {long},
-	"timestamp-micros":       {long},
-	"timestamp-nanos":        {long},
-	"local-timestamp-millis": {long},
-	"local-timestamp-micros": {long},
-	"local-timestamp-nanos":  {long},
-}
-
-func (s *schema) setLogical(d definition) {
-	if !slices.Contains(logicalTypes[d.LogicalType], s.kind) ||
-		d.LogicalType == "decimal" && (d.Precision < 1 || d.Scale < 0 || d.Scale > d.Precision) ||
-		d.LogicalType == "uuid" && s.kind == fixed && s.size != 16 {
-		return
-	}
-	s.logical, s.digits, s.scale = d.LogicalType, d.Precision, d.Scale
+// logicalTypes lists the supported logical types. Any other is read as its underlying type, as the
+// specification requires.
+var logicalTypes = []string{
+	"decimal", "uuid", "date",
+	"timestamp-millis", "timestamp-micros", "timestamp-nanos",
+	"local-timestamp-millis", "local-timestamp-micros", "local-timestamp-nanos",
 }
 
 // field returns a field by its name or, if there is none, by one of the aliases.

@@ -1,68 +1,57 @@
 package registry
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
-// Client reads and registers schemas. Its zero value with a URL is ready for use; copies of a
-// source share it through its pointer.
+// Client reads and registers schemas. Only URL is required. It is safe for concurrent use and must
+// not be copied. Errors are of kind Retry if they are transient, and Invalid otherwise.
 type Client struct {
 	URL          string       // http://host:8081
-	User         string       // for basic authentication; empty: none, or a token
-	Password     string       // of the user; without a user, a bearer token
-	PasswordFile string       // a file with the password, instead of Password
-	HTTP         *http.Client `yaml:"-"` // for TLS certificates of your own; nil: http.DefaultClient
+	User         string       // enables basic authentication
+	Password     string       // the user's password, or a bearer token if User is empty
+	PasswordFile string       // replaces Password; read for every request
+	HTTP         *http.Client `yaml:"-"` // for custom TLS certificates; defaults to http.DefaultClient
 
-	asking singleflight.Group // readers that need the same schema wait for one request
-	mu     sync.Mutex
-	byPath map[string]Schema // schemas that never change
+	inFlight singleflight.Group // concurrent lookups of a schema wait for one request
+	cache    sync.Map           // Schema by resource name, for immutable resources
 }
 
-// Type is a language of schemas, as registries call it.
-type Type string
-
-// Types of schemas.
+// Schema languages.
 const (
-	Avro     Type = "AVRO"
-	Protobuf Type = "PROTOBUF"
-	JSON     Type = "JSON"
+	Avro     = sr.TypeAvro
+	Protobuf = sr.TypeProtobuf
+	JSON     = sr.TypeJSON
 )
 
 // Schema is a registered schema.
 type Schema struct {
 	ID         int
-	Type       Type
+	Type       sr.SchemaType
 	Text       string
 	References []Reference
 }
 
-// Reference is a schema that another one uses.
-type Reference struct {
-	Name    string `json:"name"` // of a type in Avro, of an imported file in Protobuf
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
-}
+// Reference locates a schema's dependency: a named type in Avro, or an imported file in Protobuf.
+type Reference = sr.SchemaReference
 
-// ErrNotFound is matched by errors about subjects, versions and ids that the registry does not
-// have.
+// ErrNotFound matches the error for an unknown subject, version or id.
 var ErrNotFound = errors.New("not found in the schema registry")
 
 type notFound struct{ error }
@@ -71,7 +60,7 @@ func (notFound) Is(target error) bool { return target == ErrNotFound }
 
 const (
 	requestTimeout = 10 * time.Second
-	maxAnswer      = 16 << 20
+	maxResponse    = 16 << 20
 )
 
 // Validate reports everything that is wrong with the options. It does no I/O.
@@ -92,142 +81,97 @@ func (c *Client) Validate() error {
 	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
-// ByID returns the schema with an id.
-func (c *Client) ByID(ctx context.Context, id int) (Schema, error) {
-	s, err := c.schema(ctx, fmt.Sprintf("/schemas/ids/%d", id))
-	s.ID = id
-	return s, err
-}
+// ByID returns the schema with the given id.
+func (c *Client) ByID(ctx context.Context, id int) (Schema, error) { return c.byID(ctx, "schema", id) }
 
-// Serialized returns the schema with an id as a base64 file descriptor, which registries have for
-// Protobuf.
+// Serialized is like ByID, but returns a Protobuf schema as a base64 file descriptor.
 func (c *Client) Serialized(ctx context.Context, id int) (Schema, error) {
-	s, err := c.schema(ctx, fmt.Sprintf("/schemas/ids/%d?format=serialized", id))
-	s.ID = id
-	return s, err
+	return c.byID(sr.WithParams(ctx, sr.Format("serialized")), "serialized schema", id)
 }
 
-// Version returns a version of a subject.
+func (c *Client) byID(ctx context.Context, form string, id int) (Schema, error) {
+	return c.cached(ctx, fmt.Sprint(form, " ", id), func(ctx context.Context, api *sr.Client) (Schema, error) {
+		s, err := api.SchemaByID(ctx, id)
+		return Schema{ID: id, Type: s.Type, Text: s.Schema, References: s.References}, err
+	})
+}
+
+// Version returns one version of a subject.
 func (c *Client) Version(ctx context.Context, subject string, version int) (Schema, error) {
-	return c.schema(ctx, subjectPath(subject)+"/"+strconv.Itoa(version))
+	return c.cached(ctx, fmt.Sprint("version ", version, " of ", subject), getVersion(subject, version))
 }
 
-// Latest returns the newest version of a subject. It asks the registry at every call.
+// Latest returns the newest version of a subject. The result is not cached.
 func (c *Client) Latest(ctx context.Context, subject string) (Schema, error) {
-	return c.get(ctx, subjectPath(subject)+"/latest")
+	return send(ctx, c, getVersion(subject, -1))
 }
 
-// Versions returns the numbers of a subject's versions, in ascending order.
-func (c *Client) Versions(ctx context.Context, subject string) (numbers []int, err error) {
-	return numbers, c.do(ctx, http.MethodGet, subjectPath(subject), nil, &numbers)
-}
-
-// Register adds a version to a subject, unless it has the schema already. It returns the schema's
-// id.
-func (c *Client) Register(ctx context.Context, subject string, s Schema) (id int, err error) {
-	var answer struct{ ID int }
-	body := map[string]any{"schema": s.Text, "schemaType": s.Type}
-	err = c.do(ctx, http.MethodPost, subjectPath(subject), body, &answer)
-	return answer.ID, err
-}
-
-func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) + "/versions" }
-
-func (c *Client) cached(path string) (Schema, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, ok := c.byPath[path]
-	return s, ok
-}
-
-// schema returns a schema that never changes.
-func (c *Client) schema(ctx context.Context, path string) (Schema, error) {
-	if s, ok := c.cached(path); ok {
-		return s, nil
+func getVersion(subject string, version int) request[Schema] {
+	return func(ctx context.Context, api *sr.Client) (Schema, error) {
+		s, err := api.SchemaByVersion(ctx, subject, version)
+		return Schema{ID: s.ID, Type: s.Type, Text: s.Schema.Schema, References: s.References}, err
 	}
-	answer := c.asking.DoChan(path, func() (any, error) {
-		if s, ok := c.cached(path); ok { // another request has just finished
+}
+
+// Versions returns a subject's version numbers in ascending order.
+func (c *Client) Versions(ctx context.Context, subject string) ([]int, error) {
+	return send(ctx, c, func(ctx context.Context, api *sr.Client) ([]int, error) {
+		return api.SubjectVersions(ctx, subject)
+	})
+}
+
+// Register adds a schema to a subject and returns the schema's id. It is idempotent.
+func (c *Client) Register(ctx context.Context, subject string, s Schema) (id int, err error) {
+	return send(ctx, c, func(ctx context.Context, api *sr.Client) (int, error) {
+		return api.RegisterSchema(ctx, subject, sr.Schema{Schema: s.Text, Type: s.Type, References: s.References}, -1, -1)
+	})
+}
+
+type request[T any] func(context.Context, *sr.Client) (T, error)
+
+func (c *Client) cached(ctx context.Context, resource string, get request[Schema]) (Schema, error) {
+	result := c.inFlight.DoChan(resource, func() (any, error) {
+		if s, ok := c.cache.Load(resource); ok {
 			return s, nil
 		}
-		s, err := c.get(context.WithoutCancel(ctx), path) // others may be waiting for it
+		s, err := send(context.WithoutCancel(ctx), c, get) // other callers may be waiting
 		if err == nil {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if c.byPath == nil {
-				c.byPath = map[string]Schema{}
-			}
-			c.byPath[path] = s
+			c.cache.Store(resource, s)
 		}
 		return s, err
 	})
 	select {
-	case r := <-answer:
+	case r := <-result:
 		return r.Val.(Schema), r.Err
 	case <-ctx.Done():
 		return Schema{}, ctx.Err()
 	}
 }
 
-func (c *Client) get(ctx context.Context, path string) (Schema, error) {
-	var answer struct {
-		ID         int         `json:"id"`
-		Type       Type        `json:"schemaType"`
-		Text       string      `json:"schema"`
-		References []Reference `json:"references"`
-	}
-	if err := c.do(ctx, http.MethodGet, path, nil, &answer); err != nil {
-		return Schema{}, err
-	}
-	s := Schema(answer)
-	if s.Type == "" { // registries leave out the oldest type
-		s.Type = Avro
-	}
-	return s, nil
-}
-
-// do sends a request. An error of kind Retry may go away, one of kind Invalid does not.
-func (c *Client) do(ctx context.Context, method, path string, body, answer any) error {
+// send runs a request with a timeout, a response size limit, and no redirects that leak credentials.
+func send[T any](ctx context.Context, c *Client, do request[T]) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	sent, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	if body == nil {
-		sent = nil
-	}
-	r, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.URL, "/")+path, bytes.NewReader(sent))
-	if err != nil {
-		return base.WithKind(base.Invalid, err)
-	}
-	r.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
-	r.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
-	if err := c.authorize(r); err != nil {
-		return err
-	}
 	client := *cmp.Or(c.HTTP, http.DefaultClient)
+	client.Transport = limitedTransport{cmp.Or(client.Transport, http.DefaultTransport)}
 	if client.CheckRedirect == nil {
 		client.CheckRedirect = redirect.Check
 	}
-	a, err := client.Do(r)
-	if errors.Is(err, redirect.ErrRefused) {
-		return base.WithKind(base.Invalid, fmt.Errorf("ask the schema registry: %w", err))
+	api, err := sr.NewClient(sr.URLs(c.URL), sr.HTTPClient(&client), sr.PreReq(c.authorize))
+	if err == nil {
+		result, err = do(ctx, api)
 	}
-	if err != nil {
-		return base.WithKind(base.Retry, fmt.Errorf("ask the schema registry: %w", err))
+	return result, c.classify(err)
+}
+
+type limitedTransport struct{ next http.RoundTripper }
+
+func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(r)
+	if err == nil {
+		response.Body = http.MaxBytesReader(nil, response.Body, maxResponse)
 	}
-	defer a.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer))
-	if err != nil {
-		return base.WithKind(base.Retry, fmt.Errorf("read the schema registry's answer: %w", err))
-	}
-	if a.StatusCode != http.StatusOK {
-		return c.refused(a.StatusCode, path, text)
-	}
-	if err := json.Unmarshal(text, answer); err != nil {
-		return base.WithKind(base.Invalid, fmt.Errorf("%s does not answer like a schema registry: %w", c.URL, err))
-	}
-	return nil
+	return response, err
 }
 
 func (c *Client) authorize(r *http.Request) error {
@@ -248,19 +192,29 @@ func (c *Client) authorize(r *http.Request) error {
 	return nil
 }
 
-// refused returns the error for an answer with another status than 200.
-func (c *Client) refused(status int, path string, text []byte) error {
-	var answer struct{ Message string }
-	if json.Unmarshal(text, &answer) != nil || answer.Message == "" {
-		answer.Message = http.StatusText(status)
+// classify gives an error from the API its kind.
+func (c *Client) classify(err error) error {
+	var response *sr.ResponseError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, new(*json.SyntaxError)), errors.As(err, new(*json.UnmarshalTypeError)),
+		errors.As(err, new(*http.MaxBytesError)):
+		return base.WithKind(base.Invalid, fmt.Errorf("%s does not respond like a schema registry: %w", c.URL, err))
+	case errors.Is(err, redirect.ErrRefused), base.KindOf(err) == base.Invalid:
+		return base.WithKind(base.Invalid, fmt.Errorf("query the schema registry: %w", err))
+	case !errors.As(err, &response):
+		return base.WithKind(base.Retry, fmt.Errorf("query the schema registry: %w", err))
 	}
-	err := fmt.Errorf("the schema registry %s answers %s with %d: %.300s", c.URL, path, status, answer.Message)
+	status := response.StatusCode
+	err = fmt.Errorf("the schema registry returned %d for %s: %.300s", status, response.URL,
+		cmp.Or(response.Message, http.StatusText(status)))
 	switch {
 	case status == http.StatusNotFound:
 		return base.WithKind(base.Invalid, notFound{err})
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return base.WithKind(base.Invalid,
-			fmt.Errorf("%w: check the user %q, its password and its rights", err, c.User))
+			fmt.Errorf("%w: check the user %q, its password and its permissions", err, c.User))
 	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
 		return base.WithKind(base.Retry, err)
 	}

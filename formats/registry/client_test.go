@@ -41,7 +41,7 @@ func TestVersions(t *testing.T) {
 }
 
 // Many readers that start together ask for a schema once.
-func TestReadersShareRequests(t *testing.T) {
+func TestConcurrentLookupsAreCoalesced(t *testing.T) {
 	server := registrytest.New(t)
 	id := server.Add("s", registry.Schema{Type: registry.Avro, Text: `"string"`})
 	c := server.Client()
@@ -106,5 +106,17 @@ func TestRedirectKeepsThePassword(t *testing.T) {
 	c := &registry.Client{URL: moved.URL, Password: "s3cret"}
 	if _, err := c.ByID(t.Context(), 1); base.KindOf(err) != base.Invalid {
 		t.Errorf("got %v, want a permanent error", err)
+	}
+}
+
+func TestPermanentErrors(t *testing.T) {
+	for _, body := range []string{"<html>", "[]", `{"schema":"` + strings.Repeat("x", 17<<20) + `"}`} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
+		defer server.Close()
+		for _, c := range []*registry.Client{{URL: server.URL}, {URL: server.URL, PasswordFile: "missing"}} {
+			if _, err := c.ByID(t.Context(), 1); base.KindOf(err) != base.Invalid {
+				t.Errorf("response %.20q: got %v, want a permanent error", body, err)
+			}
+		}
 	}
 }
