@@ -218,9 +218,6 @@ func (x *index) ensure(hash uint64, key []byte, fresh func(slot uint32)) uint32 
 // find sets dst to the slot of each row's key, to NoSlot, or to otherKey if it takes a longer search, and reports whether
 // any is not a slot.
 func (x *index) find(s *probes, hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) (some bool) {
-	if x.isNear() {
-		return x.findNear(hashes, keys, rows, dst)
-	}
 	x.guess(s, hashes, rows, dst)
 	return x.keys.confirm(&s.cells, keys, rows, dst)
 }

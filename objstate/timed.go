@@ -25,7 +25,6 @@ type TimedEntries struct {
 	behind  []uint32    // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
 	loose   ExternalLog // nil: there are none
 	suffix  []byte      // scratch of Put
-	ahead   rowsAhead
 }
 
 // The kinds of event, as ids in the set. Events of equal time happen in this order.
@@ -185,7 +184,6 @@ func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) err
 		if !ok {
 			break
 		}
-		t.warm()
 		t.passed = x.At - 1
 		switch x.ID {
 		case rowDue:

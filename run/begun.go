@@ -47,7 +47,7 @@ func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Sch
 	if err != nil {
 		return nil // the job does not get this far
 	}
-	graph, err := planner.Bind(r.plan, now)
+	graph, err := planner.Bind(r.plan, now, r.opt.DisableRules...)
 	if err != nil {
 		return nil // the input has lost a column that the run still reads
 	}

@@ -94,7 +94,7 @@ func (r *localRun) mayChange(old *pb.Manifest) error {
 
 // decide binds the job to the current columns of its sources and compares it with old.
 func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
-	graph, err := planner.Bind(r.plan, schemasOf(now))
+	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err != nil {
 		return nil, upgrade.Decision{}, err
 	}

@@ -455,7 +455,7 @@ func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
-	graph, err := planner.Bind(withTables(k.plan, was), schemas)
+	graph, err := planner.Bind(withTables(k.plan, was), schemas, k.opt.DisableRules...)
 	if err == nil && !graph.Matches(manifest) {
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("the graph of worker %q differs from the committed one: "+
 			"start it with the same program and parameters as the coordinator", k.name))

@@ -73,6 +73,7 @@ type flags struct {
 	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
 	Lanes          int             `help:"Number of goroutines per stage (default: one per processor, or fewer if --memory is low)." placeholder:"N"`
 	Rate           amount.Count    `help:"Maximum number of rows to read per second, such as 500 or 10k; 0: no limit." default:"0" placeholder:"ROWS"`
+	DisableRule    []string        `help:"Turn off an optimization that the plan command lists. Results do not change." placeholder:"RULE"`
 	Lease          time.Duration   `help:"Time after which another process may take over from one that does not respond (default ${default})." default:"5s" placeholder:"DURATION"`
 	TakeOver       bool            `help:"Take the job over from the process that is running it."`
 	Wait           bool            `help:"If another process is running the job, wait until it ends instead of exiting."`
@@ -256,6 +257,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		Partitions:      f.Partitions,
 		Lanes:           f.Lanes,
 		Rate:            int(f.Rate),
+		DisableRules:    f.DisableRule,
 		Memory:          max(0, int64(f.Memory)),
 		autoMemory:      f.Memory == memorySize(unsetSize),
 		CacheDir:        f.CacheDir,

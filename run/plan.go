@@ -69,7 +69,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		return 0, err
 	}
 	if !f.Diff {
-		graph, err := planner.Bind(r.plan, schemasOf(now)) // r.plan has the columns of tables
+		graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...) // r.plan has the columns of tables
 		if err == nil {
 			fmt.Fprint(stdout, graph.Describe())
 		}

@@ -98,7 +98,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 			schemas[name] = now[name].schema
 		}
 	}
-	graph, err := planner.Bind(r.plan, schemas)
+	graph, err := planner.Bind(r.plan, schemas, r.opt.DisableRules...)
 	if resume {
 		graph, manifest, err := r.resume(ctx, env, old, graph, err, now)
 		if err != nil || manifest == nil {

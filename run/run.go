@@ -65,6 +65,8 @@ type Options struct {
 	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low
 	Rate        int           // maximum number of rows read per second; 0: no limit
 
+	DisableRules []string // optimizations to turn off, by the names that the plan command prints
+
 	Lease    time.Duration // time after which a process that does not respond loses the job; 0: 5s
 	TakeOver bool          // take the job over from a live process
 	Wait     bool          // wait until the process that runs the job has ended, instead of failing

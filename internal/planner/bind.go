@@ -69,6 +69,7 @@ func (b *binder) bind(n *Node) bool {
 			return false
 		}
 		n.In = append(n.In, b.nodes[in].Out)
+		b.nodes[in].Consumers = append(b.nodes[in].Consumers, n)
 	}
 	if spec.Source != nil {
 		columns, ok := b.schemas[spec.Name]
@@ -117,7 +118,7 @@ func (b *binder) bind(n *Node) bool {
 // Bind binds a plan. schemas holds all columns of each source, by the source's name. The plan holds those
 // of tables. An error of kind Invalid lists all mistakes. The plan of the result also has the operators
 // that captured tables need.
-func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
+func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
 	plan, err := planCaptures(plan, schemas)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, err)
@@ -140,8 +141,10 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema) (*Graph, error) {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %w", errors.Join(again.bad...)))
 	}
 	g := &Graph{Plan: plan, Nodes: again.nodes}
-	g.push()
 	if err := g.divide(); err != nil {
+		return nil, base.WithKind(base.Invalid, err)
+	}
+	if err := g.optimize(disabledRules); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
 	return g, nil

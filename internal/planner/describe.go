@@ -46,8 +46,8 @@ func (g *Graph) Describe() string {
 			for _, state := range operators.Retention(&n.Node) {
 				fmt.Fprintf(&b, "            keeps %s\n", state)
 			}
-			if n.Limit != nil {
-				fmt.Fprintf(&b, "            returns only %s\n", n.Limit)
+			for _, r := range n.Applied {
+				fmt.Fprintf(&b, "            rule %s: %s\n", r.Name, r.Effect)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -26,7 +27,52 @@ type Node struct {
 	Stage int
 	// Inputs lists the inputs of the stage whose rows reach the node, in ascending order. The node's
 	// watermark is the lowest of theirs. It is empty in stage 0.
-	Inputs []uint32
+	Inputs    []uint32
+	Consumers []*Node // the nodes that read its output, once per input
+	Applied   []AppliedRule
+	// ShufflesDictionaries is set if a source's dictionaries reach a shuffle. Only the in-memory exchange
+	// carries them, so the source must emit plain strings on a cluster.
+	ShufflesDictionaries bool
+}
+
+// AppliedRule records an optimization for Graph.Describe.
+type AppliedRule struct{ Name, Effect string }
+
+// onlyConsumer returns the single consumer of n. It returns nil if there are more or none, or if n is nil.
+func (n *Node) onlyConsumer() *Node {
+	if n == nil || len(n.Consumers) != 1 {
+		return nil
+	}
+	return n.Consumers[0]
+}
+
+func (n *Node) hasLateOutput() bool {
+	return slices.ContainsFunc(n.Consumers, func(c *Node) bool { return c.Out.Late })
+}
+
+func (n *Node) supports(f operator.Features) bool {
+	kind, _ := operators.KindOf(n.Spec) // binding has checked it
+	k, ok := kind.(operator.Optimizable)
+	return ok && k.Features(&n.Node).Has(f)
+}
+
+// enable turns a feature on and returns effect, or returns "" if the operator does not support it.
+func (n *Node) enable(f operator.Features, effect string) string {
+	if !n.supports(f) {
+		return ""
+	}
+	n.Enabled |= f
+	return effect
+}
+
+// NewPreAggregator returns the first phase of the aggregation after a shuffle, or nil if it cannot be
+// split. It ignores the hints, because a receiver must read the partial aggregates of earlier runs.
+func (n *Node) NewPreAggregator() *window.PreAggregator {
+	next := n.onlyConsumer()
+	if !n.Shuffles() || next == nil || next.hasLateOutput() {
+		return nil
+	}
+	return window.NewPreAggregator(&next.Node)
 }
 
 // Shuffles reports whether the node sends its rows to another stage.

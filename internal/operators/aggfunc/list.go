@@ -2,6 +2,7 @@ package aggfunc
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -24,12 +25,18 @@ type List struct {
 	under      []*condition      // by aggregate; nil: it counts all rows
 	Values     []*distinctValues // of running aggregates with distinct
 	changelog  bool              // the input may retract rows
-	texts      bool              // some aggregates read a column of text
 	Store      *objstate.Store   // for its memory limit; may be nil
 }
 
-// TakesDictionaries reports whether the columns of text that no aggregate reads may be dictionaries.
-func (g *List) TakesDictionaries() bool { return !g.texts }
+// Features returns ConsumesDictionaries unless an aggregate reads a string column.
+func Features(specs []plan.Agg, in *arrow.Schema) operator.Features {
+	for _, f := range in.Fields() {
+		if operator.IsBytes(f.Type) && slices.ContainsFunc(specs, func(a plan.Agg) bool { return a.Column == f.Name || a.By == f.Name }) {
+			return 0
+		}
+	}
+	return operator.ConsumesDictionaries
+}
 
 func NewList(specs []plan.Agg, in *arrow.Schema, of Context) (*List, error) {
 	g := &List{Specs: specs, changelog: of.Changelog}
@@ -37,9 +44,6 @@ func NewList(specs []plan.Agg, in *arrow.Schema, of Context) (*List, error) {
 		agg, err := NewAggregate(a, in, of)
 		if err != nil {
 			return nil, fmt.Errorf("aggregate %q: %w", a.Name, err)
-		}
-		for _, name := range []string{a.Column, a.By} {
-			g.texts = g.texts || name != "" && operator.IsBytes(in.Field(in.FieldIndices(name)[0]).Type)
 		}
 		c, err := g.condition(a.Filter, in)
 		if err != nil {

@@ -33,9 +33,6 @@ func newChanges(in, out *arrow.Schema) *changes {
 	return &changes{out: out, rows: rowstore.NewColumnar(in.Fields(), 0)}
 }
 
-// TakesDictionaries implements TakesDictionaries.
-func (c *changes) TakesDictionaries(int) (takes, passes bool) { return true, true }
-
 // Batch implements Operator.
 func (c *changes) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	sel, op := b.Sel, arrow.Array(nil)

@@ -39,3 +39,11 @@ func (ChangesKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator
 	}
 	return newChanges(n.In[0].Columns, n.Out.Columns), nil
 }
+
+// Features implements operator.Optimizable.
+func (ChangesKind) Features(n *operator.Node) operator.Features {
+	if n.Spec.Changes.Key != nil {
+		return 0
+	}
+	return operator.ForwardsDictionaries
+}

@@ -54,11 +54,6 @@ func groupColumns() segment.Schema {
 	return segment.Schema{{Name: aggfunc.RowsColumn, Type: types.Int64}}
 }
 
-// TakesDictionaries implements TakesDictionaries.
-func (r *hashAggregate) TakesDictionaries(int) (takes, passes bool) {
-	return r.aggs.TakesDictionaries(), false
-}
-
 // Batch implements Operator.
 func (r *hashAggregate) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if aggfunc.IsPartial(b) {

@@ -82,3 +82,8 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 func (Kind) Retention(*operator.Node) ([]string, error) {
 	return []string{"one result for each key, forever"}, nil
 }
+
+// Features implements operator.Optimizable.
+func (Kind) Features(n *operator.Node) operator.Features {
+	return aggfunc.Features(n.Spec.Aggregate.Aggs, n.In[0].Columns)
+}

@@ -298,11 +298,7 @@ func (a *asOf) match(out operator.Collector) error {
 		pending[i], latest[i] = a.find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
 	}
 	cols, meta := a.due.columns.Build(), a.due.meta
-	defer func() {
-		for _, c := range cols {
-			c.Release()
-		}
-	}()
+	defer release(cols)
 	a.due.meta, a.due.slots = batch.Rows{}, a.due.slots[:0]
 	// Matches come from two tables, so the output is built as two batches.
 	var now, before []int32

@@ -37,14 +37,7 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Columns: arrow.NewSchema(j.out.fields, nil),
 		Timed:   true,
 		Copies:  j.out.copies,
-		Traits: in[0].Project(func(column string) (names []string) { // each left row is emitted at most once
-			for _, c := range j.out.copies {
-				if c.Input == 0 && c.Column == column {
-					names = append(names, c.Name)
-				}
-			}
-			return names
-		}),
+		Traits:  in[0].Project(j.out.namesOf(0)),
 	}
 	for i := range in {
 		out.Reads = append(out.Reads, slices.Concat(in[i].Key, j.out.reads[i]))

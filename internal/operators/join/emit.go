@@ -14,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
-	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -111,26 +110,17 @@ func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 	return out
 }
 
-// UseDictionaries implements RepeatsText. The texts of an input repeat if its keys are unique, and those of the other
-// one are not.
-func (j *join) UseDictionaries() {
-	c := &j.emitter.columns
-	side := slices.IndexFunc(j.sides[:], func(s joinSide) bool { return s.unique })
-	if side < 0 || j.sides[1-side].unique || j.spec.How != plan.InnerJoin || j.emitter.project != nil {
-		return
-	}
-	c.dictionarySide, j.emitter.spreads[side] = side, false // spread would keep the batch's texts as they are
-	fields := slices.Clone(c.schema.Fields())
-	for i, s := range c.from {
+// encodeStrings makes gather return the strings of one side as dictionaries.
+func (p *pairColumns) encodeStrings(side int) {
+	p.dictionarySide = side
+	fields := slices.Clone(p.schema.Fields())
+	for i, s := range p.from {
 		if s.side == side && operator.IsBytes(fields[i].Type) {
 			fields[i].Type = operator.DictionaryType(fields[i].Type)
 		}
 	}
-	c.schema = arrow.NewSchema(fields, nil)
+	p.schema = arrow.NewSchema(fields, nil)
 }
-
-// TakesDictionaries implements TakesDictionaries.
-func (j *join) TakesDictionaries(int) (takes, passes bool) { return true, false }
 
 // timesBefore returns a timestamp column of times[i] - distance, in microseconds.
 func timesBefore(times []int64, distance int64) arrow.Array {
@@ -162,43 +152,14 @@ func takeOrNull(c arrow.Array, rows []int32) arrow.Array {
 	return batch.Take(all, idx)
 }
 
-// storedColumn returns the column of state with the stored values of a column of the other input.
-func (j *join) storedColumn(from pairSource) *objstate.Column {
-	s := j.state[from.side]
-	return &s.table.Cols[s.rows.Fields[from.stored].Col]
-}
-
-// numbers implements pairNumbers.
-func (j *join) numbers(from pairSource) (values []int64, null func(i int) bool) {
-	if from.side == j.in {
-		c := j.b.Cols[from.column]
-		if c.NullN() > 0 {
-			null = c.IsNull
-		}
-		return batch.Int64s(c), null
-	}
-	c := j.storedColumn(from)
-	if c.Valid != nil {
-		null = func(i int) bool { return !c.Valid[i] }
-	}
-	return c.Ints, null
-}
-
 // applyCondition filters pairs in place by the residual predicate. If it cannot be evaluated for a
 // pair, the probe row becomes a dead letter.
 func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, error) {
-	switch {
-	case j.condition == nil || len(pairs) == 0:
+	if j.condition == nil || len(pairs) == 0 {
 		return pairs, nil
-	case j.tests != nil:
-		return j.tests.match(j.in, j.numbers, pairs), nil
 	}
 	cols := j.conditionColumns.gather(j, pairs)
-	defer func() {
-		for _, c := range cols {
-			c.Release()
-		}
-	}()
+	defer release(cols)
 	var err error
 	j.passed, err = j.condition.Select(cols, len(pairs), nil, j.passed[:0])
 	var bad *kernel.RowErrors
@@ -219,38 +180,30 @@ func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, err
 // pairEmitter turns pairs into output batches.
 type pairEmitter struct {
 	columns pairColumns
-	out     *arrow.Schema
 	project operator.Operator // nil if the gathered columns are the output
-	chosen  pairChoice
-	spreads [2]bool // by input: see canSpread
+	filter  *pairFilter       // nil without a runtime filter
 }
 
-func newPairEmitter(j *joinPlan, out *arrow.Schema) (*pairEmitter, error) {
-	e := &pairEmitter{columns: j.columnsFor(j.out.exprs...), out: out}
-	e.spreads = [2]bool{e.columns.canSpread(0), e.columns.canSpread(1)}
-	plain := len(j.out.exprs) == len(e.columns.from)
-	for i, x := range j.out.exprs {
-		plain = plain && x.Op == plan.OpCol && e.columns.schema.Field(i).Name == x.Column
+func newPairEmitter(j *joinPlan, n *operator.Node, filter operator.RuntimeFilter) (e *pairEmitter, err error) {
+	e = &pairEmitter{columns: j.columnsFor(j.out.exprs...)}
+	if j.computesColumns() {
+		e.project, err = stateless.NewProject(j.out.exprs, e.columns.schema, n.Out.Columns)
+		return e, err
 	}
-	if plain {
-		e.columns.schema = out
-		return e, nil
+	e.columns.schema = n.Out.Columns
+	if filter != nil {
+		e.filter = newPairFilter(filter, e.columns)
 	}
-	var err error
-	e.project, err = stateless.NewProject(j.out.exprs, e.columns.schema, out)
-	return e, err
+	if n.Enabled.Has(operator.EmitDictionaries) {
+		e.columns.encodeStrings(j.dimension())
+	}
+	return e, nil
 }
 
 // emit materializes and emits pairs of the current batch.
 func (e *pairEmitter) emit(j *join, pairs []pair, out operator.Collector) error {
-	if pairs = e.chosen.of(j, pairs); len(pairs) == 0 {
+	if pairs = e.filter.apply(j, pairs); len(pairs) == 0 {
 		return nil
-	}
-	if e.spreads[j.in] && j.along(pairs) {
-		j.b.Retain()
-		d := batch.Derive(j.b, e.columns.schema, e.columns.spread(j, pairs))
-		d.Rows, d.Sel = j.rowsAlong(pairs)
-		return e.send(d, out)
 	}
 	d := batch.New(e.columns.schema, e.columns.gather(j, pairs), len(pairs), nil)
 	d.Rows = j.rowsOf(pairs)
@@ -333,9 +286,7 @@ func (e *pairEmitter) emitUnmatched(j *join, side int, out operator.Collector) e
 			cols[i] = array.MakeArrayOfNull(memory.DefaultAllocator, e.columns.schema.Field(i).Type, n)
 		}
 	}
-	for _, c := range stored {
-		c.Release()
-	}
+	release(stored)
 	d := batch.New(e.columns.schema, cols, n, nil)
 	d.Rows = w.meta
 	w.ends, w.meta = nil, batch.Rows{}

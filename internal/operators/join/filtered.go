@@ -1,59 +1,93 @@
 package join
 
 import (
+	"errors"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
-	"github.com/sabot-stream/sabot/objstate"
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// barrenRows finds the rows of an input of a join that fail the part of the condition which reads no other row, so that
-// they have no match. They have to be stored, because rows of the other input may wait until they know that, but only
-// without their texts.
+// sideFilter holds the conjuncts of an inner join's condition that read only one side. A row that fails
+// them can never match, so it is not stored. On a unique side it leaves a marker instead: an entry
+// without values, which detects duplicates and tells the other side's rows to stop waiting.
 //
-// The stored text of any other row is not empty. Barren rows are thus known as such, and have no match either if a
-// changed job has another condition.
-type barrenRows struct {
-	layout *rowstore.Rows
-	tests  *pairTests // nil: there are none by the current condition
-	pairs  []pair     // scratch
-	rows   []int32
-	slots  []uint32
+// The filter always applies, whatever the column types. If a later version of the job widens the
+// condition, filtered rows therefore still match nothing.
+type sideFilter struct {
+	columns   pairColumns
+	predicate *kernel.Program
+	selected  []int32
+	passes    []bool // by batch row
 }
 
-// store stores the barren ones among new rows of an input, and returns the others in the memory of rows and slots.
-func (b *barrenRows) store(
-	in int, numbers pairNumbers, cols []objstate.Column, rows []int32, slots []uint32,
-) ([]int32, []uint32) {
-	if b == nil || b.tests == nil || len(rows) == 0 {
-		return rows, slots
+// newSideFilter returns the filter of a side, or nil if it has none.
+func newSideFilter(j *joinPlan, side int) (*sideFilter, error) {
+	if j.spec.How != plan.InnerJoin || j.spec.Where == nil || j.names.in[side].Changelog {
+		return nil, nil
 	}
-	b.pairs, b.rows, b.slots = b.pairs[:0], b.rows[:0], b.slots[:0]
-	for k, row := range rows {
-		b.pairs = append(b.pairs, pair{probe: int32(k), row: row})
+	own := slices.DeleteFunc(conjuncts(j.where), func(e plan.Expr) bool {
+		from := j.columnsFor(e).from
+		return len(from) == 0 || slices.ContainsFunc(from, func(s pairSource) bool { return s.side != side })
+	})
+	if len(own) == 0 {
+		return nil, nil
 	}
-	others, n := b.tests.match(in, numbers, b.pairs), 0
-	for k, row := range rows {
-		if n < len(others) && others[n].probe == int32(k) {
-			rows[n], slots[n] = row, slots[k]
-			n++
-			continue
-		}
-		b.rows, b.slots = append(b.rows, row), append(b.slots, slots[k])
+	all := own[0]
+	for _, e := range own[1:] {
+		all = all.And(e)
 	}
-	b.layout.PutNumbers(cols, b.rows, b.slots)
-	strs := cols[b.layout.Texts].Strings
-	for _, slot := range b.slots {
-		strs[slot] = ""
-	}
-	return rows[:n], slots[:n]
+	f := &sideFilter{columns: j.columnsFor(all)}
+	var err error
+	f.predicate, err = kernel.Compile(all, f.columns.schema)
+	return f, err
 }
 
-// without removes the pairs whose stored row is barren, given the columns of its table.
-func (b *barrenRows) without(pairs []pair, cols []objstate.Column) []pair {
-	if b == nil {
+// apply flags the probes that fail the filter.
+func (f *sideFilter) apply(b *batch.Batch, probes []probeRow) (err error) {
+	cols := make([]arrow.Array, len(f.columns.from))
+	for i, from := range f.columns.from {
+		cols[i] = b.Cols[from.column]
+	}
+	f.selected, err = f.predicate.Select(cols, b.N, b.Sel, f.selected[:0])
+	// An evaluation error matters only if the row finds a partner. The full condition reports it then.
+	if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
+		f.selected, err = append(f.selected, failed.Rows...), nil
+	}
+	f.passes = append(f.passes[:0], make([]bool, b.N)...)
+	for _, row := range f.selected {
+		f.passes[row] = true
+	}
+	for i := range probes {
+		probes[i].filtered = !f.passes[probes[i].row]
+	}
+	return err
+}
+
+// insertMarker records that the only row of a key was filtered.
+func (s *joinState) insertMarker(x *probeRow) {
+	if s.expires != nil {
+		s.expires.Put(x.slot, x.at, nil)
+	} else {
+		s.table.Put(x.slot, nil)
+	}
+}
+
+// isMarker reports whether a key suffix belongs to a marker, which has no sequence number.
+func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || timed && len(suffix) == 8 }
+
+// withoutMarkers removes, in place, the pairs whose build entry is a marker.
+func (s *joinState) withoutMarkers(pairs []pair) []pair {
+	if s.unique {
+		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.table.Suffix(p.stored), s.expires != nil) })
+	}
+	if s.rows.Texts < 0 {
 		return pairs
 	}
-	strs := cols[b.layout.Texts].Strings
-	return slices.DeleteFunc(pairs, func(p pair) bool { return p.stored != objstate.NoSlot && strs[p.stored] == "" })
+	// Earlier versions stored a filtered row with an empty string column, which no real row has.
+	strs := s.table.Cols[s.rows.Texts].Strings
+	return slices.DeleteFunc(pairs, func(p pair) bool { return strs[p.stored] == "" })
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // join is a symmetric hash join. Each batch probes the other side's table and is then inserted into
@@ -25,7 +24,6 @@ type join struct {
 	// the columns that condition reads
 	conditionColumns pairColumns
 	condition        *kernel.Program // the residual predicate; nil for a pure equi-join
-	tests            *pairTests      // the same condition, if it only compares numbers
 	emitter          *pairEmitter
 	closed           base.Time // see Lane.Closed
 	latest           base.Time // see operator.Finalizer
@@ -64,7 +62,7 @@ type joinState struct {
 	until      int                    // batch column with the expiry time; see expiry.until
 	log        *batchLog              // nil if all rows go to the table
 	unmatched  *unmatchedRows         // outer rows that have expired
-	barren     *barrenRows            // nil if no predicate was pushed down to this side
+	filter     *sideFilter            // nil if no predicate was pushed down to this side
 	newRows    []int32                // batch rows whose values are not written yet
 	newEntries []uint32               // their entries
 }
@@ -78,6 +76,7 @@ type probeRow struct {
 	degree   int32     // number of matches
 	keyFound bool      // the build side has a row with this key, matching or not
 	null     bool      // the key contains a null, so it matches nothing
+	filtered bool      // see sideFilter
 }
 
 // The state columns that precede a side's own columns.
@@ -99,25 +98,20 @@ func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		}
 	}
 	for i, s := range j.state {
-		s.log = newBatchLog(j, i)
+		if n.Enabled.Has(operator.IndexLazily) && p.canLog(i) {
+			s.log = newBatchLog(s, j.watermark)
+		}
+		if s.filter, err = newSideFilter(p, i); err != nil {
+			return nil, err
+		}
 	}
 	if p.spec.Where != nil {
 		j.conditionColumns = p.columnsFor(p.where)
 		if j.condition, err = kernel.Compile(p.where, j.conditionColumns.schema); err != nil {
 			return nil, err
 		}
-		j.tests = newPairTests(p.where, j.conditionColumns)
 	}
-	for i, s := range j.state {
-		if p.spec.How != plan.InnerJoin || s.rows.Texts < 0 {
-			continue
-		}
-		s.barren = &barrenRows{layout: s.rows}
-		if j.tests != nil && !n.In[i].Changelog { // a retraction looks for the whole row
-			s.barren.tests = j.tests.only(i)
-		}
-	}
-	j.emitter, err = newPairEmitter(p, n.Out.Columns)
+	j.emitter, err = newPairEmitter(p, n, lane.Filter)
 	return j, err
 }
 
@@ -148,7 +142,6 @@ func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
-	other := j.state[1-in]
 	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are
 	// in memory.
 	if j.logs = j.state[in].log != nil && j.keys.Complete(); j.logs {
@@ -159,32 +152,13 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	if err := j.prepareProbes(out); err != nil {
 		return err
 	}
-	bounded := j.spec.Window != nil || j.bounded
-	for v := range j.probes {
-		x := &j.probes[v]
-		if x.null {
-			continue
-		}
-		for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
-			x.keyFound = true
-			if bounded && !j.inTimeBounds(x, e) {
-				continue
-			}
-			j.candidates = append(j.candidates, pair{})
-			p := &j.candidates[len(j.candidates)-1] // filled in place; see addProbe
-			p.probe, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
-			if n := len(j.candidates); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, b, other.width(e)) {
-				if err := j.emitMatches(out); err != nil {
-					return err
-				}
-			}
-			if other.unique {
-				break // avoids a cache miss on the next link
-			}
+	if f := j.state[in].filter; f != nil {
+		if err := f.apply(b, j.probes); err != nil {
+			return err
 		}
 	}
 	// Degrees must be complete before lateness is judged and outer rows are emitted.
-	if err := j.emitMatches(out); err != nil {
+	if err := j.probe(out); err != nil {
 		return err
 	}
 	j.countMissed(out)

@@ -52,16 +52,7 @@ func (j *joinPlan) traits() operator.Traits {
 		changes = changes || j.sides[i].outer && !j.defersOuter
 	}
 	t := operator.Traits{Changelog: changes}
-	names := func(side int) func(string) []string {
-		return func(column string) (out []string) {
-			for _, c := range j.out.copies {
-				if c.Input == side && c.Column == column {
-					out = append(out, c.Name)
-				}
-			}
-			return out
-		}
-	}
+	names := j.out.namesOf
 	for i := range in {
 		if j.isExistence() && i == 1 {
 			break
@@ -200,6 +191,9 @@ func (w joinView) ExpiredBefore(at operator.Instant) base.Time {
 
 // Live implements RowView.
 func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
+	if isMarker(suffix, w.timed) {
+		return false
+	}
 	return !w.timed || len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
 }
 
@@ -223,4 +217,21 @@ func (Kind) Retention(n *operator.Node) ([]string, error) {
 		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], j.describeRetention(i), operator.SizeOfRow(j.sides[i].fields)))
 	}
 	return out, nil
+}
+
+// Features implements operator.Optimizable.
+func (Kind) Features(n *operator.Node) operator.Features {
+	j, _ := planJoin(n.Spec, n.In) // Bind has checked it
+	f := operator.ConsumesDictionaries
+	if j.canLog(0) || j.canLog(1) {
+		f |= operator.IndexLazily
+	}
+	// A projection can fail for a row after a runtime filter has dropped other rows in its favor.
+	if j.computesColumns() {
+		return f
+	}
+	if j.dimension() >= 0 {
+		f |= operator.EmitDictionaries
+	}
+	return f | operator.MaterializeLate
 }

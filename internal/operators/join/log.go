@@ -50,12 +50,8 @@ const (
 )
 
 // newBatchLog returns an empty log for side s, for which joinPlan.canLog must hold.
-func newBatchLog(j *join, i int) *batchLog {
-	s, of := j.state[i], j.names.in[i]
-	if !s.expiry.timed || s.tracksDegree || s.outer || s.unique || s.existenceOnly || s.dropOnMatch || of.Changelog {
-		return nil
-	}
-	l := &batchLog{s: s, after: s.expiry.after, watermark: j.watermark, replays: s.uniquePartner}
+func newBatchLog(s *joinState, watermark base.Time) *batchLog {
+	l := &batchLog{s: s, after: s.expiry.after, watermark: watermark, replays: s.uniquePartner}
 	s.expires.AttachLog(l)
 	return l
 }

@@ -225,11 +225,7 @@ func isIdentity(rows []int32, n int) bool {
 // evaluated, the row becomes a dead letter.
 func (l *lookup) applyCondition(b *batch.Batch, table *foundRows, rows, found []int32, out operator.Collector) ([]int32, error) {
 	cols := l.take(b, table, rows, found)
-	defer func() {
-		for _, c := range cols {
-			c.Release()
-		}
-	}()
+	defer release(cols)
 	passed, err := l.condition.Select(cols, len(rows), nil, nil)
 	var bad *kernel.RowErrors
 	if !errors.As(err, &bad) {
@@ -263,9 +259,7 @@ func (l *lookup) take(b *batch.Batch, table *foundRows, rows, found []int32) []a
 }
 
 func (t *foundRows) release() {
-	for _, c := range t.cols {
-		c.Release()
-	}
+	release(t.cols)
 }
 
 func (t *foundRows) retain() {

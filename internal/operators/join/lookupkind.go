@@ -119,14 +119,7 @@ func (LookupKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		Columns: arrow.NewSchema(l.out.fields, nil),
 		Timed:   in[0].Timed,
 		Copies:  l.out.copies,
-		Traits: in[0].Project(func(column string) (names []string) {
-			for _, c := range l.out.copies {
-				if c.Input == 0 && c.Column == column {
-					names = append(names, c.Name)
-				}
-			}
-			return names
-		}),
+		Traits:  in[0].Project(l.out.namesOf(0)),
 	}
 	out.Unique = nil // the table may have several rows of a key
 	for i := range in {

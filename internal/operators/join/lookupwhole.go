@@ -84,9 +84,7 @@ type tableReader struct {
 
 func (r *tableReader) release() {
 	for _, parts := range r.parts {
-		for _, p := range parts {
-			p.Release()
-		}
+		release(parts)
 	}
 }
 

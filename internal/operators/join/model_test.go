@@ -77,15 +77,17 @@ func (g *joinRig) noteOf(x *joinRow) any {
 }
 
 func (g *joinRig) Open() {
-	op, err := Kind{}.Open(g.node, operator.Lane{Store: g.disk.Resume(), Now: time.Now})
-	if err != nil {
-		g.t.Fatal(err)
+	lane := operator.Lane{Store: g.disk.Resume(), Now: time.Now}
+	g.node.Enabled = Kind{}.Features(g.node)
+	if g.ignores && g.node.Enabled.Has(operator.MaterializeLate) {
+		lane.Filter = optest.DropOnes{Column: 1, Rest: []int{0, 2}, T: g.t}
 	}
-	g.op = op
-	if g.ignores {
-		op.(operator.Asker).Ask(optest.DropOnes{Column: 1, Rest: []int{0, 2}, T: g.t})
-	} else if g.dictionaries {
-		op.(operator.RepeatsText).UseDictionaries()
+	if !g.dictionaries {
+		g.node.Enabled &^= operator.EmitDictionaries
+	}
+	var err error
+	if g.op, err = (Kind{}).Open(g.node, lane); err != nil {
+		g.t.Fatal(err)
 	}
 }
 
@@ -174,7 +176,7 @@ func (g *joinRig) Batch(in int) {
 	if slices.Contains(signs, -1) {
 		b.Signs = signs
 	}
-	if err := g.op.Batch(in, optest.WithDictionaries(g.r, g.op, in, b), g); err != nil {
+	if err := g.op.Batch(in, optest.WithDictionaries(g.r, Kind{}.Features(g.node), b), g); err != nil {
 		g.t.Fatal(err)
 	}
 }

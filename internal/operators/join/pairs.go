@@ -28,3 +28,9 @@ type pairSource struct {
 	stored int   // index among the side's stored columns
 	before int64 // for a window bound: microseconds before the window's end
 }
+
+func release(cols []arrow.Array) {
+	for _, c := range cols {
+		c.Release()
+	}
+}

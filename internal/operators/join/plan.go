@@ -95,7 +95,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 		}
 	}
 	only := -1
-	if s.How == plan.SemiJoin || s.How == plan.AntiJoin {
+	if j.isExistence() {
 		only = 0
 	}
 	var err error
@@ -138,7 +138,7 @@ func (j *joinPlan) side(i int, outer bool) {
 	me, other, of := &j.sides[i], j.names.in[1-i], j.names.in[i]
 	me.outer = outer
 	me.unique = !of.Changelog && of.IsUnique(of.Key)
-	exists := j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
+	exists := j.isExistence()
 	me.uniquePartner = !other.Changelog && other.IsUnique(other.Key) && j.spec.Window == nil
 	me.existenceOnly = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
 	me.tracksDegree = outer || exists && i == 0
@@ -219,10 +219,7 @@ func conjuncts(e plan.Expr) []plan.Expr {
 // restart, so it must not change.
 func (j *joinPlan) describeRetention(i int) string {
 	s, what := &j.sides[i], "every row"
-	switch {
-	case s.existenceOnly:
-		what = "one row for each key"
-	case s.unique:
+	if s.existenceOnly || s.unique {
 		what = "one row for each key"
 	}
 	if s.uniquePartner {
@@ -239,4 +236,27 @@ func (j *joinPlan) describeRetention(i int) string {
 		return fmt.Sprintf("%s, for %s", what, time.Duration(e.after)*time.Microsecond)
 	}
 	return what + ", forever"
+}
+
+// canLog reports whether side i can use a batchLog: its rows must expire after a fixed time, and must
+// not be updated, deleted or looked up by their own side before that.
+func (j *joinPlan) canLog(i int) bool {
+	s := &j.sides[i]
+	return s.expiry.timed && !s.tracksDegree && !s.unique && !s.existenceOnly
+}
+
+// computesColumns reports whether the output needs a projection after the columns are gathered.
+func (j *joinPlan) computesColumns() bool {
+	read, _ := j.names.read(j.out.exprs)
+	return !slices.EqualFunc(j.out.exprs, read.Fields(), func(e plan.Expr, f arrow.Field) bool {
+		return e.Op == plan.OpCol && e.Column == f.Name
+	})
+}
+
+// dimension returns the unique side of a many-to-one inner join, whose values repeat in the output, or -1.
+func (j *joinPlan) dimension() int {
+	if j.spec.How != plan.InnerJoin || j.sides[0].unique == j.sides[1].unique {
+		return -1
+	}
+	return slices.IndexFunc(j.sides[:], func(s joinSide) bool { return s.unique })
 }

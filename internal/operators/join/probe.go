@@ -9,16 +9,51 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
+// probe pairs each probe row with the build entries of its key, and emits the matches.
+func (j *join) probe(out operator.Collector) error {
+	other := j.state[1-j.in]
+	bounded := j.spec.Window != nil || j.bounded
+	for v := range j.probes {
+		x := &j.probes[v]
+		if x.null {
+			continue
+		}
+		for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
+			if x.keyFound = true; x.filtered {
+				break
+			}
+			if bounded && !j.inTimeBounds(x, e) {
+				continue
+			}
+			j.candidates = append(j.candidates, pair{})
+			p := &j.candidates[len(j.candidates)-1] // filled in place; see addProbe
+			p.probe, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
+			// Emit in chunks, so that a key with many rows cannot exhaust memory.
+			if n := len(j.candidates); n%operator.WidthEvery == 0 && operator.FullOfPairs(n, j.b, other.width(e)) {
+				if err := j.emitMatches(out); err != nil {
+					return err
+				}
+			}
+			if other.unique {
+				break // avoids a cache miss on the next link
+			}
+		}
+	}
+	return j.emitMatches(out)
+}
+
 // emitMatches applies the residual predicate to the candidates, updates the degrees of both sides,
 // and emits the matches.
 func (j *join) emitMatches(out operator.Collector) error {
+	other := j.state[1-j.in]
+	if j.spec.How == plan.InnerJoin {
+		j.candidates = other.withoutMarkers(j.candidates)
+	}
 	matches, err := j.applyCondition(j.candidates, out)
 	if err != nil {
 		return err
 	}
 	j.candidates = j.candidates[:0]
-	other := j.state[1-j.in]
-	matches = other.barren.without(matches, other.table.Cols)
 	for i := range matches {
 		p := &matches[i]
 		j.probes[p.probe].degree++
@@ -110,6 +145,10 @@ func (j *join) build(out operator.Collector) error {
 			j.remove(me, x)
 		// no future result depends on this row
 		case (x.null || final) && !deferred || me.dropOnMatch && x.degree > 0 || me.existenceOnly && j.hasOne(me, x):
+		case x.filtered:
+			if me.unique {
+				me.insertMarker(x)
+			}
 		case j.logs:
 			j.logged = append(j.logged, x.row)
 		default:
@@ -168,7 +207,6 @@ func (j *join) insert(me *joinState, x *probeRow) {
 
 // writeValues copies the values of the inserted rows, column by column.
 func (j *join) writeValues(me *joinState) {
-	me.newRows, me.newEntries = me.barren.store(j.in, j.numbers, me.table.Cols, me.newRows, me.newEntries)
 	me.rows.Put(me.table.Cols, me.newRows, me.newEntries)
 	me.newRows, me.newEntries = me.newRows[:0], me.newEntries[:0]
 }

@@ -181,6 +181,18 @@ type pairOutput struct {
 	copies []operator.Copy // columns that pass through unchanged
 }
 
+// namesOf returns a function that maps a column of one side to the output columns that copy it.
+func (o *pairOutput) namesOf(side int) func(column string) []string {
+	return func(column string) (names []string) {
+		for _, c := range o.copies {
+			if c.Input == side && c.Column == column {
+				names = append(names, c.Name)
+			}
+		}
+		return names
+	}
+}
+
 // output binds the select list.
 func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error) {
 	if columns == nil {

@@ -9,20 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// RepeatsText is implemented by operators whose output may repeat texts, such as a join that adds an auction to each of its
-// bids.
-type RepeatsText interface {
-	// UseDictionaries is called once, before the first batch, if all readers of the output take columns of text as
-	// Arrow dictionaries.
-	UseDictionaries()
-}
-
-// TakesDictionaries is implemented by operators for which columns of text may be Arrow dictionaries.
-type TakesDictionaries interface {
-	// TakesDictionaries reports whether an input may have them, and whether they then reach the readers of the output.
-	TakesDictionaries(in int) (takes, passes bool)
-}
-
 // Plain returns a column with the texts themselves, if it is a dictionary. It takes over the column.
 func Plain(c arrow.Array) arrow.Array {
 	if c.DataType().ID() != arrow.DICTIONARY {

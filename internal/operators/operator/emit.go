@@ -98,9 +98,3 @@ type PassThrough struct{ Forward }
 
 // Batch implements Operator.
 func (PassThrough) Batch(_ int, b *batch.Batch, out Collector) error { return out.Emit(b) }
-
-// IsPassThrough reports whether an operator emits its input as it is.
-func IsPassThrough(op Operator) bool {
-	_, ok := op.(PassThrough)
-	return ok
-}

@@ -23,6 +23,8 @@ type Lane struct {
 	// External calls f with what it needs to reach something outside the job, such as a table in which
 	// rows are looked up. The context ends when the lane has to stop.
 	External func(f func(context.Context, connectors.Env) error) error
+	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
+	Filter RuntimeFilter
 }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.

@@ -51,12 +51,6 @@ type Buffering interface {
 	Buffered() int64
 }
 
-// EmitsBareRows is implemented by operators that can leave out the event times and keys of the rows that they emit.
-type EmitsBareRows interface {
-	// EmitBareRows is called once, before the first batch, if no reader of the output needs them.
-	EmitBareRows()
-}
-
 // Finalizer is implemented by operators whose state the end of input closes for good, such as windows.
 type Finalizer interface {
 	// Latest returns the latest event time that the state has covered since the operator was opened,

@@ -52,12 +52,7 @@ type Node struct {
 	// Key is the key by which the rows of the inputs are partitioned, named as at the first input. It is
 	// nil before the first KeyBy.
 	Key []arrow.Field
-	// Where is a condition that all rows of a source must meet to have any effect; nil: all have one.
-	Where *plan.Expr
-	// Behind is the operator that aggregates the rows of a KeyBy, if only their sums matter; see PreAggregator.
-	Behind *Node
-	// Limit limits the results of a window to those that the job needs; nil: all.
-	Limit *Limit
+	Hints
 }
 
 // KeyFields returns the fields of the columns in Key.

@@ -140,7 +140,11 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 		}
 		cfg.Buffered = arrow.NewSchema(fields, nil)
 	}
-	return New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
+	op, err := New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
+	if p, ok := op.(*process); ok {
+		p.emitted.bare = n.Enabled.Has(operator.OmitMetadata)
+	}
+	return op, err
 }
 
 // View implements Kind.
@@ -163,3 +167,6 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	}
 	return nil, operator.UnknownTable(n, t)
 }
+
+// Features implements operator.Optimizable.
+func (Kind) Features(*operator.Node) operator.Features { return operator.OmitMetadata }

@@ -303,9 +303,6 @@ func (p *process) sweepWall() {
 	}
 }
 
-// EmitBareRows implements EmitsBareRows.
-func (p *process) EmitBareRows() { p.emitted.bare = true }
-
 // Latest implements Closer.
 func (p *process) Latest() base.Time {
 	if p.order == nil {

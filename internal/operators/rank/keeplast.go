@@ -66,14 +66,11 @@ func newKeepLast(n *operator.Node, lane operator.Lane) *keepLast {
 	l.runs = l.keys.TimedEntries(table, max(1, l.within/8), 0)
 	l.order = rowstore.NewOrder(nil, l.rows, lastOfRun, true)
 	l.held = operator.NewRounds(func() *runsRound { return &runsRound{was: rowstore.NewBuffer(table.Columns())} })
+	if n.Enabled.Has(operator.EmitDictionaries) {
+		l.out.EnableDictionaries()
+	}
 	return l
 }
-
-// UseDictionaries implements RepeatsText.
-func (l *keepLast) UseDictionaries() { l.out.EnableDictionaries() }
-
-// TakesDictionaries implements TakesDictionaries.
-func (l *keepLast) TakesDictionaries(int) (takes, passes bool) { return true, false }
 
 // Batch implements Operator.
 func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {

@@ -73,3 +73,8 @@ func (OverKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 func (OverKind) Retention(n *operator.Node) ([]string, error) {
 	return []string{"all rows, forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
 }
+
+// Features implements operator.Optimizable.
+func (OverKind) Features(*operator.Node) operator.Features {
+	return operator.ConsumesDictionaries | operator.EmitDictionaries
+}

@@ -55,10 +55,10 @@ func (l *leader) of(b *batch.Batch) (rows []int32, leads []int64) {
 	return rows, l.order.AbbreviatedKeys
 }
 
-// FilterColumns implements Chooser.
-func (t *topOne) FilterColumns() ([]int, bool) { return t.leader.columns(), true }
+// FilterColumns implements operator.RuntimeFilter.
+func (t *topOne) FilterColumns() []int { return t.leader.columns() }
 
-// Prefilter implements Chooser. It leaves out rows with a higher lead than the stored row of their key, or than
+// Prefilter implements operator.RuntimeFilter. It leaves out rows with a higher lead than the stored row of their key, or than
 // another row of the batch.
 func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
@@ -77,10 +77,10 @@ func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	return dst
 }
 
-// FilterColumns implements Chooser.
-func (t *top) FilterColumns() ([]int, bool) { return t.leader.columns(), !t.retracts }
+// FilterColumns implements operator.RuntimeFilter.
+func (t *top) FilterColumns() []int { return t.leader.columns() }
 
-// Prefilter implements Chooser. It leaves out rows behind the last one that the key needs.
+// Prefilter implements operator.RuntimeFilter. It leaves out rows behind the last one that the key needs.
 func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	rows, leads := t.leader.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)

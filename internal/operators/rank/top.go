@@ -84,17 +84,14 @@ func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, dated bool
 	}
 	t.order = rowstore.NewOrder(spec.By, rows, time, spec.Latest)
 	t.leader = newLeader(spec, in)
+	if n.Enabled.Has(operator.EmitDictionaries) {
+		t.out.EnableDictionaries()
+	}
 	return t
 }
 
 // datedWidth is the width of the narrowest periods of rows that expire with a window.
 const datedWidth = base.Time(60_000_000)
-
-// UseDictionaries implements RepeatsText.
-func (t *top) UseDictionaries() { t.out.EnableDictionaries() }
-
-// TakesDictionaries implements TakesDictionaries.
-func (t *top) TakesDictionaries(int) (takes, passes bool) { return true, false }
 
 // Batch implements Operator.
 func (t *top) Batch(_ int, b *batch.Batch, out operator.Collector) error {

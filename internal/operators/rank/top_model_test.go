@@ -133,7 +133,7 @@ func (g *topRig) Mark() (back func()) {
 func (g *topRig) Step(name string) {
 	got := &optest.Tally{Recorder: optest.Recorder{T: g.t}, Rows: g.sink}
 	for range 1 + g.log.R.IntN(3) {
-		if err := g.op.Batch(0, optest.Prefiltered(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
+		if err := g.op.Batch(0, optest.Prefiltered(g.log.R, features(g.node), g.op, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 30, g.m.timed))), got); err != nil {
 			g.t.Fatalf("%s: %v", name, err)
 		}
 	}
@@ -278,7 +278,7 @@ func (g *datedRig) Mark() (back func()) {
 
 func (g *datedRig) Step(name string) {
 	got := optest.NewTally(g.t, true)
-	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, g.op, optest.WithDictionaries(g.log.R, g.op, 0, g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
+	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, features(g.node), g.op, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
 		g.t.Fatalf("%s: %d rows before the watermark, %v", name, got.N, err)
 	}
 	late := 0
@@ -315,4 +315,11 @@ func (g *datedRig) pass(name string, low base.Time) {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, g.m.Result(due), true).Text())
+}
+
+func features(n *operator.Node) operator.Features {
+	if n.Spec.Over != nil {
+		return OverKind{}.Features(n)
+	}
+	return TopKind{}.Features(n)
 }

@@ -148,3 +148,15 @@ func (TopKind) Retention(n *operator.Node) ([]string, error) {
 	}
 	return []string{what + ", forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
 }
+
+// Features implements operator.Optimizable.
+func (TopKind) Features(n *operator.Node) operator.Features {
+	const dictionaries = operator.ConsumesDictionaries | operator.EmitDictionaries
+	switch form := topFormOf(n.Spec.Top, n.In[0]); {
+	case form == firstForm:
+		return 0
+	case form == lastForm || n.In[0].Changelog: // a retraction may promote any row
+		return dictionaries
+	}
+	return dictionaries | operator.Prefilters
+}

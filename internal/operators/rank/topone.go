@@ -57,14 +57,11 @@ func newTopOne(n *operator.Node, lane operator.Lane) *topOne {
 	table := t.rows.Spec(n.Spec.Name, operator.TimeColumn)
 	t.keys.Values(table)
 	t.held = operator.NewRounds(func() *replacedRows { return &replacedRows{rows: rowstore.NewBuffer(table.Columns())} })
+	if n.Enabled.Has(operator.EmitDictionaries) {
+		t.out.EnableDictionaries()
+	}
 	return t
 }
-
-// UseDictionaries implements RepeatsText.
-func (t *topOne) UseDictionaries() { t.out.EnableDictionaries() }
-
-// TakesDictionaries implements TakesDictionaries.
-func (t *topOne) TakesDictionaries(int) (takes, passes bool) { return true, false }
 
 // Batch implements Operator.
 func (t *topOne) Batch(_ int, b *batch.Batch, out operator.Collector) error {

@@ -38,13 +38,10 @@ func (f *filter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return emitSelected(b, sel, out)
 }
 
-// TakesDictionaries implements TakesDictionaries.
-func (f *filter) TakesDictionaries(int) (takes, passes bool) { return true, true }
+// FilterColumns implements operator.RuntimeFilter.
+func (f *filter) FilterColumns() []int { return f.reads }
 
-// FilterColumns implements Chooser.
-func (f *filter) FilterColumns() ([]int, bool) { return f.reads, true }
-
-// Prefilter implements Chooser. Rows for which the expression fails must reach Batch, which reports them.
+// Prefilter implements operator.RuntimeFilter. Rows for which the expression fails must reach Batch, which reports them.
 func (f *filter) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	n := len(dst)
 	dst, err := f.program.Select(b.Cols, b.N, b.Sel, dst)
@@ -99,9 +96,6 @@ func NewProject(exprs []plan.Expr, in, out *arrow.Schema) (operator.Operator, er
 	p.reads = slices.Compact(p.reads)
 	return p, nil
 }
-
-// TakesDictionaries implements TakesDictionaries.
-func (p *project) TakesDictionaries(int) (takes, passes bool) { return true, true }
 
 func (p *project) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if b.Len() < b.N/2 {

@@ -29,6 +29,11 @@ func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	return out, err
 }
 
+// Features implements operator.Optimizable.
+func (FilterKind) Features(*operator.Node) operator.Features {
+	return operator.ForwardsDictionaries | operator.Prefilters
+}
+
 // Open implements Kind.
 func (FilterKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
 	return NewFilter(*n.Spec.Filter, n.In[0].Columns)
@@ -105,6 +110,9 @@ func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 	}
 	return columns
 }
+
+// Features implements operator.Optimizable.
+func (ProjectKind) Features(*operator.Node) operator.Features { return operator.ForwardsDictionaries }
 
 // Open implements Kind.
 func (ProjectKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {

@@ -30,7 +30,7 @@ func TestFilterChooses(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := optest.NewFeed(t, schema, 1).Batch(rows, nil)
-		reads, _ := f.(operator.RuntimeFilter).FilterColumns()
+		reads := f.(operator.RuntimeFilter).FilterColumns()
 		if !slices.Equal(reads, []int{1}) {
 			t.Errorf("%s: it reads the columns %v", c.name, reads)
 		}

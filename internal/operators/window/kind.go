@@ -109,6 +109,7 @@ func windowConfig(n *operator.Node) Config {
 		KeyFields: n.In[0].KeyFields(),
 		Timed:     n.In[0].Timed,
 		Limit:     n.Limit,
+		Unsliced:  !n.Enabled.Has(operator.SliceWindows),
 	}
 }
 
@@ -122,4 +123,14 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	return viewWindows(s, n.Window)
+}
+
+// Features implements operator.Optimizable.
+func (Kind) Features(n *operator.Node) operator.Features {
+	w := n.Spec.Window
+	f := aggfunc.Features(w.Aggs, n.In[0].Columns)
+	if aggs, err := aggfunc.NewList(w.Aggs, n.In[0].Columns, aggfunc.InWindows); err == nil && canSlice(*w, aggs) {
+		f |= operator.SliceWindows
+	}
+	return f
 }

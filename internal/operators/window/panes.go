@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // panes buffers partial aggregates for overlapping windows. A row updates only its pane, which is
@@ -37,12 +38,19 @@ const maxPaneMerges = 1 << 18
 // maxPaneRows limits the total size of pane.row to 16 MB.
 const maxPaneRows = 4 << 20
 
-func newPanes(w *window, store *objstate.Store) *panes {
-	p := &panes{w: w, enabled: w.slide > 1 && w.slide < w.size, directUntil: base.NoTime, budget: store.RowBudget}
-	for _, a := range w.aggs.All {
-		_, ok := a.(aggfunc.Commutative)
-		p.enabled = p.enabled && ok
+// canSlice reports whether windows overlap, and their aggregates allow rows to be combined in any order.
+func canSlice(w plan.WindowSpec, aggs *aggfunc.List) bool {
+	for _, a := range aggs.All {
+		if _, ok := a.(aggfunc.Commutative); !ok {
+			return false
+		}
 	}
+	return w.Slide.Microseconds() > 1 && w.Slide < w.Size
+}
+
+func newPanes(w *window, store *objstate.Store) *panes {
+	p := &panes{w: w, directUntil: base.NoTime, budget: store.RowBudget}
+	p.enabled = !w.cfg.Unsliced && canSlice(w.cfg.Spec, w.aggs)
 	if p.enabled {
 		p.sliding = newSlidingWindow(w.aggs)
 		p.keys.t = objstate.NewTable(w.aggs.Schema)

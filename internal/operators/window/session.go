@@ -108,11 +108,6 @@ func sessionColumns(firings bool) []arrow.Field {
 	return out
 }
 
-// TakesDictionaries implements TakesDictionaries.
-func (s *sessions) TakesDictionaries(int) (takes, passes bool) {
-	return s.aggs.TakesDictionaries(), false
-}
-
 // Batch implements Operator.
 func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if err := operator.RefuseRetractions(b); err != nil {

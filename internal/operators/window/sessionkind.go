@@ -90,3 +90,8 @@ func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Row
 	}
 	return nil
 }
+
+// Features implements operator.Optimizable.
+func (SessionKind) Features(n *operator.Node) operator.Features {
+	return aggfunc.Features(n.Spec.Window.Aggs, n.In[0].Columns)
+}

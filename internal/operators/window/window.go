@@ -23,6 +23,7 @@ type Config struct {
 	KeyFields []arrow.Field
 	Timed     bool // the input has event times; optional only for processing-time windows
 	Limit     *operator.Limit
+	Unsliced  bool // add each row to all of its windows, instead of to a pane
 }
 
 // window aggregates by key in tumbling, hopping or cumulating windows.
@@ -92,11 +93,6 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		lane.Store.BeforeFreeze(func() { w.panes.flush() })
 	}
 	return w, nil
-}
-
-// TakesDictionaries implements TakesDictionaries.
-func (w *window) TakesDictionaries(int) (takes, passes bool) {
-	return w.aggs.TakesDictionaries(), false
 }
 
 // Batch implements Operator. Each window's table is updated once.

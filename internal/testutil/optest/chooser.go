@@ -12,17 +12,13 @@ import (
 
 // Prefiltered returns the rows of a batch that a Chooser wants, or in half of all cases the whole batch, as if the
 // operator before it did not ask.
-func Prefiltered(r *rand.Rand, op operator.Operator, b *batch.Batch) *batch.Batch {
-	c, ok := op.(operator.RuntimeFilter)
-	if !ok || r.IntN(2) == 0 {
+func Prefiltered(r *rand.Rand, f operator.Features, op operator.Operator, b *batch.Batch) *batch.Batch {
+	if !f.Has(operator.Prefilters) || r.IntN(2) == 0 {
 		return b
 	}
-	reads, ok := c.FilterColumns()
-	if !ok {
-		return b
-	}
+	c := op.(operator.RuntimeFilter)
 	part := &batch.Batch{Schema: b.Schema, Cols: make([]arrow.Array, len(b.Cols)), N: b.N, Sel: b.Sel, Rows: b.Rows}
-	for _, i := range reads {
+	for _, i := range c.FilterColumns() {
 		part.Cols[i] = b.Cols[i]
 	}
 	return batch.Select(b, c.Prefilter(part, []int32{}))
@@ -35,7 +31,7 @@ type DropOnes struct {
 	T      testing.TB
 }
 
-func (g DropOnes) FilterColumns() ([]int, bool) { return []int{g.Column}, true }
+func (g DropOnes) FilterColumns() []int { return []int{g.Column} }
 
 func (g DropOnes) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	for _, c := range g.Rest {

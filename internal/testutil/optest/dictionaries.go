@@ -11,12 +11,8 @@ import (
 
 // WithDictionaries returns a batch whose columns of text are dictionaries, if the operator takes them, or in half of
 // all cases the batch as it is.
-func WithDictionaries(r *rand.Rand, op operator.Operator, in int, b *batch.Batch) *batch.Batch {
-	o, ok := op.(operator.TakesDictionaries)
-	if !ok || b.N == 0 || r.IntN(2) == 0 {
-		return b
-	}
-	if takes, _ := o.TakesDictionaries(in); !takes {
+func WithDictionaries(r *rand.Rand, f operator.Features, b *batch.Batch) *batch.Batch {
+	if !f.Has(operator.ConsumesDictionaries) || b.N == 0 || r.IntN(2) == 0 {
 		return b
 	}
 	cols := make([]arrow.Array, len(b.Cols))

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -105,12 +106,11 @@ type stageLanes struct {
 	first   []int            // by input: number of its first producer in each inbox
 	all     []rowkey.Range   // partitions of all groups
 	parts   []*pb.Partition  // partitions of this group
-	entry   [][]target       // by input: where its rows enter one of the lanes
 }
 
 // plan decides how many lanes a stage has, and which of them owns which partitions.
 func (b *builder) plan(st *planner.Stage) *stageLanes {
-	s := &stageLanes{entry: make([][]target, len(st.Inputs))}
+	s := &stageLanes{}
 	if !st.Keyed() {
 		splits := 0
 		for range checkpoint.SplitsOf(b.manifest, b.set.group) {
@@ -218,7 +218,7 @@ func (b *builder) reader(ctx context.Context, st *planner.Stage) error {
 			producer: s.first[i],
 			sent:     base.NoTime,
 		}
-		if p := preAggregator(e.From); p != nil {
+		if p := e.From.NewPreAggregator(); p != nil {
 			in.sums = p.Schema()
 		}
 		in.feed = feedOf(b.opt.Graph, e)
@@ -325,8 +325,8 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	if err != nil {
 		return err
 	}
-	for i, e := range st.Inputs {
-		l.entry, s.entry[i] = append(l.entry, heads[e.From.Spec.ID]), heads[e.From.Spec.ID]
+	for _, e := range st.Inputs {
+		l.entry = append(l.entry, heads[e.From.Spec.ID])
 	}
 	return nil
 }
@@ -348,6 +348,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			sharedClient: b.set.clients.Of(src.Spec.Name),
 			schema:       src.Out.Columns,
 			where:        src.Where,
+			dictionaries: src.Enabled.Has(operator.EmitDictionaries) && !(b.shared && src.ShufflesDictionaries),
 			flow:         b.opt.Flows[src.Spec.Name],
 			to:           heads[src.Spec.ID],
 			sent:         base.NoTime,

@@ -8,44 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
-
-// dictionaryReader is a target that may take columns of text as dictionaries.
-type dictionaryReader interface {
-	// takesDictionaries reports whether it does, and so do all behind it that get them. Dictionaries that an operator
-	// has made are new in each batch. They only help sinks, because operators would have to look up their texts again.
-	takesDictionaries(made bool) bool
-}
-
-func takeDictionaries(readers []target, made bool) bool {
-	for _, t := range readers {
-		if r, ok := t.(dictionaryReader); !ok || !r.takesDictionaries(made) {
-			return false
-		}
-	}
-	return len(readers) > 0
-}
-
-func (n *node) takesDictionaries(made bool) bool { return n.takesDictionariesOf(0, made) }
-
-func (t mergeInput) takesDictionaries(made bool) bool {
-	return t.merge.node.takesDictionariesOf(t.i, made)
-}
-
-func (n *node) takesDictionariesOf(in int, made bool) bool {
-	op, ok := n.op.(operator.TakesDictionaries)
-	if !ok {
-		return false
-	}
-	takes, passes := op.TakesDictionaries(in)
-	if passes {
-		takes = takes && takeDictionaries(n.to, made)
-	} else {
-		takes = takes && !made
-	}
-	return takes && (len(n.late) == 0 || takeDictionaries(n.late, made))
-}
 
 func isText(f arrow.Field) bool { return f.Type.ID() == arrow.STRING || f.Type.ID() == arrow.BINARY }
 

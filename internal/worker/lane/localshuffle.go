@@ -16,8 +16,7 @@ type localShuffle struct {
 	done      <-chan struct{}
 	watermark base.Time // watermark sent last
 	meter     *meter
-	copyState func() bool     // see lane
-	readers   func() []target // where the rows enter a lane of the next stage
+	copyState func() bool // see lane
 }
 
 func (e *localShuffle) batch(b *batch.Batch) error {
@@ -30,10 +29,6 @@ func (e *localShuffle) batch(b *batch.Batch) error {
 		}
 	}
 	return nil
-}
-
-func (e *localShuffle) takesDictionaries(made bool) bool {
-	return !made && e.keys.takesDictionaries() && takeDictionaries(e.readers(), made)
 }
 
 func (e *localShuffle) advance(w base.Time) error {

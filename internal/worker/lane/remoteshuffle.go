@@ -2,7 +2,6 @@ package lane
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -40,11 +39,6 @@ type keyer struct {
 	columns []int
 	texts   rowkey.DictionaryEncoder // for a column of text that comes as a dictionary
 	memory  sync.Pool                // of *keyMemory; any goroutine may release a batch
-}
-
-// takesDictionaries reports whether columns of text may be dictionaries.
-func (k *keyer) takesDictionaries() bool {
-	return len(k.fields) == 1 || !slices.ContainsFunc(k.fields, isText)
 }
 
 // keyMemory has the keys and hashes of a batch.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // sinkNode keeps the rows of a committed sink until the next snapshot.
@@ -24,7 +22,6 @@ type sinkNode struct {
 	bytes  int64
 	held   *backlog
 	counts counts
-	codes  bool // the sink takes dictionaries
 }
 
 // pendingRows holds the rows that a lane has for one sink in one snapshot. The owner releases the
@@ -48,26 +45,6 @@ func (s *sinkNode) batch(b *batch.Batch) error {
 	s.bytes += n
 	s.held.add(n)
 	return nil
-}
-
-// useDictionaries lets the operator emit dictionaries of text if they can only reach sinks that take them.
-func (n *node) useDictionaries() {
-	if op, ok := n.op.(operator.RepeatsText); ok && takeDictionaries(n.to, true) {
-		op.UseDictionaries()
-	}
-}
-
-func (s *sinkNode) takesDictionaries(bool) bool { return s.codes }
-
-// dropRowData lets the operator emit bare columns if they can only reach committed sinks, which publish nothing else.
-func (n *node) dropRowData() {
-	op, ok := n.op.(operator.EmitsBareRows)
-	if ok && !slices.ContainsFunc(n.to, func(t target) bool {
-		_, sink := t.(*sinkNode)
-		return !sink
-	}) {
-		op.EmitBareRows()
-	}
 }
 
 func (s *sinkNode) advance(base.Time) error { return nil }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,7 +40,8 @@ type sourceInput struct {
 	counts       counts
 	unknown      []*pb.UnknownField // since the lane started
 
-	sequential bool // as in pb.Source
+	sequential   bool // as in pb.Source
+	dictionaries bool // readers may return dictionary-encoded strings
 }
 
 // sharedClientFunc is the type of connectors.Env.SharedClient.
@@ -61,14 +61,6 @@ func (in *sourceInput) setColumns(schema []byte) error {
 		in.columns[i] = f.Name
 	}
 	return nil
-}
-
-// takesDictionaries reports whether columns of text may be dictionaries. The event time is computed from plain columns.
-func (in *sourceInput) takesDictionaries() bool {
-	t, _ := in.spec.EventTime()
-	return takeDictionaries(in.to, false) && !slices.ContainsFunc(in.schema.Fields(), func(f arrow.Field) bool {
-		return isText(f) && slices.Contains(t.Columns(), f.Name)
-	})
 }
 
 // activeSplit is a split that a lane is reading.
@@ -135,7 +127,7 @@ func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan<- 
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
-	s.dictionaries = s.in.takesDictionaries()
+	s.dictionaries = s.in.dictionaries
 	env.Needed, env.Dictionaries = needed, s.dictionaries
 	r, err := s.in.impl.Open(ctx, env, s.in.schema, s.split, s.position)
 	if err != nil {

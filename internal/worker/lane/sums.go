@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -22,10 +23,10 @@ var sumFields = []arrow.Field{{Name: "sabot.key", Type: arrow.BinaryTypes.Binary
 
 // preAggregator returns the PreAggregator for the rows of a KeyBy, or nil if they have to be sent as they are.
 func preAggregator(n *planner.Node) *window.PreAggregator {
-	if n.Behind == nil {
+	if !n.Enabled.Has(operator.PreAggregate) {
 		return nil
 	}
-	return window.NewPreAggregator(n.Behind)
+	return n.NewPreAggregator()
 }
 
 // withSumColumns replaces batches of sums by such with all columns for the bucket, and returns their schema.

@@ -75,7 +75,6 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			place:  OutputSlot{spec.Name, l.rangeName(b.set.group)},
 			schema: n.In[0].Columns,
 			held:   l.held,
-			codes:  connectors.TakesDictionaries(spec.Impl),
 		}
 		if connectors.IsTransactional(spec.Impl) {
 			s.place.Range = checkpoint.GroupRange(b.set.group)
@@ -105,7 +104,10 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			return fail(err)
 		}
 	}
+	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
+	node.to, node.late = b.splitLate(to[spec.ID])
 	op, err := kind.Open(&n.Node, operator.Lane{
+		Filter: newRuntimeFilter(n, node),
 		Store:  state.Store,
 		Now:    b.opt.Clock.Now,
 		Closed: checkpoint.ClosedOf(b.manifest, spec.Name),
@@ -119,14 +121,10 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	if err != nil {
 		return fail(err)
 	}
-	node := &node{scope: &l.scope, name: spec.Name, op: op, key: n.Key, watermark: watermark, throttle: l.throttle}
-	node.to, node.late = b.splitLate(to[spec.ID])
+	node.op = op
 	if state.Store != nil && state.InUse() {
 		state.attach(node)
 	}
-	node.ask()
-	node.useDictionaries()
-	node.dropRowData()
 	l.nodes, l.times = append(l.nodes, node), append(l.times, operatorTime{node.name, &node.time})
 	if _, ok := op.(operator.Ticker); ok {
 		l.tickers = append(l.tickers, node)
@@ -175,7 +173,6 @@ func (b *builder) shuffle(ctx context.Context, n *planner.Node, l *lane) (target
 				keys:      k,
 				meter:     l.meter,
 				copyState: l.copyState,
-				readers:   func() []target { return to.entry[i] },
 			}
 			var bounds []uint32
 			for _, r := range to.ranges[1:] {

@@ -1,0 +1,71 @@
+package operator
+
+import (
+	"fmt"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Features is a set of optional behaviors of an operator. None of them changes its results or its
+// stored state. A Kind declares which it supports, and the planner's rules choose among them.
+type Features uint16
+
+// What an operator offers to the operators upstream.
+const (
+	ConsumesDictionaries Features = 1 << iota // accepts dictionary-encoded strings
+	ForwardsDictionaries                      // accepts them, and may pass them to its output
+	Prefilters                                // implements RuntimeFilter
+)
+
+// What a rule may enable in Hints.
+const (
+	EmitDictionaries Features = 1 << (iota + 8) // dictionary-encode strings in the output
+	MaterializeLate                             // apply Lane.Filter before building output rows
+	IndexLazily                                 // keep short-lived rows in their batches until they are probed
+	SliceWindows                                // aggregate each row into one pane, not into all of its windows
+	OmitMetadata                                // emit no event times and keys
+	PreAggregate                                // of a KeyBy: send partial aggregates to other workers
+)
+
+// Has reports whether f contains any of the given features.
+func (f Features) Has(x Features) bool { return f&x != 0 }
+
+// Optimizable is a Kind whose operators support features.
+type Optimizable interface {
+	// Features returns the features that a bound node supports.
+	Features(n *Node) Features
+}
+
+// Hints holds the planner's decisions for one node. The zero value selects the general code paths.
+type Hints struct {
+	Enabled Features
+	Where   *plan.Expr // a source may skip rows that fail this predicate; nil: none
+	Limit   *Limit     // a window may drop results beyond this limit; nil: none
+}
+
+// Limit is a top-N pushed down into a window. Each lane applies it to its own keys, so most results are
+// neither built nor shuffled.
+type Limit struct {
+	N          int
+	By         string // an aggregate of the window
+	Descending bool
+}
+
+func (l *Limit) String() string {
+	order := ""
+	if l.Descending {
+		order = " desc"
+	}
+	return fmt.Sprintf("the top %d of each window by %s%s", l.N, l.By, order)
+}
+
+// RuntimeFilter is implemented by operators that discard many rows based on a few columns, such as a
+// top-N. A join upstream applies it before copying the other columns.
+type RuntimeFilter interface {
+	// FilterColumns returns the indices of the input columns that Prefilter reads.
+	FilterColumns() []int
+	// Prefilter appends the selected rows of b that the operator needs to dst, in ascending order. The
+	// caller must pass them to Batch before it calls Prefilter again. Unread columns of b may be nil.
+	Prefilter(b *batch.Batch, dst []int32) []int32
+}

@@ -1,0 +1,185 @@
+package planner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/window"
+)
+
+// rule is an optimization. It must change neither the results nor the stored state of a job, so that any
+// run may disable it.
+type rule struct {
+	name string
+	// apply sets the hints of n and describes the effect, or returns "" if the rule does not match.
+	apply func(n *Node) string
+}
+
+// rules lists all optimizations. They are independent of each other. docs/planner.md explains each.
+var rules = []rule{
+	{"predicate-pushdown", pushPredicate},
+	{"limit-pushdown", pushLimit},
+	{"runtime-filter", pushRuntimeFilter},
+	{"partial-aggregation", preAggregate},
+	{"dictionary-scan", scanDictionaries},
+	{"dictionary-output", outputDictionaries},
+	{"lazy-join-index", func(n *Node) string {
+		return n.enable(operator.IndexLazily, "indexes short-lived rows only when they are probed")
+	}},
+	{"window-slicing", func(n *Node) string {
+		return n.enable(operator.SliceWindows, "aggregates each row into one pane that its windows share")
+	}},
+	{"metadata-pruning", func(n *Node) string {
+		if slices.ContainsFunc(n.Consumers, func(c *Node) bool { return !c.Spec.Publishes() }) {
+			return ""
+		}
+		return n.enable(operator.OmitMetadata, "omits event times and keys, which sinks do not need")
+	}},
+}
+
+// Rules returns the names of all rules.
+func Rules() (names []string) {
+	for _, r := range rules {
+		names = append(names, r.name)
+	}
+	return names
+}
+
+// optimize applies every rule that is not disabled to every node.
+func (g *Graph) optimize(disabled []string) error {
+	for _, name := range disabled {
+		if !slices.Contains(Rules(), name) {
+			return fmt.Errorf("cannot disable the unknown rule %q: the rules are %s%s", name, strings.Join(Rules(), ", "),
+				base.DidYouMean(name, Rules()))
+		}
+	}
+	for _, n := range g.Nodes {
+		for _, r := range rules {
+			if slices.Contains(disabled, r.name) {
+				continue
+			}
+			if effect := r.apply(n); effect != "" {
+				n.Applied = append(n.Applied, AppliedRule{Name: r.name, Effect: effect})
+			}
+		}
+	}
+	return nil
+}
+
+// pushPredicate lets a source skip rows that all of its consumers would filter out. The filters stay in
+// the plan, because a source skips only where that is cheap, such as whole Parquet row groups.
+func pushPredicate(n *Node) string {
+	if n.Spec.Source == nil || len(n.Consumers) == 0 ||
+		slices.ContainsFunc(n.Consumers, func(c *Node) bool { return c.Spec.Filter == nil }) {
+		return ""
+	}
+	where, names := *n.Consumers[0].Spec.Filter, n.Consumers[0].Spec.Name
+	for _, c := range n.Consumers[1:] {
+		where, names = where.Or(*c.Spec.Filter), names+" and "+c.Spec.Name
+	}
+	n.Where = &where
+	return "may skip rows rejected by " + names
+}
+
+// pushLimit matches window -> key-by -> top-N, and lets the window drop results that cannot be in the top N.
+func pushLimit(n *Node) string {
+	keyBy := n.onlyConsumer()
+	top := keyBy.onlyConsumer()
+	if top == nil || keyBy.Spec.Key == nil || top.Spec.Top == nil {
+		return ""
+	}
+	if n.Limit = window.LimitOf(&n.Node, keyBy.Spec.Key, top.Spec.Top); n.Limit == nil {
+		return ""
+	}
+	return "returns only " + n.Limit.String()
+}
+
+// pushRuntimeFilter lets a join apply its consumer's runtime filter. The filter may read the consumer's
+// state, so there must be no shuffle between them.
+func pushRuntimeFilter(n *Node) string {
+	next := n.onlyConsumer()
+	for next != nil && next.Out.Local {
+		next = next.onlyConsumer()
+	}
+	if next == nil || !next.supports(operator.Prefilters) {
+		return ""
+	}
+	return n.enable(operator.MaterializeLate, "builds only the rows that "+next.Spec.Name+" keeps")
+}
+
+// preAggregate splits an aggregation in two phases around an exchange between workers.
+func preAggregate(n *Node) string {
+	if n.NewPreAggregator() == nil {
+		return ""
+	}
+	n.Enabled |= operator.PreAggregate
+	return "sends partial aggregates between workers"
+}
+
+// scanDictionaries lets a source keep the dictionary encoding of its files.
+func scanDictionaries(n *Node) string {
+	if n.Spec.Source == nil || !hasStrings(n.Out.Columns.Fields()) {
+		return ""
+	}
+	eventTime, timed := n.Spec.Source.EventTime()
+	for _, name := range eventTime.Columns() {
+		if fields, _ := n.Out.Columns.FieldsByName(name); timed && hasStrings(fields) {
+			return "" // the lane computes event times from plain columns
+		}
+	}
+	flow := dictionaryFlow{operators: true}
+	if !flow.accepted(n.Consumers) {
+		return ""
+	}
+	n.Enabled |= operator.EmitDictionaries
+	n.ShufflesDictionaries = flow.shuffled
+	return "may keep strings dictionary-encoded"
+}
+
+// outputDictionaries lets an operator encode repeated strings. These dictionaries change with every
+// batch, so they help only sinks.
+func outputDictionaries(n *Node) string {
+	if flow := (dictionaryFlow{}); !flow.accepted(n.Consumers) || !hasStrings(n.Out.Columns.Fields()) {
+		return ""
+	}
+	return n.enable(operator.EmitDictionaries, "emits repeated strings as dictionaries")
+}
+
+// dictionaryFlow follows dictionary-encoded columns downstream.
+type dictionaryFlow struct {
+	operators bool // they may reach shuffles and stateful operators
+	shuffled  bool // they have reached a shuffle
+}
+
+// accepted reports whether the nodes, and all nodes that they forward to, accept dictionaries.
+func (f *dictionaryFlow) accepted(nodes []*Node) bool {
+	for _, n := range nodes {
+		var ok bool
+		switch {
+		case n.Spec.Publishes():
+			ok = !n.In[0].Upserts && connectors.TakesDictionaries(n.Spec.Impl)
+		case n.Shuffles(): // only single-column keys can be encoded from a dictionary
+			key := n.Out.KeyFields()
+			f.shuffled = true
+			ok = f.operators && (len(key) == 1 || !hasStrings(key)) && f.accepted(n.Consumers)
+		case n.supports(operator.ForwardsDictionaries):
+			ok = f.accepted(n.Consumers)
+		default: // a late output would forward the input rows
+			ok = f.operators && n.supports(operator.ConsumesDictionaries) && !n.hasLateOutput()
+		}
+		if !ok {
+			return false
+		}
+	}
+	return len(nodes) > 0
+}
+
+func hasStrings(fields []arrow.Field) bool {
+	return slices.ContainsFunc(fields, func(f arrow.Field) bool { return operator.IsBytes(f.Type) })
+}
