@@ -11,11 +11,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // sources has the connectors that a source can name, each with the reader of its options.
@@ -198,9 +198,9 @@ func (r *reader) columns(n *yaml.Node) *arrow.Schema {
 	var fields []arrow.Field
 	for _, e := range r.entries(n, "a list of columns") {
 		name := r.scalar(e.value, "a column's type")
-		t := parser.TypeNamed(name)
+		t := types.Named(name)
 		if t == nil {
-			r.problem(e.value, "column %q: unknown type %q: use one of %s", e.key, name, parser.TypeNames)
+			r.problem(e.value, "column %q: unknown type %q: use one of %s", e.key, name, types.AllNames())
 			continue
 		}
 		fields = append(fields, arrow.Field{Name: e.key, Type: t, Nullable: true})

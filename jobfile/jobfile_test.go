@@ -12,13 +12,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/stdout"
 	"github.com/sabot-stream/sabot/examples"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 func planOf(t *testing.T, job *sabot.Job) string {
@@ -100,7 +100,7 @@ func TestEverything(t *testing.T) {
 	src := all.Node("a").Impl.(file.Source)
 	if src.CSV.Comma != ';' || !src.CSV.NoHeader || !cmp.Equal(src.CSV.Null, []string{"NA", "-"}) ||
 		src.Format != file.CSV || src.Schema.NumFields() != 3 ||
-		src.Schema.Field(0).Type != parser.TypeNamed("timestamp") {
+		src.Schema.Field(0).Type != types.Named("timestamp") {
 		t.Errorf("source %+v", src)
 	}
 	if sink := all.Node("out").Impl.(file.Sink); sink.RollBytes != 1000 || sink.RollAge != 90*time.Second {

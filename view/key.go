@@ -5,17 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
-	"reflect"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -30,23 +26,28 @@ func (t *table) wantsOf(keys [][]any) ([]objstate.LookupKey, error) {
 			return nil, t.badKey("has %d values, want %s", len(key), t.keyText())
 		}
 		for i, f := range t.Key {
-			v, err := canonical(f.Type, key[i])
-			if err != nil {
-				return nil, t.badKey("column %q: %v", f.Name, err)
+			if key[i] == nil {
+				b.AppendNull(i)
+				continue
 			}
-			appendKey(b, i, v)
+			v, err := t.keyValue(f, key[i])
+			if err != nil {
+				return nil, err
+			}
+			b.Append(i, v)
 		}
 		if len(key) == len(t.Key) {
 			continue
 		}
 		f := t.More[0]
-		v, err := canonical(f.Type, key[len(t.Key)])
-		if err == nil && v == nil {
-			err = errors.New("must not be null")
+		if key[len(t.Key)] == nil {
+			return nil, t.badKey("column %q: must not be null", f.Name)
 		}
+		suffix, err := t.keyValue(f, key[len(t.Key)])
 		if err != nil {
-			return nil, t.badKey("column %q: %v", f.Name, err)
+			return nil, err
 		}
+		v := suffix.Physical(types.LayoutOf(f.Type))
 		if u, ok := v.(uint64); ok {
 			v = int64(u)
 		}
@@ -82,115 +83,13 @@ func (t Table) keyText() string {
 	return text
 }
 
-func appendKey(b *batch.Builder, col int, v any) {
-	switch v := v.(type) {
-	case nil:
-		b.AppendNull(col)
-	case bool:
-		b.AppendBool(col, v)
-	case int64:
-		b.AppendInt(col, v)
-	case uint64:
-		b.AppendInt(col, int64(v))
-	case float64:
-		b.AppendFloat(col, v)
-	case string:
-		b.AppendString(col, v)
-	case []byte:
-		b.AppendBytes(col, v)
-	case decimal128.Num:
-		b.AppendDecimal(col, v)
+// keyValue converts a non-nil Go value to the type of a key column.
+func (t Table) keyValue(f arrow.Field, x any) (types.Value, error) {
+	v, ok := types.FromGo(f.Type, x)
+	if !ok {
+		return v, t.badKey("column %q: %v (%T) is not of type %s", f.Name, x, x, f.Type)
 	}
-}
-
-// intBits is the width of the integer types.
-var intBits = map[arrow.Type]int{
-	arrow.INT8: 8, arrow.INT16: 16, arrow.INT32: 32, arrow.INT64: 64,
-	arrow.UINT8: 8, arrow.UINT16: 16, arrow.UINT32: 32, arrow.UINT64: 64,
-}
-
-// canonical converts a Go value to the form in which a column of type t is encoded: nil, bool,
-// int64 (dates in days, timestamps in microseconds), uint64, float64, string, []byte or
-// decimal128.Num.
-func canonical(t arrow.DataType, v any) (any, error) {
-	if v == nil {
-		return nil, nil
-	}
-	wrong := fmt.Errorf("%v (%T) is not of type %s", v, v, t)
-	r := reflect.ValueOf(v)
-	switch t.ID() {
-	case arrow.BOOL:
-		if r.Kind() == reflect.Bool {
-			return r.Bool(), nil
-		}
-	case arrow.INT8, arrow.INT16, arrow.INT32, arrow.INT64:
-		if i, ok := integer(r); ok && i>>(intBits[t.ID()]-1) == i>>63 {
-			return i, nil
-		}
-	case arrow.UINT8, arrow.UINT16, arrow.UINT32, arrow.UINT64:
-		if u, ok := unsigned(r); ok && (intBits[t.ID()] == 64 || u>>intBits[t.ID()] == 0) {
-			return u, nil
-		}
-	case arrow.FLOAT32, arrow.FLOAT64:
-		if r.CanFloat() {
-			return r.Float(), nil
-		}
-		if i, ok := integer(r); ok {
-			return float64(i), nil
-		}
-	case arrow.STRING, arrow.BINARY:
-		if r.Kind() == reflect.String {
-			if t.ID() == arrow.BINARY {
-				return []byte(r.String()), nil
-			}
-			return r.String(), nil
-		}
-		if r.Kind() == reflect.Slice && r.Type().Elem().Kind() == reflect.Uint8 {
-			if t.ID() == arrow.STRING {
-				return string(r.Bytes()), nil
-			}
-			return r.Bytes(), nil
-		}
-	case arrow.TIMESTAMP:
-		if at, ok := v.(time.Time); ok {
-			return int64(base.TimeOf(at)), nil
-		}
-		if i, ok := integer(r); ok {
-			return i, nil
-		}
-	case arrow.DATE32:
-		if at, ok := v.(time.Time); ok {
-			return int64(math.Floor(float64(at.Unix()) / (24 * 3600))), nil
-		}
-		if i, ok := integer(r); ok {
-			return i, nil
-		}
-	case arrow.DECIMAL128:
-		if d, ok := v.(decimal128.Num); ok {
-			return d, nil
-		}
-	}
-	return nil, wrong
-}
-
-func integer(r reflect.Value) (int64, bool) {
-	switch {
-	case r.CanInt():
-		return r.Int(), true
-	case r.CanUint() && r.Uint() <= math.MaxInt64:
-		return int64(r.Uint()), true
-	}
-	return 0, false
-}
-
-func unsigned(r reflect.Value) (uint64, bool) {
-	switch {
-	case r.CanUint():
-		return r.Uint(), true
-	case r.CanInt() && r.Int() >= 0:
-		return uint64(r.Int()), true
-	}
-	return 0, false
+	return v, nil
 }
 
 // ParseKey converts a key from text to the values that Get expects. "null" is null. Times are RFC
@@ -211,40 +110,29 @@ func (t Table) ParseKey(texts ...string) ([]any, error) {
 	return out, nil
 }
 
+// parseValue is the inverse of Text.
 func parseValue(t arrow.DataType, s string) (any, error) {
-	if s == "null" {
+	switch {
+	case s == "null":
 		return nil, nil
-	}
-	switch t.ID() {
-	case arrow.BOOL:
-		return strconv.ParseBool(s)
-	case arrow.INT8, arrow.INT16, arrow.INT32, arrow.INT64:
-		return strconv.ParseInt(s, 10, intBits[t.ID()])
-	case arrow.UINT8, arrow.UINT16, arrow.UINT32, arrow.UINT64:
-		return strconv.ParseUint(s, 10, intBits[t.ID()])
-	case arrow.FLOAT32, arrow.FLOAT64:
-		return strconv.ParseFloat(s, 64)
-	case arrow.BINARY:
+	case t.ID() == arrow.BINARY:
 		digits, ok := strings.CutPrefix(s, "0x")
 		if !ok {
 			return nil, errors.New("bytes must begin with 0x")
 		}
 		return hex.DecodeString(digits)
-	case arrow.TIMESTAMP, arrow.DATE32:
-		if at, err := time.Parse(time.DateOnly, s); err == nil {
-			return at, nil
+	case t.ID() == arrow.TIMESTAMP && s == "end of time":
+		return base.EndOfTime.UTC(), nil
+	case isQuoted(s):
+		if err := json.Unmarshal([]byte(s), &s); err != nil {
+			return nil, err
 		}
-		return time.Parse(time.RFC3339, s)
-	case arrow.DECIMAL128:
-		d := t.(*arrow.Decimal128Type)
-		return decimal128.FromString(s, d.Precision, d.Scale)
-	case arrow.NULL:
-		return nil, errors.New("the column is always null")
 	}
-	if len(s) > 1 && s[0] == '"' && s[len(s)-1] == '"' {
-		var text string
-		err := json.Unmarshal([]byte(s), &text)
-		return text, err
+	v, ok := types.Parse(t, s)
+	if !ok {
+		return nil, errors.New("invalid syntax or out of range")
 	}
-	return s, nil
+	return types.ToGo(t, v), nil
 }
+
+func isQuoted(s string) bool { return len(s) > 1 && s[0] == '"' && s[len(s)-1] == '"' }

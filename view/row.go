@@ -1,12 +1,10 @@
 package view
 
 import (
-	"time"
-
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 // Row is one row of a table. It may be kept and needs no release.
@@ -53,42 +51,8 @@ func RecordOf(rows []Row) arrow.RecordBatch {
 }
 
 func valueOf(c arrow.Array, i int) any {
-	if c.IsNull(i) {
+	if c.IsNull(i) || types.LayoutOf(c.DataType()) == types.Unknown {
 		return nil
 	}
-	switch c := c.(type) {
-	case *array.Boolean:
-		return c.Value(i)
-	case *array.Int8:
-		return int64(c.Value(i))
-	case *array.Int16:
-		return int64(c.Value(i))
-	case *array.Int32:
-		return int64(c.Value(i))
-	case *array.Int64:
-		return c.Value(i)
-	case *array.Uint8:
-		return uint64(c.Value(i))
-	case *array.Uint16:
-		return uint64(c.Value(i))
-	case *array.Uint32:
-		return uint64(c.Value(i))
-	case *array.Uint64:
-		return c.Value(i)
-	case *array.Float32:
-		return float64(c.Value(i))
-	case *array.Float64:
-		return c.Value(i)
-	case *array.String:
-		return c.Value(i)
-	case *array.Binary:
-		return c.Value(i)
-	case *array.Timestamp:
-		return base.Time(c.Value(i)).UTC()
-	case *array.Date32:
-		return time.Unix(int64(c.Value(i))*24*3600, 0).UTC()
-	case *array.Decimal128:
-		return c.Value(i)
-	}
-	return nil
+	return types.ToGo(c.DataType(), vector.ValueAt(c, i))
 }

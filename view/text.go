@@ -2,13 +2,12 @@ package view
 
 import (
 	"encoding/hex"
-	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -17,26 +16,21 @@ func Text(c arrow.Array, i int) string {
 	if c.IsNull(i) {
 		return "null"
 	}
-	switch c := c.(type) {
-	case *array.Timestamp:
-		if base.Time(c.Value(i)) == base.EndOfTime {
-			return "end of time"
+	t := c.DataType()
+	if l := types.LayoutOf(t); l == types.Unknown || l == types.Null { // nested state values
+		if s, err := text.Format(c, i); err == nil {
+			return s
 		}
-		return text.FormatTimestamp(c.Value(i))
-	case *array.Decimal128:
-		return decimal.Format(c.Value(i), c.DataType().(*arrow.Decimal128Type).Scale)
-	case *array.Date32:
-		return text.FormatDate(c.Value(i))
-	case *array.String: // these would be read as null, and as JSON
-		if v := c.Value(i); v == "null" || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
-			return strconv.Quote(v)
-		}
-	case *array.Binary:
-		return "0x" + hex.EncodeToString(c.Value(i))
-	case *array.Struct, *array.List:
-		if text, err := text.Format(c, i); err == nil {
-			return text
-		}
+		return c.ValueStr(i)
 	}
-	return c.ValueStr(i)
+	switch v := vector.ValueAt(c, i); {
+	case t.ID() == arrow.TIMESTAMP && base.Time(v.Int) == base.EndOfTime:
+		return "end of time"
+	case t.ID() == arrow.BINARY:
+		return "0x" + hex.EncodeToString([]byte(v.Bytes))
+	case v.Bytes == "null" || isQuoted(v.Bytes): // ParseKey would misread these without quotes
+		return string(text.AppendJSONString(nil, v.Bytes))
+	default:
+		return types.Format(t, v)
+	}
 }

@@ -28,13 +28,13 @@ func Names(list []arrow.DataType) string {
 	return strings.Join(names, " and ")
 }
 
-// AllNames returns the name of each table entry, for messages that list the choices.
-func AllNames() []string {
+// AllNames lists the names of all column types, for messages.
+func AllNames() string {
 	names := make([]string, len(table))
 	for i, d := range table {
 		names[i] = d.Name
 	}
-	return names
+	return strings.Join(names, ", ")
 }
 
 // Named returns the type with the given name, alias or Arrow name, ignoring case. It returns nil

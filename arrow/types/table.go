@@ -37,6 +37,8 @@ type Descriptor struct {
 	instantiate func(name string) arrow.DataType // parses a name with parameters; nil if invalid
 	parse       func(t arrow.DataType, s string) (Value, bool)
 	format      func(dst []byte, t arrow.DataType, v Value) []byte
+	toGo        func(Value) any // nil if the Go value is the physical value
+	fromGo      func(any) (Value, bool)
 }
 
 // Value is a non-null scalar. Only the field for the layout of its type is meaningful.
@@ -87,7 +89,7 @@ var table = []*Descriptor{
 	{
 		Name: "binary", Type: Binary, Layout: Bytes,
 		Samples: []string{"", "AA==", "AAE=", "AP8=", "YQ==", "//8="},
-		parse:   parseBinary, format: formatBinary,
+		parse:   parseBinary, format: formatBinary, toGo: binaryToGo,
 	},
 	{
 		Name: "timestamp", Type: Timestamp, Layout: Int, Width: 8,
@@ -95,12 +97,12 @@ var table = []*Descriptor{
 			"-infinity", "0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "1970-01-01T00:00:00Z",
 			"2024-02-29T12:34:56.789Z", "9999-12-31T23:59:59.999999Z", "infinity",
 		},
-		parse: parseTimestamp, format: formatTimestamp,
+		parse: parseTimestamp, format: formatTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
 	{
 		Name: "date", Type: Date, Layout: Int, Width: 4,
 		Samples: []string{"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity"},
-		parse:   parseDate, format: formatDate,
+		parse:   parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
 	},
 }
 

@@ -1,6 +1,7 @@
 package types
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -29,4 +30,23 @@ func allTypes() []arrow.DataType {
 		all = append(all, d.Type)
 	}
 	return all
+}
+
+// A job file can use every name that messages and plans print.
+func TestNamed(t *testing.T) {
+	for _, d := range table {
+		for _, name := range append([]string{Name(d.Type), strings.ToUpper(d.Type.String())}, d.Aliases...) {
+			if got := Named(name); !arrow.TypeEqual(got, d.Type) {
+				t.Errorf("%s is %v, want %s", name, got, d.Type)
+			}
+		}
+	}
+}
+
+func TestUnknownTypes(t *testing.T) {
+	for _, typ := range []arrow.DataType{arrow.FixedWidthTypes.MonthInterval, arrow.FixedWidthTypes.Float16} {
+		if _, ok := Parse(typ, "1"); ok || LayoutOf(typ) != Unknown || IsNumeric(typ) {
+			t.Errorf("%s is treated as a known type", typ)
+		}
+	}
 }

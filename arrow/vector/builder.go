@@ -5,67 +5,55 @@ import (
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/bitutil"
-	"github.com/apache/arrow-go/v18/arrow/decimal128"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// Builder builds columns of canonical types one value at a time. The caller must append one value
-// to every column for each row.
+// Builder builds the columns of a batch one value at a time. For each row, the caller must append
+// one value to every column, with the method for the column's layout.
 type Builder struct {
-	cols []column
-	text int // bytes of text in all columns
+	cols        []column
+	stringBytes int
 }
 
+// column is a vector that owns its memory and grows.
 type column struct {
-	t     arrow.DataType
-	ints  []int64
-	flts  []float64
-	bits  []bool
-	decs  []decimal128.Num
-	offs  []int32
-	bytes []byte
-	valid []bool // nil if there are no nulls so far
-	n     int
-
-	repeats *repeats // of text; nil: it is always plain
+	Vector
+	dict *dictionary // nil unless dictionary encoding is enabled
 }
 
-// NewBuilder returns a builder for the schema's columns.
+// NewBuilder returns an empty builder for the columns of a schema.
 func NewBuilder(schema *arrow.Schema) *Builder {
 	b := &Builder{cols: make([]column, schema.NumFields())}
 	for i, f := range schema.Fields() {
-		b.cols[i].t = f.Type
-		b.cols[i].reset()
+		b.cols[i].Type, b.cols[i].Layout = f.Type, types.LayoutOf(f.Type)
+		b.cols[i].startBatch()
 	}
 	return b
 }
 
-// reset empties the column. It reserves a little more memory than the last batch needed, because growing would copy
-// the whole column.
-func (c *column) reset() {
-	t, n, size := c.t, c.n+c.n/8, len(c.bytes)+len(c.bytes)/8
-	*c = column{t: t, repeats: c.repeats}
-	if c.repeats != nil {
-		if c.repeats.begin(n); c.repeats.coded {
-			return
+// startBatch gives the column new buffers. They are slightly larger than the previous batch, so
+// that appends rarely have to reallocate.
+func (c *column) startBatch() {
+	n, size := c.Len+c.Len/8, len(c.Data)+len(c.Data)/8
+	c.Vector = Vector{Type: c.Type, Layout: c.Layout}
+	switch c.Layout {
+	case types.Bool:
+		c.Bools = make([]bool, 0, n)
+	case types.Int, types.Uint:
+		c.Ints = uncleared.WithCap[int64](n)
+	case types.Float:
+		c.Floats = uncleared.WithCap[float64](n)
+	case types.Decimal:
+		c.Decimals = make([]decimal.Num, 0, n)
+	case types.Bytes:
+		if c.dict != nil && c.dict.startBatch() {
+			c.Indices = uncleared.WithCap[int32](n + 1)
+		} else {
+			c.Offsets, c.Data = append(uncleared.WithCap[int32](n+1), 0), uncleared.Make(size)[:0]
 		}
-	}
-	switch t.ID() {
-	case arrow.BOOL:
-		c.bits = make([]bool, 0, n)
-	case arrow.STRING, arrow.BINARY:
-		c.offs = append(uncleared.WithCap[int32](n+1), 0)
-		c.bytes = uncleared.Make(size)[:0]
-	case arrow.FLOAT32, arrow.FLOAT64:
-		c.flts = uncleared.WithCap[float64](n)
-	case arrow.DECIMAL128:
-		c.decs = make([]decimal128.Num, 0, n)
-	default:
-		c.ints = uncleared.WithCap[int64](n)
 	}
 }
 
@@ -74,255 +62,183 @@ func (b *Builder) Len() int {
 	if len(b.cols) == 0 {
 		return 0
 	}
-	return b.cols[0].n
+	return b.cols[0].Len
 }
 
-// StringBytes returns the total size of the string and binary values.
-func (b *Builder) StringBytes() int { return b.text }
+// ColumnLen returns the length of one column. It may differ from Len while a row is incomplete.
+func (b *Builder) ColumnLen(col int) int { return b.cols[col].Len }
 
-func (c *column) added() {
-	c.n++
-	if c.valid != nil {
-		c.valid = append(c.valid, true)
+// StringBytes returns the total size of all string and binary values.
+func (b *Builder) StringBytes() int { return b.stringBytes }
+
+func (c *column) markValid() {
+	c.Len++
+	if c.Nulls != nil {
+		c.Nulls = append(c.Nulls, false)
 	}
 }
 
-func (c *column) addedAll(n int) {
-	c.n += n
-	if c.valid != nil {
-		c.valid = append(c.valid, slices.Repeat([]bool{true}, n)...)
+func (c *column) markAllValid(n int) {
+	c.Len += n
+	if c.Nulls != nil {
+		c.Nulls = append(c.Nulls, make([]bool, n)...)
 	}
 }
 
-// AppendInt appends to a column of integers, dates or timestamps. An unsigned integer is passed as
-// int64 with the same bits.
-func (b *Builder) AppendInt(col int, v int64) { b.cols[col].appendInt(v) }
-
-func (c *column) appendInt(v int64) {
-	c.ints = append(c.ints, v)
-	c.added()
+// AppendInt appends to a column with the layout Int or Uint. The value must fit the column's type.
+func (b *Builder) AppendInt(col int, v int64) {
+	c := &b.cols[col]
+	c.Ints = append(c.Ints, v)
+	c.markValid()
 }
 
-// AppendInts appends n values to a column of integers, dates or timestamps, and returns them to be set. They are valid
-// until the next call.
+// AppendInts extends an Int or Uint column by n values, which the caller must set before the next
+// call to the builder.
 func (b *Builder) AppendInts(col, n int) []int64 {
 	c := &b.cols[col]
-	from := len(c.ints)
-	c.ints = slices.Grow(c.ints, n)[:from+n]
-	c.addedAll(n)
-	return c.ints[from:]
+	from := len(c.Ints)
+	c.Ints = slices.Grow(c.Ints, n)[:from+n]
+	c.markAllValid(n)
+	return c.Ints[from:]
 }
 
-// AppendFloat appends to a column of floats.
+// AppendFloat appends to a column with the layout Float.
 func (b *Builder) AppendFloat(col int, v float64) {
 	c := &b.cols[col]
-	c.flts = append(c.flts, v)
-	c.added()
+	c.Floats = append(c.Floats, v)
+	c.markValid()
 }
 
-// AppendBool appends to a column of bools.
+// AppendBool appends to a column with the layout Bool.
 func (b *Builder) AppendBool(col int, v bool) {
 	c := &b.cols[col]
-	c.bits = append(c.bits, v)
-	c.added()
+	c.Bools = append(c.Bools, v)
+	c.markValid()
 }
 
-// AppendBytes appends to a column of strings or binary values.
+// AppendDecimal appends an unscaled value to a column with the layout Decimal.
+func (b *Builder) AppendDecimal(col int, v decimal.Num) {
+	c := &b.cols[col]
+	c.Decimals = append(c.Decimals, v)
+	c.markValid()
+}
+
+// AppendBytes copies v to a column with the layout Bytes.
 func (b *Builder) AppendBytes(col int, v []byte) {
-	b.AppendString(col, unsafe.String(unsafe.SliceData(v), len(v))) // it is only read
+	b.AppendString(col, unsafe.String(unsafe.SliceData(v), len(v)))
 }
 
-// AppendString appends to a column of strings or binary values.
+// AppendString copies v to a column with the layout Bytes.
 func (b *Builder) AppendString(col int, v string) {
 	c := &b.cols[col]
-	c.appendText(v)
-	b.text += len(v)
-	c.added()
+	if c.Indices == nil || !c.appendIndex(v) {
+		c.Data = append(c.Data, v...)
+		c.Offsets = append(c.Offsets, int32(len(c.Data)))
+	}
+	b.stringBytes += len(v)
+	c.markValid()
 }
 
-// AppendStrings appends n values to a column of strings or binary values. They are every step-th one of values, from
-// the first one on.
-func (b *Builder) AppendStrings(col, n int, values []string, step int) {
+// AppendStrings appends the n strings values[0], values[stride], values[2*stride] and so on.
+func (b *Builder) AppendStrings(col, n int, values []string, stride int) {
 	c := &b.cols[col]
-	if c.isCoded() {
+	if c.Indices != nil {
 		for k := range n {
-			b.AppendString(col, values[k*step])
+			b.AppendString(col, values[k*stride])
 		}
 		return
 	}
 	size := 0
 	for k := range n {
-		size += len(values[k*step])
+		size += len(values[k*stride])
 	}
-	c.offs = slices.Grow(c.offs, n)
-	at := len(c.bytes)
-	c.bytes = slices.Grow(c.bytes, size)[:at+size]
+	c.Offsets = slices.Grow(c.Offsets, n)
+	at := len(c.Data)
+	c.Data = slices.Grow(c.Data, size)[:at+size]
 	for k := range n {
-		at += copy(c.bytes[at:], values[k*step])
-		c.offs = append(c.offs, int32(at))
+		at += copy(c.Data[at:], values[k*stride])
+		c.Offsets = append(c.Offsets, int32(at))
 	}
-	b.text += size
-	c.addedAll(n)
+	b.stringBytes += size
+	c.markAllValid(n)
 }
 
-// AppendDecimal appends to a column of decimals.
-func (b *Builder) AppendDecimal(col int, v decimal128.Num) {
-	c := &b.cols[col]
-	c.decs = append(c.decs, v)
-	c.added()
+// Append appends a scalar to a column of any layout.
+func (b *Builder) Append(col int, v types.Value) {
+	switch c := &b.cols[col]; c.Layout {
+	case types.Bool:
+		b.AppendBool(col, v.Int != 0)
+	case types.Int, types.Uint:
+		b.AppendInt(col, v.Int)
+	case types.Float:
+		b.AppendFloat(col, v.Float)
+	case types.Decimal:
+		b.AppendDecimal(col, v.Decimal)
+	case types.Bytes:
+		b.AppendString(col, v.Bytes)
+	default:
+		c.markValid()
+	}
 }
 
-// AppendNull appends a null to a column of any type.
+// AppendNull appends a null to a column of any layout.
 func (b *Builder) AppendNull(col int) {
 	c := &b.cols[col]
-	if c.valid == nil {
-		c.valid = make([]bool, c.n, c.n+16)
-		for i := range c.valid {
-			c.valid[i] = true
-		}
+	if c.Nulls == nil {
+		c.Nulls = make([]bool, c.Len, c.Len+16)
 	}
-	c.valid = append(c.valid, false)
-	c.n++
-	switch c.t.ID() {
-	case arrow.NULL:
-	case arrow.BOOL:
-		c.bits = append(c.bits, false)
-	case arrow.STRING, arrow.BINARY:
-		if c.isCoded() {
-			c.repeats.indexes = append(c.repeats.indexes, 0)
-			break
-		}
-		c.offs = append(c.offs, int32(len(c.bytes)))
-	case arrow.FLOAT32, arrow.FLOAT64:
-		c.flts = append(c.flts, 0)
-	case arrow.DECIMAL128:
-		c.decs = append(c.decs, decimal128.Num{})
-	default:
-		c.ints = append(c.ints, 0)
+	if c.Indices != nil { // keep the placeholder out of the dictionary
+		c.Indices = append(c.Indices, 0)
+		c.markValid()
+	} else {
+		b.Append(col, types.Value{})
 	}
+	c.Nulls[c.Len-1] = true
 }
 
-// Truncate removes all rows from row n on.
+// Truncate keeps only the first n rows.
 func (b *Builder) Truncate(n int) {
 	for i := range b.cols {
 		b.TruncateColumn(i, n)
 	}
 }
 
-// ColumnLen returns the number of values in a column. It exceeds Len while a row is being appended.
-func (b *Builder) ColumnLen(col int) int { return b.cols[col].n }
-
-// TruncateColumn removes the values of a column from row n on.
+// TruncateColumn keeps only the first n values of a column.
 func (b *Builder) TruncateColumn(col, n int) {
 	c := &b.cols[col]
-	if c.n <= n {
+	if c.Len <= n {
 		return
 	}
-	c.n = n
-	if c.isCoded() {
-		b.text -= c.truncateIndexes(n)
-	}
-	if c.valid != nil {
-		c.valid = c.valid[:n]
-	}
-	switch c.t.ID() {
-	case arrow.NULL:
-	case arrow.BOOL:
-		c.bits = c.bits[:n]
-	case arrow.STRING, arrow.BINARY:
-		if c.isCoded() {
-			break
+	if c.Indices != nil {
+		for i := n; i < c.Len; i++ {
+			b.stringBytes -= len(c.dictionaryValue(i))
 		}
-		c.offs = c.offs[:n+1]
-		b.text -= len(c.bytes) - int(c.offs[n])
-		c.bytes = c.bytes[:c.offs[n]]
-	case arrow.FLOAT32, arrow.FLOAT64:
-		c.flts = c.flts[:n]
-	case arrow.DECIMAL128:
-		c.decs = c.decs[:n]
-	default:
-		c.ints = c.ints[:n]
+	} else if c.Layout == types.Bytes {
+		b.stringBytes -= len(c.Data) - int(c.Offsets[n])
+		c.Offsets, c.Data = c.Offsets[:n+1], c.Data[:c.Offsets[n]]
 	}
+	c.Len, c.Nulls, c.Indices = n, prefix(c.Nulls, n), prefix(c.Indices, n)
+	c.Ints, c.Floats = prefix(c.Ints, n), prefix(c.Floats, n)
+	c.Bools, c.Decimals = prefix(c.Bools, n), prefix(c.Decimals, n)
 }
+
+func prefix[T any](v []T, n int) []T { return v[:min(n, len(v))] }
 
 // Build returns the columns and empties the builder. The caller must release them.
 func (b *Builder) Build() []arrow.Array {
-	b.text = 0
+	b.stringBytes = 0
 	out := make([]arrow.Array, len(b.cols))
 	for i := range b.cols {
-		out[i] = b.cols[i].build()
-		b.cols[i].reset()
+		c := &b.cols[i]
+		if c.Indices != nil && len(c.dict.index) == 0 { // only nulls, whose index 0 would dangle
+			c.abandonDictionary()
+		}
+		if c.Indices != nil {
+			out[i] = c.dictionaryArray()
+		} else {
+			out[i] = c.Array()
+		}
+		c.startBatch()
 	}
 	return out
-}
-
-func (c *column) build() arrow.Array {
-	if c.t.ID() == arrow.NULL {
-		return array.NewNull(c.n)
-	}
-	if c.isCoded() && c.repeats.known == nil { // all rows are null, so the dictionary would be empty
-		c.expand()
-	}
-	var valid *memory.Buffer
-	nulls := 0
-	if c.valid != nil {
-		bits := make([]byte, (c.n+7)/8)
-		for i, v := range c.valid {
-			if v {
-				bitutil.SetBit(bits, i)
-			} else {
-				nulls++
-			}
-		}
-		valid = memory.NewBufferBytes(bits)
-	}
-	if c.isCoded() {
-		return c.repeats.dictionary(c.t, valid, nulls)
-	}
-	data := array.NewData(c.t, c.n, append([]*memory.Buffer{valid}, c.buffers()...), nil, nulls, 0)
-	defer data.Release()
-	return array.MakeFromData(data)
-}
-
-func (c *column) buffers() []*memory.Buffer {
-	one := func(b []byte) []*memory.Buffer { return []*memory.Buffer{memory.NewBufferBytes(b)} }
-	switch c.t.ID() {
-	case arrow.BOOL:
-		bits := make([]byte, (c.n+7)/8)
-		for i, v := range c.bits {
-			if v {
-				bitutil.SetBit(bits, i)
-			}
-		}
-		return one(bits)
-	case arrow.STRING, arrow.BINARY:
-		return []*memory.Buffer{memory.NewBufferBytes(bytesOf(c.offs)), memory.NewBufferBytes(c.bytes)}
-	case arrow.FLOAT64:
-		return one(bytesOf(c.flts))
-	case arrow.FLOAT32:
-		return one(bytesOf(narrowed[float32](c.flts)))
-	case arrow.DECIMAL128:
-		return one(bytesOf(c.decs))
-	case arrow.INT8, arrow.UINT8:
-		return one(bytesOf(narrowed[int8](c.ints)))
-	case arrow.INT16, arrow.UINT16:
-		return one(bytesOf(narrowed[int16](c.ints)))
-	case arrow.INT32, arrow.UINT32, arrow.DATE32:
-		return one(bytesOf(narrowed[int32](c.ints)))
-	}
-	return one(bytesOf(c.ints))
-}
-
-func narrowed[T int8 | int16 | int32 | float32, F int64 | float64](v []F) []T {
-	out := make([]T, len(v))
-	for i, x := range v {
-		out[i] = T(x)
-	}
-	return out
-}
-
-// bytesOf returns the memory of a slice.
-func bytesOf[T any](v []T) []byte {
-	var zero T
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v))), len(v)*int(unsafe.Sizeof(zero)))
 }

@@ -7,133 +7,115 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// repeats finds texts that repeat in a column, which then becomes an Arrow dictionary that has each text once.
-//
-// Batches that follow one another share the memory of a dictionary: that of an earlier batch is the beginning of that of
-// a later one.
-type repeats struct {
-	coded   bool    // the batch is a dictionary so far
-	indexes []int32 // by row of the batch
-	wait    int     // number of batches that will be plain
-
-	known map[string]int32 // the index of each text in the dictionary
-	text  []byte
-	ends  []int32     // offsets of the texts, and the last one's end
-	built arrow.Array // the dictionary of the last batch
-	rows  int         // number of rows of all batches with the dictionary
+// dictionary implements adaptive dictionary encoding for a string column. It is append-only, so
+// consecutive batches share its memory: an earlier batch sees a prefix of a later batch's entries.
+type dictionary struct {
+	index   map[string]int32
+	offsets []int32
+	data    []byte
+	built   arrow.Array // the entries as of the previous batch
+	rows    int         // rows encoded so far, over all batches
+	backoff int         // batches to build plain before trying again
 }
 
 const (
-	// A dictionary never has more texts or bytes.
-	mostTexts     = 64 << 10
-	mostTextBytes = 1 << 20
-	// sampledRows is the number of rows after which it is given up if three quarters of the texts are different, or the
-	// texts are short, which takes as long to copy as to find.
-	sampledRows = 1 << 10
-	shortText   = 24
-	// plainBatches is the number of batches that are plain after that.
-	plainBatches = 64
+	maxDictionaryEntries = 64 << 10
+	maxDictionaryBytes   = 1 << 20
+
+	// After sampleRows rows, encoding pauses for backoffBatches if three quarters of the values are
+	// distinct, or if their average length is below shortString and copying is as fast as hashing.
+	sampleRows     = 1 << 10
+	shortString    = 24
+	backoffBatches = 64
 )
 
-// EnableDictionaries lets the columns of text be dictionaries, with indexes of 32 bits, in the batches in which texts repeat. It
-// must be called before the first row is appended.
+// EnableDictionaries lets Build return string and binary columns as dictionaries with int32
+// indices, for batches in which that pays off. It must be called before the first append.
 func (b *Builder) EnableDictionaries() {
 	for i := range b.cols {
-		if c := &b.cols[i]; c.t.ID() == arrow.STRING || c.t.ID() == arrow.BINARY {
-			c.repeats = &repeats{coded: true}
+		if c := &b.cols[i]; types.IsString(c.Type) {
+			c.dict = &dictionary{}
+			c.startBatch()
 		}
 	}
 }
 
-// begin starts the next batch, which will have about as many rows as given.
-func (r *repeats) begin(rows int) {
-	r.wait = max(0, r.wait-1)
-	if r.coded = r.wait == 0; r.coded {
-		r.indexes = uncleared.WithCap[int32](rows)
-	}
+// startBatch reports whether the next batch should be dictionary-encoded.
+func (d *dictionary) startBatch() bool {
+	d.backoff = max(0, d.backoff-1)
+	return d.backoff == 0
 }
 
-// index returns the index of a text, and adds new ones. Ok is false if the column should become plain.
-func (r *repeats) index(v string) (i int32, ok bool) {
-	r.rows++
-	if i, ok := r.known[v]; ok {
-		return i, true
-	}
-	n := len(r.known)
-	full := n == mostTexts || len(r.text)+len(v) > mostTextBytes
-	if useless := 4*n > 3*r.rows || len(r.text) < shortText*n; full || useless && r.rows >= sampledRows {
-		if useless {
-			r.wait = plainBatches
+// add adds a new entry and returns its index. It fails if the dictionary is full or ineffective.
+func (d *dictionary) add(v string) (i int32, ok bool) {
+	n := len(d.index)
+	full := n == maxDictionaryEntries || len(d.data)+len(v) > maxDictionaryBytes
+	ineffective := 4*n > 3*d.rows || len(d.data) < shortString*n
+	if full || ineffective && d.rows >= sampleRows {
+		if ineffective {
+			d.backoff = backoffBatches
 		}
 		return 0, false
 	}
-	if r.known == nil {
-		// The memory must not move, because all batches refer to it. Its unused part costs nothing.
-		r.known, r.text = map[string]int32{}, uncleared.Make(mostTextBytes)[:0]
-		r.ends = append(uncleared.WithCap[int32](mostTexts+1), 0)
+	if d.index == nil {
+		// Batches alias these buffers, so reserve the maximum. Untouched pages are not resident.
+		d.index, d.data = map[string]int32{}, uncleared.Make(maxDictionaryBytes)[:0]
+		d.offsets = append(uncleared.WithCap[int32](maxDictionaryEntries+1), 0)
 	}
-	at := len(r.text)
-	r.text = append(r.text, v...)
-	r.ends = append(r.ends, int32(len(r.text)))
-	r.known[unsafe.String(unsafe.SliceData(r.text[at:]), len(v))] = int32(n)
+	at := len(d.data)
+	d.data = append(d.data, v...)
+	d.offsets = append(d.offsets, int32(len(d.data)))
+	d.index[unsafe.String(unsafe.SliceData(d.data[at:]), len(v))] = int32(n)
 	return int32(n), true
 }
 
-// dictionary returns the batch's column, unless all its rows are null.
-func (r *repeats) dictionary(t arrow.DataType, valid *memory.Buffer, nulls int) arrow.Array {
-	if r.built == nil || r.built.Len() < len(r.known) {
-		values := array.NewData(t, len(r.known),
-			[]*memory.Buffer{nil, memory.NewBufferBytes(bytesOf(r.ends)), memory.NewBufferBytes(r.text)}, nil, 0, 0)
-		r.built = array.MakeFromData(values)
-	}
-	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: t}
-	d := array.NewDataWithDictionary(typ, len(r.indexes),
-		[]*memory.Buffer{valid, memory.NewBufferBytes(bytesOf(r.indexes))}, nulls, 0, r.built.Data().(*array.Data))
-	defer d.Release()
-	return array.MakeFromData(d)
-}
-
-// isCoded reports whether the column is a dictionary so far.
-func (c *column) isCoded() bool { return c.repeats != nil && c.repeats.coded }
-
-// appendText appends a text without counting it.
-func (c *column) appendText(v string) {
-	if c.isCoded() {
-		if i, ok := c.repeats.index(v); ok {
-			c.repeats.indexes = append(c.repeats.indexes, i)
-			return
-		}
-		c.expand()
-	}
-	c.bytes = append(c.bytes, v...)
-	c.offs = append(c.offs, int32(len(c.bytes)))
-}
-
-// expand makes the batch's column plain, and forgets the dictionary.
-func (c *column) expand() {
-	r := c.repeats
-	c.offs = append(uncleared.WithCap[int32](cap(r.indexes)+1), 0)
-	for k, i := range r.indexes {
-		if c.valid == nil || c.valid[k] {
-			c.bytes = append(c.bytes, r.text[r.ends[i]:r.ends[i+1]]...)
-		}
-		c.offs = append(c.offs, int32(len(c.bytes)))
-	}
-	*r = repeats{wait: r.wait}
-}
-
-// truncateIndexes removes the rows from row n on, and returns the size of their texts. The nulls among them are still in
-// valid.
-func (c *column) truncateIndexes(n int) (size int) {
-	r := c.repeats
-	for k, i := range r.indexes[n:] {
-		if c.valid == nil || c.valid[n+k] {
-			size += int(r.ends[i+1] - r.ends[i])
+// appendIndex appends the dictionary index of v. If the dictionary rejects v, appendIndex converts
+// the column to plain strings and returns false.
+func (c *column) appendIndex(v string) bool {
+	c.dict.rows++
+	i, ok := c.dict.index[v]
+	if !ok {
+		if i, ok = c.dict.add(v); !ok {
+			c.abandonDictionary()
+			return false
 		}
 	}
-	r.indexes = r.indexes[:n]
-	return size
+	c.Indices = append(c.Indices, i)
+	return true
+}
+
+func (c *column) dictionaryValue(row int) []byte {
+	if c.IsNull(row) {
+		return nil
+	}
+	d, i := c.dict, c.Indices[row]
+	return d.data[d.offsets[i]:d.offsets[i+1]]
+}
+
+// abandonDictionary decodes the rows appended so far, and drops the dictionary's entries.
+func (c *column) abandonDictionary() {
+	c.Offsets = append(uncleared.WithCap[int32](cap(c.Indices)+1), 0)
+	for row := range c.Indices {
+		c.Data = append(c.Data, c.dictionaryValue(row)...)
+		c.Offsets = append(c.Offsets, int32(len(c.Data)))
+	}
+	c.Indices, *c.dict = nil, dictionary{backoff: c.dict.backoff}
+}
+
+func (c *column) dictionaryArray() arrow.Array {
+	// Consumers cache results by the identity of the entries, so rebuild only if they have grown.
+	d := c.dict
+	if d.built == nil || d.built.Len() < len(d.index) {
+		d.built = (&Vector{Type: c.Type, Len: len(d.index), Offsets: d.offsets, Data: d.data}).Array()
+	}
+	validity, nulls := c.validity()
+	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: c.Type}
+	buffers := []*memory.Buffer{validity, memory.NewBufferBytes(AsBytes(c.Indices))}
+	data := array.NewDataWithDictionary(typ, c.Len, buffers, nulls, 0, d.built.Data().(*array.Data))
+	defer data.Release()
+	return array.MakeFromData(data)
 }

@@ -15,7 +15,7 @@ var repeatsSchema = arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.Binary
 // Columns have the appended texts, whether they become dictionaries or not, and also if a dictionary is full or given up
 // within a batch.
 func TestRepeats(t *testing.T) {
-	long := strings.Repeat("x", shortText)
+	long := strings.Repeat("x", shortString)
 	for _, c := range []struct {
 		name  string
 		texts int // number of different ones
@@ -26,8 +26,8 @@ func TestRepeats(t *testing.T) {
 		{"few", 20, 0, 5000, true},
 		{"many", 1000, 0, 5000, true},
 		{"too many", 1 << 40, 0, 5000, false},
-		{"large", 40, mostTextBytes / 30, 100, false},
-		{"larger than a dictionary", 2, mostTextBytes + 1, 5, false},
+		{"large", 40, maxDictionaryBytes / 30, 100, false},
+		{"larger than a dictionary", 2, maxDictionaryBytes + 1, 5, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, b := rand.New(rand.NewPCG(1, 2)), NewBuilder(repeatsSchema)

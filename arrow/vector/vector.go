@@ -146,6 +146,14 @@ func (v *Vector) Value(i int) (x types.Value) {
 	return x
 }
 
+// ValueAt returns row i of c, which must not be null. It allocates, so loops should use a Vector.
+func ValueAt(c arrow.Array, i int) types.Value {
+	row := array.NewSlice(c, int64(i), int64(i)+1)
+	defer row.Release()
+	v := Of(row)
+	return v.Value(0)
+}
+
 // AsInts returns Ints, or the values of a Bool vector as 0 and 1. The result is valid until Reset.
 func (v *Vector) AsInts() []int64 {
 	if v.Layout == types.Bool {

@@ -122,11 +122,11 @@ func TestCSVBadRecords(t *testing.T) {
 			[]string{"1e+38"},
 			[]badRecord{{"line 2", "1e39", "is not a valid float32"}, {"line 3", "-1e39", "is not a valid float32"}}},
 		{"bad times and dates",
-			"at,d\n2024-02-30T00:00:00Z,\n2024-01-01,\nyesterday,\n,2024-13-01\n,24-1-1\n,2024-01-02\n",
+			"at,d\n2024-02-30T00:00:00Z,\n2024-01,\nyesterday,\n,2024-13-01\n,24-1-1\n,2024-01-02\n",
 			file.Source{Schema: cols("at:time", "d:date")},
 			[]string{"(null)|2024-01-02"},
 			[]badRecord{{"line 2", "2024-02-30T00:00:00Z,", "is not a valid timestamp"},
-				{"line 3", "2024-01-01,", "is not a valid timestamp"},
+				{"line 3", "2024-01,", "is not a valid timestamp"},
 				{"line 4", "yesterday,", "is not a valid timestamp"},
 				{"line 5", ",2024-13-01", "is not a valid date32"}, {"line 6", ",24-1-1", "is not a valid date32"}}},
 	} {

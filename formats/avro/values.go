@@ -15,6 +15,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 // valueWriter returns the function that writes the values of a column, which are not null, as a
@@ -104,28 +106,11 @@ func longOf(s *schema, c arrow.Array) func(i int) (v int64, ok bool) {
 		}
 		return nil
 	}
-	if s.logical != "" {
+	if s.logical != "" || !types.IsInteger(c.DataType()) {
 		return nil
 	}
-	switch c := c.(type) {
-	case *array.Int64:
-		return func(i int) (int64, bool) { return c.Value(i), true }
-	case *array.Int32:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	case *array.Int16:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	case *array.Int8:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	case *array.Uint64:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), c.Value(i) <= math.MaxInt64 }
-	case *array.Uint32:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	case *array.Uint16:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	case *array.Uint8:
-		return func(i int) (int64, bool) { return int64(c.Value(i)), true }
-	}
-	return nil
+	v := vector.Of(c)
+	return func(i int) (int64, bool) { return v.Ints[i], v.Ints[i] >= 0 || v.Layout == types.Int }
 }
 
 func timeOf(s *schema, c *array.Timestamp) func(i int) (v int64, ok bool) {

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 // writer returns the function that writes the values of a column, which are not null, as a field.
@@ -82,24 +84,16 @@ func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 }
 
 func floatWriter(k protoreflect.Kind, c arrow.Array) write {
-	switch c := c.(type) {
-	case *array.Float32:
-		if k == protoreflect.FloatKind {
-			return func(dst []byte, i int) ([]byte, error) {
-				return protowire.AppendFixed32(dst, math.Float32bits(c.Value(i))), nil
-			}
-		}
-		return func(dst []byte, i int) ([]byte, error) {
-			return protowire.AppendFixed64(dst, math.Float64bits(float64(c.Value(i)))), nil
-		}
-	case *array.Float64:
-		if k == protoreflect.DoubleKind {
-			return func(dst []byte, i int) ([]byte, error) {
-				return protowire.AppendFixed64(dst, math.Float64bits(c.Value(i))), nil
-			}
-		}
+	if types.LayoutOf(c.DataType()) != types.Float || k == protoreflect.FloatKind && c.DataType().ID() != arrow.FLOAT32 {
+		return nil
 	}
-	return nil
+	values := vector.Of(c).Floats
+	return func(dst []byte, i int) ([]byte, error) {
+		if k == protoreflect.FloatKind {
+			return protowire.AppendFixed32(dst, math.Float32bits(float32(values[i]))), nil
+		}
+		return protowire.AppendFixed64(dst, math.Float64bits(values[i])), nil
+	}
 }
 
 func symbolWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
@@ -116,18 +110,11 @@ func symbolWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	}
 }
 
-// integer is the value of an integer column. Its sign is kept apart, so that it holds every int64
-// and uint64.
-type integer struct {
-	negative bool
-	bits     uint64
-}
-
 func integerWriter(k protoreflect.Kind, c arrow.Array) write {
-	value := integersOf(c)
-	if value == nil {
+	if !types.IsInteger(c.DataType()) {
 		return nil
 	}
+	values := vector.Of(c)
 	low, high := int64(0), uint64(math.MaxUint64)
 	switch scalarTypes[k].ID() {
 	case arrow.INT32:
@@ -138,49 +125,19 @@ func integerWriter(k protoreflect.Kind, c arrow.Array) write {
 		high = math.MaxUint32
 	}
 	return func(dst []byte, i int) ([]byte, error) {
-		v := value(i)
-		if v.negative && int64(v.bits) < low || !v.negative && v.bits > high {
+		v, negative := uint64(values.Ints[i]), values.Ints[i] < 0 && values.Layout == types.Int
+		if negative && int64(v) < low || !negative && v > high {
 			return dst, fmt.Errorf("%s does not fit %s", c.ValueStr(i), k)
 		}
 		switch wireTypes[k] {
 		case protowire.Fixed32Type:
-			return protowire.AppendFixed32(dst, uint32(v.bits)), nil
+			return protowire.AppendFixed32(dst, uint32(v)), nil
 		case protowire.Fixed64Type:
-			return protowire.AppendFixed64(dst, v.bits), nil
+			return protowire.AppendFixed64(dst, v), nil
 		}
 		if k == protoreflect.Sint32Kind || k == protoreflect.Sint64Kind {
-			return protowire.AppendVarint(dst, protowire.EncodeZigZag(int64(v.bits))), nil
+			return protowire.AppendVarint(dst, protowire.EncodeZigZag(int64(v))), nil
 		}
-		return protowire.AppendVarint(dst, v.bits), nil
+		return protowire.AppendVarint(dst, v), nil
 	}
-}
-
-func integersOf(c arrow.Array) func(i int) integer {
-	switch c := c.(type) {
-	case *array.Int64:
-		return signed(c.Int64Values())
-	case *array.Int32:
-		return signed(c.Int32Values())
-	case *array.Int16:
-		return signed(c.Int16Values())
-	case *array.Int8:
-		return signed(c.Int8Values())
-	case *array.Uint64:
-		return unsigned(c.Uint64Values())
-	case *array.Uint32:
-		return unsigned(c.Uint32Values())
-	case *array.Uint16:
-		return unsigned(c.Uint16Values())
-	case *array.Uint8:
-		return unsigned(c.Uint8Values())
-	}
-	return nil
-}
-
-func signed[T int8 | int16 | int32 | int64](v []T) func(i int) integer {
-	return func(i int) integer { return integer{v[i] < 0, uint64(int64(v[i]))} }
-}
-
-func unsigned[T uint8 | uint16 | uint32 | uint64](v []T) func(i int) integer {
-	return func(i int) integer { return integer{false, uint64(v[i])} }
 }

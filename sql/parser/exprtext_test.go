@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 func TestParse(t *testing.T) {
@@ -33,7 +34,7 @@ func TestParse(t *testing.T) {
 		"delay>15 AND origin<>'ATL'":  col("delay").Gt(lit(int64(15))).And(col("origin").Ne(lit("ATL"))),
 		"a is null or b is not null":  col("a").IsNull().Or(col("b").IsNotNull()),
 		"coalesce(a, 0) >= b / 2":     sabot.Coalesce(col("a"), lit(int64(0))).Ge(col("b").Div(lit(int64(2)))),
-		"cast(a, 'float64')":          sabot.Cast(col("a"), TypeNamed("float64")),
+		"cast(a, 'float64')":          sabot.Cast(col("a"), types.Named("float64")),
 		"truncate(date, '1h')":        sabot.TruncateTime(col("date"), time.Hour),
 		"extract('hour', date) < 6":   sabot.Extract("hour", col("date")).Lt(lit(int64(6))),
 		"Lower(s) like 'a%'":          call("like", call("lower", col("s")), "a%"),

@@ -3,12 +3,9 @@ package parser
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -31,9 +28,9 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 		return plan.Coalesce(all...), nil
 	case "cast":
 		s, err := literal(args[1])
-		t := TypeNamed(s)
+		t := types.Named(s)
 		if err == nil && t == nil {
-			err = fmt.Errorf("unknown type %q: use one of %s", s, TypeNames)
+			err = fmt.Errorf("unknown type %q: use one of %s", s, types.AllNames())
 		}
 		return plan.Cast(args[0], t), err
 	case "truncate":
@@ -67,48 +64,4 @@ func literal(e plan.Expr) (string, error) {
 		return "", errors.New("this argument must be text in quotes")
 	}
 	return e.Lit.Str, nil
-}
-
-// types are the column types without parameters, by name.
-var types = map[string]arrow.DataType{
-	"binary":    arrow.BinaryTypes.Binary,
-	"bool":      arrow.FixedWidthTypes.Boolean,
-	"int64":     arrow.PrimitiveTypes.Int64,
-	"int32":     arrow.PrimitiveTypes.Int32,
-	"uint64":    arrow.PrimitiveTypes.Uint64,
-	"float64":   arrow.PrimitiveTypes.Float64,
-	"string":    arrow.BinaryTypes.String,
-	"timestamp": &arrow.TimestampType{Unit: arrow.Microsecond},
-	"date":      arrow.FixedWidthTypes.Date32,
-}
-
-// otherNames has the names by which Arrow, and so messages and plans, or databases know the same types.
-var otherNames = map[string]string{
-	"utf8":          "string",
-	"text":          "string",
-	"varchar":       "string",
-	"double":        "float64",
-	"float":         "float64",
-	"bigint":        "int64",
-	"integer":       "int64",
-	"int":           "int64",
-	"boolean":       "bool",
-	"date32":        "date",
-	"timestamp[us]": "timestamp",
-}
-
-// TypeNames lists the names that TypeNamed knows, for messages.
-const TypeNames = "binary, bool, date, decimal(p, s), float64, int32, int64, string, timestamp, uint64"
-
-// TypeNamed returns the type with the given name, or nil. decimal(10, 2) has ten digits, two of
-// them after the decimal point.
-func TypeNamed(name string) arrow.DataType {
-	name = strings.ToLower(name)
-	if d := decimal.TypeNamed(name); d != nil {
-		return d
-	}
-	if same, ok := otherNames[name]; ok {
-		name = same
-	}
-	return types[name]
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/kernel"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // sample is a row of testdata/functions.jsonl.
@@ -75,10 +76,10 @@ func TestFunctionsAgainstDuckDB(t *testing.T) {
 }
 
 func columnsOf(rows []sample) (*arrow.Schema, []arrow.Array) {
-	schema := arrow.NewSchema([]arrow.Field{{Name: "a", Type: TypeNamed("int64"), Nullable: true},
-		{Name: "x", Type: TypeNamed("float64"), Nullable: true},
-		{Name: "s", Type: TypeNamed("string"), Nullable: true}, {Name: "t", Type: TypeNamed("timestamp"),
-			Nullable: true}, {Name: "j", Type: TypeNamed("string"), Nullable: true}}, nil)
+	schema := arrow.NewSchema([]arrow.Field{{Name: "a", Type: types.Named("int64"), Nullable: true},
+		{Name: "x", Type: types.Named("float64"), Nullable: true},
+		{Name: "s", Type: types.Named("string"), Nullable: true}, {Name: "t", Type: types.Named("timestamp"),
+			Nullable: true}, {Name: "j", Type: types.Named("string"), Nullable: true}}, nil)
 	b := batch.NewBuilder(schema)
 	for _, r := range rows {
 		add(b, 0, r.A, b.AppendInt)
@@ -125,13 +126,4 @@ func equal(got, want any) bool {
 		return math.Abs(g-w) <= 1e-12*math.Abs(w)
 	}
 	return got == want
-}
-
-// A job file can repeat the names of types that messages and plans print.
-func TestTypeNames(t *testing.T) {
-	for name, want := range types {
-		if got := TypeNamed(want.String()); got != want {
-			t.Errorf("%s is %v, want the type %s", want, got, name)
-		}
-	}
 }
