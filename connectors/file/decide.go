@@ -111,6 +111,7 @@ func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 // splitFor returns the split that reads the new rows of a candidate.
 func (p *poll) splitFor(c *candidate) connectors.Split {
 	v, e := c.v, c.origin
+	v.verifyAt = c.verifyAt
 	done := v.role == roleLink || e != nil && e.consumed() && e.finished() && c.same ||
 		p.Watch > 0 && v.size == 0 && p.isText(c.path) && c.err == nil
 	switch {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -19,9 +20,11 @@ import (
 const (
 	// headBytes limits the part of a text file that the head of its version covers.
 	headBytes = 4 << 10
-	// verifiedBytes is the size up to which a text file is compared in full after each append. Of a larger
-	// one only both ends are, or following a log would take quadratic time.
-	verifiedBytes = 64 << 20
+	// eagerVerifyBytes is the size up to which the consumed prefix of a text file is verified after
+	// every append. Doing so for larger files would make tailing a log quadratic.
+	eagerVerifyBytes = 64 << 20
+	// verifyRate limits the average bandwidth for verifying a larger file, in bytes per second.
+	verifyRate = 16 << 20
 )
 
 // identify returns the version of a file, with the fingerprints that recognize it later. If it
@@ -133,40 +136,41 @@ func (v version) sameEnds(o version) bool {
 
 // continuation says how to resume a file that contains the rows that the job has read.
 type continuation struct {
-	start   connectors.Position
-	same    bool // the content has not changed
-	warning string
+	start    connectors.Position
+	same     bool // the content has not changed
+	warning  string
+	verifyAt string // see version.verifyAt
 }
 
 // continues checks whether a candidate begins with the rows that the job has read from an entry. It
 // returns nil if it does not. Cheap evidence comes first, and reading the file last.
-func (s Source) continues(ctx context.Context, e *entry, c *candidate) (*continuation, error) {
+func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continuation, error) {
 	was, now, renamed := e.v, c.v, e.path() != c.path
-	before, _ := formatOf(e.path(), s.Format) // the reader reports an unknown format
-	if f, _ := formatOf(c.path, s.Format); f != before {
+	before, _ := formatOf(e.path(), p.Format) // the reader reports an unknown format
+	if f, _ := formatOf(c.path, p.Format); f != before {
 		return nil, nil
 	}
-	switch untouched := was.size == now.size && was.sameTime(now); {
+	// Only the ETag, the ctime or a checksum of every byte proves that the content is unchanged.
+	// The mtime does not, because tools such as rsync and touch can restore it.
+	switch {
 	case !renamed && was.tag != "" && was.tag == now.tag,
-		untouched && was.inode == now.inode,
-		untouched && was.role == roleAdopted,
-		was.sameEnds(now) && was.size <= 2*endBytes,
-		was.sameEnds(now) && untouched && (renamed || was.size > verifiedBytes):
+		was.size == now.size && was.sameTime(now) && was.inode == now.inode && was.verifyAt == "",
+		was.sameEnds(now) && was.size <= 2*endBytes:
 		return &continuation{start: e.Position, same: true}, nil
 	case was.role == roleAdopted && was.size == now.size:
 		return &continuation{same: true, warning: unverified(c.path)}, nil
 	case was.role == roleAdopted:
 		return nil, nil
 	}
-	in, err := openInput(ctx, withQuery(c.path, s.URL))
+	in, err := openInput(ctx, withQuery(c.path, p.URL))
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	in = s.pinned(c.path, in, now)
+	in = p.pinned(c.path, in, now)
 	compare := continuesRows
-	if s.isText(c.path) {
-		compare = s.continuesText
+	if p.isText(c.path) {
+		compare = p.continuesText
 	}
 	next, err := compare(in, e, c)
 	if st := in.stamp(); st.size != now.size || st.modified != now.modified || st.tag != now.tag || in.changed() != nil {
@@ -176,8 +180,8 @@ func (s Source) continues(ctx context.Context, e *entry, c *candidate) (*continu
 }
 
 func unverified(path string) string {
-	return path + " was modified after rows had been read from it. Its size is the same, so these rows are " +
-		"assumed to be unchanged and are not read again"
+	return path + " was modified or moved after rows had been read from it, and the job has no checksum to " +
+		"verify these rows. They are assumed to be unchanged and are not read again"
 }
 
 // extends reports whether an input is longer than a version, and has that version's ends.
@@ -193,57 +197,91 @@ func extends(in input, was version) bool {
 func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 	at, content := cutSum(e.Position)
 	content = cmp.Or(content, e.v.content)
-	if e.v.size != c.v.size {
-		if extends(in, e.v) { // an Arrow stream with more batches
-			return &continuation{start: at}, nil
-		}
+	grown := e.v.size != c.v.size // only an Arrow stream can be appended to
+	if grown && !extends(in, e.v) {
 		return nil, nil
 	}
+	intact := grown && e.v.size <= 2*endBytes
 	if content != "" {
-		if sum, err := contentSum(in); err != nil || sum == content {
-			return &continuation{start: e.Position, same: true}, err
+		sum, err := checksum(io.NewSectionReader(in, 0, e.v.size))
+		if err != nil {
+			return nil, err
 		}
+		intact = sum == content
 	}
 	sameLayout := !e.finished() && e.v.head != "" && e.v.head == c.v.head
 	switch {
-	case sameLayout && e.Problem != "" && !e.Interrupted: // a damaged page has been repaired
+	case intact && !grown:
+		return &continuation{start: e.Position, same: true}, nil
+	case intact, sameLayout && e.Problem != "" && !e.Interrupted: // or a corrupt page was repaired
 		return &continuation{start: at}, nil
-	case content == "" && e.v.sameEnds(c.v) && e.v.sameTime(c.v):
-		return &continuation{start: at, same: true}, nil
-	case content == "" && (sameLayout || e.v.sameEnds(c.v)):
-		return &continuation{start: at, same: true, warning: unverified(c.path)}, nil
+	case content == "" && (grown || sameLayout || e.v.sameEnds(c.v)):
+		return &continuation{start: at, same: !grown, warning: unverified(c.path)}, nil
 	}
 	return nil, nil
 }
 
 // continuesText is continues for CSV and JSON lines, whose positions have a checksum of the
 // decompressed text before them.
-func (s Source) continuesText(in input, e *entry, c *candidate) (*continuation, error) {
+func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, error) {
 	at, _ := cutSum(e.Position)
 	m, err := parseMark(c.path, at)
 	if err != nil {
 		return nil, err
 	}
-	t, err := newText(c.path, borrowed{in})
-	if err != nil {
-		return nil, err
+	next := &continuation{same: e.v.sameEnds(c.v)}
+	largeAppend := e.v.size > eagerVerifyBytes && e == c.previous && e.v.sameInode(c.v) && extends(in, e.v)
+	// Postpone the verification of a large log. Later positions extend the same running checksum,
+	// so one pass at the deadline covers all appends until then.
+	if largeAppend && p.appendable(c.path) && !p.verificationDue(e) && byteAt(in, m.offset-1) == m.end {
+		deadline := strconv.FormatInt(p.now().Unix()+e.v.size/verifyRate, 10)
+		return &continuation{start: at, verifyAt: cmp.Or(e.v.verifyAt, deadline)}, nil
 	}
-	defer t.Close()
-	trusted := m.sum == unknownSum && e.v.sameEnds(c.v) || e.v.size > verifiedBytes && e.v.sameInode(c.v) && extends(in, e.v)
-	sum := crc32.New(castagnoli)
-	if !trusted || !t.seek(m.offset-1) {
-		if _, err := io.CopyN(sum, t, m.offset-1); err != nil {
-			return nil, ignoreEOF(err)
-		}
+	sum, last, err := prefixCRC(c.path, in, m.offset)
+	if m.sum == unknownSum && (next.same || largeAppend) {
+		m.sum, next.warning = sum, unverified(c.path)
 	}
-	var last [1]byte
-	if _, err := io.ReadFull(io.TeeReader(t, sum), last[:]); err != nil || !trusted && int64(sum.Sum32()) != m.sum {
+	if err != nil || sum != m.sum {
 		return nil, ignoreEOF(err)
 	}
-	if same := e.v.sameEnds(c.v); same || last[0] == m.end {
-		return &continuation{start: at, same: same}, nil
+	if !next.same && last != m.end {
+		return p.realign(in, c.path, m)
 	}
-	return s.realign(in, c.path, m)
+	next.start = connectors.Position(m.String())
+	return next, nil
+}
+
+// verificationDue reports whether the verification of an entry's consumed prefix can no longer be
+// postponed. It is always due at startup, because a short run may end before the deadline.
+func (p *poll) verificationDue(e *entry) bool {
+	deadline, err := strconv.ParseInt(e.v.verifyAt, 10, 64)
+	return p.env.Starting || p.Watch <= 0 || err == nil && p.now().Unix() >= deadline
+}
+
+// byteAt returns the byte at an offset, or 0 if it cannot be read.
+func byteAt(in io.ReaderAt, offset int64) byte {
+	var b [1]byte
+	_, _ = in.ReadAt(b[:], offset)
+	return b[0]
+}
+
+// prefixCRC returns the CRC-32C and the last byte of the first n decompressed bytes of a text file.
+// It returns io.EOF if the file is shorter.
+func prefixCRC(path string, in input, n int64) (sum int64, last byte, err error) {
+	if _, err := in.Seek(0, io.SeekStart); err != nil {
+		return 0, 0, err
+	}
+	t, err := newText(path, borrowed{in})
+	if err != nil {
+		return 0, 0, err
+	}
+	defer t.Close()
+	crc := crc32.New(castagnoli)
+	var b [1]byte
+	if _, err = io.CopyN(crc, t, n-1); err == nil {
+		_, err = io.ReadFull(io.TeeReader(t, crc), b[:])
+	}
+	return int64(crc.Sum32()), b[0], err
 }
 
 // realign continues a text file whose last line had no line end when it was read, up to the mark.

@@ -44,7 +44,7 @@ func lacking(path string, wanted, has *arrow.Schema) error {
 // openSplit opens a file, and returns those of the columns that only other files have. A file that has no column of
 // the source at all is probably none of its files, and an error.
 func (s Source) openSplit(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
-	at connectors.Position) (r steady, absent []arrow.Field, err error) {
+	at connectors.Position) (r *guardedReader, absent []arrow.Field, err error) {
 	r, err = s.openColumns(ctx, env, schema, split, at)
 	var lacks *lackingError
 	if !errors.As(err, &lacks) {

@@ -127,7 +127,7 @@ func (s Source) openPartitioned(ctx context.Context, env connectors.Env, schema 
 		}
 		return columns, err
 	}
-	return &partitioned{steady: r, schema: schema, columns: columns, rows: 1, more: more}, nil
+	return &partitioned{guardedReader: r, schema: schema, columns: columns, rows: 1, more: more}, nil
 }
 
 // anyColumn returns a column that every record of a file has. For text, whose records may be of any
@@ -154,7 +154,7 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 
 // partitioned adds columns to the rows of a file: the columns of its folders, and the columns that the file lacks.
 type partitioned struct {
-	steady
+	*guardedReader
 	schema  *arrow.Schema
 	columns map[string]arrow.Array // which it adds
 	rows    int64                  // of these columns: as many as the largest chunk so far
@@ -163,7 +163,7 @@ type partitioned struct {
 
 // Read implements connectors.Reader.
 func (r *partitioned) Read(ctx context.Context) (connectors.Chunk, error) {
-	c, err := r.steady.Read(ctx)
+	c, err := r.guardedReader.Read(ctx)
 	if c.Rows == nil {
 		return c, err
 	}
@@ -193,7 +193,7 @@ func (r *partitioned) Read(ctx context.Context) (connectors.Chunk, error) {
 // Close implements connectors.Reader.
 func (r *partitioned) Close() error {
 	r.release()
-	return r.steady.Close()
+	return r.guardedReader.Close()
 }
 
 func (r *partitioned) release() {

@@ -157,7 +157,7 @@ func (p *poll) visit(e *entry, f listed) error {
 		s := adopt(f)
 		s.Replaces = e.ID
 		p.add(s)
-	case e.unchanged(f):
+	case e.unchanged(f) && (e.v.verifyAt == "" || e.busy || !p.verificationDue(e)):
 		p.last = f.path
 		return p.revisit(e, f)
 	default:

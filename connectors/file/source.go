@@ -215,12 +215,12 @@ func (s Source) openWhole(ctx context.Context, env connectors.Env, schema *arrow
 		return r, err
 	}
 	more := func(n int) (map[string]arrow.Array, error) { return nullColumns(absent, n), nil }
-	return &partitioned{steady: r, schema: schema, columns: nullColumns(absent, 1), rows: 1, more: more}, nil
+	return &partitioned{guardedReader: r, schema: schema, columns: nullColumns(absent, 1), rows: 1, more: more}, nil
 }
 
 // openColumns opens a file for columns that it has.
 func (s Source) openColumns(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
-	at connectors.Position) (r steady, err error) {
+	at connectors.Position) (r *guardedReader, err error) {
 	path := withQuery(string(split.ID), s.URL)
 	was, err := parseVersion(split.Version)
 	if err != nil {
@@ -232,14 +232,13 @@ func (s Source) openColumns(ctx context.Context, env connectors.Env, schema *arr
 	}
 	in = s.pinned(path, in, was)
 	at, known := cutSum(at)
-	sum := newLateSum(in, was, known)
 	was.content = cmp.Or(was.content, known)
 	opened, err := s.openFile(ctx, env, path, in, schema, was, at)
 	if err != nil {
 		in.Close()
 		return r, causeOf(in, err)
 	}
-	return steady{opened, path, in, sum}, nil
+	return s.guard(opened, env.Log, path, in, was, at), nil
 }
 
 // openFile returns a reader of the file, or an error if the file has changed.

@@ -12,7 +12,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connectors"
 )
 
 // endBytes is the length of the beginning and of the end of a file that the checksum in its version covers.
@@ -38,10 +37,11 @@ type version struct {
 	head   string // checksum of a text file up to the end of its first row, or of a Parquet footer
 
 	// These fields carry the source's own notes from one poll to the next.
-	role    string // roleGrowing, roleLink, roleAdopted, or empty
-	rest    string // restNone, restAbandoned, or empty
-	missing string // when a poll first missed the file, in Unix seconds
-	misses  string // how many readers in a row have not found a file that polls do find
+	role     string // roleGrowing, roleLink, roleAdopted, or empty
+	rest     string // restNone, restAbandoned, or empty
+	missing  string // when a poll first missed the file, in Unix seconds
+	misses   string // how many readers in a row have not found a file that polls do find
+	verifyAt string // deadline of a postponed verification of the consumed prefix, in Unix seconds
 }
 
 const (
@@ -83,6 +83,7 @@ func (v *version) fields() []versionField {
 		{"rest", &v.rest},
 		{"missing", &v.missing},
 		{"misses", &v.misses},
+		{"verify", &v.verifyAt},
 		{"checksum", &v.ends},
 	}
 }
@@ -139,8 +140,12 @@ func prefixEndsSum(in io.ReaderAt, size int64) (string, error) {
 func checksum(r io.Reader) (string, error) {
 	h := xxh3.New()
 	_, err := io.CopyBuffer(h, r, make([]byte, 32<<10))
-	return sumText(h), err
+	return formatSum(h), err
 }
+
+const sumDigits = 16
+
+func formatSum(h *xxh3.Hasher) string { return fmt.Sprintf("%0*x", sumDigits, h.Sum64()) }
 
 // errTouched reports that a file was modified and that no checksum of all its content is known.
 var errTouched = errors.New("it was modified before the job had recorded a checksum of all its content")
@@ -184,42 +189,6 @@ func changedError(path string, was version, why error) error {
 	}
 	err := fmt.Errorf("%s has changed since the job's first start: %w; %s", path, &movedError{why}, help)
 	return sabot.WithKind(sabot.Invalid, err)
-}
-
-// steady is the reader of a file that must not change while it is read. Writing to a local file
-// updates its modification time before the data changes, so rows are valid if the time is still the
-// same after they have been read.
-type steady struct {
-	connectors.Reader
-	path string
-	in   input
-	sum  *lateSum
-}
-
-// Read implements connectors.Reader.
-func (r steady) Read(ctx context.Context) (connectors.Chunk, error) {
-	c, err := r.Reader.Read(ctx)
-	r.sum.proceed()
-	changed := r.in.changed()
-	if changed == nil {
-		c.After = r.sum.join(c.After)
-		return c, causeOf(r.in, err)
-	}
-	if c.Rows != nil {
-		c.Rows.Release()
-	}
-	// The job returns to its last checkpoint and opens the file again. Open then decides whether
-	// the content differs.
-	err = fmt.Errorf("%s was modified while it was read: %w", r.path, &movedError{changed})
-	return connectors.Chunk{}, sabot.WithKind(sabot.Retry, err)
-}
-
-// Lag implements connectors.Lagger.
-func (r steady) Lag() connectors.Lag {
-	if l, ok := r.Reader.(connectors.Lagger); ok {
-		return l.Lag()
-	}
-	return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 }
 
 // stampTime formats the modification time of a file.
