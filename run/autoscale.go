@@ -13,18 +13,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
-// sampleEvery is the interval at which a coordinator measures the load of its job.
 const sampleEvery = time.Second
 
-// autoscale computes how many workers a job needs while its coordinator leads, and serves
-// /v1/scaling.
+// autoscaler samples the job's load on the leader and serves the recommended worker count at
+// /v1/scaling. It starts no workers itself.
 type autoscale struct {
 	clock   clock.Clock
 	tracker *scaling.Tracker
 	last    atomic.Pointer[measured] // nil until this process leads
 }
 
-// measured is the latest result.
 type measured struct {
 	scaling.Status
 	lag time.Duration // -1: unknown
@@ -34,7 +32,7 @@ func newAutoscale(l scaling.Limits, c clock.Clock) *autoscale {
 	return &autoscale{clock: c, tracker: scaling.NewTracker(l)}
 }
 
-// run takes measurements until ctx ends.
+// run samples the load until ctx is canceled.
 func (a *autoscale) run(ctx context.Context, d *coord.Driver) {
 	for {
 		if st, err := d.Status(ctx); err == nil {
@@ -47,9 +45,9 @@ func (a *autoscale) run(ctx context.Context, d *coord.Driver) {
 	}
 }
 
-// sampleOf returns the input of the scaling law, and how long rows have been waiting (-1:
-// unknown). While the bucket fails, the sample is stale: the workers cannot show their capacity,
-// and more of them would not help.
+// sampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is
+// unknown. Samples taken during a bucket outage are stale: throughput then says nothing about
+// capacity, and more workers would not help.
 func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	s := scaling.Sample{
 		At:      now,
@@ -57,7 +55,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		Moving:  st.Moving,
 		Stale:   len(st.Workers) == 0 || st.BucketFails(),
 	}
-	if st.Moving { // a missing worker may come back, so count all that had a share
+	if st.Moving { // a missing worker may return, so count every worker with an assignment
 		s.Workers = max(s.Workers, len(checkpoint.Owners(st.Manifest)))
 	}
 	for _, w := range st.Workers {
@@ -71,6 +69,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		}
 		s.Busy += busiest
 	}
+	// Parallelism is capped by the number of open splits or of partitions, whichever is higher.
 	for _, x := range st.Splits {
 		s.Rows += x.Rows
 		if !x.Ended {
@@ -80,7 +79,7 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	for _, stage := range st.Manifest.Stages {
 		s.Partitions = max(s.Partitions, checkpoint.CountOf(stage))
 	}
-	if st.Manifest.SingleGroup { // one worker gets the whole job, and others would only stand by
+	if st.Manifest.SingleGroup { // the job runs on a single worker
 		s.Partitions = min(s.Partitions, 1)
 	}
 	lag := time.Duration(-1)
@@ -93,20 +92,20 @@ func sampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 
 // decision is the response of /v1/scaling. Rates are in rows per second.
 type decision struct {
-	Workers    int      `json:"workers"`  // the number of workers that the job should have now
-	Wanted     int      `json:"wanted"`   // the same without limits on how fast it may change
-	Required   float64  `json:"required"` // exact result of the scaling law; 0 while unknown
+	Workers    int      `json:"workers"`  // recommended worker count
+	Wanted     int      `json:"wanted"`   // Workers before rate limiting
+	Required   float64  `json:"required"` // unrounded result of the scaling model; 0 if unknown
 	Reason     string   `json:"reason"`
-	Present    int      `json:"present"` // the number of connected workers
+	Present    int      `json:"present"` // connected workers
 	Arrival    float64  `json:"arrival"`
-	PerWorker  float64  `json:"rate_per_worker"` // of a worker that is never idle; 0: unknown
+	PerWorker  float64  `json:"rate_per_worker"` // at full utilization; 0 if unknown
 	LagRows    int64    `json:"lag_rows"`
 	LagSeconds *float64 `json:"lag_seconds"` // null: unknown
 	Partitions int      `json:"partitions"`
-	Stale      bool     `json:"stale"` // there is no recent measurement; the numbers are the last known ones
+	Stale      bool     `json:"stale"` // no recent sample; the other fields are outdated
 }
 
-// decision returns the latest result, however old; ok is false if there is none.
+// decision returns the latest recommendation, however old. ok is false before the first sample.
 func (a *autoscale) decision() (d decision, ok bool) {
 	m := a.last.Load()
 	if m == nil {

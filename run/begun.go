@@ -15,8 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
-// otherColumns describes the columns of sources whose type differs from that at the run's first
-// start.
+// changedColumnTypes describes each source column whose type differs from the committed schema.
 func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
 	was, err := committedSchemas(manifest)
 	if err != nil {
@@ -27,7 +26,7 @@ func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ [
 			continue // a new source is reported as a change of the job
 		}
 		if _, captured := connectors.ChangeKey(now[source]); captured && checkpoint.Begun(manifest) {
-			continue // its reader stops the job if it reads such a column
+			continue // a CDC reader detects type changes itself
 		}
 		for _, f := range was[source].Fields() {
 			fields, ok := now[source].FieldsByName(f.Name)
@@ -40,12 +39,12 @@ func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ [
 	return differ, nil
 }
 
-// addedColumns lists the columns that a job without changes would read if it began now, but does not because its
-// sources did not have them at the run's first start.
+// addedColumns lists the source columns that a new run would read but the committed schema lacks.
+// For a CDC source it shows a notice instead, because the remedy differs.
 func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (added []string) {
 	was, err := committedSchemas(manifest)
 	if err != nil {
-		return nil // the job does not get this far
+		return nil // prepare has already reported this error
 	}
 	graph, err := planner.Bind(r.plan, now, r.opt.DisableRules...)
 	if err != nil {
@@ -69,7 +68,7 @@ func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Sch
 	return added
 }
 
-// otherInput reports whether the splits of a source differ from those at the run's first start.
+// splitsChanged reports whether a source with fixed splits differs from the manifest.
 func (r *localRun) otherInput(manifest *pb.Manifest, now map[string]described) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(manifest, src.Name)

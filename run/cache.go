@@ -18,15 +18,15 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// maxCache is the default upper limit of the disk cache.
+// maxCache caps the default size of the disk cache.
 const maxCache = 10 << 30
 
-// byteSize is a number of bytes on the command line; unsetSize stands for auto.
+// byteSize is a flag value in bytes. "auto" is parsed as unsetSize.
 type byteSize int64
 
 const unsetSize byteSize = -1
 
-// Decode implements kong.MapperValue. In a file, a size may also be a plain number.
+// Decode implements kong.MapperValue. A config file may supply a number instead of a string.
 func (s *byteSize) Decode(ctx *kong.DecodeContext) error {
 	t, err := ctx.Scan.PopValue("size")
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *byteSize) Decode(ctx *kong.DecodeContext) error {
 	return s.parse(fmt.Sprint(t.Value))
 }
 
-// memorySize is a byteSize of at least 1 MiB. Less is a number whose unit was forgotten.
+// memorySize is a byteSize that rejects values below 1 MiB, where the unit is probably missing.
 type memorySize byteSize
 
 // Decode implements kong.MapperValue.
@@ -51,7 +51,7 @@ func (s *memorySize) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// parse accepts a number of bytes with an optional unit, such as 4096, 512MiB or 1.5GB, and auto.
+// parse accepts "auto" or a number with an optional unit, such as 4096, 512MiB or 1.5GB.
 func (s *byteSize) parse(text string) error {
 	t := strings.TrimSpace(text)
 	if t == "auto" {
@@ -71,11 +71,11 @@ func (s *byteSize) parse(text string) error {
 	return nil
 }
 
-// stateShare is the fraction of --memory, less the program's own pages, that keyed state may take.
-// The rest is for batches in transit, snapshots, compactions and the garbage collector.
+// stateFraction is the part of --memory, minus programBytes, that is available to keyed state. The
+// rest is for in-flight batches, snapshots, compactions and the garbage collector.
 const stateShare = 0.3
 
-// stateMemory returns the limit of keyed state in bytes; 0: no limit.
+// stateMemory returns the budget for keyed state in bytes, or 0 for no limit.
 func (o Options) stateMemory() int64 {
 	if o.Memory <= 0 {
 		return 0
@@ -83,17 +83,17 @@ func (o Options) stateMemory() int64 {
 	return max(1, int64(stateShare*float64(max(o.Memory/2, o.Memory-programBytes))))
 }
 
-// The Go runtime gets the memory limit minus the program's own pages and a reserve, because the
-// garbage collector may overshoot its target.
+// The Go runtime's limit excludes the mapped binary and a reserve, because the garbage collector
+// may overshoot its target.
 const (
 	programBytes = 56 << 20
 	reserveShare = 0.15
 )
 
-// roomyMemory is the limit from which a program spends some memory on speed.
+// largeMemory is the lowest limit at which we enable the GC ballast and huge pages.
 const roomyMemory = 1 << 30
 
-// laneMemory is the part of the limit that each lane needs for its batches and buffers.
+// laneMemory is the estimated memory for one lane's batches and buffers.
 const laneMemory = 64 << 20
 
 // defaultResources sets the defaults of Memory and Lanes. A process may reach 1.5 times its limit, so
@@ -109,7 +109,7 @@ func (o *Options) defaultResources() {
 	}
 }
 
-// boundMemory sets the memory limit of the Go runtime, unless GOMEMLIMIT is set.
+// limitMemory configures the Go runtime's memory limit and heap, unless GOMEMLIMIT is set.
 func (o Options) boundMemory() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
@@ -123,8 +123,8 @@ func (o Options) boundMemory() {
 	}
 }
 
-// guard returns the guard of the memory limit, or nil. A job that is embedded in another program has
-// none, because the memory of the process is not its own.
+// guard returns the watchdog for the memory limit. It returns nil if there is no limit, or if the
+// job is embedded in another program, whose allocations it cannot control.
 func (o Options) guard() *memlimit.Guard {
 	if !o.program || o.Memory <= 0 {
 		return nil
@@ -132,15 +132,14 @@ func (o Options) guard() *memlimit.Guard {
 	return memlimit.NewGuard(o.Memory, memlimit.Available(), clock.Real())
 }
 
-// ballast makes the garbage collector wait until a small heap has grown to twice ballastBytes. Without
-// it, a heap of a few MB is collected many times a second. The bytes are never touched, so they take no
-// memory.
+// ballast is a GC ballast: it delays collection until the heap reaches twice ballastBytes. Without
+// it, a heap of a few MB is collected many times a second. Its pages are never touched, so they
+// never become resident.
 var ballast = sync.OnceValue(func() []byte { return make([]byte, ballastBytes) })
 
 const ballastBytes = 32 << 20
 
-// openFetcher opens the reader of state in the bucket, with a disk cache if the options ask for
-// one. If the cache cannot be opened, the job runs without it.
+// openFetcher sets up state reads from the bucket. The caller must call done.
 func (r *localRun) openFetcher() (done func()) {
 	cache := r.openCache()
 	r.fetch = fetch.New(r.bucket, fetch.Options{Cache: cache, Clock: r.opt.Clock})
@@ -160,8 +159,8 @@ func (r *localRun) openFetcher() (done func()) {
 	}
 }
 
-// openCache opens the disk cache if a folder is named or the bucket is remote. It returns nil if
-// there is no cache.
+// openCache opens the disk cache if CacheDir is set or the bucket is remote. The cache is optional,
+// so errors are logged and nil is returned.
 func (r *localRun) openCache() *diskcache.Cache {
 	dir, size := r.opt.CacheDir, r.opt.CacheSize
 	if size < 0 || dir == "" && !r.bucket.Limits().Remote {
@@ -200,8 +199,7 @@ func (r *localRun) openCache() *diskcache.Cache {
 	return c
 }
 
-// bucketIdentity returns a name that distinguishes the bucket from all others that this machine
-// has cached pages of.
+// bucketIdentity returns a name for the bucket that does not depend on the working directory.
 func (r *localRun) bucketIdentity() string {
 	if path, _, _ := strings.Cut(r.opt.Bucket, "?"); !strings.Contains(path, ":") {
 		if abs, err := filepath.Abs(path); err == nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// changed returns the manifest with which the job continues old after its graph has changed. If the
-// change is impossible, or loses state without permission, it returns an Invalid error that lists
-// all reasons.
+// upgradeJob returns the manifest that continues old under a changed graph. If the change is
+// incompatible, or drops state without --allow-state-loss, it returns an Invalid error with all
+// reasons.
 func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Manifest,
 	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
 	if err := r.mayChange(old); err != nil {
@@ -37,7 +37,7 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Mani
 	if err := r.allowed(d); err != nil {
 		return nil, nil, err
 	}
-	fresh := map[string]bool{} // unchanged sinks were checked when they were new
+	fresh := map[string]bool{} // only new and changed sinks need a first check
 	for _, i := range append(d.Of(upgrade.New), d.Of(upgrade.Changed)...) {
 		fresh[i.Operator] = true
 	}
@@ -61,7 +61,7 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Mani
 // such as those of a changelog. The plan is unchanged then, but the join's state cannot be used.
 func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 	tables, err := graph.Tables()
-	if err != nil || old.FinishedUs != 0 { // resumed reports the error
+	if err != nil || old.FinishedUs != 0 { // takeOver reports the error
 		return false
 	}
 	for _, now := range tables {
@@ -74,8 +74,8 @@ func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 	return false
 }
 
-// mayChange returns an error if another process changed the graph while this one was a standby.
-// Otherwise the takeover would revert that change.
+// checkStaleStandby fails if the job was upgraded while this process was a standby, because its
+// takeover would revert the upgrade.
 func (r *localRun) mayChange(old *pb.Manifest) error {
 	if r.stoodBy == "" || r.stoodBy == old.Fingerprint {
 		return nil
@@ -92,7 +92,7 @@ func (r *localRun) mayChange(old *pb.Manifest) error {
 		"To change it to this program's graph, start this program again")
 }
 
-// decide binds the job to the current columns of its sources and compares it with old.
+// planUpgrade binds the job to the current source schemas and decides which state of old survives.
 func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err != nil {
@@ -102,6 +102,7 @@ func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.
 	if err != nil {
 		return nil, upgrade.Decision{}, err
 	}
+	// Package upgrade works on plain data, so collect the facts that it needs from the graph.
 	job := upgrade.Job{
 		Plan:       graph.Plan,
 		Tables:     tables,
@@ -131,7 +132,7 @@ func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.
 	return graph, d, err
 }
 
-// inflow returns the stages and sources that feed a keyed stage.
+// upstreamOf returns the stages and sources that feed a keyed stage.
 func inflow(g *planner.Graph, st *planner.Stage) upgrade.Stage {
 	out := upgrade.Stage{ID: uint32(st.ID), Inputs: len(st.Inputs)}
 	for _, e := range st.Inputs {
@@ -139,6 +140,7 @@ func inflow(g *planner.Graph, st *planner.Stage) upgrade.Stage {
 			out.From = append(out.From, uint32(e.From.Stage))
 			continue
 		}
+		// All sources share stage 0, so search breadth-first for the sources of this edge.
 		todo := []*planner.Node{e.From}
 		for len(todo) > 0 {
 			n := todo[0]
@@ -154,7 +156,7 @@ func inflow(g *planner.Graph, st *planner.Stage) upgrade.Stage {
 	return out
 }
 
-// The ways out that errors suggest. explain may append to those that end with --fresh.
+// Remedies for error messages. If a remedy ends with --fresh, explainFresh may append to it.
 const (
 	undoHelp  = "Undo the change to resume, use another --bucket and output folder, or start over with --fresh"
 	inputHelp = "A job can only resume with its original input: restore the old files, " +
@@ -166,7 +168,7 @@ const (
 		"(to be able to go back, first run sabot savepoint create NAME), or start over with --fresh"
 )
 
-// allowed returns an error if a change is impossible, needs a drain first, or loses state without
+// checkUpgrade fails if a change is incompatible, needs a drain first, or drops state without
 // --allow-state-loss.
 func (r *localRun) allowed(d upgrade.Decision) error {
 	switch d.Verdict() {
@@ -182,7 +184,7 @@ func (r *localRun) allowed(d upgrade.Decision) error {
 	return nil
 }
 
-// changes returns one line for each item with one of the outcomes.
+// changes describes the items of d that have one of the given outcomes.
 func changes(d upgrade.Decision, of ...upgrade.Outcome) (lines []string) {
 	for _, o := range of {
 		for _, i := range d.Of(o) {

@@ -16,9 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
-// sinkCheck is the check of one sink.
+// sinkCheck validates a sink's destination before rows are written to it.
 type sinkCheck struct {
-	name      string // of the sink, for messages
+	name      string // for messages
 	sink      connectors.Checker
 	rows      *arrow.Schema
 	published bool // see connectors.Env.Published
@@ -32,8 +32,8 @@ func (c sinkCheck) run(ctx context.Context, env connectors.Env) error {
 	return nil
 }
 
-// hasPublished reports whether a sink's destination should hold rows of the run. Manifest is nil for
-// a new run.
+// hasPublished reports whether a sink's destination should already contain rows from this run.
+// manifest is nil for a new run.
 func hasPublished(manifest *pb.Manifest, sink string) bool {
 	if manifest == nil {
 		return false
@@ -53,15 +53,14 @@ func hasPublished(manifest *pb.Manifest, sink string) bool {
 	return rows > 0
 }
 
-// sinkNotice shows a notice only once, although a start may check a sink several times.
+// sinkNotice deduplicates notices, because a sink may be checked several times during startup.
 func (r *localRun) sinkNotice(text string) {
 	if _, shown := r.sinkNotices.LoadOrStore(text, true); !shown {
 		r.opt.Notice(text)
 	}
 }
 
-// sinkChecks returns the checks of the sinks of a graph. If names is not nil, it returns only those of
-// these sinks.
+// sinkChecks returns the checks for the named sinks, or for all sinks if names is nil.
 func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names map[string]bool) (all []sinkCheck) {
 	for _, n := range graph.Nodes {
 		c, ok := n.Spec.Impl.(connectors.Checker)
@@ -76,7 +75,7 @@ func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names
 	return all
 }
 
-// checkSinks checks the sinks of a graph before their first use, all of them if names is nil.
+// checkSinks validates the named sinks, or all sinks if names is nil, before their first use.
 func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest,
 	names map[string]bool) error {
 	env.Notice = r.sinkNotice
@@ -88,18 +87,17 @@ func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *pl
 }
 
 const (
-	// recheckPatience is how long the start of a job waits for the sinks of its last run.
+	// recheckTimeout bounds the time that recheckSinks adds to startup.
 	recheckPatience = 10 * time.Second
-	// A server that has just restarted may not know all of its topics or tables yet. A sink is therefore
-	// refused only if several checks fail.
+	// A server that has just restarted may not have loaded all topics or tables, so a sink is
+	// rejected only after several failed checks.
 	rechecks     = 4
 	recheckPause = time.Second
 )
 
-// recheckSinks checks the sinks of a job that resumes, because a topic or table may have been deleted,
-// or a right withdrawn. The job starts even if a destination cannot be reached: until it answers, the
-// rows wait in the bucket, and the job's status names the cause. A standby that takes over checks
-// nothing, since the job was running a moment ago.
+// recheckSinks validates the sinks of a resumed job, because a topic or table may have been deleted
+// or a permission revoked. An unreachable destination is not an error: its rows stay in the bucket,
+// and the job's status shows the cause. Failover skips the checks, since the job was just running.
 func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
 	if r.stoodBy != "" {
 		return nil

@@ -14,23 +14,23 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// The values of --existing-output: how a new run treats a destination that belongs to another run.
+// Values of --existing-output, the policy for a destination that another run owns.
 const (
 	refuseExisting  = "refuse"
-	adoptExisting   = "adopt"   // publish beside its outputs
-	replaceExisting = "replace" // delete its outputs first
+	adoptExisting   = "adopt"   // keep the existing outputs
+	replaceExisting = "replace" // delete the existing outputs first
 )
 
-// destination is the location to which a sink publishes, if that location records its owners.
+// destination is a sink location that records which runs own it.
 type destination struct {
 	sink string
 	connectors.OwnedSink
 }
 
-// deadLetters is the name under which dead letters are published to a sink.
+// deadLetters is the sink name used for dead letters.
 const deadLetters = "dead-letters"
 
-// destinations returns the destinations of the job's committed sinks.
+// destinations returns the distinct destinations of the job's committed sinks.
 func (r *localRun) destinations() (out []destination) {
 	for _, n := range r.plan.Nodes {
 		if s, ok := n.Impl.(connectors.OwnedSink); ok && n.Publishes() {
@@ -52,37 +52,34 @@ type claimant struct {
 	existing string   // refuseExisting, adoptExisting or replaceExisting
 }
 
-// mine reports whether an owner is the run itself or one that it follows.
+// isSelf reports whether o is this run or one of its predecessors.
 func (c claimant) mine(o connectors.Owner) bool {
 	return o.Job == c.me.Job && (o.Run == c.me.Run || slices.Contains(c.earlier, o.Run))
 }
 
-// orphan reports whether an owner is a run of this job whose state is gone: its bucket, which is
-// also the claimant's, no longer knows it.
+// isOrphan reports whether o is a run of the same job whose state was deleted from this bucket.
 func (c claimant) orphan(o connectors.Owner) bool {
 	return !c.mine(o) && o.Job == c.me.Job && (o.State == c.me.State || o.State == "")
 }
 
 // verdict is the outcome of a claim.
 type verdict struct {
-	settled bool                   // the record already names the run, so there is nothing to do
+	settled bool                   // the run is already an owner
 	owners  []connectors.Owner     // the owners to record
 	remove  []connectors.Published // outputs to delete before the run starts
 	refused []rival                // owners that block the run; empty if the claim is granted
 }
 
-// rival is another run that owns a destination. It may not have published anything yet.
+// conflict is another run that owns a destination, with any outputs that it has published.
 type rival struct {
 	connectors.Owner
 	outputs []connectors.Published
 }
 
-// decide settles a claim on a destination with the given owners. Held are the outputs of all of
-// them.
+// decide resolves a claim, given the destination's owners and all their outputs. It does no I/O.
 //
-// A resumed run keeps its claim, and --fresh passes it on to the new run of the same job. Any
-// other run would publish rows that the destination already has, so the user must first decide
-// about these.
+// A resumed run keeps its claim, and --fresh passes the claim on to the job's new run. Any other
+// run would duplicate rows in the destination, so the user must choose a policy first.
 func (c claimant) decide(owners []connectors.Owner, held []connectors.Published) verdict {
 	var v verdict
 	known := slices.ContainsFunc(owners, c.mine)
@@ -96,7 +93,7 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 		case c.mine(o):
 			v.owners = append(v.owners, o) // its outputs are deleted once the new run is committed
 		case c.orphan(o) && len(outputs) == 0:
-			// This run ended before its first commit, or its outputs have been removed.
+			// The orphan has left nothing behind, so drop its record.
 		case c.orphan(o) && c.fresh, c.begins && c.existing == replaceExisting:
 			v.remove = append(v.remove, outputs...)
 		case known || c.existing == adoptExisting:
@@ -109,8 +106,7 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 	return v
 }
 
-// claimant returns the claimant for the run of manifest, which continues old, the job's last
-// committed manifest or nil.
+// claimant returns the claimant for manifest's run. old is the last committed manifest, or nil.
 func (r *localRun) claimant(old, manifest *pb.Manifest) claimant {
 	c := claimant{
 		me: connectors.Owner{
@@ -132,9 +128,9 @@ func (r *localRun) claimant(old, manifest *pb.Manifest) claimant {
 	return c
 }
 
-// claim makes the run of manifest an owner of all its destinations, before its first commit. It shows
-// the user a list of all outputs that this start deletes, including those that --fresh deletes
-// after that commit, and those in doomed, and asks for consent.
+// claim registers the run as an owner of all its destinations before the first commit. It asks the
+// user once to confirm every deletion: the given deletions, replaced outputs, and the outputs that
+// --fresh deletes after the commit.
 func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed ...removal) error {
 	c := r.claimant(old, manifest)
 	var refused []error
@@ -145,8 +141,8 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 		}
 		doomed = append(files, doomed...)
 	}
-	// Examine all destinations before changing any of them, so that nothing is deleted if one of them
-	// refuses the run or the user says no.
+	// Examine all destinations before changing any, so that nothing is deleted if a claim fails or
+	// the user declines.
 	var todo []destination
 	seen := map[string]bool{}
 	for _, d := range r.destinations() {
@@ -182,9 +178,8 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 	return nil
 }
 
-// unanswered reports whether a failed check may be skipped. A resumed run can process rows while
-// the destination is unreachable; it publishes nothing until the destination is back, and the
-// next start repeats the check. A new run must know the owners.
+// canDefer reports whether a failed ownership check can wait until the next start. A resumed run
+// may process rows while its destination is unreachable, but a new run must know the owners.
 func (c claimant) unanswered(r *localRun, d destination, err error) bool {
 	if k := sabot.KindOf(err); err == nil || c.begins || k == sabot.Invalid || k == sabot.Corrupt {
 		return false
@@ -193,7 +188,7 @@ func (c claimant) unanswered(r *localRun, d destination, err error) bool {
 	return true
 }
 
-// examine settles the claim on one destination without changing anything.
+// examine reads a destination's owner record and resolves the claim without changing anything.
 func (c claimant) examine(ctx context.Context, d destination) (v verdict, version string, err error) {
 	owners, version, err := d.Owners(ctx)
 	if err != nil {
@@ -202,9 +197,8 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 	var held []connectors.Published
 	switch {
 	case version == "":
-		// The destination is empty, or was written by a version that kept no record. File names
-		// then show the owners. A run that resumes is one of them even if it has not published
-		// yet.
+		// There is no record: the destination is empty or predates owner records. Infer the owners
+		// from file names. A resumed run is an owner even if it has not published yet.
 		if held, err = d.Published(ctx, nil); err != nil {
 			return v, "", err
 		}
@@ -226,10 +220,10 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 	return c.decide(owners, held), version, nil
 }
 
-// claimAttempts is how often a claim is repeated because another process has changed the record.
+// claimAttempts limits the compare-and-swap attempts on an owner record.
 const claimAttempts = 10
 
-// take deletes the outputs that the claim replaces, and records the owners.
+// acquire deletes the outputs that the claim replaces, then compare-and-swaps the owner record.
 func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
 	for attempt := 1; ; attempt++ {
 		v, version, err := c.examine(ctx, d)
@@ -239,7 +233,7 @@ func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
 		if v.settled {
 			return nil
 		}
-		if len(v.refused) > 0 { // another run has claimed the destination since
+		if len(v.refused) > 0 { // another run has claimed the destination in the meantime
 			return c.refusal(d.Place(), v.refused)
 		}
 		for _, p := range v.remove {
@@ -260,8 +254,8 @@ func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
 	}
 }
 
-// removeLate deletes the outputs that replaced runs have published since their earlier ones were
-// listed. They are no longer owners, so they cannot publish more.
+// removeLate deletes any outputs that the replaced runs published between our listing and the swap
+// of the owner record, which fenced them.
 func (c claimant) removeLate(ctx context.Context, d destination, replaced []connectors.Published) error {
 	owners := make([]connectors.Owner, len(replaced))
 	for i, p := range replaced {

@@ -9,11 +9,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
-// reportEvery is the interval at which a coordinator writes metrics for CloudWatch. Alarms look at whole
-// minutes, so each minute needs a value.
+// reportInterval ensures a data point in each minute, which is the period of CloudWatch alarms.
 const reportEvery = 30 * time.Second
 
-// reportMetrics writes the metrics of a job that this process coordinates, until ctx ends.
+// reportMetrics writes the coordinator's CloudWatch metrics until ctx is canceled.
 func (r *localRun) reportMetrics(ctx context.Context, d *coord.Driver) {
 	for r.opt.Clock.Sleep(ctx, reportEvery) == nil {
 		now := r.opt.Clock.Now()
@@ -31,7 +30,7 @@ func (r *localRun) reportMetrics(ctx context.Context, d *coord.Driver) {
 	}
 }
 
-// scalingMetrics returns the metrics that follow from the load of a job, as far as it is known.
+// scalingMetrics returns the autoscaling metrics, omitting unknown values.
 func scalingMetrics(s decision) (out []cloudwatch.Metric) {
 	if s.LagSeconds != nil {
 		out = append(out, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: *s.LagSeconds})
@@ -46,9 +45,9 @@ func scalingMetrics(s decision) (out []cloudwatch.Metric) {
 	return out
 }
 
-// wantedPercent returns the wanted number of workers in percent of the present ones. Application Auto
-// Scaling multiplies the present number by it and rounds up. The percentage is therefore rounded down:
-// 2 of 3 workers are 66.66 %, which leads to 2, while 66.67 % would lead to 3.
+// wantedPercent returns wanted as a percentage of present. Application Auto Scaling multiplies the
+// current capacity by it and rounds up, so we round down: of 3 workers, 66.66% gives 2, but 66.67%
+// gives 3.
 func wantedPercent(wanted, present int) float64 {
 	return math.Floor(10_000*float64(wanted)/float64(present)) / 100
 }

@@ -20,30 +20,27 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// Timing of a cluster.
 const (
-	// settleTime is how long a coordinator waits for more workers after one has connected, before
-	// it assigns shares. Without it, a cluster that starts would assign them several times.
+	// settleTime debounces worker connections, so that a starting cluster is not rebalanced once
+	// per worker.
 	settleTime = 500 * time.Millisecond
-	// silenceTime is how long a worker may be silent before its share is assigned to others.
+	// heartbeatTimeout is how long a worker may be unresponsive before its work is reassigned.
 	silenceTime = 5 * time.Second
-	// firstRedial and lastRedial are the shortest and longest pause between attempts to reach a
-	// coordinator.
+	// Bounds of the exponential backoff between attempts to reach a coordinator.
 	firstRedial = 20 * time.Millisecond
 	lastRedial  = 500 * time.Millisecond
-	// stopPatience is how long a worker that was told to stop looks for a coordinator to return
-	// its share to.
+	// stopTimeout is how long a stopping worker tries to reach a coordinator for a handoff.
 	stopPatience = 2 * time.Second
-	// changePatience is how long a worker waits if its graph differs from the committed one. Its
-	// coordinator may be about to commit the new graph.
+	// upgradeTimeout is how long a worker tolerates a graph mismatch. The coordinator may be about
+	// to commit the worker's graph.
 	changePatience = 3 * time.Second
 )
 
-// accept passes connecting workers to the driver until ctx ends. The leadership is nil if no
-// other process can reach the bucket.
+// acceptFunc attaches connecting workers to the driver until ctx is canceled. The leadership is nil
+// if the bucket is private to this process.
 type accept func(context.Context, *coord.Driver, objstore.Leadership) error
 
-// dial connects a worker to its job's coordinator.
+// dialFunc connects a worker to its job's coordinator.
 type dial func(context.Context) (workerConn, error)
 
 type workerConn interface {
@@ -55,7 +52,8 @@ var errDrainCluster = sabot.WithKind(sabot.Invalid,
 	errors.New("--drain is for a job that runs in one process: start the program without a role; "+
 		"to drain a running cluster, use sabot stop --drain"))
 
-// open checks the job and opens its bucket, for every role.
+// open validates the job, opens its bucket and starts telemetry. The caller must call the returned
+// function to release these resources.
 func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), error) {
 	if err := o.defaults(); err != nil {
 		return nil, nil, err
@@ -77,7 +75,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 		if bucket, err = bucketurl.Open(ctx, o.Bucket); err != nil {
 			return nil, nil, err
 		}
-		done = func() { _ = bucket.Close() } // everything was stored before
+		done = func() { _ = bucket.Close() } // all writes have completed
 	}
 	r := &localRun{opt: o, job: job, plan: plan, bucket: bucket, paths: checkpoint.NewPaths(plan.Job)}
 	stop, err := r.observe(ctx)
@@ -95,7 +93,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 	}, nil
 }
 
-// coordinate runs a job's coordinator until the job has finished, ctx ends or an error occurs.
+// runCoordinator runs a coordinator until the job finishes, ctx is canceled or an error occurs.
 func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (Result, error) {
 	if o.Drain {
 		return Result{}, errDrainCluster
@@ -107,14 +105,15 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 		return Result{}, err
 	}
 	defer done()
-	// Lead before reading the manifest. Otherwise two coordinators would keep fencing each other.
+	// Become the leader before reading the manifest, or two coordinators would keep fencing each
+	// other.
 	r.opt.waits.of(r)
 	leader, err := r.lead(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	if leader != nil {
-		defer func() { _ = leader.Release() }() // if this fails, the leadership ends with its lease
+		defer func() { _ = leader.Release() }() // on failure, the lease expires by itself
 	}
 	r.mayDiffer = true
 	graph, manifest, version, before, err := r.begin(ctx)
@@ -138,8 +137,8 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	}, r.store)
 	r.driver.Store(driver)
 
-	// The driver, the listener and the autoscaler end together with work. Only standDown connects it
-	// to ctx, because a lost leadership must end it as well.
+	// The driver, listener and autoscaler all run under work. stepDown cancels it when ctx is
+	// canceled or the leadership is lost.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	var asides sync.WaitGroup
@@ -172,8 +171,8 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	return res, err
 }
 
-// standDown cancels a coordinator's work when ctx ends or another process takes the job over. The
-// workers then continue under the next coordinator.
+// stepDown cancels the coordinator on shutdown or loss of leadership. It requests no final
+// checkpoint, because the workers continue under the next leader.
 func (r *localRun) standDown(ctx context.Context, leader objstore.Leadership, stop context.CancelCauseFunc,
 	ended <-chan struct{}) {
 	var lost <-chan struct{}
@@ -191,9 +190,8 @@ func (r *localRun) standDown(ctx context.Context, leader objstore.Leadership, st
 	}
 }
 
-// begin reads the job's last manifest and returns the manifest to continue with. If the job has already
-// finished, that manifest is nil and the result is that of the job. While the bucket does not
-// respond, begin retries.
+// start returns the first manifest to commit and the version of CURRENT that it replaces, retrying
+// through outages. If the job has already finished, it returns a nil manifest and the job's result.
 func (r *localRun) begin(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
 	before Result, err error) {
 	err = r.persist(ctx, func() (err error) {
@@ -211,6 +209,8 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 	if err != nil {
 		return nil, nil, "", Result{}, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
+	// A standby usually has the same flags as the leader, which has already applied these one-time
+	// actions.
 	if old != nil && r.opt.Fresh && r.stoodBy != "" && r.opt.role == coordinates {
 		r.opt.Notice("Ignoring --fresh: another coordinator ran the job while this one was a standby, " +
 			"so this one continues it.")
@@ -232,8 +232,8 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
 		return graph, nil, "", res, nil
 	}
-	// Check a new job's bucket before anything is stored there: without atomic conditional writes,
-	// commits would be lost.
+	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
+	// would be lost.
 	if old == nil {
 		if err := r.checkSettings(ctx); err != nil {
 			return nil, nil, "", Result{}, err
@@ -257,7 +257,7 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 	return graph, manifest, version, Result{}, nil
 }
 
-// probe checks that the bucket is safe for commits.
+// probe verifies that the bucket's conditional writes are atomic.
 func (r *localRun) probe(ctx context.Context) error {
 	if objstore.IsVerified(r.bucket) {
 		return nil
@@ -268,8 +268,8 @@ func (r *localRun) probe(ctx context.Context) error {
 	return nil
 }
 
-// outcome returns the result and error of a coordinator's run. Last is the last committed manifest,
-// cause the reason why the work was canceled, if it was.
+// finish returns a coordinator's result, and collects garbage if the job has finished. last is the
+// last committed manifest, and cause is non-nil if the driver was canceled.
 func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err error) (Result, error) {
 	res := r.result(last)
 	switch {
@@ -280,7 +280,7 @@ func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err er
 	case !res.Finished && ctx.Err() != nil:
 		return res, context.Cause(ctx)
 	}
-	if res.Finished { // a compaction that was still running at the end may have left objects
+	if res.Finished { // an interrupted compaction may have left objects behind
 		if _, err := checkpoint.Sweep(ctx, r.bucket, last); err != nil {
 			r.opt.Log.Warn("could not delete all garbage; it takes space but does no harm", "error", err)
 		}
@@ -291,8 +291,8 @@ func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err er
 	return res, nil
 }
 
-// work runs one worker of a job until the job has finished, ctx ends or an error occurs. If the
-// worker loses its coordinator, it keeps its state and looks for the next coordinator.
+// runWorker runs a worker until the job finishes, ctx is canceled or an error occurs. The worker
+// keeps its state across coordinator failovers.
 func work(ctx context.Context, job *sabot.Job, o Options, name string, connect dial) error {
 	if o.Drain {
 		return errDrainCluster
@@ -306,7 +306,7 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 	defer done()
 	r.opt.boundMemory()
 	defer r.openFetcher()()
-	// When ctx ends, the worker still takes a last checkpoint, so its own context must live longer.
+	// The worker takes a final checkpoint after ctx is canceled, so it needs its own context.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	go r.outlive(ctx, life, end)
@@ -315,8 +315,7 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 	wait, stopping := firstRedial, time.Duration(0)
 	var other *otherGraphError // first seen at found
 	var found time.Time
-	// Each round serves one coordinator. After a lost connection the worker looks for the next one,
-	// with increasing pauses, and continues there with the state that it still holds.
+	// Each iteration is a session with one coordinator. Reconnect with exponential backoff.
 	for {
 		began := r.opt.Clock.Now()
 		end, err := k.serve(life)
@@ -328,11 +327,11 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 		switch {
 		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < changePatience:
 		case end && err == nil && other != nil && k.w == nil:
-			return other // the job has ended without this worker, which never had the right graph
+			return other // the job finished before this worker's graph was ever committed
 		case end:
 			return err
 		case ctx.Err() != nil && (k.w == nil || stopping > stopPatience):
-			return context.Cause(ctx) // uncommitted input is read again by other workers
+			return context.Cause(ctx) // other workers replay the uncommitted input
 		case life.Err() != nil:
 			return context.Cause(life)
 		}
@@ -350,7 +349,7 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 	}
 }
 
-// outlive cancels a worker's context if it is aborted or takes too long to stop.
+// limitShutdown cancels life on an abort, or drainTimeout after ctx is canceled.
 func (r *localRun) outlive(ctx, life context.Context, end context.CancelCauseFunc) {
 	select {
 	case <-ctx.Done():
@@ -370,19 +369,19 @@ func (r *localRun) outlive(ctx, life context.Context, end context.CancelCauseFun
 	end(ErrAborted)
 }
 
-// clusterWorker is a worker that keeps its state from one coordinator to the next.
+// clusterWorker holds a worker's state across coordinator sessions.
 type clusterWorker struct {
 	*localRun
 	name    string
 	connect dial
 	stop    <-chan struct{}
 	w       *worker.Worker // nil if it holds no state
-	run     string         // the job's run for which w was created
+	run     string         // the run that w belongs to
 	began   time.Time
 }
 
-// reopenPatience is how long a new worker waits for a coordinator to continue a finished job, which it
-// does if there is new input.
+// reopenTimeout is how long a new worker waits for a coordinator to reopen a finished job for new
+// input.
 const reopenPatience = 10 * time.Second
 
 func (k *clusterWorker) close(ctx context.Context) {
@@ -393,18 +392,17 @@ func (k *clusterWorker) close(ctx context.Context) {
 	k.worker.Store(nil)
 }
 
-// serve works for one coordinator until the connection ends. It reports end if the worker need
-// not look for another coordinator.
+// serve runs one session with a coordinator. If end is false, the caller should reconnect.
 func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	manifest, _, err := k.store.Read(ctx)
 	if err != nil {
-		return sabot.KindOf(err) == sabot.Invalid, err // without a manifest, wait for the coordinator to commit one
+		return sabot.KindOf(err) == sabot.Invalid, err // the first manifest may not be committed yet
 	}
 	if manifest.FinishedUs != 0 {
 		if k.w == nil && k.opt.Clock.Now().Sub(k.began) < reopenPatience {
 			return false, errors.New("the job has finished, and no coordinator has continued it yet")
 		}
-		return true, nil // the job ended while this worker was looking for a coordinator
+		return true, nil // the job finished while this worker was disconnected
 	}
 	conn, err := k.connect(ctx)
 	if err != nil {
@@ -419,13 +417,15 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	if err := k.make(ctx, manifest); err != nil {
 		return true, err
 	}
+	// State survives a lost connection. After any other retryable error, it is reloaded from the
+	// bucket.
 	err = k.w.Serve(ctx, conn)
 	switch kind := sabot.KindOf(err); {
 	case errors.Is(err, worker.ErrLost):
 		return false, err
 	case err == nil:
 		return true, nil // the coordinator has released the worker
-	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the columns of the same program
+	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the schema
 		k.close(ctx)
 		return true, &otherGraphError{err}
 	case errors.Is(err, ErrAborted), kind == sabot.Invalid, kind == sabot.Corrupt:
@@ -435,13 +435,13 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	return false, err
 }
 
-// otherGraphError reports that a worker's graph differs from the committed one. This may pass,
-// because the coordinator may be about to commit the new graph.
+// graphMismatchError reports that a worker's graph differs from the committed graph. It is
+// transient during an upgrade.
 type otherGraphError struct{ error }
 
 func (e *otherGraphError) Unwrap() error { return e.error }
 
-// make creates the worker unless it already exists for this run.
+// ensureWorker creates the worker unless it already exists for manifest's run.
 func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
 	if k.w != nil && k.run == manifest.Run {
 		return nil

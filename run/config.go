@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// configFile is a YAML file of flags by name. The flag --listen of the command coordinator is
-// named coordinator-listen, and each dash may also start a nested level. The environment takes
-// precedence over the file.
+// configFile resolves flags from a YAML file. A subcommand's flags are prefixed with its name, as
+// in coordinator-listen, and any dash may be written as a nested mapping. Environment variables
+// take precedence.
 type configFile struct {
 	name string
 	top  *yaml.Node // a mapping; nil if the file is empty
@@ -57,7 +57,7 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 	switch {
 	case value == nil:
 		return nil, nil
-	case value.Kind == yaml.ScalarNode && value.ShortTag() != "!!null": // flags parse their text themselves
+	case value.Kind == yaml.ScalarNode && value.ShortTag() != "!!null": // each flag parses its own string
 		return value.Value, nil
 	}
 	var v any
@@ -67,7 +67,7 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 	return v, nil
 }
 
-// find returns the value of a flag at or below a level of the file, or nil.
+// findFlag returns a flag's value in a mapping or its nested mappings, or nil.
 func find(level *yaml.Node, name string) *yaml.Node {
 	if level == nil {
 		return nil
@@ -86,8 +86,7 @@ func find(level *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-// Validate implements kong.Resolver. It returns an error for every entry that matches no flag of
-// the program or of its commands.
+// Validate implements kong.Resolver. It rejects keys that match no flag.
 func (c *configFile) Validate(app *kong.Application) error {
 	if c.top == nil {
 		return nil
@@ -95,7 +94,7 @@ func (c *configFile) Validate(app *kong.Application) error {
 	return errors.Join(c.unknown(c.top, "", flagNames(app.Node, ""))...)
 }
 
-// flagNames returns the names, in a file, of the flags of a command and its subcommands.
+// flagNames returns the config keys of a command and its subcommands.
 func flagNames(n *kong.Node, prefix string) (names []string) {
 	for _, f := range n.Flags {
 		names = append(names, prefix+f.Name)
@@ -106,7 +105,7 @@ func flagNames(n *kong.Node, prefix string) (names []string) {
 	return names
 }
 
-// unknown returns an error for each entry of a level that matches no flag.
+// unknown returns an error for each key in a mapping that matches no flag.
 func (c *configFile) unknown(level *yaml.Node, prefix string, flags []string) (bad []error) {
 	for i := 0; i+1 < len(level.Content); i += 2 {
 		key, value := level.Content[i], level.Content[i+1]

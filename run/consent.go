@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// consent asks the user before published outputs are deleted.
+// confirmation prompts the user before published outputs are deleted.
 type consent struct {
 	in       io.Reader
 	out      io.Writer
@@ -26,7 +26,6 @@ func (f flags) consent(stdout io.Writer) consent {
 	return consent{in: os.Stdin, out: stdout, terminal: isTerminal(stdout) && isTerminal(os.Stdin), given: f.Yes}
 }
 
-// isTerminal reports whether a stream of the process is a terminal.
 func isTerminal(stream any) bool {
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))

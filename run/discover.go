@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
-// discoverer returns a source whose splits come and go, or nil if the source has fixed ones.
+// discoverer returns the source's split enumerator, or nil if its splits are fixed.
 func (r *localRun) discoverer(source string) connectors.Discoverer {
 	for _, n := range r.plan.Nodes {
 		if n.Name == source {
@@ -24,7 +24,8 @@ func (r *localRun) discoverer(source string) connectors.Discoverer {
 	return nil
 }
 
-// live reports whether more input may follow the present one, so that its end closes nothing.
+// live reports whether a source is unbounded, so that the end of its current input closes no
+// windows.
 func (r *localRun) live(source string) bool {
 	if r.discoverer(source) != nil {
 		return true
@@ -33,7 +34,7 @@ func (r *localRun) live(source string) bool {
 	return r.opt.UntilIdle && !(ok && fixed.Fixed())
 }
 
-// discoveries returns the discoveries of all live sources, for the coordinator.
+// discoveries returns the periodic split discoveries that the coordinator must run.
 func (r *localRun) discoveries() (all []coord.Discovery) {
 	for _, n := range r.plan.Nodes {
 		if n.Source != nil && r.discoverer(n.Name) != nil {
@@ -50,14 +51,14 @@ func (r *localRun) discoveries() (all []coord.Discovery) {
 	return all
 }
 
-// listingOf returns an empty listing of a source that is asked now.
+// listingOf returns an empty listing for src, stamped with the current time.
 func (r *localRun) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	l := checkpoint.ListingOf(manifest, src)
 	l.At, l.IdleAfter = r.opt.Clock.Now(), r.plan.Node(src.Name).Source.Idle
 	return l
 }
 
-// list asks a source of manifest for its present splits. It does not change manifest.
+// list discovers a source's current splits. It does not modify manifest.
 func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
 	env := connectors.Env{
 		Job:          r.plan.Job,
@@ -81,6 +82,8 @@ func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source strin
 		l.Now = storedSplits(splits)
 		return l, err
 	}
+	// An accumulating source reports only changes, because its finished splits move from the
+	// manifest to an archive.
 	found, err := all.DiscoverNew(ctx, env, known, r.archivedSplits(ctx, manifest, src))
 	l.Archives, l.Now, l.More = true, storedSplits(found.Splits), found.More
 	l.Pinned = map[string]bool{}
@@ -93,10 +96,10 @@ func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source strin
 	return l, err
 }
 
-// discover brings the splits of a resumed manifest up to date, so that the job reads the splits that
-// appeared while it was stopped. Sources that do not discover splits have just described them.
+// discover updates a resumed manifest with the splits that appeared while the job was stopped.
+// Sources without discovery use the result of Describe.
 func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, described map[string]described) error {
-	if checkpoint.Closing(manifest) { // the end of the input is already taking effect
+	if checkpoint.Closing(manifest) { // the final watermark has already been emitted
 		if r.more = r.hasMore(manifest, described); r.more {
 			r.opt.Notice("There is new input. It is read when the results of the earlier input are published.")
 		}
@@ -108,18 +111,20 @@ func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, describe
 		l := r.listingOf(manifest, src)
 		l.Now = storedSplits(described[src.Name].splits)
 		if r.discoverer(src.Name) != nil {
-			// A source may have a fixed part, such as the files before a topic, which only Describe checks.
+			// Only Describe checks the fixed part of a hybrid source, such as files that precede a
+			// topic.
 			if l.Now = withSuccessors(src.Splits, l.Now); l.Now != nil {
 				r.applyListing(manifest, src, l)
 			}
 			var err error
 			if l, err = r.list(ctx, manifest, src.Name, true); err != nil && r.opt.UntilIdle {
 				return fmt.Errorf("find out whether source %q has new splits: %w", src.Name, err)
-			} else if err != nil { // a takeover must not fail because of this; the coordinator tries again
+			} else if err != nil { // do not fail the takeover; the coordinator retries
 				r.opt.Notice(fmt.Sprintf("Cannot find out yet whether source %q has new splits: %v", src.Name, err))
 				continue
 			}
-			// A coordinator does this too, but a short run ends before it looks for files.
+			// The coordinator also archives splits, but a short run ends before its first
+			// discovery.
 			if checkpoint.ArchiveDue(manifest, l) {
 				if l.Archive, err = r.store.WriteArchive(ctx, manifest, l, max(manifest.Epoch+1, manifest.Floor)); err != nil {
 					return err
@@ -132,8 +137,8 @@ func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, describe
 	return nil
 }
 
-// updateUnfinished updates the sources that a closing job still has to read. One of their files may
-// have been repaired, and the job could never finish with its old version.
+// updateUnfinished refreshes the sources that a closing job has yet to finish. If a file was
+// repaired, the job could never finish reading its old version.
 func (r *localRun) updateUnfinished(manifest *pb.Manifest, described map[string]described) {
 	for _, src := range manifest.Sources {
 		if r.discoverer(src.Name) == nil && slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }) {
@@ -144,8 +149,8 @@ func (r *localRun) updateUnfinished(manifest *pb.Manifest, described map[string]
 	}
 }
 
-// applyListing applies a listing to the first manifest of this process. The coordinator decides on
-// splits that are missing.
+// applyListing applies a listing to this process's first manifest. Missing splits are left to the
+// coordinator.
 func (r *localRun) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
 	owners := append(checkpoint.Owners(manifest), manifest.Groups[0].Id)
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
@@ -154,8 +159,8 @@ func (r *localRun) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpo
 	}
 }
 
-// withSuccessors returns the known splits, with each one that a described split replaces exchanged
-// for it. It returns nil if none is replaced.
+// withSuccessors returns known with each replaced split swapped for its successor in described. It
+// returns nil if no split was replaced.
 func withSuccessors(known, described []*pb.Split) []*pb.Split {
 	next := checkpoint.Successors(described)
 	if len(next) == 0 {
@@ -166,7 +171,6 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 		slices.DeleteFunc(described, func(s *pb.Split) bool { return s.Replaces == "" && next[s.Id] == "" }))
 }
 
-// archivedSplits iterates over the archive of a source.
 func (r *localRun) archivedSplits(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
 		if r.store == nil {
@@ -184,7 +188,7 @@ func (r *localRun) archivedSplits(ctx context.Context, manifest *pb.Manifest, sr
 	}
 }
 
-// splitOf returns a split of a manifest as connectors see it.
+// splitOf converts a split from its manifest form to its connector form.
 func splitOf(s *pb.Split) connectors.Split {
 	after := make([]connectors.SplitID, len(s.After))
 	for i, id := range s.After {
@@ -203,7 +207,7 @@ func splitOf(s *pb.Split) connectors.Split {
 	}
 }
 
-// storedSplits returns the splits of a source as a manifest lists them before they are read.
+// storedSplits converts unread splits to their manifest form.
 func storedSplits(splits []connectors.Split) (out []*pb.Split) {
 	for _, s := range splits {
 		x := &pb.Split{

@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 )
 
-// door is the address of a coordinator process, served from its start to its end. If two
-// processes on one machine have the same address, the leader gets it.
+// listener serves the control API for the lifetime of a coordinator process, even on a standby. If
+// two coordinators on one machine share an address, the second binds it on becoming the leader.
 type door struct {
 	coordinatorFlags
 	standing func() control.StandbyState
@@ -19,7 +19,6 @@ type door struct {
 	close    func()
 }
 
-// open starts listening at the address.
 func (d *door) open() error {
 	d.close = func() {}
 	s, err := control.Listen(d.Listen, d.Security, clock.Real(), d.standing)
@@ -30,7 +29,7 @@ func (d *door) open() error {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = s.Serve(ctx) // ends with the listener; the workers then look for another coordinator
+		_ = s.Serve(ctx) // if the server fails, workers look for another coordinator
 	}()
 	d.server, d.close = s, func() {
 		cancel()
@@ -39,10 +38,10 @@ func (d *door) open() error {
 	return nil
 }
 
-// addressPatience is how long a new leader waits for the address to be released.
+// bindTimeout is how long a new leader waits for its predecessor to release the address.
 const addressPatience = 10 * time.Second
 
-// openSoon is open for a new leader. It retries while the previous leader still uses the address.
+// ensureOpen binds the address if necessary, retrying while it is in use.
 func (d *door) openSoon(ctx context.Context) error {
 	for began := time.Now(); d.server == nil; {
 		err := d.open()

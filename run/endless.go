@@ -7,11 +7,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// warnOfEndless warns if results are to come at the end of an input that has none. The job would run, and never
-// publish them.
+// warnUnbounded warns about operators that wait for the end of an unbounded input, and would
+// therefore never emit.
 func (r *localRun) warnOfEndless(graph *planner.Graph) {
-	endless := make([]string, len(graph.Nodes)) // by node: why its input does not end
-	for i, n := range graph.Nodes {             // inputs come first
+	endless := make([]string, len(graph.Nodes)) // by node: why its input is unbounded
+	for i, n := range graph.Nodes {             // in topological order
 		switch {
 		case n.Spec.Source == nil:
 		case r.discoverer(n.Spec.Name) != nil:

@@ -12,10 +12,10 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// FromEnvironment returns the job and the Options with which Main would run it if the program were
-// started without arguments: every flag comes from its environment variable, such as SABOT_BUCKET, or
-// from the file that SABOT_CONFIG names. Functions and other programs without a command line use it.
-// The returned function builds the job anew at each call.
+// FromEnvironment configures a job for programs without a command line, such as Lambda functions.
+// It reads each of Main's flags from its environment variable, such as SABOT_BUCKET, or from the
+// file named by SABOT_CONFIG. The returned function builds a new job on each call. An invalid value
+// causes an error of kind sabot.Invalid.
 func FromEnvironment[P any](build func(P) *sabot.Job, opts ...Option[P]) (func() *sabot.Job, Options, error) {
 	var o mainOptions[P]
 	for _, opt := range opts {

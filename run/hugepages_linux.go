@@ -7,22 +7,22 @@ import (
 	"syscall"
 )
 
-// hugeBytes is the part of the heap that gets huge pages. It takes no memory before it is used.
+// hugeBytes is the size of the heap region that uses huge pages. It is not resident until used.
 const hugeBytes = 128 << 20
 
-// hugePages makes Linux back the heap with pages of 2 MB instead of 4 KB. A new process touches many MB for the first
-// time, and each page costs it a few microseconds in the kernel.
+// hugePages enables transparent huge pages for the heap, which saves a new process most of its page
+// faults.
 //
-// Go has no setting for this. But the heap reuses addresses, and Linux remembers its advice for them, so a slice that is
-// given back at once is enough.
+// Go has no setting for this. However, madvise applies to an address range and the allocator reuses
+// addresses, so it is enough to advise a temporary slice.
 var hugePages = sync.OnceFunc(func() {
-	// The slice must not count when the collector decides how far the heap may grow.
+	// Disable the collector, so that the slice does not inflate the heap goal.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	advise()
 	runtime.GC()
 })
 
 func advise() {
-	// If the kernel has no huge pages, the job is a little slower, and nothing else changes.
+	// This is only an optimization, so ignore kernels without huge pages.
 	_ = syscall.Madvise(make([]byte, hugeBytes), syscall.MADV_HUGEPAGE)
 }

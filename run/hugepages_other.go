@@ -2,5 +2,5 @@
 
 package run
 
-// hugePages does nothing: only Linux needs to be asked.
+// hugePages is a no-op outside Linux.
 func hugePages() {}

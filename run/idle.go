@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// noteSilence records for how long splits and sources have had no rows, if the run will be too short to find out. Other
-// runs find out anew.
+// restoreIdleness carries the idle time of splits and sources over to an --until-idle run, which
+// may be shorter than the idle timeout. Other runs restart the timeout.
 func (r *localRun) noteSilence(manifest *pb.Manifest) {
 	now := r.opt.Clock.Now().UnixMicro()
 	for _, src := range manifest.Sources {
@@ -20,9 +20,9 @@ func (r *localRun) noteSilence(manifest *pb.Manifest) {
 			s.SilentUs = 0
 			switch {
 			case timeout == 0:
-				s.ReadUs = 0 // rows that are read from now on are not noted
+				s.ReadUs = 0 // read times are not tracked without a timeout
 			case r.opt.UntilIdle:
-				// The last commit may have added the split, and an earlier one may not have noted when it had rows.
+				// A split has no read time if it is new or was not tracked.
 				s.ReadUs = cmp.Or(s.ReadUs, manifest.CommittedUs, now)
 				last = max(last, s.ReadUs)
 				s.SilentUs = max(0, now-s.ReadUs)
@@ -32,8 +32,9 @@ func (r *localRun) noteSilence(manifest *pb.Manifest) {
 	}
 }
 
-// setComponents records which sources meet in an operator, directly or through others, if some of them have an idle
-// timeout. Sources without event time are left out, because they have no watermark that another one could follow.
+// setComponents labels sources with their connected component in the job graph, so that an idle
+// source can follow the watermark of related sources. Sources without event time have no watermark
+// and are excluded.
 func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 	component := make([]int, len(p.Nodes)) // by node: its first source, or -1
 	join := func(a, b int) int {
@@ -47,7 +48,7 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 		}
 		return min(a, b)
 	}
-	for i, n := range p.Nodes { // inputs come first
+	for i, n := range p.Nodes { // in topological order
 		component[i] = -1
 		if n.Source != nil {
 			if _, timed := n.Source.EventTime(); timed {
@@ -58,6 +59,7 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 			component[i] = join(component[i], component[in])
 		}
 	}
+	// The label matters only in components with several sources and at least one idle timeout.
 	sources, idle := map[int]int{}, map[int]bool{}
 	for i, n := range p.Nodes {
 		if n.Source != nil {

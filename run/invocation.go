@@ -13,32 +13,31 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// InvocationEnd is the reason why an invocation has ended.
+// InvocationEnd is the reason that Invoke returned.
 type InvocationEnd string
 
-// The reasons.
+// Values of Result.End.
 const (
-	InvocationIdle     InvocationEnd = "idle"     // all input that existed has been read
-	InvocationDeadline InvocationEnd = "deadline" // the time is up; the next invocation continues
-	InvocationFinished InvocationEnd = "finished" // the input has ended for good
-	InvocationBusy     InvocationEnd = "busy"     // another process has taken the job over, or had it already
+	InvocationIdle     InvocationEnd = "idle"     // all available input was read
+	InvocationDeadline InvocationEnd = "deadline" // the deadline is near; the next invocation continues
+	InvocationFinished InvocationEnd = "finished" // the job has finished
+	InvocationBusy     InvocationEnd = "busy"     // another process is running the job
 )
 
 const (
-	// An invocation stops reading this long before its deadline, or three times as long as its slowest
-	// checkpoint has taken, if that is more. It uses at most a third of its time for that.
+	// Bounds of the time reserved for the final checkpoint. See invocation.margin.
 	leastMargin = 2 * time.Second
 	mostMargin  = time.Minute
-	// afterwards is left for the caller once the invocation has returned.
+	// callerMargin is the time left to the caller after Invoke returns.
 	afterwards = 200 * time.Millisecond
 )
 
-// Invoke runs a job until it has caught up with its input, and publishes what is final, as with
-// Options.UntilIdle. Shortly before the deadline of ctx it takes a last checkpoint and returns, in any
-// case before the deadline. It suits functions that are called on a schedule.
+// Invoke runs a job until it has caught up with its input, as with Options.UntilIdle. If ctx has a
+// deadline, Invoke takes a final checkpoint and returns before the deadline. It is intended for
+// scheduled serverless functions. Result.End tells why it returned.
 //
-// Invocations need no lease. If two overlap, one of them ends with InvocationBusy, and its work is repeated. Results
-// are the same as those of a single process.
+// Invocations take no lease. If two overlap, one is fenced and ends with InvocationBusy. Its
+// uncommitted input is replayed, so results are unaffected.
 func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	o.UntilIdle = true
 	o.invocation = newInvocation(ctx, &o)
@@ -65,7 +64,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	return res, err
 }
 
-// noInputError is the error of a job that cannot start because some of its sources have no input yet.
+// noInputError reports that a job cannot start because a source has no input yet.
 type noInputError struct{ error }
 
 // Unwrap returns the errors of the sources.
@@ -73,11 +72,11 @@ func (e *noInputError) Unwrap() error { return e.error }
 
 var errInvocationOver = errors.New("the invocation has reached its deadline")
 
-// invocation bounds the time of a run.
+// invocation stops a run in time for its deadline.
 type invocation struct {
 	began, deadline time.Time // deadline is zero if there is none
 	slowest         atomic.Int64
-	snapshot        atomic.Int64 // time that the present checkpoint has taken so far
+	snapshot        atomic.Int64 // elapsed time of the current snapshot
 	driver          atomic.Pointer[coord.Driver]
 	lag, lagRows    atomic.Int64 // when the invocation stopped reading
 }
@@ -98,13 +97,14 @@ func newInvocation(ctx context.Context, o *Options) *invocation {
 	return t
 }
 
-// margin returns how long before the deadline the invocation stops reading.
+// margin returns the time reserved for the final checkpoint: three times the slowest snapshot so
+// far, within fixed bounds, and at most a third of the invocation.
 func (t *invocation) margin() time.Duration {
 	m := min(max(leastMargin, 3*time.Duration(t.slowest.Load())), mostMargin)
 	return min(m, t.deadline.Sub(t.began)/3)
 }
 
-// watch ends the run when its time is up.
+// watch stops the run when only the margin is left.
 func (t *invocation) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	if t.deadline.IsZero() {
 		return
@@ -124,8 +124,7 @@ func (t *invocation) watch(ctx context.Context, stop context.CancelCauseFunc) {
 	stop(errInvocationOver)
 }
 
-// measure records the lag. A coordinator that waits for the bucket does not answer, and must not keep the invocation
-// from ending.
+// measure records the lag. It uses a timeout because the coordinator may be blocked on the bucket.
 func (t *invocation) measure(ctx context.Context) {
 	d := t.driver.Load()
 	if d == nil {
@@ -140,7 +139,7 @@ func (t *invocation) measure(ctx context.Context) {
 	}
 }
 
-// last returns how long the last checkpoint of a run may take.
+// finalCheckpointTimeout returns how long a graceful shutdown may take.
 func (r *localRun) last() time.Duration {
 	if r.opt.invocation == nil || r.opt.invocation.deadline.IsZero() {
 		return drainTimeout
@@ -148,9 +147,9 @@ func (r *localRun) last() time.Duration {
 	return max(0, time.Until(r.opt.invocation.deadline)-afterwards)
 }
 
-// overtaken returns the error of a run that has failed, or a Fenced one if another process has committed in
-// the meantime: an invocation that has committed nothing may have read state that was replaced. The run began with
-// a version of CURRENT and ended with a manifest.
+// checkFenced turns an invocation's error into a Fenced error if another process has committed
+// since version began. That process may have garbage-collected state that this invocation was
+// reading. last is this invocation's last manifest.
 func (r *localRun) overtaken(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
 	if err == nil || r.opt.invocation == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
 		return err

@@ -13,27 +13,27 @@ import (
 	"github.com/sabot-stream/sabot/objstore/lease"
 )
 
-// How a process waits for a bucket that does not respond.
+// Exponential backoff during startup.
 const (
 	firstRetry = 100 * time.Millisecond
 	lastRetry  = 2 * time.Second
-	// firstAnswer is how long a local run waits for the first response of its bucket. After that,
-	// the address is more likely to be wrong than the store to be down. Coordinators wait
-	// indefinitely, since they may be started before the store.
+	// firstResponseTimeout is how long a standalone process waits for its bucket's first response.
+	// After that, a wrong address is more likely than an outage. Coordinators wait indefinitely,
+	// since they may start before the store.
 	firstAnswer = 5 * time.Second
 )
 
-// unready is the error of a source or sink without which a job cannot start.
+// connectorError wraps a source or sink failure during startup.
 type unready struct {
 	err   error
-	first bool // the job has no checkpoint, so the source or sink has never answered
+	first bool // the job has no checkpoint, so the connector may never have worked
 }
 
 func (u *unready) Error() string { return u.err.Error() }
 func (u *unready) Unwrap() error { return u.err }
 
-// persist calls f until it succeeds, ctx ends, or f returns an error that a retry cannot fix. It
-// waits through an outage of any length of the bucket, a source or a sink that has answered before.
+// retry calls f until it succeeds or fails permanently, or ctx is canceled. There is no time limit
+// for a bucket, source or sink that has responded before.
 func (r *localRun) persist(ctx context.Context, f func() error) error {
 	began, wait, told := r.opt.Clock.Now(), firstRetry, false
 	for {
@@ -62,8 +62,8 @@ func (r *localRun) persist(ctx context.Context, f func() error) error {
 	}
 }
 
-// lead acquires the leadership of the job, so that no other process runs it. It returns nil if no
-// other process can reach the bucket.
+// lead acquires the job's leadership, using the bucket's native lock or else a lease. It returns
+// nil if the bucket is private to this process.
 func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 	if r.bucket.Limits().Private {
 		return nil, nil
@@ -79,6 +79,8 @@ func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 		}
 	}
 	told := false
+	// Lead returns a HeldError once it has seen that the leader is alive. A standby then tries
+	// again.
 	for {
 		var l objstore.Leadership
 		var held *objstore.HeldError
@@ -106,23 +108,22 @@ func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 		if !told {
 			r.opt.Notice(fmt.Sprintf("Waiting: %v.", held))
 			told = true
-			if manifest, _, err := r.store.Read(ctx); err == nil { // without a manifest, there is no graph to compare with
+			if manifest, _, err := r.store.Read(ctx); err == nil { // see checkStaleStandby
 				r.stoodBy = manifest.Fingerprint
 			}
 		}
 	}
 }
 
-// waiting describes a coordinator process to tools while it does not lead its job. Its methods
-// may be called from any goroutine. All but standing do nothing on a nil receiver.
+// standby holds the status that a coordinator reports while it is not the leader. It is safe for
+// concurrent use.
 type waiting struct {
 	mu     sync.Mutex
 	run    *localRun           // nil until the process has opened its bucket
 	leader *objstore.HeldError // nil if none is known
-	seen   time.Time           // time of the leader's last sign of life
+	seen   time.Time           // time of the leader's last heartbeat
 }
 
-// of sets the process to describe.
 func (w *waiting) of(r *localRun) {
 	if w != nil {
 		w.mu.Lock()
@@ -131,7 +132,7 @@ func (w *waiting) of(r *localRun) {
 	}
 }
 
-// alive records a sign of life of the leader.
+// leaderAlive records a heartbeat from the leader.
 func (w *waiting) alive() {
 	if w != nil {
 		w.mu.Lock()
@@ -140,7 +141,7 @@ func (w *waiting) alive() {
 	}
 }
 
-// held records the current leader, or nil if this process is about to lead.
+// setLeader records the current leader, or nil if this process is about to lead.
 func (w *waiting) held(by *objstore.HeldError) {
 	if w != nil {
 		w.mu.Lock()
@@ -149,7 +150,6 @@ func (w *waiting) held(by *objstore.HeldError) {
 	}
 }
 
-// standing returns the state of the process.
 func (w *waiting) standing() (s control.StandbyState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

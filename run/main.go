@@ -38,8 +38,8 @@ type mainOptions[P any] struct {
 	buckets  []objstore.Scheme
 }
 
-// AfterEnd makes Main call f after the job has ended and all its output is published, also if it
-// had already ended before this start. The output of f follows the job's closing message.
+// AfterEnd makes Main call f once the job has finished and published all output, even if it
+// finished in an earlier process. f writes after the job's summary. If f fails, the exit code is 1.
 func AfterEnd[P any](f func(context.Context, P, io.Writer) error) Option[P] {
 	return func(o *mainOptions[P]) { o.afterEnd = f }
 }
@@ -49,9 +49,9 @@ func About[P any](text string) Option[P] {
 	return func(o *mainOptions[P]) { o.about = text }
 }
 
-// Buckets adds object stores for --bucket and for the job's sources and sinks, such as
-// gcs.Scheme() and azure.Scheme(). Folders, buckets in memory and S3 are built in; other stores
-// are added only on request because their client libraries are large.
+// Buckets registers object stores, such as gcs.Scheme() and azure.Scheme(), for --bucket and for
+// the job's sources and sinks. Folders, in-memory buckets and S3 are built in. Other stores are
+// opt-in because their client libraries are large.
 func Buckets[P any](schemes ...objstore.Scheme) Option[P] {
 	return func(o *mainOptions[P]) { o.buckets = append(o.buckets, schemes...) }
 }
@@ -91,7 +91,7 @@ type flags struct {
 	Config         kong.ConfigFlag `help:"YAML file with flags by name." placeholder:"FILE"`
 }
 
-// commandLine consists of the job's parameters, the engine's flags and the commands.
+// commandLine is the kong grammar of a job's binary.
 type commandLine[P any] struct {
 	Params P     `embed:""`
 	Engine flags `embed:"" group:"Execution"`
@@ -102,10 +102,9 @@ type commandLine[P any] struct {
 	Plan        planFlags        `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
 }
 
-// Main runs the job returned by build with the command line of the process, and exits. The fields
-// of P are the job's parameters: flags with the tags help, default, enum and so on of
-// github.com/alecthomas/kong. Every flag, such as --max-bad, can also be set by an environment
-// variable, here SABOT_MAX_BAD, or in the file named by --config.
+// Main parses the command line, runs the job returned by build, and exits. The fields of P become
+// flags, and may have github.com/alecthomas/kong tags such as help, default and enum. Every flag
+// can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config.
 func Main[P any](build func(P) *sabot.Job, opts ...Option[P]) {
 	ctx, stop := signals()
 	code := mainWith(ctx, os.Args, os.Stdout, os.Stderr, build, opts...)
@@ -118,9 +117,8 @@ type signalError struct{ syscall.Signal }
 
 func (e signalError) Error() string { return "stopped by signal: " + e.Signal.String() }
 
-// signals returns a context that is canceled by the first interrupt or termination signal. A
-// second signal ends the process at once. That loses no data; uncommitted input is read again
-// after a restart.
+// signals returns a context that is canceled by the first SIGINT or SIGTERM. A second signal exits
+// immediately, which is safe because uncommitted input is replayed.
 func signals() (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c := make(chan os.Signal, 2)
@@ -142,7 +140,7 @@ func signals() (context.Context, func()) {
 	}
 }
 
-// mainWith is Main without access to globals of the process. It returns the exit code.
+// mainWith is the testable core of Main. It returns the exit code.
 func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Writer, build func(P) *sabot.Job,
 	opts ...Option[P]) int {
 	var o mainOptions[P]
@@ -167,8 +165,7 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	return execute(ctx, cl, stdout, stderr, build, o)
 }
 
-// parse parses a command line. If the result is nil, the process must exit with the code, for
-// example because it has printed the help.
+// parse parses a command line. After printing help or an error, it returns nil and the exit code.
 func parse(into any, args []string, about string, stdout, stderr io.Writer) (parsed *kong.Context, code int) {
 	exited := -1
 	parser, err := kong.New(into, kong.Name(filepath.Base(args[0])), kong.Description(about),
@@ -230,8 +227,8 @@ func execute[P any](ctx context.Context, cl commandLine[P], stdout, stderr io.Wr
 	return exitDone
 }
 
-// options converts the flags to Options.
 func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Options {
+	// In a flag, 0 disables the feature. In Options, 0 selects the default and -1 disables it.
 	if f.Retain == 0 {
 		f.Retain = -1
 	}

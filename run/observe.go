@@ -20,7 +20,6 @@ import (
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
-// role is the part that a process has in its job.
 type role int
 
 const (
@@ -29,8 +28,7 @@ const (
 	works
 )
 
-// observe serves metrics and a page by HTTP if --http is set. It wraps the bucket to record its failures,
-// which a cluster's status shows too. A process that nobody observes measures nothing.
+// observe starts the HTTP server and tracing, if enabled, and instruments the bucket.
 func (r *localRun) observe(ctx context.Context) (stop func(), err error) {
 	stop = func() {}
 	var observer metered.Observer
@@ -66,16 +64,18 @@ func (r *localRun) observe(ctx context.Context) (stop func(), err error) {
 			end()
 		}
 	}
+	// Cluster processes always track bucket failures for sabot status. An unobserved standalone
+	// process avoids the overhead.
 	if observer != nil || r.opt.role != wholeJob {
 		r.bucket = metered.Wrap(r.bucket, r.opt.Clock, observer, &r.watch)
 	}
 	return stop, nil
 }
 
-// traceGrace is how long the end of a process may wait for its last traces to be sent.
+// traceFlushTimeout bounds the final export of traces at shutdown.
 const traceGrace = 2 * time.Second
 
-// trace starts to send traces, and returns the observer of requests that does.
+// trace starts the trace exporter and returns an observer that traces bucket requests.
 func (r *localRun) trace(ctx context.Context) (observe metered.Observer, stop func(), err error) {
 	host, err := os.Hostname()
 	if err != nil {
@@ -95,7 +95,7 @@ func (r *localRun) trace(ctx context.Context) (observe metered.Observer, stop fu
 	}, nil
 }
 
-// serve serves metrics and the page of the job.
+// serve starts the HTTP server for metrics, health checks and the web UI.
 func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), err error) {
 	act, err := secret.ReadOr(r.opt.tokenFile, "SABOT_TOKEN")
 	if err != nil {
@@ -128,7 +128,7 @@ func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), 
 	}, nil
 }
 
-// control returns the coordinator of the job for the page, or nil if there is none at the moment.
+// control returns the web UI's handle to the coordinator, or nil if none is connected.
 func (r *localRun) control(string) web.Control {
 	if d := r.driver.Load(); d != nil {
 		return control.LocalOf(d, r.opt.Clock)
@@ -139,7 +139,7 @@ func (r *localRun) control(string) web.Control {
 	return nil
 }
 
-// snapshotObserver returns the function that receives the duration of each phase of a snapshot, or nil.
+// snapshotObserver returns the callback for snapshot phase durations, or nil if none is needed.
 func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) {
 	if r.tele == nil && r.opt.OnSnapshot == nil {
 		return nil
@@ -154,19 +154,19 @@ func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) 
 	}
 }
 
-// state returns the state of this process for telemetry.
+// state collects this process's metrics for a scrape.
 func (r *localRun) state() telemetry.State {
 	var s telemetry.State
 	_, s.Trouble = r.watch.Trouble(r.opt.Clock.Now())
 	if d := r.driver.Load(); d != nil {
 		s.Manifest = d.Manifest()
-		if st, err := statusOf(d); err == nil { // on an error the driver has ended, or has not started
+		if st, err := statusOf(d); err == nil { // fails unless the driver is running
 			s.Coordinator = r.coordinatorState(st)
 			_, s.Trouble = st.Outage()
 		}
 	}
 	if w := r.worker.Load(); w != nil {
-		st, _ := w.Stats() // zero before the first share
+		st, _ := w.Stats() // zero before the first assignment
 		in, out := w.Flows()
 		s.Worker = &telemetry.Worker{Rows: st.RowsHere, Restarts: st.Restarts, Unsent: st.Unsent,
 			Retries: w.Retries(), In: flows(in), Out: flows(out), Load: w.Load()}
@@ -185,7 +185,7 @@ func flows(of map[string]worker.Flow) map[string]telemetry.Flow {
 	return m
 }
 
-// statusPatience bounds how long a scrape waits for the coordinator.
+// statusTimeout bounds how long a scrape waits for the coordinator.
 const statusPatience = time.Second
 
 func statusOf(d *coord.Driver) (coord.Status, error) {
@@ -207,11 +207,10 @@ func (r *localRun) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	return s
 }
 
-// outage is how long the bucket must fail before a process reports that it is not ready.
+// outageThreshold is how long the bucket must fail before the readiness check fails.
 const outage = 5 * time.Second
 
-// ready returns nil if this process takes part in its job, and otherwise the reason why it does
-// not.
+// ready implements /readyz. It returns nil if this process is actively working on the job.
 func (r *localRun) ready() error {
 	trouble, lasts := r.watch.Trouble(r.opt.Clock.Now())
 	d := r.driver.Load()

@@ -23,13 +23,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// described is the result of a source's Describe.
+// sourceInfo is the result of a source's Describe.
 type described struct {
 	schema *arrow.Schema
 	splits []connectors.Split
 }
 
-// schemasOf returns the columns of all sources.
 func schemasOf(now map[string]described) map[string]*arrow.Schema {
 	schemas := map[string]*arrow.Schema{}
 	for name, d := range now {
@@ -38,8 +37,8 @@ func schemasOf(now map[string]described) map[string]*arrow.Schema {
 	return schemas
 }
 
-// prepare binds the job and returns the first manifest to commit, either of a new run or of one that
-// is resumed. The manifest is nil if the job has already finished.
+// prepare binds the job and returns the first manifest to commit for a new or resumed run. The
+// manifest is nil if the job has already finished.
 func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
 	if err := r.checkResnapshot(); err != nil {
 		return nil, nil, err
@@ -53,8 +52,8 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		return nil, nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("job %q has no checkpoint in bucket %s, so there is nothing to drain", r.plan.Job, r.opt.Bucket))
 	}
-	// A run that has committed progress keeps its columns and splits, so the sources get the
-	// recorded ones. Otherwise they decide anew, and may show notices to the user.
+	// Once a run has committed progress, its schemas and splits are fixed, so we pass them to the
+	// sources. Otherwise the sources infer them again, and may show notices.
 	env := connectors.Env{Job: r.plan.Job, Run: run, Log: r.opt.Log, Now: r.opt.Clock.Now}
 	known := old
 	if !resume || !checkpoint.Begun(old) && old.FinishedUs == 0 {
@@ -73,8 +72,8 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 			return nil, nil, err
 		}
 	}
-	// If the input differs from that of the first start, a run without committed progress is replaced
-	// by a new one. Any other run keeps its columns, with a notice.
+	// If the input has changed, a run without progress is replaced by a new run. Any other run
+	// keeps its schemas.
 	if resume && old.FinishedUs == 0 {
 		columns, err := otherColumns(old, schemas)
 		if err != nil {
@@ -82,14 +81,14 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		}
 		switch {
 		case known == nil && r.stoodBy == "" && !r.opt.Drain && (len(columns) > 0 || r.otherInput(old, now)):
-			resume, run = false, r.opt.Clock.Random(4) // a new run loses nothing: this one has committed nothing
+			resume, run = false, r.opt.Clock.Random(4)
 		case len(columns) > 0:
 			r.opt.Notice(fmt.Sprintf(
 				"The run keeps its original columns: %s. To use the new ones, start over with --fresh.",
 				strings.Join(columns, "; ")))
 		}
 	}
-	// A resumed run is bound to its committed columns, since its state was built from them.
+	// A resumed run is bound to its committed schemas, since its state was built from them.
 	if resume {
 		if schemas, err = committedSchemas(old); err != nil {
 			return nil, nil, err
@@ -107,7 +106,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		if err := r.recheckSinks(ctx, env, graph, manifest); err != nil {
 			return nil, nil, err
 		}
-		setComponents(manifest, r.plan) // a version that did not record them may have written the manifest
+		setComponents(manifest, r.plan) // older manifests lack this field
 		setSequential(manifest, r.plan)
 		r.resnapshot(manifest, now)
 		r.noteSilence(manifest)
@@ -131,12 +130,13 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 	return graph, manifest, nil
 }
 
-// resume returns the manifest that continues old. Graph is the job's graph bound to the columns of
-// old, and unbound the error if that failed.
+// resume returns the manifest that continues old. graph and bindErr are the result of binding the
+// job to old's schemas.
 func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph, unbound error,
 	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
 	moved := unbound == nil && old.Cloned && old.FinishedUs == 0
-	// After the end of input the graph can no longer change, but waiting rows may still need a new address.
+	// After the end of input the graph can no longer change, but unpublished rows may still be
+	// redirected.
 	if moved || unbound == nil && old.Ended && old.FinishedUs == 0 && r.stoodBy == "" && !graph.Matches(old) {
 		schemas, err := committedSchemas(old)
 		if err == nil {
@@ -166,9 +166,9 @@ func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manif
 	return graph, manifest, err
 }
 
-// endedWithout handles a finished job whose input is missing. It returns nil if the job is
-// unchanged: the result is still valid. If the job differs, the missing input may be a typing
-// error, and the user must not mistake the old result for that of the new input.
+// finishedWithoutInput handles a finished job whose input is missing. If the job is unchanged, its
+// result is still valid, and nil is returned. Otherwise the input path may be a typo, and the user
+// must not mistake the old result for a new one.
 func (r *localRun) endedWithout(old *pb.Manifest, missing error) error {
 	was, err := committedPlan(old)
 	if err != nil {
@@ -184,10 +184,8 @@ func (r *localRun) endedWithout(old *pb.Manifest, missing error) error {
 	return r.cannotResume(slices.Concat([]string{"the job has ended"}, differs, []string{missing.Error()}), undoHelp)
 }
 
-// describe returns the columns and splits of all sources, and records the columns of tables in the plan. An
-// error lists all failures.
-// Known is the manifest of a run to resume, or nil. Such a run can begin while a source cannot be reached, and
-// a source that now reads something else describes it anew.
+// describe returns the schema and splits of each source, and records lookup table schemas in the
+// plan. It reports all failures at once. known is the manifest to resume from, or nil.
 func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.Manifest) (map[string]described, error) {
 	out := map[string]described{}
 	var bad []error
@@ -203,6 +201,7 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.M
 		if n.Source == nil {
 			continue
 		}
+		// The committed description applies only if the source still reads the same input.
 		env.Known = nil
 		if w := was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity {
 			env.Known = knownOf(known, n.Name)
@@ -212,6 +211,7 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.M
 		}
 		env.Starting, env.SkipLost = true, n.Source.SkipLost
 		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, env)
+		// A resumed run can start during a source outage.
 		if sabot.KindOf(err) == sabot.Retry && env.Known != nil && env.Known.Schema != nil {
 			r.opt.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))
 			schema, splits, err = env.Known.Schema, env.Known.Splits, nil
@@ -227,7 +227,7 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.M
 	}
 	env.Known = nil
 	bad = append(bad, r.describeTables(ctx, env, was)...)
-	if len(bad) > 0 && ctx.Err() != nil { // a signal arrived while a source was waiting
+	if len(bad) > 0 && ctx.Err() != nil { // interrupted while waiting for a source
 		return nil, context.Cause(ctx)
 	}
 	if len(bad) > 0 && missing == len(bad) {
@@ -236,7 +236,7 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.M
 	return out, errors.Join(bad...)
 }
 
-// knownOf returns the description of a source that a manifest has recorded, or nil.
+// knownOf returns a source's committed description, or nil.
 func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 	s := checkpoint.SourceOf(manifest, source)
 	if s == nil {
@@ -252,7 +252,7 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 	return known
 }
 
-// fresh returns the manifest of a new run.
+// freshManifest returns the first manifest of a new run.
 func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]described, run string) (*pb.Manifest, error) {
 	plan, err := graph.Plan.Encode()
 	if err != nil {
@@ -281,7 +281,7 @@ func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]
 // partitions returns the number of partitions of a new stage.
 func (r *localRun) partitions() int { return cmp.Or(r.opt.Partitions, defaultPartitions) }
 
-// sources returns the sources of the plan as they are now, with no rows read.
+// sources returns manifest entries for the plan's sources, at their start positions.
 func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
 	for _, n := range r.plan.Nodes {
 		if n.Source == nil {
@@ -297,9 +297,8 @@ func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
 	return out
 }
 
-// resumed returns the manifest with which this process continues old, or nil if the run has finished.
-// If input or partitions differ from the committed ones, it returns an Invalid error that lists
-// all differences.
+// takeOver returns the manifest that continues old with an unchanged graph, or nil if the run has
+// finished. It returns an Invalid error if the input or the partition count has changed.
 func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[string]described) (*pb.Manifest, error) {
 	// Collect all differences before returning an error, so that the user can fix them at once.
 	differs := r.otherPartitions(old)
@@ -319,23 +318,23 @@ func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[strin
 	if old.FinishedUs != 0 && !r.mustReconcile(old) {
 		return nil, nil
 	}
-	// The new term in this manifest fences the process that ran the job before.
+	// The new term fences the previous leader.
 	manifest := checkpoint.TakeOver(old)
 	manifest.FinishedUs = 0
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
 	}
-	// The graph is the same, but an earlier version may have stored it in another form.
+	// The graph is unchanged, but an earlier version may have encoded it differently.
 	manifest.Plan, manifest.Fingerprint = plan, graph.Fingerprint()
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
 	}
-	if len(manifest.Tables) == 0 { // written by a version that did not record them
+	if len(manifest.Tables) == 0 { // older manifests lack the tables
 		manifest.Tables = tables
 	}
-	for _, t := range manifest.Tables { // or that did not record their inputs
+	for _, t := range manifest.Tables { // or only their inputs
 		if i := slices.IndexFunc(tables, func(now *pb.Table) bool { return now.Name == t.Name }); i >= 0 {
 			t.Inputs = tables[i].Inputs
 		}
@@ -347,8 +346,8 @@ func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[strin
 	return manifest, nil
 }
 
-// moved returns old with the destinations of this job. Any sink of a clone may move, and otherwise
-// only a relocatable sink. If the job differs in anything else, moved returns old unchanged.
+// relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
+// jobs only a connectors.Relocatable. If anything else differs, old is returned unchanged.
 func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
@@ -360,6 +359,8 @@ func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[str
 			place[n.Name] = n.Sink.Identity
 		}
 	}
+	// If the plan matches old once the committed destinations are substituted, nothing else has
+	// changed.
 	there := *r.plan
 	there.Nodes = nil
 	for _, n := range r.plan.Nodes {
@@ -384,8 +385,7 @@ func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[str
 	return checkpoint.Moved(old, plan, graph.Fingerprint()), nil
 }
 
-// cannotResume returns the error of a job that differs from its last checkpoint. If help ends by
-// suggesting --fresh, explain can append a list of the outputs that this would delete.
+// cannotResume returns the error for a job that is incompatible with its checkpoint.
 func (r *localRun) cannotResume(why []string, help string) error {
 	err := fmt.Errorf("job %q cannot resume from its last checkpoint in bucket %s:\n  %s\n%s", r.plan.Job, r.opt.Bucket,
 		strings.Join(why, "\n  "), help)
@@ -395,8 +395,7 @@ func (r *localRun) cannotResume(why []string, help string) error {
 	return sabot.WithKind(sabot.Invalid, err)
 }
 
-// otherPartitions returns a difference if the job has another number of partitions than
-// requested.
+// partitionMismatch describes a conflict between --partitions and the manifest, if there is one.
 func (r *localRun) otherPartitions(old *pb.Manifest) []string {
 	for _, st := range old.Stages {
 		if n := checkpoint.CountOf(st); !r.mayDiffer && r.opt.Partitions != 0 && r.opt.Partitions != n {
@@ -406,7 +405,6 @@ func (r *localRun) otherPartitions(old *pb.Manifest) []string {
 	return nil
 }
 
-// committedPlan returns the plan stored in a manifest.
 func committedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 	var p plan.Plan
 	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
@@ -415,7 +413,7 @@ func committedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 	return &p, nil
 }
 
-// committedSchemas returns the columns of the sources stored in a manifest.
+// committedSchemas returns the manifest's source schemas by source name.
 func committedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 	out := map[string]*arrow.Schema{}
 	for _, s := range manifest.Sources {

@@ -14,14 +14,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
-// The interval between lines of progress.
+// Progress update intervals.
 const (
 	everyOnTerminal = 200 * time.Millisecond
 	everyInLog      = 2 * time.Second
 )
 
-// show prints the job's progress until ctx ends. On a terminal it updates a single line and
-// removes it at the end; elsewhere it prints a line every two seconds.
+// showProgress prints the job's progress until ctx is canceled. On a terminal it redraws a single
+// line.
 func show(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
 	if !isTerminal(w) {
 		every(ctx, everyInLog, rates(stats, func(l line) { fmt.Fprintln(w, l) }))
@@ -35,15 +35,13 @@ func show(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
 	}, stats)
 }
 
-// Control sequences of terminals: return to the start of the line, and erase everything after the
-// cursor.
+// ANSI sequences: carriage return, and erase to the end of the line.
 const (
 	lineStart = "\r"
 	eraseRest = "\x1b[K"
 )
 
-// showBar updates a line and leaves the cursor on it. If the terminal echoes an interrupt there
-// as ^C, that disappears with the line.
+// showBar redraws a progress bar. The cursor stays on its line, so an echoed ^C is erased with it.
 func showBar(ctx context.Context, w io.Writer, width func() int, stats func() (worker.Stats, bool)) {
 	every(ctx, everyOnTerminal, rates(stats, func(l line) {
 		text := []rune(bar(l.Done) + "  " + l.String())
@@ -53,7 +51,7 @@ func showBar(ctx context.Context, w io.Writer, width func() int, stats func() (w
 	fmt.Fprint(w, lineStart+eraseRest)
 }
 
-// bar draws a share from 0 to 1.
+// bar draws a fraction between 0 and 1.
 func bar(done float64) string {
 	const cells = 15
 	done = min(max(done, 0), 1)
@@ -61,7 +59,7 @@ func bar(done float64) string {
 	return strings.Repeat("█", full) + strings.Repeat("░", cells-full) + fmt.Sprintf(" %2.0f%%", done*100)
 }
 
-// every calls f at the given interval until ctx ends.
+// every calls f at the given interval until ctx is canceled.
 func every(ctx context.Context, d time.Duration, f func(time.Time)) {
 	tick := time.NewTicker(d)
 	defer tick.Stop()
@@ -75,10 +73,9 @@ func every(ctx context.Context, d time.Duration, f func(time.Time)) {
 	}
 }
 
-// line is one line of progress.
 type line struct {
 	worker.Stats
-	in, out float64 // rows per second; negative: not known yet
+	in, out float64 // rows per second; negative if unknown
 	age     time.Duration
 }
 
@@ -93,7 +90,7 @@ func (l line) String() string {
 		count(float64(l.RowsIn)), rateOf(l.in), count(float64(l.RowsOut)), rateOf(l.out), mark, l.Epoch, l.age.Seconds())
 }
 
-// rateOf returns a number of rows per second as text, or nothing if it is not known yet.
+// rateOf formats a rate in rows per second, or returns "" if it is unknown.
 func rateOf(rows float64) string {
 	if rows < 0 {
 		return ""
@@ -101,7 +98,8 @@ func rateOf(rows float64) string {
 	return fmt.Sprintf(" (%s/s)", count(rows))
 }
 
-// rates returns a function that converts statistics to lines with rates, and shows them.
+// rates returns a tick function that derives rates from successive statistics and passes them to
+// show.
 func rates(stats func() (worker.Stats, bool), show func(line)) func(time.Time) {
 	var last worker.Stats
 	var at time.Time
@@ -119,7 +117,7 @@ func rates(stats func() (worker.Stats, bool), show func(line)) func(time.Time) {
 	}
 }
 
-// count formats a number with at most four digits and a unit.
+// count abbreviates a number with an SI suffix.
 func count(n float64) string {
 	switch {
 	case n >= 1e9:

@@ -16,30 +16,30 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// hasKey reports whether a node is a committed sink whose rows replace one another.
+// isUpsertSink reports whether n is a committed sink with an upsert key.
 func hasKey(n *plan.Node) bool {
 	s, ok := n.Impl.(connectors.UpsertSink)
 	return ok && n.Publishes() && len(s.UpsertKey()) > 0
 }
 
-// mustReconcile reports whether a restore has left a sink with a key ahead of manifest.
+// mustReconcile reports whether a restore has left an upsert sink ahead of manifest.
 func (r *localRun) mustReconcile(manifest *pb.Manifest) bool {
 	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
 		return hasKey(n) && slices.Contains(manifest.Rewound, n.Name)
 	})
 }
 
-// reconciler brings the destinations of sinks with a key in line with the state of a run that starts
-// over or has been restored. It only edits the run's first manifest. Workers do the rest when they
-// publish its outputs, so the work survives any crash.
+// reconciler makes upsert destinations consistent with the state of a new or restored run. It only
+// adds outputs to the run's first manifest. Workers publish them like any other output, so
+// reconciliation survives crashes.
 type reconciler struct {
 	*localRun
 	graph         *planner.Graph
 	old, manifest *pb.Manifest
-	doomed        []removal // deletions that need the user's consent
+	doomed        []removal // the user must confirm these
 }
 
-// reconcile edits manifest, which follows old, and returns the deletions that need consent.
+// reconcile edits manifest, the successor of old, and returns the deletions to confirm.
 func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, manifest *pb.Manifest) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
@@ -47,7 +47,7 @@ func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, man
 	}
 	for _, t := range tables {
 		if t.Kind == checkpoint.ResultKind && checkpoint.ResultOf(manifest, t.Name) == nil {
-			manifest.Tables = append(manifest.Tables, t) // an earlier version has started the run
+			manifest.Tables = append(manifest.Tables, t) // older manifests lack result tables
 		}
 	}
 	c := &reconciler{localRun: r, graph: graph, old: old, manifest: manifest}
@@ -67,7 +67,7 @@ func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, man
 	return c.doomed, errors.Join(refused...)
 }
 
-// newRun empties the destination of a sink if the run replaces earlier output.
+// newRun truncates a sink's destination if the run replaces earlier output.
 func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
@@ -76,6 +76,8 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	if !replace && result == nil && !c.copiesTable(n) {
 		return nil
 	}
+	// A destination that starts empty holds only our rows, so a later restore may truncate it
+	// without asking.
 	empty := false
 	if s, ok := n.Spec.Impl.(connectors.Inspector); ok {
 		var err error
@@ -115,7 +117,7 @@ func (c *reconciler) restored(n *planner.Node) error {
 	name := n.Spec.Name
 	result, obstacle := checkpoint.ResultOf(c.manifest, name), c.obstacle(n)
 	switch {
-	case c.copiesTable(n): // its source replays the log, or demands a new snapshot if that is gone
+	case c.copiesTable(n): // the source replays its log, or requires a resnapshot
 		return nil
 	case c.opt.Existing == adoptExisting:
 		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
@@ -138,7 +140,7 @@ func (c *reconciler) restored(n *planner.Node) error {
 		name, placeOf(n.Spec), obstacle))
 }
 
-// copiesTable reports whether a sink gets the upserts of a whole captured table.
+// copiesTable reports whether a sink replicates a whole CDC table.
 func (c *reconciler) copiesTable(n *planner.Node) bool {
 	for len(n.Spec.Inputs) > 0 {
 		n = c.graph.Nodes[n.Spec.Inputs[0]]
@@ -147,7 +149,7 @@ func (c *reconciler) copiesTable(n *planner.Node) bool {
 	return capture != nil && !capture.Normalized && !capture.ChangesOnly
 }
 
-// obstacle returns why the destination of a sink cannot be truncated, or "".
+// truncateBlocker returns the reason that a sink's destination cannot be truncated, or "".
 func (c *reconciler) obstacle(n *planner.Node) string {
 	if !connectors.CanTruncate(n.Spec.Impl) {
 		return "the destination cannot be truncated"

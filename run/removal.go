@@ -13,16 +13,16 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// removal lists the outputs that a start deletes from one destination.
+// removal lists the outputs to delete from one destination.
 type removal struct {
 	place   string
 	outputs []connectors.Published // nil: all rows of a table or topic
 }
 
-// shownNames is the number of outputs that a message names.
+// shownNames limits the file names in a message.
 const shownNames = 3
 
-// String returns the place, number, size and first names of the outputs.
+// String summarizes the removal in one line.
 func (r removal) String() string {
 	if r.outputs == nil {
 		return r.place + ": all rows, whoever wrote them (--existing-output=adopt keeps them)"
@@ -67,8 +67,7 @@ func removals(of []removal) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// published returns the outputs that --fresh deletes: those of the run of manifest and of all earlier
-// runs.
+// published returns the outputs of manifest's run and its predecessors, which --fresh deletes.
 func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]removal, error) {
 	var runs []connectors.Owner
 	for _, run := range append(slices.Clone(manifest.OldRuns), manifest.Run) {
@@ -92,8 +91,8 @@ func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]remo
 	return out, nil
 }
 
-// freshDeletes returns the end of a sentence that suggests --fresh, with a list of the outputs
-// that this would delete. It is empty if there are none.
+// freshDeletes returns a clause that lists the outputs that --fresh would delete, or "" if there
+// are none.
 func (r *localRun) freshDeletes(ctx context.Context, manifest *pb.Manifest) string {
 	doomed, err := r.published(ctx, manifest)
 	for _, n := range r.plan.Nodes {
@@ -115,8 +114,7 @@ type startOverError struct{ error }
 
 func (e *startOverError) Unwrap() error { return e.error }
 
-// explain appends a list of the outputs that --fresh would delete to an error that suggests
-// --fresh.
+// explainFresh appends the freshDeletes clause to a startOverError.
 func (r *localRun) explain(ctx context.Context, old *pb.Manifest, err error) error {
 	if over := (*startOverError)(nil); !errors.As(err, &over) || old == nil {
 		return err
@@ -127,7 +125,7 @@ func (r *localRun) explain(ctx context.Context, old *pb.Manifest, err error) err
 	return err
 }
 
-// confirm shows the outputs that will be deleted, and asks for consent if Options.Confirm is set.
+// confirm passes the pending deletions to Options.Confirm, or shows them as a notice.
 func (r *localRun) confirm(ctx context.Context, doomed []removal) error {
 	if len(doomed) == 0 {
 		return nil
@@ -140,7 +138,7 @@ func (r *localRun) confirm(ctx context.Context, doomed []removal) error {
 	return nil
 }
 
-// refusal returns an error that names the owners of a place and the ways out.
+// conflictError lists a destination's other owners and the possible remedies.
 func (c claimant) refusal(place string, rivals []rival) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s belongs to another run, and this run would add its own rows to the existing ones:", place)
@@ -159,7 +157,7 @@ func (c claimant) refusal(place string, rivals []rival) error {
 		}
 	}
 	var ways []string
-	if c.begins { // a resumed run may have committed outputs that wait to be published to this very place
+	if c.begins { // a resumed run may have pending outputs for this destination
 		ways = append(ways, "give the sink another folder")
 	}
 	if o := rivals[0]; o.Job == c.me.Job && o.State != "" && !c.orphan(o.Owner) {

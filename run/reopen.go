@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
-// hasMore reports whether the sources of a job that has read all its input have more by now, or may get
-// more.
+// hasMore reports whether a job that has reached the end of its input has new splits or a live
+// source.
 func (r *localRun) hasMore(old *pb.Manifest, now map[string]described) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(old, src.Name)
@@ -22,12 +22,13 @@ func (r *localRun) hasMore(old *pb.Manifest, now map[string]described) bool {
 	return false
 }
 
-// reopened returns the manifest of a finished job in a form in which its input can go on.
+// reopened returns a finished job's manifest, prepared to accept more input.
 func reopened(old *pb.Manifest) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err
 	}
+	// Recover the highest event time by adding the allowed delay back to each split's watermark.
 	latest := base.NoTime
 	for _, n := range was.Nodes {
 		if n.Source == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// checkResnapshot returns an error unless all sources in Options.Resnapshot are captured tables.
+// checkResnapshot verifies that Options.Resnapshot names only CDC sources.
 func (r *localRun) checkResnapshot() error {
 	captured, names := map[string]bool{}, []string{}
 	for _, n := range r.plan.Nodes {
@@ -34,8 +34,8 @@ func (r *localRun) checkResnapshot() error {
 	return nil
 }
 
-// resnapshot moves the sources in Options.Resnapshot to the position of a new snapshot, and adopts the
-// current columns of their tables. The request is part of the manifest, so it survives a crash.
+// resnapshot positions each source in Options.Resnapshot at a new table snapshot, with the table's
+// current schema. The request is part of the manifest, so it survives a crash.
 func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 	for _, name := range r.opt.Resnapshot {
 		source, impl := checkpoint.SourceOf(manifest, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
@@ -45,7 +45,7 @@ func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 			continue
 		}
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
-		checkpoint.BumpGeneration(manifest, split.Group) // a worker that is still running must not continue at its own position
+		checkpoint.BumpGeneration(manifest, split.Group) // fence any worker that is still at the old position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
 			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
 		} else {
@@ -54,7 +54,7 @@ func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 	}
 }
 
-// resnapshots reports whether a node of p reads a table that is being read again.
+// resnapshots reports whether n is downstream of a table that is being resnapshotted.
 func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
 		return slices.Contains(r.opt.Resnapshot, s.Name) && connectors.IsChangelog(s.Impl) &&
@@ -62,8 +62,9 @@ func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	})
 }
 
-// rewrite has a sink with a key write all its rows again. A resnapshot by itself sends only the differences
-// from the job's state, which would not repair a destination that has lost or refused rows.
+// rewrite makes an upsert sink republish all its rows. A resnapshot alone emits only the
+// differences from the job's state, which would not repair a destination that has lost or rejected
+// rows.
 func (c *reconciler) rewrite(n *planner.Node) {
 	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
 	result := checkpoint.ResultOf(c.manifest, name)

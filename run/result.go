@@ -23,28 +23,28 @@ type Result struct {
 	Committed time.Time
 	RowsRead  int64
 	Late      int64 // rows that arrived too late for a window, a join or a deduplication
-	// TooLate lists the operators with such rows. Reopened is set if the end of earlier input had
-	// closed some of their state.
+	// TooLate lists the quoted names of the operators that received late rows. Reopened is set if
+	// an earlier end of input had closed some of their state.
 	TooLate  []string
 	Reopened bool
-	Dead     int64 // rows in dead letters
-	Lost     int64 // rows that no longer existed when they were to be read, as far as known
+	Dead     int64 // rows written to the dead letters
+	Lost     int64 // rows known to have been deleted from a source before they were read
 	Started  time.Time
 	Ended    time.Time
 	DeadAt   string // where the dead letters are: a folder, a URL or the name of a sink
-	// End is the reason why an invocation has ended, and Lag and LagRows are the input that it has left, as far
-	// as known. Otherwise they are zero.
+	// End, Lag and LagRows are set only by Invoke. They tell why it returned and how much input is
+	// known to remain.
 	End     InvocationEnd
 	Lag     time.Duration
 	LagRows int64
 	Sources []SourceResult
-	// Late and Dead are totals since the job's first start. NewLate and NewDead are the parts of them
-	// that this call committed.
+	// Late and Dead are totals since the job's first start. NewLate and NewDead count only this
+	// call.
 	NewLate, NewDead int64
-	// InputWarnings name the files that are set aside or whose rows may be missing or duplicated.
+	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated.
 	InputWarnings []string
 
-	freshDeletes string // end of a sentence that lists the outputs --fresh would delete
+	freshDeletes string // clause listing the outputs that --fresh would delete
 }
 
 // SourceResult describes the rows read from one source.
@@ -52,8 +52,8 @@ type SourceResult struct {
 	Name   string
 	Rows   int64
 	Splits int
-	// Unknown counts, by field, the records that have a field missing from the source's columns.
-	// The key "" counts all fields beyond the first few.
+	// Unknown counts records by field name, for fields that the source's schema lacks. Only the
+	// first few fields are named; the key "" counts the rest.
 	Unknown map[string]int64
 }
 
@@ -119,7 +119,7 @@ func resultOf(manifest *pb.Manifest) Result {
 	return r
 }
 
-// String returns the closing message of a run, in one or more lines.
+// String returns the summary that Main prints for a finished job, including Warnings.
 func (r Result) String() string {
 	var b strings.Builder
 	if r.Before {

@@ -39,8 +39,8 @@ type roleLine[P, R any] struct {
 	Role   R     `embed:"" group:"Network"`
 }
 
-// CoordinatorMain is Main for a program that is only a coordinator. Its flags are those of the
-// command coordinator of Main. For schemes, see Buckets.
+// CoordinatorMain is like Main, but always runs the coordinator subcommand. about is the
+// description in --help. For schemes, see Buckets.
 func CoordinatorMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
 	ctx, stop := signals()
 	var cl roleLine[P, coordinatorFlags]
@@ -53,8 +53,8 @@ func CoordinatorMain[P any](about string, build func(P) *sabot.Job, schemes ...o
 	os.Exit(code)
 }
 
-// WorkerMain is Main for a program that is only a worker. Its flags are those of the command
-// worker of Main. For schemes, see Buckets.
+// WorkerMain is like Main, but always runs the worker subcommand. about is the description in
+// --help. For schemes, see Buckets.
 func WorkerMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
 	ctx, stop := signals()
 	var cl roleLine[P, workerFlags]
@@ -67,7 +67,7 @@ func WorkerMain[P any](about string, build func(P) *sabot.Job, schemes ...objsto
 	os.Exit(code)
 }
 
-// executeCoordinator runs the coordinator of a job. It is a standby while another one leads.
+// executeCoordinator runs the coordinator subcommand and returns the exit code.
 func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
 	opt.Wait, opt.MinWorkers, opt.MaxWorkers, opt.ScaleDown = true, f.MinWorkers, f.MaxWorkers, f.ScaleDown
@@ -78,6 +78,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 	}
 	asker := &control.LeaderProbe{Security: f.Security}
 	opt.ask, opt.waits = asker.Probe, &waiting{}
+	// Listen before the election, so that a standby can answer status requests.
 	door := door{coordinatorFlags: f, standing: opt.waits.standing}
 	if err := door.open(); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		return failed(stderr, err)
@@ -86,10 +87,12 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 			"until then it cannot report its status", f.Listen))
 	}
 	res, err := coordinate(ctx, job, opt, func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
-		_ = asker.Close() // the previous leader need not be asked any more
+		_ = asker.Close() // stop probing the previous leader
 		if err := door.openSoon(ctx); err != nil {
 			return err
 		}
+		// Advertise our addresses in the lease, so that standbys can probe us instead of polling
+		// the bucket.
 		var leads func(leadership, standby string) bool
 		if h, ok := leader.(*lease.Holder); ok {
 			leads = h.Answer
@@ -126,7 +129,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 	return exitDone
 }
 
-// executeWorker runs a worker of a job.
+// executeWorker runs the worker subcommand and returns the exit code.
 func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
 	name := f.Name
 	if name == "" {

@@ -33,33 +33,34 @@ import (
 // defaultPartitions is the number of keyed partitions of a new run.
 const defaultPartitions = 8
 
-// defaultMaxBad is the share of bad records above which a job stops.
+// defaultMaxBad is the fraction of bad records above which a job stops.
 const defaultMaxBad = 0.1
 
-// drainTimeout bounds the last checkpoint of a job that is stopped.
+// drainTimeout bounds the final checkpoint of a graceful shutdown.
 const drainTimeout = 90 * time.Second
 
-// ErrAborted is returned by Run if Options.Abort has ended it.
+// ErrAborted is returned by Run after Options.Abort is closed.
 var ErrAborted = errors.New("the run was aborted")
 
 // Options control how a job runs. The zero value runs it with the folder .sabot as its bucket.
 type Options struct {
 	Bucket  string            // URL or folder; empty: .sabot
-	Buckets []objstore.Scheme // object stores besides folders, memory and S3, also for sources and sinks
+	Buckets []objstore.Scheme // additional object stores, for the bucket and for connectors
 	Store   objstore.Bucket   // replaces Bucket if set; the caller closes it
-	As      string            // name of the job if it is not its own, as for a clone
+	As      string            // overrides the job's name, for example to run a clone
 
 	Fresh          bool   // start a new run with empty state
-	Existing       string // for outputs of other runs and jobs: refuse (the default), adopt or replace
+	Existing       string // policy for other runs' outputs: refuse (the default), adopt or replace
 	AllowStateLoss bool   // resume a changed job even if that drops state or positions
 	Drain          bool   // read no new input: process and publish everything committed, then stop
-	// Resnapshot names sources that capture a table. Each reads its table again, and the results are corrected.
+	// Resnapshot names CDC sources that must read their tables again. The results are corrected to
+	// match.
 	Resnapshot []string
-	// UntilIdle ends the run once it has read the present input and published the results that are final.
-	// Nothing else is closed: the next run finds windows and sessions open.
+	// UntilIdle stops the run once it has read the available input and published all final results.
+	// Open windows and sessions are kept for the next run.
 	UntilIdle   bool
 	Checkpoint  time.Duration // time between checkpoints; 0: 1s
-	Partitions  int           // number of keyed partitions of a new run; 0: 8; a resumed run must have as many
+	Partitions  int           // keyed partitions; 0: 8, or the committed count; must match on resume
 	Retain      int           // number of retained checkpoints; 0: 3; negative: none
 	RetainEvery time.Duration // time between retained checkpoints; 0: 5m
 	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low
@@ -67,59 +68,60 @@ type Options struct {
 
 	DisableRules []string // optimizations to turn off, by the names that the plan command prints
 
-	Lease    time.Duration // time after which a process that does not respond loses the job; 0: 5s
+	Lease    time.Duration // time until an unresponsive leader can be replaced; 0: 5s
 	TakeOver bool          // take the job over from a live process
-	Wait     bool          // wait until the process that runs the job has ended, instead of failing
+	Wait     bool          // if another process runs the job, wait as a standby instead of failing
 
 	FailOnBadRecord bool
-	MaxBad          float64 // share of bad records above which the job stops; 0: as set by the job, or 0.1
+	MaxBad          float64 // fraction of bad records that stops the job; 0: the job's setting, or 0.1
 
-	Abort  <-chan struct{}   // if closed, Run returns at once without a last checkpoint, as after a crash; may be nil
+	Abort  <-chan struct{}   // closing it stops Run without a final checkpoint, like a crash; may be nil
 	Log    *slog.Logger      // nil: no log
 	Clock  clock.Clock       // nil: the wall clock
-	Notice func(text string) // receives messages for the user who starts the job, one at a time; may be nil
+	Notice func(text string) // receives user-facing messages, never concurrently; may be nil
 
-	HTTP      string // address of the job's page, /metrics, /livez, /readyz and, in a coordinator, /v1/scaling; empty: none
-	HTTPToken string // file with the token for all but /livez and /readyz; empty: $SABOT_HTTP_TOKEN, or none
+	HTTP      string // address for the web UI, /metrics, /livez, /readyz and /v1/scaling; empty: none
+	HTTPToken string // token file that protects all but /livez and /readyz; empty: $SABOT_HTTP_TOKEN
 	Pprof     bool   // serve /debug/pprof as well
-	Traces    string // URL of an OpenTelemetry collector for traces of checkpoints and requests; empty: none
+	Traces    string // OpenTelemetry collector URL; empty: no tracing
 
-	MinWorkers int // lower limit of the answer of /v1/scaling; 0: 1
-	MaxWorkers int // upper limit of the answer of /v1/scaling; 0: the number of partitions
-	// ScaleDown is how long fewer workers must have sufficed before the answer of /v1/scaling falls; 0: ten
-	// minutes.
+	MinWorkers int // lowest worker count that /v1/scaling recommends; 0: 1
+	MaxWorkers int // highest worker count that /v1/scaling recommends; 0: the partition count
+	// ScaleDown is how long the load must stay low before /v1/scaling recommends fewer workers. It
+	// defaults to ten minutes.
 	ScaleDown time.Duration
 
-	// Memory is the memory limit of the process in bytes. Up to 30% of it holds keyed state; state
-	// beyond that is read from the bucket when it is used. 0: no limit.
+	// Memory is the process's memory limit in bytes, or 0 for no limit. Up to 30% of it caches
+	// keyed state. Other state is read from the bucket on demand.
 	Memory int64
-	// CacheDir is the folder of the disk cache for state. If empty, it is sabot in the user's cache
-	// folder for a remote bucket, and a local bucket has no cache.
+	// CacheDir is the folder of the disk cache for state. By default, remote buckets use "sabot" in
+	// os.UserCacheDir, and local buckets have no cache.
 	CacheDir string
 	// CacheSize is the size limit of the disk cache in bytes. 0: 10 GiB, but at most a quarter of
 	// the free space. Negative: no cache.
 	CacheSize int64
 
-	// Confirm gets a list of the published outputs that this start deletes. If it returns an error,
-	// nothing is deleted and the job does not start. If Confirm is nil, they are deleted.
+	// Confirm is called with a description of any published outputs that startup would delete. If
+	// it returns an error, nothing is deleted and the job does not start. A nil Confirm allows the
+	// deletion.
 	Confirm func(ctx context.Context, list string) error
-	// OnSnapshot gets the duration of each phase of a snapshot in this process: align (until the barrier has
-	// reached every lane), freeze (the longest time that a lane stood still, part of align), encode
-	// and upload. It may be called from any goroutine and must not block. May be nil.
+	// OnSnapshot, if set, receives the duration of each snapshot phase in this process: "align"
+	// (until the barrier has reached every lane), "freeze" (the longest lane stall, part of align),
+	// "encode" and "upload". It may be called from any goroutine and must not block.
 	OnSnapshot func(phase string, took time.Duration)
 
 	role    role
-	program bool // this package has the process to itself
-	// tokenFile has the token for the page's actions; empty: $SABOT_TOKEN. Without a token, there are no actions.
+	program bool // the job is not embedded, so it may tune the Go runtime
+	// tokenFile holds the token that enables actions in the web UI. The default is $SABOT_TOKEN.
 	tokenFile  string
 	metrics    io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
 	invocation *invocation // nil: the run has no deadline
-	unread     int64       // limit of bytes in transit between workers; 0: the engine's default
+	unread     int64       // limit on in-flight exchange bytes; 0: the engine's default
 
-	// ask asks the coordinator at one of the addresses whether it holds the leadership. If nil,
-	// only the lease in the bucket decides.
+	// probeLeader asks the coordinator at one of addrs whether it still leads. If it is nil, only
+	// the lease in the bucket decides.
 	ask func(ctx context.Context, addrs []string, leadership, standby string) error
-	// waits describes this process while it does not lead; may be nil.
+	// standby receives this process's status until it leads.
 	waits *waiting
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
 	autoMemory bool
@@ -129,10 +131,10 @@ type Options struct {
 	onFetched func(fetch.Stats)
 	// cacheFile replaces os.OpenFile for the disk cache; may be nil.
 	cacheFile func(path string) (diskcache.File, error)
-	watch     func(ctx context.Context, stats func() (worker.Stats, bool)) // shows progress until ctx ends
+	watch     func(ctx context.Context, stats func() (worker.Stats, bool)) // shows progress
 }
 
-// defaults sets default values, and returns an error that lists all invalid options.
+// defaults fills in default values and reports all invalid options at once.
 func (o *Options) defaults() error {
 	var bad []error
 	if o.Checkpoint < 0 || o.Lease < 0 || o.RetainEvery < 0 {
@@ -195,9 +197,9 @@ func serialized(notice func(string)) func(string) {
 	}
 }
 
-// Run runs a job until its input has ended and all its output is published. If ctx ends earlier,
-// Run takes a last checkpoint and returns context.Cause(ctx). The Result is as complete as
-// possible, even with an error. Errors carry a sabot.Kind.
+// Run runs a job in this process until its input has ended and all output is published. If ctx is
+// canceled first, Run takes a final checkpoint and returns context.Cause(ctx). Even after an error,
+// the Result describes any known progress. Use sabot.KindOf to classify errors.
 func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r, done, err := open(ctx, job, o)
@@ -207,7 +209,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	defer done()
 	r.opt.boundMemory()
 	defer r.openFetcher()()
-	if o.invocation != nil { // terms keep the results right; a lease would make the next invocation wait after a crash
+	if o.invocation != nil { // terms provide fencing; after a crash, a lease would delay the next invocation
 		return r.run(ctx, nil)
 	}
 	leader, err := r.lead(ctx)
@@ -215,12 +217,12 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		return Result{}, err
 	}
 	if leader != nil {
-		defer func() { _ = leader.Release() }() // if this fails, the lock ends with the process or its lease
+		defer func() { _ = leader.Release() }() // on failure, the lock ends with the process or the lease
 	}
 	return r.run(ctx, leader)
 }
 
-// localRun is the part that this process has in a job: coordinator, worker or both.
+// jobProcess is the state of one process of a job: a coordinator, a worker, or both.
 type localRun struct {
 	opt    Options
 	job    *sabot.Job
@@ -230,28 +232,28 @@ type localRun struct {
 	paths  checkpoint.Paths
 	store  *checkpoint.Store
 
-	mayDiffer bool   // accept another number of partitions, since the job may have been rescaled
-	stoodBy   string // fingerprint of the running graph when this process became a standby; empty: it never was
-	reached   bool   // the bucket has answered this process
-	resumes   bool   // the run continues an unfinished one with the same graph
-	archived  bool   // the first manifest names a new archive of splits
+	mayDiffer bool   // ignore --partitions on resume
+	stoodBy   string // the committed graph when this process became a standby, if it did
+	reached   bool   // the bucket has responded at least once
+	resumes   bool   // an unfinished run continues with the same graph
+	archived  bool   // the first manifest references a new split archive
 	newLookup bool   // a resnapshot adopts another version of a lookup table
-	more      bool   // there is input that can only be read once the job has finished with the earlier one
+	more      bool   // new input must wait until the closing job has finished
 
 	initial *Result // the committed counts when this process began to lead; nil until then
 
 	worker atomic.Pointer[worker.Worker] // nil unless this process runs a worker
 	driver atomic.Pointer[coord.Driver]  // nil unless this process runs the coordinator
-	// The coordinator of a worker; nil while it has none.
+	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
 	tools atomic.Pointer[control.Remote]
 
-	shared connectors.SharedClients                           // clients of the sources, for discoveries
-	watch  metered.Watch                                      // records failures of the bucket
-	traced func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // gets the snapshots of each commit; nil without --traces
+	shared connectors.SharedClients                           // for split discovery
+	watch  metered.Watch                                      // records bucket failures
+	traced func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // traces a commit; nil without --traces
 	tele   *telemetry.Process                                 // nil without --http
-	scale  *autoscale                                         // answers /v1/scaling; nil unless this is a coordinator with --http or --cloudwatch
+	scale  *autoscale                                         // only in a coordinator with --http or --cloudwatch
 
-	sinkNotices sync.Map // the notices that checks of sinks have shown
+	sinkNotices sync.Map // notices already shown
 }
 
 func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
@@ -268,7 +270,8 @@ func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result,
 	}
 }
 
-// work runs the coordinator and one worker until the job has ended, has failed or was stopped.
+// runStandalone runs a coordinator and a worker, connected in memory, until the job finishes, fails
+// or is stopped.
 func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
@@ -306,7 +309,7 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		Trouble:     r.watch.Trouble,
 	}, r.store)
 
-	// When ctx ends, the job still takes a last checkpoint, so its own context must live longer.
+	// The job takes a final checkpoint after ctx is canceled, so it needs its own context.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	r.worker.Store(w)
@@ -341,8 +344,8 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 	return r.outcome(ctx, last, cause, r.overtaken(ctx, version, last, err))
 }
 
-// supervise requests a last checkpoint when ctx ends. It cancels the work if that checkpoint
-// takes too long or if another process takes the job over.
+// supervise requests a final checkpoint when ctx is canceled. It cancels the work on an abort, on
+// loss of leadership, or if that checkpoint times out.
 func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
 	stop context.CancelCauseFunc, ended <-chan struct{}) {
 	var lost <-chan struct{}

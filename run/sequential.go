@@ -19,8 +19,8 @@ func setSequential(manifest *pb.Manifest, p *plan.Plan) {
 	}
 }
 
-// feedsUpserts reports whether the rows of a node reach a sink with a key without being aggregated.
-// Their order then decides which row of a key remains.
+// feedsUpserts reports whether a node's rows reach an upsert sink without being aggregated. The
+// last write per key then wins, so row order matters.
 func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 	return slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
 		if !slices.Contains(n.Inputs, from.ID) {

@@ -7,13 +7,11 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// settingsPatience bounds how long a first start waits for the settings of its bucket.
 const settingsPatience = 10 * time.Second
 
-// checkSettings returns an error if lifecycle rules of the bucket delete the objects of the job,
-// and warns if the bucket keeps all garbage. It is called once, at the first start of a job. If
-// the store does not know these calls, or the credentials lack the right to them, the job starts
-// without the check.
+// checkSettings fails if the bucket's lifecycle rules would delete the job's objects, and warns if
+// versioning would retain garbage. It runs only on a job's first start. The check is best effort,
+// because the store may lack the API or the credentials the permission.
 func (r *localRun) checkSettings(ctx context.Context) error {
 	store := objstore.InspectorOf(r.bucket)
 	if store == nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// share is a fraction of a whole, above 0 and at most 1, written as a percentage. 0 means that it
-// is not set.
+// percentage is a flag value such as 10%, stored as a fraction in (0, 1]. Zero means unset.
 type share float64
 
 // Decode implements kong.MapperValue.

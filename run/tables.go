@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// describeTables finds the columns of the tables in which the job looks up rows, and records them in the
-// plan. A run that is resumed keeps the version in was, because its state may hold rows of that version.
+// describeTables records the schema of each lookup table in the plan. A resumed run keeps the table
+// version from the committed plan, because its state may hold rows of that version.
 func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *plan.Plan) (bad []error) {
 	now := &plan.Plan{}
 	for _, n := range r.plan.Nodes {
@@ -41,7 +41,7 @@ func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *
 	return bad
 }
 
-// knownTable returns the node of a plan that looks up rows in the same table as n, or nil.
+// knownTable returns n's counterpart in another plan if it uses the same lookup table, or nil.
 func knownTable(was *plan.Plan, n *plan.Node) *plan.Node {
 	w := was.Node(n.Name)
 	if w == nil || w.Lookup == nil || w.Lookup.Identity != n.Lookup.Identity {
@@ -50,7 +50,7 @@ func knownTable(was *plan.Plan, n *plan.Node) *plan.Node {
 	return w
 }
 
-// withTables returns a plan with the columns of tables that another one has recorded. It leaves p as it is,
+// withTables returns a copy of p with the lookup table schemas from recorded. It does not modify p,
 // which may belong to the user.
 func withTables(p, recorded *plan.Plan) *plan.Plan {
 	out := *p
