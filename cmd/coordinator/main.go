@@ -1,5 +1,5 @@
-// Command coordinator runs the coordinator of a job file, or of an example. A job written in Go
-// has this role in its own binary.
+// Command coordinator runs the coordinator for a job file or an example. A job written in Go uses
+// its own binary's coordinator subcommand instead.
 package main
 
 import (

@@ -30,11 +30,11 @@ type autoscaleCmd struct {
 	Command   []string      `arg:"" passthrough:"" help:"Command of a worker, as in: -- ./flights worker --coordinator HOST:PORT"`
 }
 
-// endLooks is how many looks the coordinators may leave without an answer after a worker has ended by itself,
-// before the job counts as over.
+// finalPolls is the number of unanswered polls after a worker's clean exit that mark the end of the
+// job.
 const endLooks = 5
 
-// Run starts and stops workers until the job has ended, or until it is interrupted.
+// Run starts and stops workers until the job ends or a signal arrives.
 func (c autoscaleCmd) Run(ctx context.Context, w io.Writer) error {
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
@@ -64,7 +64,8 @@ func (c autoscaleCmd) Run(ctx context.Context, w io.Writer) error {
 	return err
 }
 
-// scaler keeps the number of workers that the coordinator asks for.
+// scaler is a control loop that matches the number of local workers to the coordinator's
+// recommendation.
 type scaler struct {
 	autoscaleCmd
 	fleet    *fleet.Fleet
@@ -72,11 +73,11 @@ type scaler struct {
 	token    secret.Token
 	log      *slog.Logger
 	want     int
-	released time.Time // when a worker ended by itself, and no coordinator has answered since
+	released time.Time // a worker's last clean exit; zero if a coordinator has responded since
 }
 
 func (s *scaler) run(ctx context.Context) error {
-	s.want = s.Min // the first worker has to run before anything can be measured
+	s.want = s.Min // load cannot be measured without a worker
 	tick := time.NewTicker(s.Every)
 	defer tick.Stop()
 	for {
@@ -101,7 +102,7 @@ func (s *scaler) run(ctx context.Context) error {
 	}
 }
 
-// look finds out how many workers there should be. It reports whether the job is over.
+// poll updates the desired worker count and reports whether the job has ended.
 func (s *scaler) look(ctx context.Context) (over bool) {
 	n, reason, err := s.measured(ctx)
 	n = min(max(n, s.Min), s.Max)
@@ -126,7 +127,7 @@ func (s *scaler) look(ctx context.Context) (over bool) {
 	return false
 }
 
-// fixed returns the number in the file Fixed, or 0 if there is none.
+// fixed returns the worker count in the --fixed file, or 0 if the file is missing or empty.
 func (s *scaler) fixed() (n int, err error) {
 	if s.Fixed == "" {
 		return 0, nil
@@ -147,7 +148,7 @@ func (s *scaler) fixed() (n int, err error) {
 	return n, nil
 }
 
-// measured returns the number that the leading coordinator asks for.
+// recommended returns the leader's recommended worker count. Standbys respond with an error.
 func (s *scaler) measured(ctx context.Context) (n int, reason string, err error) {
 	var errs []error
 	for _, addr := range s.Scaling {

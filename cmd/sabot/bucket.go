@@ -22,7 +22,7 @@ type creator interface {
 	Create(context.Context) error
 }
 
-// Run creates a bucket. It does not change an existing one.
+// Run creates the bucket unless it exists.
 func (c bucketCreateCmd) Run(ctx context.Context, w io.Writer) error {
 	b, err := bucketurl.Open(ctx, c.Bucket, jobs.Buckets()...) // creates a folder
 	if err != nil {

@@ -23,8 +23,8 @@ type coordinator struct {
 // requestTimeout bounds a request to a coordinator.
 const requestTimeout = 10 * time.Second
 
-// ask sends one request to the coordinator that leads. If none leads, it returns the error of a
-// standby rather than a refused connection, since that says more.
+// call tries f on each coordinator until it reaches the leader. If there is no leader, it prefers a
+// standby's error, which is more informative than a refused connection.
 func (c coordinator) ask(ctx context.Context, f func(context.Context, *control.Client) error) error {
 	var errs []error
 	for _, addr := range c.Coordinator {
@@ -62,7 +62,6 @@ type drainCmd struct {
 	Worker      string `arg:"" help:"Name or id of the worker, as shown by sabot status."`
 }
 
-// Run drains a worker.
 func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
 	err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
 		_, err := client.Drain(ctx, &controlpb.DrainRequest{Worker: c.Worker})
@@ -82,7 +81,6 @@ type stopCmd struct {
 	Name        string `help:"Name of the savepoint (default: the current time)." placeholder:"NAME"`
 }
 
-// Run stops a job.
 func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	req := &controlpb.StopRequest{Drain: c.Drain}
 	if c.Savepoint {
@@ -123,6 +121,7 @@ func (c rescaleCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	// The coordinator repartitions asynchronously, once no rows are in flight.
 	for range 300 {
 		have := 0
 		err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {

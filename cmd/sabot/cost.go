@@ -26,10 +26,10 @@ type estimate struct {
 	On      string      `json:"on"`
 	Dollars float64     `json:"dollars"`
 	Items   []cost.Item `json:"items"`
-	Cannot  string      `json:"cannot,omitempty"` // why the platform does not suit the job
+	Cannot  string      `json:"cannot,omitempty"` // why the job cannot run on this platform
 }
 
-// Run prints what a job costs a month.
+// Run prints a job's estimated monthly cost.
 func (c costCmd) Run(w io.Writer) error {
 	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint <= 0 {
 		return errors.New("--per-cpu and --checkpoint must be positive, and --every is at least 1m")

@@ -103,7 +103,7 @@ type fsckCmd struct {
 	JSON   bool `help:"Print JSON."`
 }
 
-// Run checks the objects of the job.
+// Run verifies every object that the job's manifest references.
 func (c fsckCmd) Run(ctx context.Context, w io.Writer) error {
 	bucket, job, err := c.open(ctx)
 	if err != nil {

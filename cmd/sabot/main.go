@@ -1,5 +1,5 @@
-// Command sabot inspects and controls jobs. It also runs jobs that are described by a job file; a
-// job written in Go is run by its own binary, see package run.
+// Command sabot inspects and controls jobs, and runs job files. A job written in Go has its own
+// binary; see package run.
 package main
 
 import (
@@ -52,11 +52,11 @@ func main() {
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run is main without access to globals of the process. It returns the exit code: 0 success, 1
-// failure or problems found, 2 wrong usage.
+// run is the testable core of main. It returns the exit code: 0 for success, 1 for a failure or a
+// failed check, and 2 for a usage error.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 2 && args[0] == "run" && (args[1] == "--help" || args[1] == "-h") {
-		args = []string{"run", "--", "--help"} // the flags of jobs, which this parser does not know
+		args = []string{"run", "--", "--help"} // let the job's parser print the help
 	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
 		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)))
@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 }
 
-// runCmd passes all its flags on: they are those of every job's binary.
+// runCmd forwards its arguments to the parser in package run.
 type runCmd struct {
 	Args []string `arg:"" optional:"" passthrough:"all"`
 }
@@ -101,7 +101,7 @@ func withJobFile(args []string) []string {
 	return args
 }
 
-// planCmd is the command plan of every job's binary, for a job file.
+// planCmd forwards its arguments to the plan subcommand in package run.
 type planCmd struct {
 	Args []string `arg:"" optional:"" passthrough:"all"`
 }
@@ -115,8 +115,7 @@ func (c planCmd) Run() error {
 
 type versionCmd struct{}
 
-// Run prints the version of the module, and the commit and toolchain that a report of a bug needs. The
-// Go toolchain records them.
+// Run prints the module version, commit and Go version from the embedded build information.
 func (versionCmd) Run(w io.Writer) error {
 	text := "sabot, version unknown"
 	if info, ok := debug.ReadBuildInfo(); ok {

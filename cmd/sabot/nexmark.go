@@ -30,7 +30,6 @@ type nexmarkGenerateCmd struct {
 	Format     file.Format   `help:"Format of the files: parquet, arrow, csv or jsonl (default ${default})." enum:"parquet,arrow,csv,jsonl" default:"parquet"`
 }
 
-// Run writes the files.
 func (c nexmarkGenerateCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Events <= 0 {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("--events %d: it must be positive", c.Events))

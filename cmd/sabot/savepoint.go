@@ -23,15 +23,16 @@ type savepointCmd struct {
 	Rm      savepointRmCmd      `cmd:"" help:"Remove a savepoint, a retained checkpoint, or one that a clone no longer needs."`
 }
 
-// keeping identifies a job in a bucket and, if the job is running, its coordinators.
+// pinTarget identifies a job in a bucket and, if the job is running, its coordinators.
 type keeping struct {
 	target      `embed:""`
 	Coordinator []string         `help:"Addresses of the job's coordinators, if it is running as a cluster." placeholder:"HOST:PORT,..."`
 	Security    control.Security `embed:""`
 }
 
-// keeper opens the bucket and returns the Keeper that changes savepoints: the coordinator if the
-// job is running, otherwise this process.
+// editor opens the bucket and returns an editor for the job's pins. Edits go through the
+// coordinator if one was given, and otherwise directly to the bucket. The caller must close the
+// store's bucket.
 func (k keeping) keeper(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
 	bucket, job, err := k.open(ctx)
 	if err != nil {
@@ -44,7 +45,7 @@ func (k keeping) keeper(ctx context.Context) (savepoint.PinEditor, checkpoint.St
 	return savepoint.Offline{Bucket: bucket, Job: job, Clock: clock.Real()}, s, nil
 }
 
-// nameOf returns the name of a savepoint, by default the current time.
+// savepointName returns name, or the current time if name is empty.
 func nameOf(name string) string {
 	if name != "" {
 		return name
@@ -57,7 +58,6 @@ type savepointCreateCmd struct {
 	Name    string `arg:"" optional:"" help:"Name of the savepoint (default: the current time)."`
 }
 
-// Run creates a savepoint.
 func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
 	k, s, err := c.keeper(ctx)
 	if err != nil {
@@ -96,7 +96,6 @@ type pinRow struct {
 	Written    bool   `json:"written"`
 }
 
-// Run lists a job's pins.
 func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 	bucket, job, err := c.open(ctx)
 	if err != nil {
@@ -139,7 +138,6 @@ type savepointRmCmd struct {
 	Name    string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
 }
 
-// Run removes a pin.
 func (c savepointRmCmd) Run(ctx context.Context, w io.Writer) error {
 	k, s, err := c.keeper(ctx)
 	if err != nil {
@@ -182,6 +180,7 @@ func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "Job %s will resume from %s, with %d rows read, when it is started.\n", manifest.Job, c.Name,
 		checkpoint.RowsRead(manifest))
+	// A restore does not withdraw published outputs, so tell the user which will be duplicated.
 	fmt.Fprintf(w, "Output that run %s has published since will be published again: numbers above %d", rep.Run,
 		rep.Above)
 	if len(rep.Snapshots) > 0 {
@@ -216,8 +215,7 @@ type cloneCmd struct {
 	As      string `arg:"" help:"Name of the new job."`
 }
 
-// Run clones the latest checkpoint, which a temporary savepoint keeps from being deleted
-// meanwhile.
+// Run clones the latest checkpoint. A temporary savepoint protects it from garbage collection.
 func (c cloneCmd) Run(ctx context.Context, w io.Writer) error {
 	k, s, err := c.keeper(ctx)
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/term"
 )
 
-// screen shows a text that changes. On a terminal each text replaces the one before; elsewhere they
-// follow each other.
+// screen displays a sequence of frames. On a terminal each frame overwrites the last; otherwise
+// frames are appended.
 type screen struct {
 	w    io.Writer
 	size func() (columns, rows int) // nil: w is not a terminal
 
-	lines int // that are shown
+	lines int // height of the current frame
 }
 
 func newScreen(w io.Writer) *screen {
@@ -32,8 +32,8 @@ func newScreen(w io.Writer) *screen {
 	return s
 }
 
-// show writes the next text. On a terminal it cuts lines that are too long or too many, because a
-// line that wraps or scrolls away cannot be replaced.
+// show draws a frame. On a terminal it truncates the frame to the window, because wrapped or
+// scrolled lines cannot be overwritten.
 func (s *screen) show(text string) error {
 	if s.size == nil {
 		_, err := io.WriteString(s.w, text)

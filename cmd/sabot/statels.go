@@ -42,7 +42,6 @@ type tableRow struct {
 	Bytes      int64   `json:"bytes"`
 }
 
-// Run lists the tables.
 func (c stateLsCmd) Run(ctx context.Context, w io.Writer) error {
 	v, done, err := c.view(ctx)
 	if err != nil {

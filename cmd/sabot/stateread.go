@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// summary identifies a checkpoint of a job.
+// checkpointFlags select a checkpoint of a job.
 type summary struct {
 	target `embed:""`
 	At     string `help:"Name, id or number of a savepoint or retained checkpoint (see sabot savepoint ls) to read instead of the latest checkpoint." placeholder:"CHECKPOINT"`
@@ -93,7 +93,7 @@ type stateScanCmd struct {
 	Limit   amount.Count `help:"Maximum number of rows to show (default ${default}); 0: all." default:"100" placeholder:"N"`
 }
 
-// Run shows rows in the order of their keys' hashes.
+// Run shows rows in key hash order.
 func (c stateScanCmd) Run(ctx context.Context, w io.Writer) error {
 	v, done, err := c.view(ctx)
 	if err != nil {
@@ -176,7 +176,7 @@ type stateExportCmd struct {
 	Out     string `help:"File to write: .parquet, .arrow, .csv or .jsonl. An existing file is replaced once the new one is complete." required:"" placeholder:"FILE"`
 }
 
-// Run writes a table to a file, batch by batch.
+// Run streams a table to a file.
 func (c stateExportCmd) Run(ctx context.Context, w io.Writer) error {
 	f, err := file.FormatOf(c.Out)
 	if err != nil {

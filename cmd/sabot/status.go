@@ -21,7 +21,6 @@ type statusCmd struct {
 	JSON        bool `help:"Print JSON, with all details."`
 }
 
-// watchEvery is the interval at which --watch updates the status.
 const watchEvery = 2 * time.Second
 
 // Run prints the status of a running job.
@@ -56,7 +55,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 }
 
-// once requests the status from the coordinator.
+// fetch requests the status from the leader.
 func (c statusCmd) once(ctx context.Context) (*status.Job, error) {
 	var reply *controlpb.StatusReply
 	err := c.ask(ctx, func(ctx context.Context, client *control.Client) (err error) {

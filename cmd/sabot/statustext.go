@@ -15,7 +15,7 @@ import (
 // statusWidth is the maximum width of the status in columns.
 const statusWidth = 100
 
-// statusText prints the status with one line per worker, however many splits and partitions there are.
+// printStatus prints a summary with one line per worker.
 func statusText(w io.Writer, s *status.Job) {
 	fmt.Fprintf(w, "job %s, run %s, term %d: checkpoint %d, committed %s ago\n", s.Job, s.Run, s.Term, s.Epoch,
 		short(s.CommitAge))
@@ -49,7 +49,7 @@ func statusText(w io.Writer, s *status.Job) {
 	}
 }
 
-// sharesText prints every split and partition.
+// printAssignments lists every split and partition with its worker.
 func sharesText(w io.Writer, s *status.Job) {
 	fmt.Fprintln(w)
 	t := narrowTable(w)
@@ -80,7 +80,7 @@ func sharesText(w io.Writer, s *status.Job) {
 	t.Render()
 }
 
-// unread returns the number of rows that a split still holds or, if only that is known, their size.
+// backlog formats a split's lag in rows or, if that is unknown, in bytes.
 func unread(x status.Split) string {
 	if x.LagRows == nil && x.LagBytes != nil {
 		return sizeOf(x.LagBytes)
@@ -88,14 +88,14 @@ func unread(x status.Split) string {
 	return count(x.LagRows)
 }
 
-// narrowTable returns a table whose only line is below the header.
+// narrowTable returns a table without borders or column separators.
 func narrowTable(w io.Writer) table.Writer {
 	t := newTable(w)
 	t.Style().Options.DrawBorder, t.Style().Options.SeparateColumns = false, false
 	return t
 }
 
-// doing describes the activity of a worker in one or two words.
+// activity describes a worker's state in a word or two.
 func doing(x status.Worker) string {
 	switch {
 	case x.HeartbeatAge > silentAfter:
@@ -129,7 +129,7 @@ func workerName(s *status.Job, i int) string {
 	return clip(s.Workers[i].Name, 16)
 }
 
-// second formats an instant without fractions of a second.
+// wholeSeconds drops the fractional seconds of an RFC 3339 timestamp.
 func second(instant *string) string {
 	whole, _, fraction := strings.Cut(orDash(instant), ".")
 	if fraction {
@@ -145,7 +145,7 @@ func orUnassigned(name string) string {
 	return name
 }
 
-// clip shortens s to at most most characters. It keeps the end, where names usually differ.
+// truncateLeft shortens s to limit characters. It keeps the end, where names usually differ.
 func clip(s string, most int) string {
 	r := []rune(s)
 	if len(r) <= most {
@@ -154,7 +154,7 @@ func clip(s string, most int) string {
 	return "…" + string(r[len(r)-most+1:])
 }
 
-// short formats a duration with a precision that suits its length.
+// formatSeconds formats a duration, with less precision for longer durations.
 func short(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))
 	switch {
@@ -197,7 +197,6 @@ func share(x *float64) string {
 	return fmt.Sprintf("%.0f %%", 100**x)
 }
 
-// size prints bytes.
 func size(n int64) string {
 	for _, u := range []struct {
 		unit string
@@ -210,7 +209,7 @@ func size(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// wrapped prints a line after a label and indents its continuation lines.
+// printWrapped prints a labeled line with a hanging indent.
 func wrapped(w io.Writer, word, line string) {
 	lines := strings.Split(text.WrapSoft(line, statusWidth-len(word)), "\n")
 	for i, l := range lines {

@@ -46,7 +46,7 @@ func (t target) find(ctx context.Context, bucket objstore.Bucket) (string, error
 	jobs, err := checkpoint.ListJobs(ctx, bucket)
 	switch {
 	case t.Job != "" && (err != nil || len(jobs) == 0 || slices.Contains(jobs, t.Job)):
-		return t.Job, nil // without the right to list, the job may still be there
+		return t.Job, nil // the job may exist even if we lack permission to list
 	case t.Job != "":
 		return "", sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("bucket %s has no job %q; it has %s", t.Bucket, t.Job, strings.Join(jobs, ", ")))
@@ -61,6 +61,5 @@ func (t target) find(ctx context.Context, bucket objstore.Bucket) (string, error
 	return jobs[0], nil
 }
 
-// errFound makes the program exit with code 1 after a command has printed the problems that it
-// found.
+// errReported causes exit code 1 without a message, for commands that have printed their own.
 var errFound = errors.New("problems were found")

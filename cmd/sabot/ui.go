@@ -35,7 +35,7 @@ type uiCmd struct {
 	Open        bool   `help:"Open the page in the browser, if there is a terminal." default:"true" negatable:""`
 }
 
-// Run serves the page until it is interrupted.
+// Run serves the web UI until it is interrupted.
 func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	read, err := secret.ReadOr(c.HTTPToken, "SABOT_HTTP_TOKEN")
 	if err != nil {
@@ -82,7 +82,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// openBrowser opens an address in the user's browser. The address has been printed, so failures do not matter.
+// openBrowser opens a URL in the user's browser. It ignores errors, since the URL has been printed.
 func openBrowser(ctx context.Context, address string) {
 	command := "xdg-open"
 	if runtime.GOOS == "darwin" {
@@ -91,7 +91,7 @@ func openBrowser(ctx context.Context, address string) {
 	_ = exec.CommandContext(ctx, command, address).Start()
 }
 
-// jobControl is the coordinator of a job. The coordinators at the given addresses may lead other jobs.
+// jobControl forwards the web UI's requests to one job's coordinator.
 type jobControl struct {
 	coordinator
 	job string
@@ -122,7 +122,8 @@ func (c jobControl) Stop(ctx context.Context, in *controlpb.StopRequest) (*contr
 	return askJob(ctx, c, in, control.Remote.Stop)
 }
 
-// askJob sends a request to the coordinator that leads the job.
+// callJob sends a request to the job's leader. It checks the job name first, because the configured
+// addresses may belong to other jobs.
 func askJob[In, Out any](ctx context.Context, c jobControl, in In,
 	do func(control.Remote, context.Context, In) (Out, error)) (out Out, err error) {
 	err = c.ask(ctx, func(ctx context.Context, client *control.Client) error {

@@ -1,5 +1,5 @@
-// Command worker runs a worker of a job file, or of an example. A job written in Go has this role
-// in its own binary.
+// Command worker runs a worker for a job file or an example. A job written in Go uses its own
+// binary's worker subcommand instead.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package jobs builds the job that a program in cmd is to run, from a job file or an example.
+// Package jobs loads a job file or a built-in example for the programs in cmd.
 package jobs
 
 import (
@@ -21,16 +21,15 @@ type Flags struct {
 	Param   map[string]string `help:"Parameters of the job file." placeholder:"NAME=VALUE;..."`
 }
 
-// Main runs the job with the command line of the process, and exits.
+// Main runs the job that the command line selects, and exits.
 func Main() {
 	run.Main(Flags.Build, run.About[Flags]("Runs a job file or an example."), run.Buckets[Flags](Buckets()...))
 }
 
-// Buckets returns the object stores that the programs in cmd support in addition to the built-in
-// ones.
+// Buckets returns the optional object stores that these programs link.
 func Buckets() []objstore.Scheme { return []objstore.Scheme{gcs.Scheme(), azure.Scheme()} }
 
-// Build returns the job. Its Plan reports all mistakes.
+// Build returns the selected job. Errors are deferred to the job's Plan method.
 func (f Flags) Build() *sabot.Job {
 	switch {
 	case f.JobFile != "" && f.Example != "":
@@ -45,7 +44,7 @@ func (f Flags) Build() *sabot.Job {
 	return none(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), or use --example flights"))
 }
 
-// none returns a job whose Plan returns err.
+// invalidJob returns a job whose Plan returns err.
 func none(err error) *sabot.Job {
 	job := sabot.NewJob("job")
 	job.Problem("command line", err)

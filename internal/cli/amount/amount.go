@@ -1,5 +1,4 @@
-// Package amount has the numbers of rows, events and keys that people write on command lines: 200000, 500k
-// or 10M.
+// Package amount parses flag values with an optional SI suffix, such as 200000, 500k or 10M.
 package amount
 
 import (
@@ -9,10 +8,10 @@ import (
 	"strings"
 )
 
-// Count is a whole number, which is not negative.
+// Count is a non-negative integer.
 type Count int64
 
-// Rate is a number per second, which is not negative and may have a fraction.
+// Rate is a non-negative number per second.
 type Rate float64
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -46,7 +45,7 @@ func (r *Rate) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// parse returns a number with an optional suffix. It accepts only numbers that a Count represents exactly.
+// parse parses a number with an optional suffix. The upper bound keeps integers exact in a float64.
 func parse(text string) (n float64, ok bool) {
 	factor := 1.0
 	for suffix, f := range map[string]float64{"k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9} {

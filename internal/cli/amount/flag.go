@@ -6,7 +6,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Decode implements kong.MapperValue, whose errors then say that a number is missing, and not a "value value".
+// Decode implements kong.MapperValue, so that the error for a missing value asks for a number.
 func (c *Count) Decode(ctx *kong.DecodeContext) error { return decode(ctx, c) }
 
 // Decode implements kong.MapperValue.

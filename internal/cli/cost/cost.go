@@ -1,5 +1,5 @@
-// Package cost estimates what a job costs a month on AWS, without its input, its output and traffic between
-// regions. docs/cost.md explains the model.
+// Package cost estimates a job's monthly cost on AWS, excluding sources, sinks and cross-region
+// traffic. docs/cost.md explains the model.
 package cost
 
 import (
@@ -8,55 +8,55 @@ import (
 	"time"
 )
 
-// Requests of an invocation to the bucket of its job. run.TestRequestsOfInvocations holds them.
+// Bucket requests per Lambda invocation, as verified by run.TestRequestsOfInvocations.
 const (
-	InvocationReads  = 2 // the root and the state
-	InvocationWrites = 3 // the rows, the root, and the root again when the output is published
-	IdleReads        = 1 // the root
+	InvocationReads  = 2 // the manifest and the state
+	InvocationWrites = 3 // the pack, the manifest, and the manifest again after publishing
+	IdleReads        = 1 // the manifest
 )
 
-// Prices in dollars, as listed for us-east-1 on 17 December 2026. Those marked "from memory" were not looked up.
+// List prices in dollars for us-east-1 on 17 December 2026, unless marked as unverified.
 const (
 	writeRequest = 0.005 / 1000  // S3: PUT, COPY, POST, LIST
 	readRequest  = 0.0004 / 1000 // S3: GET
 
-	lambdaSecond = 0.0000133334 * lambdaMemory // of one processor, on Arm
-	lambdaMemory = 1769.0 / 1024               // GB with which a function has a processor
-	lambdaCall   = 0.20 / 1e6                  // from memory
+	lambdaSecond = 0.0000133334 * lambdaMemory // per vCPU-second on Arm
+	lambdaMemory = 1769.0 / 1024               // GB of memory that come with one vCPU
+	lambdaCall   = 0.20 / 1e6                  // unverified
 
-	fargateProcessor = 0.03238 // an hour, on Arm
-	fargateMemory    = 0.00356 // a GB for an hour, on Arm
-	spot             = 0.31    // price of spare capacity compared with the full one
+	fargateProcessor = 0.03238 // per vCPU-hour on Arm
+	fargateMemory    = 0.00356 // per GB-hour on Arm
+	spot             = 0.31    // Spot price as a fraction of the on-demand price
 
-	nodeProcessor = 0.0363 // an hour of a processor with 2 GB on a c7g node, from memory
-	clusterHour   = 0.10   // an EKS cluster, from memory
+	nodeProcessor = 0.0363 // per vCPU-hour with 2 GB on c7g; unverified
+	clusterHour   = 0.10   // EKS control plane; unverified
 )
 
 const (
 	month = 730 * time.Hour
-	// invocationStart is the time that an invocation takes without any input.
+	// invocationStart is the duration of an invocation without input.
 	invocationStart = 250 * time.Millisecond
-	// most is the share of its time for which a worker is meant to be busy, as in package scaling.
+	// targetUtilization matches the target in package scaling.
 	most = 0.75
-	// lambdaProcessors is the highest number of processors that a function can have.
+	// lambdaMaxCPUs is the vCPU count of the largest function.
 	lambdaProcessors = 6
 )
 
 // Job describes the load of a job.
 type Job struct {
 	Rate       float64       // events per second
-	PerCPU     float64       // events that one processor handles per second
-	Interval   time.Duration // between the starts of two invocations, on Lambda
-	Checkpoint time.Duration // between two checkpoints of a cluster
+	PerCPU     float64       // events per second per vCPU
+	Interval   time.Duration // time between Lambda invocations
+	Checkpoint time.Duration // checkpoint interval of a cluster
 }
 
-// Item is a part of the costs.
+// Item is a line item of an estimate.
 type Item struct {
 	Name    string  `json:"name"`
-	Dollars float64 `json:"dollars"` // a month
+	Dollars float64 `json:"dollars"` // per month
 }
 
-// Total adds up items.
+// Total returns the sum of the items in dollars per month.
 func Total(items []Item) (sum float64) {
 	for _, i := range items {
 		sum += i.Dollars
@@ -64,10 +64,10 @@ func Total(items []Item) (sum float64) {
 	return sum
 }
 
-// Lambda returns the costs of a job that runs on Lambda. It returns an error if invocations cannot keep up.
+// Lambda returns the cost on Lambda, or an error if a single function cannot keep up.
 func (j Job) Lambda() ([]Item, error) {
 	invocations := month.Seconds() / j.Interval.Seconds()
-	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // seconds of one processor for each invocation
+	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // CPU seconds per invocation
 	if busy > lambdaProcessors*j.Interval.Seconds()*most {
 		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d processors",
 			j.Rate, lambdaProcessors)
@@ -83,10 +83,11 @@ func (j Job) Lambda() ([]Item, error) {
 	}, nil
 }
 
-// workers returns the number of workers with one processor each.
+// workers returns the number of single-vCPU workers needed.
 func (j Job) workers() float64 { return max(1, math.Ceil(j.Rate/j.PerCPU/most)) }
 
-// checkpoints returns the costs of the requests of a cluster. Without input it sends none.
+// checkpoints returns a cluster's request cost: per checkpoint, one PUT for each worker and one for
+// the manifest. An idle job takes no checkpoints.
 func (j Job) checkpoints() Item {
 	if j.Rate == 0 {
 		return Item{"S3: requests for state", 0}
@@ -95,8 +96,8 @@ func (j Job) checkpoints() Item {
 	return Item{"S3: requests for state", n * (j.workers() + 1) * writeRequest}
 }
 
-// ECS returns the costs of the module terraform/modules/ecs: two coordinators on Fargate, and workers on spare
-// capacity.
+// ECS returns the cost of terraform/modules/ecs: two coordinators on Fargate, and workers on
+// Fargate Spot.
 func (j Job) ECS() []Item {
 	hours := month.Hours()
 	return []Item{
@@ -106,7 +107,7 @@ func (j Job) ECS() []Item {
 	}
 }
 
-// Kubernetes returns the costs of the same processes on the nodes of an EKS cluster, and those of the cluster.
+// Kubernetes returns the cost of the same processes on EKS, including the control plane.
 func (j Job) Kubernetes() []Item {
 	hours := month.Hours()
 	return []Item{

@@ -1,5 +1,5 @@
-// Package fleet runs as many processes of one command as are wanted. It starts them, asks surplus ones to
-// stop, and replaces those that fail.
+// Package fleet supervises a resizable set of identical child processes. It restarts failed
+// processes with exponential backoff and stops surplus processes with SIGTERM.
 package fleet
 
 import (
@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Fleet is a number of processes of one command. Its methods are called from one goroutine.
+// Fleet is a set of processes that run the same command. It is not safe for concurrent use.
 type Fleet struct {
 	Command []string
 	Log     *slog.Logger
@@ -24,8 +24,8 @@ type Fleet struct {
 	exits   chan *member
 	next    int // number of the next process
 	retry   time.Time
-	wait    time.Duration // before the next start after a failure
-	done    int           // processes that have ended without being asked to, and without a failure
+	wait    time.Duration // current restart backoff
+	done    int           // unrequested clean exits since the last call to Released
 }
 
 type member struct {
@@ -39,16 +39,16 @@ type member struct {
 const (
 	firstWait = time.Second
 	lastWait  = time.Minute
-	// stable is how long a process must have run for its failure to count as the first one.
+	// stableUptime is the uptime after which a failure resets the backoff.
 	stable = time.Minute
 )
 
-// New returns a fleet without processes.
+// New returns an empty fleet.
 func New(command []string, log *slog.Logger, output io.Writer) *Fleet {
 	return &Fleet{Command: command, Log: log, Output: output, exits: make(chan *member)}
 }
 
-// Size returns the number of processes that run and have not been asked to stop.
+// Size returns the number of running processes that have not been asked to stop.
 func (f *Fleet) Size() (n int) {
 	for _, m := range f.members {
 		if !m.stopping {
@@ -58,18 +58,18 @@ func (f *Fleet) Size() (n int) {
 	return n
 }
 
-// Released reports whether a process has ended by itself, without a failure, since the last call. Workers do
-// so when their job has finished or was stopped.
+// Released reports whether a process has exited cleanly on its own since the last call. Workers do
+// so when their job finishes or is stopped.
 func (f *Fleet) Released() bool {
 	n := f.done
 	f.done = 0
 	return n > 0
 }
 
-// Exits returns the channel whose values must be passed to Exited.
+// Exits returns the channel of exited processes. The caller must pass each value to Exited.
 func (f *Fleet) Exits() <-chan *member { return f.exits }
 
-// Exited handles the end of a process.
+// Exited removes a process from the fleet and, if it failed, starts the backoff.
 func (f *Fleet) Exited(m *member) {
 	f.members = slices.DeleteFunc(f.members, func(x *member) bool { return x == m })
 	switch {
@@ -88,8 +88,8 @@ func (f *Fleet) Exited(m *member) {
 	}
 }
 
-// Resize starts or stops processes until n are running. The newest ones are stopped first. After a failure
-// it waits before it starts the next one.
+// Resize starts or stops processes until n are running, stopping the newest first. It starts none
+// during a backoff, so the caller must call it periodically.
 func (f *Fleet) Resize(n int) error {
 	for f.Size() < n && !time.Now().Before(f.retry) {
 		if err := f.start(); err != nil {
@@ -108,7 +108,7 @@ func (f *Fleet) start() error {
 	m.cmd = exec.Command(f.Command[0], f.Command[1:]...)
 	m.cmd.Env = append(os.Environ(), "SABOT_NAME="+m.name)
 	m.cmd.Stdout, m.cmd.Stderr = f.Output, f.Output
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only this process, which stops the others
+	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // shield the child from Ctrl-C; Close stops it
 	if err := m.cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", f.Command[0], err)
 	}
@@ -130,7 +130,7 @@ func (f *Fleet) stop(m *member) {
 	_ = m.cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has ended
 }
 
-// Close stops all processes and waits for them. If ctx ends first, it kills them.
+// Close stops all processes and waits for them. If ctx is canceled first, it kills them.
 func (f *Fleet) Close(ctx context.Context) {
 	for _, m := range f.members {
 		f.stop(m)

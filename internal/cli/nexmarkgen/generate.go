@@ -18,8 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 )
 
-// Generate writes a file for each table to a folder, and the side input as CSV too. The source's Table is
-// ignored, and its Events must not be 0.
+// Generate writes one file per table to dir, plus a CSV copy of the side input. It ignores s.Table,
+// and s.Events must be positive.
 func Generate(ctx context.Context, s nexmark.Source, dir string, f file.Format) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
@@ -64,7 +64,7 @@ func writeTable(ctx context.Context, s nexmark.Source, dir string, f file.Format
 	return errors.Join(file.WriteFile(path(dir, string(s.Table), f), f, rows), r.Close())
 }
 
-// chunks yields the rows of a reader that never waits.
+// chunks yields the batches of a non-blocking reader.
 func chunks(ctx context.Context, r connectors.Reader) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
 		for {
