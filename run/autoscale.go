@@ -125,8 +125,7 @@ func (a *autoscale) decision() (d decision, ok bool) {
 		Stale:      f.Stale,
 	}
 	if m.lag >= 0 {
-		s := m.lag.Seconds()
-		d.LagSeconds = &s
+		d.LagSeconds = new(m.lag.Seconds())
 	}
 	if a.clock.Now().Sub(f.At) > scaling.StaleAfter {
 		d.Reason, d.Stale = scaling.Stale.String(), true

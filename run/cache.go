@@ -45,7 +45,7 @@ func (s *memorySize) Decode(ctx *kong.DecodeContext) error {
 		return err
 	}
 	if size > 0 && size < 1<<20 {
-		return fmt.Errorf("%d bytes are less than 1 MiB: add a unit, as in 512MiB", size)
+		return fmt.Errorf("%d bytes is less than 1 MiB: add a unit, as in 512MiB", size)
 	}
 	*s = memorySize(size)
 	return nil

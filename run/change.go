@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -29,10 +31,10 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Mani
 	}
 	if r.opt.Drain {
 		all := changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped, upgrade.Changed, upgrade.New, upgrade.Removed)
-		return nil, nil, r.cannotResume(all, "Run the previous program with --drain: this one has another graph")
+		return nil, nil, r.cannotResume(all, "Run the previous program with --drain: this program has a different graph")
 	}
 	if other := r.otherPartitions(old); len(other) > 0 {
-		return nil, nil, r.cannotResume(other, "Omit --partitions: the job keeps its number")
+		return nil, nil, r.cannotResume(other, "Omit --partitions: the job keeps its partition count")
 	}
 	if err := r.allowed(d); err != nil {
 		return nil, nil, err
@@ -50,7 +52,7 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Mani
 		return nil, nil, err
 	}
 	r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s rows read so far.",
-		r.plan.Job, old.Epoch, grouped(checkpoint.RowsRead(old))))
+		r.plan.Job, old.Epoch, humanize.Comma(checkpoint.RowsRead(old))))
 	for _, text := range changes(d, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
 		r.opt.Notice("  " + text)
 	}
@@ -89,7 +91,7 @@ func (r *localRun) mayChange(old *pb.Manifest) error {
 		why = []string{"the columns or types of an operator differ"}
 	}
 	return r.cannotResume(why, "The job was changed while this process was a standby. "+
-		"To change it to this program's graph, start this program again")
+		"To deploy this program's graph, restart it")
 }
 
 // planUpgrade binds the job to the current source schemas and decides which state of old survives.
@@ -165,7 +167,7 @@ const (
 	drainHelp = "Run the previous program once more with --drain, which finishes this work and reads nothing new; " +
 		"for a cluster, use sabot stop --drain. Then start this program"
 	lossHelp = "Undo the change to resume, accept the loss with --allow-state-loss " +
-		"(to be able to go back, first run sabot savepoint create NAME), or start over with --fresh"
+		"(to allow a rollback, first run sabot savepoint create NAME), or start over with --fresh"
 )
 
 // checkUpgrade fails if a change is incompatible, needs a drain first, or drops state without

@@ -332,7 +332,7 @@ func TestStandbyDoesNotRevertAChange(t *testing.T) {
 	standby := localRun{plan: plan, stoodBy: first, opt: Options{Bucket: ".sabot"}}
 	err = standby.mayChange(manifest)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `the window "tens" was removed`) ||
-		!strings.HasSuffix(err.Error(), "To change it to this program's graph, start this program again") {
+		!strings.HasSuffix(err.Error(), "To deploy this program's graph, restart it") {
 		t.Errorf("standby with the replaced graph: %v", err)
 	}
 	for _, waited := range []string{"", manifest.Fingerprint} {

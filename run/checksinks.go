@@ -70,7 +70,7 @@ func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names
 		}
 	}
 	if c, ok := r.job.DeadLetterSink().(connectors.Checker); ok && names == nil {
-		all = append(all, sinkCheck{"the sink of dead letters", c, worker.DeadSchema, false})
+		all = append(all, sinkCheck{"the dead-letter sink", c, worker.DeadSchema, false})
 	}
 	return all
 }

@@ -32,14 +32,18 @@ const deadLetters = "dead-letters"
 
 // destinations returns the distinct destinations of the job's committed sinks.
 func (r *localRun) destinations() (out []destination) {
-	for _, n := range r.plan.Nodes {
-		if s, ok := n.Impl.(connectors.OwnedSink); ok && n.Publishes() {
-			out = append(out, destination{n.Name, s})
+	add := func(name string, sink any) {
+		s, ok := sink.(connectors.OwnedSink)
+		if ok && !slices.ContainsFunc(out, func(d destination) bool { return d.Place() == s.Place() }) {
+			out = append(out, destination{name, s})
 		}
 	}
-	if s, ok := r.job.DeadLetterSink().(connectors.OwnedSink); ok {
-		out = append(out, destination{deadLetters, s})
+	for _, n := range r.plan.Nodes {
+		if n.Publishes() {
+			add(n.Name, n.Impl)
+		}
 	}
+	add(deadLetters, r.job.DeadLetterSink())
 	return out
 }
 
@@ -144,12 +148,7 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 	// Examine all destinations before changing any, so that nothing is deleted if a claim fails or
 	// the user declines.
 	var todo []destination
-	seen := map[string]bool{}
 	for _, d := range r.destinations() {
-		if seen[d.Place()] {
-			continue // several sinks publish to this place
-		}
-		seen[d.Place()] = true
 		v, _, err := c.examine(ctx, d)
 		if v.settled || c.unanswered(r, d, err) {
 			continue
@@ -227,11 +226,8 @@ const claimAttempts = 10
 func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
 	for attempt := 1; ; attempt++ {
 		v, version, err := c.examine(ctx, d)
-		if err != nil {
+		if err != nil || v.settled {
 			return err
-		}
-		if v.settled {
-			return nil
 		}
 		if len(v.refused) > 0 { // another run has claimed the destination in the meantime
 			return c.refusal(d.Place(), v.refused)

@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker"
-	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -62,9 +61,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 	if err != nil {
 		return nil, nil, err
 	}
-	if o.As != "" {
-		plan.Job = o.As
-	}
+	plan.Job = cmp.Or(o.As, plan.Job)
 	o.MaxBad = cmp.Or(o.MaxBad, job.MaxBadShare(), defaultMaxBad)
 	if err := checkpoint.CheckName(plan.Job); err != nil {
 		return nil, nil, err
@@ -86,7 +83,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 	r.store = &checkpoint.Store{Bucket: r.bucket, Paths: r.paths, Clock: o.Clock, Log: o.Log, Timeout: -1}
 	return r, func() {
 		if err := r.shared.Close(); err != nil {
-			o.Log.Warn("closing the clients of the sources", "error", err)
+			o.Log.Warn("could not close the source clients", "error", err)
 		}
 		stop()
 		done()
@@ -107,7 +104,6 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	defer done()
 	// Become the leader before reading the manifest, or two coordinators would keep fencing each
 	// other.
-	r.opt.waits.of(r)
 	leader, err := r.lead(ctx)
 	if err != nil {
 		return Result{}, err
@@ -115,29 +111,13 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	if leader != nil {
 		defer func() { _ = leader.Release() }() // on failure, the lease expires by itself
 	}
-	r.mayDiffer = true
 	graph, manifest, version, before, err := r.begin(ctx)
 	if err != nil || manifest == nil {
 		return before, err
 	}
-	driver := coord.NewDriver(coord.Options{
-		Committed:   r.traced,
-		Discoveries: r.discoveries(),
-		UntilIdle:   r.opt.UntilIdle,
-		Flow:        lane.FlowOf(graph),
-		Interval:    r.opt.Checkpoint,
-		Log:         r.opt.Log,
-		Clock:       r.opt.Clock,
-		Settle:      settleTime,
-		Silence:     silenceTime,
-		MaxBad:      r.opt.MaxBad,
-		Retain:      r.opt.Retain,
-		RetainEvery: r.opt.RetainEvery,
-		Trouble:     r.watch.Trouble,
-	}, r.store)
-	r.driver.Store(driver)
+	driver := r.newDriver(graph)
 
-	// The driver, listener and autoscaler all run under work. stepDown cancels it when ctx is
+	// The driver, listener and autoscaler all run under work. supervise cancels it when ctx is
 	// canceled or the leadership is lost.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
@@ -148,46 +128,21 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	if r.opt.metrics != nil {
 		asides.Go(func() { r.reportMetrics(work, driver) })
 	}
-	ended := make(chan struct{})
-	go r.standDown(ctx, leader, stop, ended)
-	listened := make(chan error, 1)
-	go func() {
-		err := listen(work, driver, leader)
-		if err != nil && work.Err() == nil {
+	asides.Go(func() {
+		if err := listen(work, driver, leader); err != nil {
 			stop(err)
 		}
-		listened <- err
-	}()
+	})
+	go r.supervise(ctx, work, leader, driver, stop)
 	last, err := driver.Run(work, manifest, version)
-	close(ended)
 	cause := context.Cause(work)
 	stop(nil)
-	<-listened
 	asides.Wait()
 	res, err := r.outcome(ctx, last, cause, err)
 	if err == nil && res.Finished && r.more {
 		r.opt.Notice("There is more input: start the coordinator and the workers again to read it.")
 	}
 	return res, err
-}
-
-// stepDown cancels the coordinator on shutdown or loss of leadership. It requests no final
-// checkpoint, because the workers continue under the next leader.
-func (r *localRun) standDown(ctx context.Context, leader objstore.Leadership, stop context.CancelCauseFunc,
-	ended <-chan struct{}) {
-	var lost <-chan struct{}
-	if leader != nil {
-		lost = leader.Lost()
-	}
-	select {
-	case <-ctx.Done():
-		stop(context.Cause(ctx))
-	case <-r.opt.Abort:
-		stop(ErrAborted)
-	case <-lost:
-		stop(sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job)))
-	case <-ended:
-	}
 }
 
 // start returns the first manifest to commit and the version of CURRENT that it replaces, retrying
@@ -224,14 +179,12 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 	if err != nil {
 		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})
 	}
-	if manifest != nil {
-		manifest.SingleGroup, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
-	}
 	if manifest == nil {
 		res := r.result(old)
 		res.Before, res.freshDeletes = true, r.freshDeletes(ctx, old)
 		return graph, nil, "", res, nil
 	}
+	manifest.SingleGroup, manifest.Described = graph.NeedsSingleGroup(), graph.Described()
 	// Check the bucket before a new job stores anything: without atomic conditional writes, commits
 	// would be lost.
 	if old == nil {
@@ -281,11 +234,10 @@ func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err er
 		return res, context.Cause(ctx)
 	}
 	if res.Finished { // an interrupted compaction may have left objects behind
-		if _, err := checkpoint.Sweep(ctx, r.bucket, last); err != nil {
-			r.opt.Log.Warn("could not delete all garbage; it takes space but does no harm", "error", err)
-		}
-		if _, err := r.store.SweepCopies(ctx, func() *pb.Manifest { return last }); err != nil {
-			r.opt.Log.Warn("could not delete all garbage; it takes space but does no harm", "error", err)
+		_, packsErr := checkpoint.Sweep(ctx, r.bucket, last)
+		_, copiesErr := r.store.SweepCopies(ctx, func() *pb.Manifest { return last })
+		if err := errors.Join(packsErr, copiesErr); err != nil {
+			r.opt.Log.Warn("garbage collection failed; unused objects remain in the bucket", "error", err)
 		}
 	}
 	return res, nil
@@ -400,7 +352,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 	}
 	if manifest.FinishedUs != 0 {
 		if k.w == nil && k.opt.Clock.Now().Sub(k.began) < reopenPatience {
-			return false, errors.New("the job has finished, and no coordinator has continued it yet")
+			return false, errors.New("the job has finished, and no coordinator has reopened it yet")
 		}
 		return true, nil // the job finished while this worker was disconnected
 	}
@@ -463,27 +415,6 @@ func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
 	if err != nil {
 		return &otherGraphError{err}
 	}
-	k.w = worker.New(worker.Config{
-		Name:        k.name,
-		Graph:       graph,
-		DeadLetters: k.job.DeadLetterSink(),
-		Bucket:      k.bucket,
-		Fetch:       k.fetch,
-		Paths:       k.paths,
-		Clock:       k.opt.Clock,
-		Log:         k.opt.Log,
-		Lanes:       k.opt.Lanes,
-		Rate:        k.opt.Rate,
-		FailOnBad:   k.opt.FailOnBadRecord,
-		Memory:      k.opt.stateMemory(),
-		Guard:       k.opt.guard(),
-		Unread:      k.opt.unread,
-		Observe:     k.snapshotObserver(),
-		Trouble:     k.watch.Trouble,
-		Drain:       k.stop,
-		OnState:     k.opt.onState,
-	})
-	k.run = manifest.Run
-	k.worker.Store(k.w)
+	k.w, k.run = k.newWorker(k.name, graph, k.stop), manifest.Run
 	return nil
 }

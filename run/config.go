@@ -37,7 +37,7 @@ func loadConfig(r io.Reader) (kong.Resolver, error) {
 	}
 	c.top = document.Content[0]
 	if c.top.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("read %s: the file must contain flags by name, such as rate: 1000", c.name)
+		return nil, fmt.Errorf("read %s: the file must map flag names to values, such as rate: 1000", c.name)
 	}
 	return c, nil
 }

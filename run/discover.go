@@ -101,7 +101,7 @@ func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source strin
 func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, described map[string]described) error {
 	if checkpoint.Closing(manifest) { // the final watermark has already been emitted
 		if r.more = r.hasMore(manifest, described); r.more {
-			r.opt.Notice("There is new input. It is read when the results of the earlier input are published.")
+			r.opt.Notice("There is new input. It will be read after the results of the earlier input are published.")
 		}
 		r.updateUnfinished(manifest, described)
 		return nil
@@ -118,9 +118,9 @@ func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, describe
 			}
 			var err error
 			if l, err = r.list(ctx, manifest, src.Name, true); err != nil && r.opt.UntilIdle {
-				return fmt.Errorf("find out whether source %q has new splits: %w", src.Name, err)
+				return fmt.Errorf("discover the splits of source %q: %w", src.Name, err)
 			} else if err != nil { // do not fail the takeover; the coordinator retries
-				r.opt.Notice(fmt.Sprintf("Cannot find out yet whether source %q has new splits: %v", src.Name, err))
+				r.opt.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", src.Name, err))
 				continue
 			}
 			// The coordinator also archives splits, but a short run ends before its first

@@ -1,21 +1,29 @@
 // Package run executes jobs.
 //
-// Main gives the binary of a job its command line: the job's own parameters, the engine's flags,
-// live progress, signal handling and exit codes. Every flag can also be set in the environment
-// (SABOT_*) or in a YAML file. Run embeds a job in another program.
+// [Main] turns a job into a command-line program with flags, progress output, signal handling and
+// exit codes. Every flag can also be set in the environment (SABOT_*) or in a YAML file. [Run] embeds
+// a job in another program, and [Invoke] runs it within the deadline of a serverless function.
 //
-// By default, one process is both coordinator and worker. The two exchange the same messages as the
-// processes of a cluster, over a transport in memory. A start has these phases:
+// By default, a standalone process is both coordinator and worker. They use the cluster protocol over
+// an in-memory transport, so there is a single implementation of checkpointing and recovery.
 //
-//	plan        build the job's graph and report all its mistakes at once
-//	lead        take the job's lock in the bucket; if another process holds it, wait or fail
-//	read        read CURRENT: there is no run yet, a run to resume, or a finished one
-//	compare     compare inputs, outputs, partitions and graph with the committed ones; refuse a
-//	            difference that would corrupt results, and name the flag that allows it, if any
-//	commit      commit the root under the next term, which fences every earlier process
-//	work        until the input has ended and all output is published, a signal arrives, or an error
-//	            occurs that a restart cannot fix
+// # Startup
 //
-// Exit codes: 0 the job has ended and all its output is published; 1 it failed; 2 the command line
-// or the job is invalid; 130 and 143 it was interrupted or terminated, and took a last checkpoint.
+//	open      build the plan, report all its errors at once, and open the bucket
+//	lead      win the leader election; otherwise fail or wait as a standby
+//	prepare   read the manifest, and derive the manifest of a new, resumed or upgraded run
+//	claim     check the ownership of destinations, and confirm any deletions with the user
+//	commit    commit the manifest with the next term
+//	work      process input until it ends, a signal arrives or a permanent error occurs
+//
+// Leader election only avoids contention. Safety comes from the term, a fencing token as in Raft
+// (Ongaro and Ousterhout, 2014): once a new term is committed, no earlier process can commit. A job
+// change that would corrupt results or silently drop state is rejected before that commit.
+//
+// # Exit codes
+//
+//	0         the job finished and published all output, or was drained or stopped on request
+//	1         the job failed
+//	2         the command line or the job is invalid
+//	130, 143  the process shut down on SIGINT or SIGTERM
 package run

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -20,12 +21,10 @@ func (r *localRun) warnOfEndless(graph *planner.Graph) {
 			endless[i] = "the input does not end in a run with --until-idle"
 		}
 		for _, in := range n.Spec.Inputs {
-			if endless[i] == "" {
-				endless[i] = endless[in]
-			}
+			endless[i] = cmp.Or(endless[i], endless[in])
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && endless[i] != "" {
-			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q come when the input ends, but %s. To get results earlier, write the "+
+			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q are emitted only when the input ends, but %s. To get results earlier, write the "+
 				"changes (changes: true in a job file, or Changes in Go), or use a table or a compacted topic with a key.",
 				n.Spec.Name, endless[i]))
 		}

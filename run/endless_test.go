@@ -20,7 +20,7 @@ func TestWarnsOfEndlessInput(t *testing.T) {
 		running bool // the result changes while rows arrive
 		want    string
 	}{
-		"live":                   {books, true, true, `the rows of "last" come when the input ends, but the source "books" never ends`},
+		"live":                   {books, true, true, `the rows of "last" are emitted only when the input ends, but the source "books" never ends`},
 		"until idle":             {ends, true, true, "the input does not end in a run with --until-idle"},
 		"ends":                   {ends, false, true, ""},
 		"rows that never change": {books, true, false, ""},

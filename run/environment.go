@@ -2,7 +2,6 @@ package run
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,7 +25,7 @@ func FromEnvironment[P any](build func(P) *sabot.Job, opts ...Option[P]) (func()
 	parsed, _ := parse(&cl, []string{filepath.Base(os.Args[0])}, o.about, io.Discard, &problem)
 	if parsed == nil {
 		text, _, _ := strings.Cut(strings.TrimPrefix(problem.String(), "error: "), "\n")
-		return nil, Options{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the flags in the environment: %w", errors.New(text)))
+		return nil, Options{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read the flags in the environment: %s", text))
 	}
 	return func() *sabot.Job { return build(cl.Params) }, cl.Engine.options(os.Stdout, os.Stderr, o.buckets), nil
 }

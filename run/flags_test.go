@@ -176,15 +176,6 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-func TestGrouped(t *testing.T) {
-	for n, want := range map[int64]string{0: "0", 7: "7", 999: "999", 1000: "1,000", 1234567: "1,234,567",
-		-1234: "-1,234", -999: "-999"} {
-		if got := grouped(n); got != want {
-			t.Errorf("grouped(%d) is %s, want %s", n, got, want)
-		}
-	}
-}
-
 func TestDefaults(t *testing.T) {
 	var o Options
 	if err := o.defaults(); err != nil || o.Bucket != ".sabot" || o.Checkpoint != time.Second ||

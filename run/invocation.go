@@ -49,7 +49,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	switch none := (*noInputError)(nil); {
 	case errors.As(err, &none):
 		if o.Notice != nil {
-			o.Notice("The job waits for its first input: " + err.Error())
+			o.Notice("The job is waiting for its first input: " + err.Error())
 		}
 		res.End, err = InvocationIdle, nil
 	case errors.Is(err, errInvocationOver):

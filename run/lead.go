@@ -51,7 +51,7 @@ func (r *localRun) persist(ctx context.Context, f func() error) error {
 		case !objstore.MayPass(err), r.opt.role == wholeJob && !answered && lasts >= firstAnswer:
 			return err
 		case !told && lasts >= time.Second:
-			r.opt.Notice(fmt.Sprintf("%s does not respond; retrying until it does: %v", missing, err))
+			r.opt.Notice(fmt.Sprintf("%s is not responding; retrying: %v", missing, err))
 			told = true
 		}
 		r.opt.Log.Info("no response, retrying", "from", missing, "wait", wait, "error", err)
@@ -65,6 +65,7 @@ func (r *localRun) persist(ctx context.Context, f func() error) error {
 // lead acquires the job's leadership, using the bucket's native lock or else a lease. It returns
 // nil if the bucket is private to this process.
 func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
+	r.opt.waits.of(r)
 	if r.bucket.Limits().Private {
 		return nil, nil
 	}
@@ -125,29 +126,23 @@ type waiting struct {
 }
 
 func (w *waiting) of(r *localRun) {
-	if w != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.run = r
-	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.run = r
 }
 
 // leaderAlive records a heartbeat from the leader.
 func (w *waiting) alive() {
-	if w != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.seen = w.run.opt.Clock.Now()
-	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.seen = w.run.opt.Clock.Now()
 }
 
 // setLeader records the current leader, or nil if this process is about to lead.
 func (w *waiting) held(by *objstore.HeldError) {
-	if w != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.leader, w.seen = by, w.run.opt.Clock.Now()
-	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.leader, w.seen = by, w.run.opt.Clock.Now()
 }
 
 func (w *waiting) standing() (s control.StandbyState) {

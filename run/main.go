@@ -9,14 +9,15 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/alecthomas/kong"
+	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -59,36 +60,36 @@ func Buckets[P any](schemes ...objstore.Scheme) Option[P] {
 // flags are the engine's flags. They control execution and never change results.
 type flags struct {
 	Bucket         string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
-	As             string          `help:"Run the job under this name instead of its own. A clone needs it." placeholder:"JOB"`
-	Fresh          bool            `help:"Start a new run with empty state. This deletes the published output of earlier runs, after listing it and asking."`
+	As             string          `help:"Override the job's name. Required to run a clone." placeholder:"JOB"`
+	Fresh          bool            `help:"Start a new run with empty state. Deletes the published output of earlier runs after confirmation."`
 	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output."`
-	ExistingOutput string          `help:"How to treat an output folder that belongs to another run or job: refuse to start, adopt it and publish beside its files, or replace its files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
-	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. Without this flag, they are listed and the job does not start."`
-	Resnapshot     []string        `help:"Read the table of a Postgres source again and correct the results, as after a schema change or a lost slot. May be repeated." placeholder:"SOURCE"`
-	UntilIdle      bool            `help:"Read the input that there is, publish all final results, then stop. Windows that may get more rows stay open for the next run."`
+	ExistingOutput string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins." enum:"refuse,adopt,replace" default:"refuse"`
+	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
+	Resnapshot     []string        `help:"Take a new snapshot of a Postgres source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
+	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
-	Checkpoint     time.Duration   `help:"Time between checkpoints (default ${default})." default:"1s" placeholder:"DURATION"`
-	Partitions     int             `help:"Number of keyed partitions of a new run (default 8). A resumed run keeps its own." placeholder:"N"`
-	Retain         int             `help:"Number of earlier checkpoints to retain, so that the job can be restored to them (default ${default}); 0: none." default:"3" placeholder:"N"`
+	Checkpoint     time.Duration   `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Partitions     int             `help:"Number of keyed partitions of a new run (default 8). A resumed run keeps its partition count." placeholder:"N"`
+	Retain         int             `help:"Number of earlier checkpoints to retain as restore points (default ${default}); 0: none." default:"3" placeholder:"N"`
 	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
-	Lanes          int             `help:"Number of goroutines per stage (default: one per processor, or fewer if --memory is low)." placeholder:"N"`
+	Lanes          int             `help:"Number of goroutines per stage (default: one per CPU, or fewer if --memory is low)." placeholder:"N"`
 	Rate           amount.Count    `help:"Maximum number of rows to read per second, such as 500 or 10k; 0: no limit." default:"0" placeholder:"ROWS"`
 	DisableRule    []string        `help:"Turn off an optimization that the plan command lists. Results do not change." placeholder:"RULE"`
-	Lease          time.Duration   `help:"Time after which another process may take over from one that does not respond (default ${default})." default:"5s" placeholder:"DURATION"`
+	Lease          time.Duration   `help:"Leader lease: how long an unresponsive process keeps the job before failover (default ${default})." default:"5s" placeholder:"DURATION"`
 	TakeOver       bool            `help:"Take the job over from the process that is running it."`
-	Wait           bool            `help:"If another process is running the job, wait until it ends instead of exiting."`
-	OnBadRecord    string          `help:"How to treat a bad record: continue and write it to the dead letters, or fail." enum:"continue,fail" default:"continue"`
-	MaxBad         share           `help:"Stop if, after the first 1,000, more than this share of a source's records or an operator's rows is bad (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
-	HTTP           string          `help:"Address at which to serve the job's page, /metrics, /livez and /readyz and, in a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
-	HTTPTokenFile  string          `name:"http-token-file" help:"File with the token that HTTP requests must carry, except those to /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
-	Pprof          bool            `help:"Serve /debug/pprof at the --http address, too."`
-	Traces         string          `help:"OpenTelemetry collector for traces of checkpoints and of requests to the bucket, such as http://localhost:4318 (default: none)." placeholder:"URL"`
-	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. Up to 30% of it holds state; state beyond that is read from the bucket when it is used. 0 means no limit (default: two thirds of the container's or machine's memory)." default:"auto" placeholder:"SIZE"`
+	Wait           bool            `help:"If another process is running the job, wait as a standby instead of exiting."`
+	OnBadRecord    string          `help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
+	MaxBad         share           `help:"Stop if more than this percentage of a source's records or an operator's rows is bad, checked after the first 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
+	HTTP           string          `help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
+	HTTPTokenFile  string          `name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
+	Pprof          bool            `help:"Also serve /debug/pprof at the --http address."`
+	Traces         string          `help:"OpenTelemetry collector for checkpoint and bucket request traces, such as http://localhost:4318 (default: none)." placeholder:"URL"`
+	Memory         memorySize      `help:"Memory limit of the process, such as 512MiB. Up to 30% of it caches state; other state is read from the bucket on demand. 0 means no limit (default: two thirds of the container's or machine's memory)." default:"auto" placeholder:"SIZE"`
 	CacheDir       string          `help:"Folder of the disk cache for state (default: sabot in the user's cache folder, or no cache if the bucket is local)." placeholder:"DIR"`
 	CacheSize      byteSize        `help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." default:"auto" placeholder:"SIZE"`
-	LogLevel       slog.Level      `help:"Lowest level of messages to log: debug, info, warn or error." default:"warn"`
+	LogLevel       slog.Level      `help:"Minimum log level: debug, info, warn or error." default:"warn"`
 	LogFormat      string          `help:"Format of log messages: text or json." enum:"text,json" default:"text"`
-	Config         kong.ConfigFlag `help:"YAML file with flags by name." placeholder:"FILE"`
+	Config         kong.ConfigFlag `help:"YAML file that maps flag names to values." placeholder:"FILE"`
 }
 
 // commandLine is the kong grammar of a job's binary.
@@ -152,74 +153,40 @@ func mainWith[P any](ctx context.Context, args []string, stdout, stderr io.Write
 	if parsed == nil {
 		return code
 	}
+	opt, job := cl.Engine.options(stdout, stderr, o.buckets), build(cl.Params)
 	switch parsed.Command() {
 	case "coordinator":
-		return executeCoordinator(ctx, cl.Coordinator, cl.Engine.options(stdout, stderr, o.buckets), stdout, stderr,
-			build(cl.Params))
+		return executeCoordinator(ctx, cl.Coordinator, opt, stdout, stderr, job)
 	case "plan":
-		return executePlan(ctx, cl.Plan, cl.Engine.options(stdout, stderr, o.buckets), stdout, stderr, build(cl.Params))
+		return executePlan(ctx, cl.Plan, opt, stdout, stderr, job)
 	case "worker":
-		return executeWorker(ctx, cl.Worker, cl.Engine.options(stdout, stderr, o.buckets), stdout, stderr,
-			build(cl.Params))
+		return executeWorker(ctx, cl.Worker, opt, stdout, stderr, job)
 	}
-	return execute(ctx, cl, stdout, stderr, build, o)
+	return o.execute(ctx, cl.Params, opt, stdout, stderr, job)
 }
 
 // parse parses a command line. After printing help or an error, it returns nil and the exit code.
 func parse(into any, args []string, about string, stdout, stderr io.Writer) (parsed *kong.Context, code int) {
-	exited := -1
-	parser, err := kong.New(into, kong.Name(filepath.Base(args[0])), kong.Description(about),
-		kong.Writers(stdout, stderr),
-		kong.Exit(func(code int) { exited = code }), kong.DefaultEnvars("SABOT"), kong.Configuration(loadConfig),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 120}))
-	if err != nil {
-		fmt.Fprintln(stderr, "error: define the job's parameters:", err)
-		return nil, exitUsage
-	}
-	parsed, err = parser.Parse(args[1:])
-	if exited >= 0 {
-		return nil, exited
-	}
-	if err != nil {
-		fmt.Fprintf(stderr, "error: %v\nRun %s --help for a list of flags.\n", err, filepath.Base(args[0]))
-		return nil, exitUsage
-	}
-	return parsed, exitDone
+	return command.Parse(into, args[1:], stdout, stderr,
+		kong.Name(filepath.Base(args[0])), kong.Description(about), kong.Configuration(loadConfig))
 }
 
-func execute[P any](ctx context.Context, cl commandLine[P], stdout, stderr io.Writer, build func(P) *sabot.Job,
-	o mainOptions[P]) int {
-	r := &runner{out: stdout, opt: cl.Engine.options(stdout, stderr, o.buckets)}
-	r.opt.watch = func(ctx context.Context, stats func() (worker.Stats, bool)) {
-		show(ctx, stdout, stats)
+// execute runs a job as a standalone process and returns the exit code.
+func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdout, stderr io.Writer,
+	job *sabot.Job) int {
+	opt.watch = func(ctx context.Context, stats func() (worker.Stats, bool)) { show(ctx, stdout, stats) }
+	res, err := Run(ctx, job, opt)
+	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
+	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
+	if opt.UntilIdle {
+		onStop = fmt.Sprintf("Read all available input: %s rows so far. The next run continues from checkpoint %d.",
+			humanize.Comma(res.RowsRead), res.Epoch)
 	}
-	res, err := Run(ctx, build(cl.Params), r.opt)
-	if err != nil || !res.Finished { // the closing message of a finished job includes the warnings
-		fmt.Fprint(stdout, res.Warnings())
+	if code := printResult(stdout, stderr, res, err, onSignal, onStop); code != exitDone || !res.Finished {
+		return code
 	}
-	var sig signalError
-	switch {
-	case errors.As(err, &sig):
-		fmt.Fprintf(stdout, "Stopped after checkpoint %d, %s rows read. Run the same command again to resume.\n",
-			res.Epoch, grouped(res.RowsRead))
-		return exitSignals + int(sig.Signal)
-	case err != nil:
-		return failed(stderr, err)
-	}
-	if !res.Finished && r.opt.UntilIdle {
-		fmt.Fprintf(stdout, "Read all present input: %s rows so far. The next run continues from checkpoint %d.\n",
-			grouped(res.RowsRead), res.Epoch)
-		return exitDone
-	}
-	if !res.Finished { // drained
-		fmt.Fprintf(stdout,
-			"Drained after checkpoint %d, %s rows read. All output is published, and a changed job can resume.\n",
-			res.Epoch, grouped(res.RowsRead))
-		return exitDone
-	}
-	fmt.Fprint(stdout, res.String())
 	if o.afterEnd != nil {
-		if err := o.afterEnd(ctx, cl.Params, stdout); err != nil {
+		if err := o.afterEnd(ctx, params, stdout); err != nil {
 			fmt.Fprintln(stderr, "error:", err)
 			return exitFailed
 		}
@@ -274,6 +241,25 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 	}
 }
 
+// printResult reports how a run ended and returns the exit code. An unfinished job prints onSignal
+// after a signal, and onStop after any other clean stop.
+func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onStop string) int {
+	if err == nil && res.Finished {
+		fmt.Fprint(stdout, res.String())
+		return exitDone
+	}
+	fmt.Fprint(stdout, res.Warnings())
+	if sig, ok := errors.AsType[signalError](err); ok {
+		fmt.Fprintln(stdout, onSignal)
+		return exitSignals + int(sig.Signal)
+	}
+	if err != nil {
+		return failed(stderr, err)
+	}
+	fmt.Fprintln(stdout, onStop)
+	return exitDone
+}
+
 // failed prints an error and returns its exit code.
 func failed(stderr io.Writer, err error) int {
 	fmt.Fprintln(stderr, "error:", err)
@@ -283,28 +269,10 @@ func failed(stderr io.Writer, err error) int {
 	return exitFailed
 }
 
-type runner struct {
-	out io.Writer
-	opt Options
-}
-
 func logger(w io.Writer, level slog.Level, format string) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {
 		return slog.New(slog.NewJSONHandler(w, o))
 	}
 	return slog.New(slog.NewTextHandler(w, o))
-}
-
-// grouped formats n with a comma between groups of thousands.
-func grouped(n int64) string {
-	s := fmt.Sprint(n)
-	var b strings.Builder
-	for i, c := range s {
-		if i > 0 && (len(s)-i)%3 == 0 && s[i-1] != '-' {
-			b.WriteByte(',')
-		}
-		b.WriteRune(c)
-	}
-	return b.String()
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -77,11 +76,7 @@ const traceGrace = 2 * time.Second
 
 // trace starts the trace exporter and returns an observer that traces bucket requests.
 func (r *localRun) trace(ctx context.Context) (observe metered.Observer, stop func(), err error) {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown"
-	}
-	t, err := tracing.New(ctx, r.opt.Traces, r.plan.Job, fmt.Sprintf("%s-%d", host, os.Getpid()), r.opt.Log)
+	t, err := tracing.New(ctx, r.opt.Traces, r.plan.Job, processName(), r.opt.Log)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -233,7 +228,7 @@ func (r *localRun) ready() error {
 		return errors.New("this process is a standby, or is looking for the coordinator")
 	}
 	if _, ok := w.Stats(); !ok {
-		return errors.New("the worker has no share yet")
+		return errors.New("the worker has no assignment yet")
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestStandbyOutlivesAnOutage(t *testing.T) {
 	second.says("Waiting: the job is being run by")
 	away.Store(true)
 	first.dies()
-	second.says("does not respond; retrying until it does")
+	second.says("is not responding; retrying")
 	time.Sleep(3 * time.Second) // three leases
 	select {
 	case code := <-second.ended:
@@ -163,7 +163,7 @@ func TestSourceDoesNotAnswer(t *testing.T) {
 		if first != errors.Is(err, refused) || first == (attempts == 100) {
 			t.Errorf("first start: %v; after %d attempts: %v", first, attempts, err)
 		}
-		if !strings.HasPrefix(notices, "A source or sink does not respond; retrying until it does: connection refused") {
+		if !strings.HasPrefix(notices, "A source or sink is not responding; retrying: connection refused") {
 			t.Errorf("notices: %s", notices)
 		}
 	}

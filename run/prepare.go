@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -67,7 +68,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		return nil, nil, r.endedWithout(old, err)
 	}
 	schemas := schemasOf(now)
-	if resume && old.FinishedUs != 0 && err == nil && r.hasMore(old, now) {
+	if resume && old.FinishedUs != 0 && r.hasMore(old, now) {
 		if old, err = reopened(old); err != nil {
 			return nil, nil, err
 		}
@@ -84,7 +85,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 			resume, run = false, r.opt.Clock.Random(4)
 		case len(columns) > 0:
 			r.opt.Notice(fmt.Sprintf(
-				"The run keeps its original columns: %s. To use the new ones, start over with --fresh.",
+				"The run keeps its original columns: %s. To use the new types, start over with --fresh.",
 				strings.Join(columns, "; ")))
 		}
 	}
@@ -155,7 +156,7 @@ func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manif
 		return r.changed(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {
-		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. To read new ones from now on, name them "+
+		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. To read new columns from now on, name them "+
 			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
 			strings.Join(added, ", ")))
 	}
@@ -341,7 +342,7 @@ func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[strin
 	}
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
 		r.opt.Notice(fmt.Sprintf("Resuming job %q from checkpoint %d: %s rows read so far.", r.plan.Job, old.Epoch,
-			grouped(rows)))
+			humanize.Comma(rows)))
 	}
 	return manifest, nil
 }
@@ -397,8 +398,11 @@ func (r *localRun) cannotResume(why []string, help string) error {
 
 // partitionMismatch describes a conflict between --partitions and the manifest, if there is one.
 func (r *localRun) otherPartitions(old *pb.Manifest) []string {
+	if r.opt.role == coordinates {
+		return nil // the job may have been rescaled since the flag was set
+	}
 	for _, st := range old.Stages {
-		if n := checkpoint.CountOf(st); !r.mayDiffer && r.opt.Partitions != 0 && r.opt.Partitions != n {
+		if n := checkpoint.CountOf(st); r.opt.Partitions != 0 && r.opt.Partitions != n {
 			return []string{fmt.Sprintf("--partitions is %d, but the job has %d", r.opt.Partitions, n)}
 		}
 	}

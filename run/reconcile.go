@@ -82,7 +82,7 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	if s, ok := n.Spec.Impl.(connectors.Inspector); ok {
 		var err error
 		if empty, err = s.Empty(ctx); err != nil {
-			return fmt.Errorf("sink %q: find out whether its destination is empty: %w", n.Spec.Name, err)
+			return fmt.Errorf("sink %q: check whether its destination is empty: %w", n.Spec.Name, err)
 		}
 	}
 	if result != nil {
@@ -96,10 +96,10 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 		return sabot.Permanent(fmt.Errorf("sink %q cannot delete the rows in %s, because %s: delete them yourself, "+
 			"or keep them with --existing-output=adopt", n.Spec.Name, placeOf(n.Spec), obstacle))
 	case obstacle == "":
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys come again. To delete them, "+
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again. To delete them, "+
 			"start with --fresh.", n.Spec.Name, placeOf(n.Spec)))
 	default:
-		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys come again.", n.Spec.Name, placeOf(n.Spec)))
+		c.opt.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name, placeOf(n.Spec)))
 	}
 	return nil
 }
@@ -129,14 +129,14 @@ func (c *reconciler) restored(n *planner.Node) error {
 	case result == nil:
 		obstacle = "the job keeps no copy of an append-only stream"
 	case checkpoint.ResultOf(c.old, name).GetComplete():
-		return sabot.Permanent(fmt.Errorf("sink %q has other columns than in the restored checkpoint: run the job as "+
+		return sabot.Permanent(fmt.Errorf("sink %q has different columns than in the restored checkpoint: run the job as "+
 			"it was then with --drain, which restores the rows in %s, and then start this one", name, placeOf(n.Spec)))
 	default:
 		obstacle = "the checkpoint lacks the rows from before the job was changed or upgraded"
 	}
 	return sabot.Permanent(fmt.Errorf("sink %q has written to %s since the restored checkpoint, and cannot undo that, "+
-		"because %s.\nStart the job with --existing-output=adopt to continue: rows that come again replace those with "+
-		"the same key. If the input or the job has changed, first correct the rows that will not come again",
+		"because %s.\nStart the job with --existing-output=adopt to continue: replayed rows overwrite rows with "+
+		"the same key. If the input or the job has changed, first correct the rows that will not be replayed",
 		name, placeOf(n.Spec), obstacle))
 }
 
@@ -166,7 +166,7 @@ func (c *reconciler) replace(n *planner.Node, ask bool) {
 	if ask {
 		c.doomed = append(c.doomed, removal{place: placeOf(n.Spec)})
 	} else if c.old.GetRun() == c.manifest.Run {
-		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with those of the restored checkpoint.", placeOf(n.Spec)))
+		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with the restored checkpoint's rows.", placeOf(n.Spec)))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -39,24 +41,11 @@ func outputsText(outputs []connectors.Published) string {
 	}
 	slices.Sort(names)
 	shown := names[:min(len(names), shownNames)]
-	text := fmt.Sprintf("%s (%s), %s", plural(int64(len(names)), "file"), sizeText(bytes), strings.Join(shown, ", "))
+	text := fmt.Sprintf("%s (%s), %s", plural(int64(len(names)), "file"), humanize.Bytes(uint64(bytes)), strings.Join(shown, ", "))
 	if more := len(names) - len(shown); more > 0 {
-		text += fmt.Sprintf(" and %s more", grouped(int64(more)))
+		text += fmt.Sprintf(" and %s more", humanize.Comma(int64(more)))
 	}
 	return text
-}
-
-// sizeText formats a number of bytes.
-func sizeText(n int64) string {
-	for _, u := range []struct {
-		name string
-		size float64
-	}{{"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}} {
-		if float64(n) >= u.size {
-			return fmt.Sprintf("%.1f %s", float64(n)/u.size, u.name)
-		}
-	}
-	return plural(n, "byte")
 }
 
 func removals(of []removal) string {
@@ -74,15 +63,10 @@ func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]remo
 		runs = append(runs, connectors.Owner{Job: manifest.Job, Run: run})
 	}
 	var out []removal
-	seen := map[string]bool{}
 	for _, d := range r.destinations() {
-		if seen[d.Place()] {
-			continue
-		}
-		seen[d.Place()] = true
 		outputs, err := d.Published(ctx, runs)
 		if err != nil {
-			return nil, fmt.Errorf("sink %q: list what --fresh would delete: %w", d.sink, err)
+			return nil, fmt.Errorf("sink %q: list the outputs that --fresh would delete: %w", d.sink, err)
 		}
 		if len(outputs) > 0 {
 			out = append(out, removal{d.Place(), outputs})
@@ -141,7 +125,7 @@ func (r *localRun) confirm(ctx context.Context, doomed []removal) error {
 // conflictError lists a destination's other owners and the possible remedies.
 func (c claimant) refusal(place string, rivals []rival) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s belongs to another run, and this run would add its own rows to the existing ones:", place)
+	fmt.Fprintf(&b, "%s belongs to another run, and this run would add its rows to the existing output:", place)
 	for _, o := range rivals {
 		fmt.Fprintf(&b, "\n  run %s of job %q", o.Run, o.Job)
 		switch {
@@ -164,10 +148,10 @@ func (c claimant) refusal(place string, rivals []rival) error {
 		ways = append(ways, "resume that run by setting --bucket to its bucket")
 	}
 	if c.begins {
-		ways = append(ways, "publish beside these outputs with --existing-output=adopt",
+		ways = append(ways, "keep these outputs with --existing-output=adopt",
 			"delete them with --existing-output=replace")
 	} else {
-		ways = append(ways, "publish beside these outputs with --existing-output=adopt (earlier ones of this run may be gone)",
+		ways = append(ways, "keep these outputs with --existing-output=adopt (this run's earlier outputs may be gone)",
 			"start over and delete them with --fresh --existing-output=replace")
 	}
 	b.WriteString("\nYou can " + strings.Join(ways[:len(ways)-1], ", ") + ", or " + ways[len(ways)-1])

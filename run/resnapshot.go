@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,19 +17,16 @@ import (
 
 // checkResnapshot verifies that Options.Resnapshot names only CDC sources.
 func (r *localRun) checkResnapshot() error {
-	captured, names := map[string]bool{}, []string{}
+	var names []string
 	for _, n := range r.plan.Nodes {
 		if _, ok := n.Impl.(connectors.CaptureSource); ok && n.Source != nil {
-			captured[n.Name], names = true, append(names, n.Name)
+			names = append(names, n.Name)
 		}
 	}
-	if len(names) == 0 {
-		names = []string{"none"}
-	}
 	for _, name := range r.opt.Resnapshot {
-		if !captured[name] {
+		if !slices.Contains(names, name) {
 			return sabot.WithKind(sabot.Invalid, fmt.Errorf("--resnapshot %s: the job has no source of this name that "+
-				"captures a database table; it has %s", name, strings.Join(names, ", ")))
+				"captures a database table; it has %s", name, cmp.Or(strings.Join(names, ", "), "none")))
 		}
 	}
 	return nil
@@ -47,7 +45,7 @@ func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
 		checkpoint.BumpGeneration(manifest, split.Group) // fence any worker that is still at the old position
 		if c := impl.Capture(); c.ChangesOnly || c.InsertsOnly {
-			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes that the log lacks are skipped.", name))
+			r.opt.Notice(fmt.Sprintf("Source %q continues with its table as it is now. Changes missing from the log are skipped.", name))
 		} else {
 			r.opt.Notice(fmt.Sprintf("Taking a new snapshot of source %q.", name))
 		}

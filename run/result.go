@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -156,7 +158,7 @@ func (r Result) Warnings() string {
 		}
 	}
 	if r.Lost > 0 {
-		fmt.Fprintf(&b, "%s no longer existed when the job came to read them, and are missing.\n", plural(r.Lost, "row"))
+		fmt.Fprintf(&b, "%s no longer existed when the job tried to read them, and are missing.\n", plural(r.Lost, "row"))
 	}
 	if r.Dead > 0 {
 		fmt.Fprintf(&b, "The dead letters have %s%s, with reasons: %s\n",
@@ -171,12 +173,16 @@ func (r Result) Warnings() string {
 	return b.String()
 }
 
+func (r Result) position() string {
+	return fmt.Sprintf("after checkpoint %d, %s rows read", r.Epoch, humanize.Comma(r.RowsRead))
+}
+
 // inThisRun qualifies a total to which earlier runs have contributed.
 func inThisRun(n, total int64) string {
 	if n == total {
 		return ""
 	}
-	return fmt.Sprintf(" (%s in this run)", grouped(n))
+	return fmt.Sprintf(" (%s in this run)", humanize.Comma(n))
 }
 
 func unknownOf(o *pb.OperatorCounts) map[string]int64 {
@@ -213,5 +219,5 @@ func plural(n int64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
-	return grouped(n) + " " + noun + "s"
+	return humanize.Comma(n) + " " + noun + "s"
 }

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,12 +18,12 @@ import (
 )
 
 type coordinatorFlags struct {
-	Listen     string           `help:"Address for workers and tools (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT"`
+	Listen     string           `help:"Listen address for workers and the sabot command (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT"`
 	Advertise  []string         `help:"Addresses at which standbys reach this coordinator (default: the --listen address, or this machine's addresses if it listens on all interfaces)." placeholder:"HOST:PORT"`
-	MinWorkers int              `help:"Minimum number of workers that /v1/scaling returns (default ${default})." default:"1" placeholder:"N"`
-	MaxWorkers int              `help:"Maximum number of workers that /v1/scaling returns; 0: the number of partitions." default:"0" placeholder:"N"`
-	ScaleDown  time.Duration    `help:"How long fewer workers must have sufficed before /v1/scaling returns a lower number (default ${default}). Increases follow at intervals of a tenth of that." default:"10m" placeholder:"DURATION"`
-	CloudWatch bool             `name:"cloudwatch" help:"Write metrics to the standard output for Amazon CloudWatch, in its embedded metric format."`
+	MinWorkers int              `help:"Minimum number of workers that /v1/scaling recommends (default ${default})." default:"1" placeholder:"N"`
+	MaxWorkers int              `help:"Maximum number of workers that /v1/scaling recommends; 0: the number of partitions." default:"0" placeholder:"N"`
+	ScaleDown  time.Duration    `help:"Stabilization window before /v1/scaling recommends fewer workers (default ${default}). The cooldown between increases is a tenth of it." default:"10m" placeholder:"DURATION"`
+	CloudWatch bool             `name:"cloudwatch" help:"Write metrics to standard output in CloudWatch's embedded metric format."`
 	Security   control.Security `embed:""`
 }
 
@@ -42,25 +43,22 @@ type roleLine[P, R any] struct {
 // CoordinatorMain is like Main, but always runs the coordinator subcommand. about is the
 // description in --help. For schemes, see Buckets.
 func CoordinatorMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
-	ctx, stop := signals()
-	var cl roleLine[P, coordinatorFlags]
-	parsed, code := parse(&cl, os.Args, about, os.Stdout, os.Stderr)
-	if parsed != nil {
-		code = executeCoordinator(ctx, cl.Role, cl.Engine.options(os.Stdout, os.Stderr, schemes), os.Stdout,
-			os.Stderr, build(cl.Params))
-	}
-	stop()
-	os.Exit(code)
+	roleMain(about, build, schemes, executeCoordinator)
 }
 
 // WorkerMain is like Main, but always runs the worker subcommand. about is the description in
 // --help. For schemes, see Buckets.
 func WorkerMain[P any](about string, build func(P) *sabot.Job, schemes ...objstore.Scheme) {
+	roleMain(about, build, schemes, executeWorker)
+}
+
+func roleMain[P, R any](about string, build func(P) *sabot.Job, schemes []objstore.Scheme,
+	execute func(context.Context, R, Options, io.Writer, io.Writer, *sabot.Job) int) {
 	ctx, stop := signals()
-	var cl roleLine[P, workerFlags]
+	var cl roleLine[P, R]
 	parsed, code := parse(&cl, os.Args, about, os.Stdout, os.Stderr)
 	if parsed != nil {
-		code = executeWorker(ctx, cl.Role, cl.Engine.options(os.Stdout, os.Stderr, schemes), os.Stdout, os.Stderr,
+		code = execute(ctx, cl.Role, cl.Engine.options(os.Stdout, os.Stderr, schemes), os.Stdout, os.Stderr,
 			build(cl.Params))
 	}
 	stop()
@@ -107,50 +105,32 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 		return nil
 	})
 	door.close()
-	_ = asker.Close()                // if this process never led, it is still open
-	if err != nil || !res.Finished { // the closing message of a finished job includes the warnings
-		fmt.Fprint(stdout, res.Warnings())
-	}
-	var sig signalError
-	switch {
-	case errors.As(err, &sig):
-		fmt.Fprintln(stdout, "Stopped. The job continues under another coordinator, or resumes when this one is started again.")
-		return exitSignals + int(sig.Signal)
-	case err != nil:
-		return failed(stderr, err)
-	}
-	if !res.Finished {
-		fmt.Fprintf(stdout,
-			"Stopped after checkpoint %d, %s rows read. Start the coordinator and workers again to resume.\n",
-			res.Epoch, grouped(res.RowsRead))
-		return exitDone
-	}
-	fmt.Fprint(stdout, res.String())
-	return exitDone
+	_ = asker.Close() // if this process never led, it is still open
+	return printResult(stdout, stderr, res, err,
+		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",
+		"Stopped "+res.position()+". Start the coordinator and workers again to resume.")
 }
 
 // executeWorker runs the worker subcommand and returns the exit code.
 func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
-	name := f.Name
-	if name == "" {
-		host, err := os.Hostname()
-		if err != nil {
-			host = "worker"
-		}
-		name = fmt.Sprintf("%s-%d", host, os.Getpid())
-	}
 	opt.tokenFile = f.Security.TokenFile
-	err := work(ctx, job, opt, name, func(ctx context.Context) (workerConn, error) {
+	err := work(ctx, job, opt, cmp.Or(f.Name, processName()), func(ctx context.Context) (workerConn, error) {
 		return control.Connect(ctx, f.Coordinator, f.Security)
 	})
 	var sig signalError
 	switch {
 	case errors.As(context.Cause(ctx), &sig) && (err == nil || errors.As(err, &sig)):
-		fmt.Fprintln(stdout, "Stopped. The other workers take over this worker's share.")
+		fmt.Fprintln(stdout, "Stopped. The other workers take over this worker's splits and partitions.")
 		return exitSignals + int(sig.Signal)
 	case err != nil:
 		return failed(stderr, err)
 	}
 	fmt.Fprintln(stdout, "The coordinator has released this worker.")
 	return exitDone
+}
+
+// processName identifies this process in the job's status and in traces.
+func processName() string {
+	host, _ := os.Hostname() // empty on error
+	return fmt.Sprintf("%s-%d", cmp.Or(host, "unknown"), os.Getpid())
 }

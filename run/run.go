@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +151,7 @@ func (o *Options) defaults() error {
 		bad = append(bad, errors.New("--drain finishes the current run and --fresh starts a new one: use one of them"))
 	}
 	if o.Drain && o.UntilIdle {
-		bad = append(bad, errors.New("--drain reads no new input and --until-idle reads all there is: use one of them"))
+		bad = append(bad, errors.New("--drain reads no new input and --until-idle reads all available input: use one of them"))
 	}
 	if !slices.Contains([]string{"", refuseExisting, adoptExisting, replaceExisting}, o.Existing) {
 		bad = append(bad, fmt.Errorf("--existing-output %s: it must be refuse, adopt or replace", o.Existing))
@@ -165,14 +166,11 @@ func (o *Options) defaults() error {
 	if !(o.MaxBad >= 0 && o.MaxBad <= 1) {
 		bad = append(bad, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
 	}
-	if o.Bucket == "" {
-		o.Bucket = ".sabot"
-	}
-	if o.Checkpoint == 0 {
-		o.Checkpoint = time.Second
-	}
-	if o.Lease == 0 {
-		o.Lease = 5 * time.Second
+	o.Bucket = cmp.Or(o.Bucket, ".sabot")
+	o.Checkpoint = cmp.Or(o.Checkpoint, time.Second)
+	o.Lease = cmp.Or(o.Lease, 5*time.Second)
+	if o.waits == nil {
+		o.waits = &waiting{}
 	}
 	o.defaultResources()
 	if o.Log == nil {
@@ -232,7 +230,6 @@ type localRun struct {
 	paths  checkpoint.Paths
 	store  *checkpoint.Store
 
-	mayDiffer bool   // ignore --partitions on resume
 	stoodBy   string // the committed graph when this process became a standby, if it did
 	reached   bool   // the bucket has responded at least once
 	resumes   bool   // an unfinished run continues with the same graph
@@ -275,8 +272,72 @@ func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result,
 func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
+	w := r.newWorker("local", graph, nil)
+	driver := r.newDriver(graph)
+
+	// The job takes a final checkpoint after ctx is canceled, so it needs its own context.
+	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
+	if r.opt.invocation != nil {
+		r.opt.invocation.driver.Store(driver)
+	}
+	if r.opt.Drain {
+		driver.RequestDrain()
+	}
+	go driver.Attach(work, "local", toWorker)
+	var background sync.WaitGroup
+	background.Go(func() { _ = w.Run(work, toCoordinator) }) // the worker reports its errors to the driver
+	if r.opt.watch != nil {
+		background.Go(func() { r.opt.watch(work, w.Stats) })
+	}
+	go r.supervise(ctx, work, leader, driver, stop)
+
+	last, err := driver.Run(work, manifest, version)
+	cause := context.Cause(work)
+	stop(nil)
+	background.Wait()
+	return r.outcome(ctx, last, cause, r.overtaken(ctx, version, last, err))
+}
+
+// supervise cancels work on an abort or on loss of leadership. When ctx is canceled, a standalone
+// process gets a limited time for a final checkpoint. A cluster's coordinator stops at once, because
+// its workers continue under the next leader.
+func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
+	stop context.CancelCauseFunc) {
+	var lost <-chan struct{}
+	if leader != nil {
+		lost = leader.Lost()
+	}
+	var timeout time.Duration
+	var expired <-chan time.Time
+	for shutdown := ctx.Done(); work.Err() == nil; {
+		select {
+		case <-shutdown:
+			if r.opt.role == coordinates {
+				stop(context.Cause(ctx))
+				return
+			}
+			driver.RequestStop()
+			timeout = r.last()
+			timer := r.opt.Clock.NewTimer(timeout)
+			defer timer.Stop()
+			shutdown, expired = nil, timer.C()
+		case <-expired:
+			stop(fmt.Errorf("the last checkpoint did not complete within %s; "+
+				"the next start replays from the previous checkpoint: %w", timeout, context.Cause(ctx)))
+		case <-r.opt.Abort:
+			stop(ErrAborted)
+		case <-lost:
+			stop(sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job)))
+		case <-work.Done():
+		}
+	}
+}
+
+// newWorker creates this process's worker. Closing stop, which may be nil, drains the worker.
+func (r *localRun) newWorker(name string, graph *planner.Graph, stop <-chan struct{}) *worker.Worker {
 	w := worker.New(worker.Config{
-		Name:        "local",
+		Name:        name,
 		Graph:       graph,
 		DeadLetters: r.job.DeadLetterSink(),
 		Bucket:      r.bucket,
@@ -293,8 +354,16 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		Observe:     r.snapshotObserver(),
 		Trouble:     r.watch.Trouble,
 		OnState:     r.opt.onState,
+		Unread:      r.opt.unread,
+		Drain:       stop,
 	})
-	driver := coord.NewDriver(coord.Options{
+	r.worker.Store(w)
+	return w
+}
+
+// newDriver creates this process's coordinator.
+func (r *localRun) newDriver(graph *planner.Graph) *coord.Driver {
+	opt := coord.Options{
 		Committed:   r.traced,
 		Discoveries: r.discoveries(),
 		UntilIdle:   r.opt.UntilIdle,
@@ -307,76 +376,11 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 		RetainEvery: r.opt.RetainEvery,
 		MaxBad:      r.opt.MaxBad,
 		Trouble:     r.watch.Trouble,
-	}, r.store)
-
-	// The job takes a final checkpoint after ctx is canceled, so it needs its own context.
-	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer stop(nil)
-	r.worker.Store(w)
+	}
+	if r.opt.role == coordinates {
+		opt.Settle, opt.Silence = settleTime, silenceTime
+	}
+	driver := coord.NewDriver(opt, r.store)
 	r.driver.Store(driver)
-	if r.opt.invocation != nil {
-		r.opt.invocation.driver.Store(driver)
-	}
-	if r.opt.Drain {
-		driver.RequestDrain()
-	}
-	go driver.Attach(work, "local", toWorker)
-	workerEnd := make(chan error, 1)
-	go func() { workerEnd <- w.Run(work, toCoordinator) }()
-	ended := make(chan struct{})
-	go r.supervise(ctx, work, leader, driver, stop, ended)
-	shown := make(chan struct{})
-	watch, unwatch := context.WithCancel(work)
-	go func() {
-		defer close(shown)
-		if r.opt.watch != nil {
-			r.opt.watch(watch, w.Stats)
-		}
-	}()
-
-	last, err := driver.Run(work, manifest, version)
-	close(ended)
-	cause := context.Cause(work)
-	stop(nil)
-	<-workerEnd // the driver has its error, if any
-	unwatch()
-	<-shown
-	return r.outcome(ctx, last, cause, r.overtaken(ctx, version, last, err))
-}
-
-// supervise requests a final checkpoint when ctx is canceled. It cancels the work on an abort, on
-// loss of leadership, or if that checkpoint times out.
-func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
-	stop context.CancelCauseFunc, ended <-chan struct{}) {
-	var lost <-chan struct{}
-	if leader != nil {
-		lost = leader.Lost()
-	}
-	select {
-	case <-ctx.Done():
-		driver.RequestStop()
-	case <-r.opt.Abort:
-		stop(ErrAborted)
-		return
-	case <-lost:
-		stop(sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job)))
-		return
-	case <-ended:
-		return
-	}
-	timeout := r.last()
-	t := r.opt.Clock.NewTimer(timeout)
-	defer t.Stop()
-	select {
-	case <-r.opt.Abort:
-		stop(ErrAborted)
-	case <-t.C():
-		stop(fmt.Errorf("the last checkpoint did not complete within %s; "+
-			"the next start repeats the work since the one before: %w",
-			timeout, context.Cause(ctx)))
-	case <-lost:
-		stop(sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q: another process has taken the job over", r.plan.Job)))
-	case <-ended:
-	case <-work.Done():
-	}
+	return driver
 }

@@ -21,7 +21,7 @@ func (r *localRun) checkSettings(ctx context.Context) error {
 	defer cancel()
 	settings, err := store.Settings(limited)
 	if err != nil {
-		r.opt.Log.Info("the bucket's lifecycle rules and versioning are not known", "error", err)
+		r.opt.Log.Info("could not read the bucket's lifecycle rules and versioning", "error", err)
 	}
 	warnings, err := settings.Check(r.paths.Prefix(), r.paths.Prefix()+"dead/")
 	for _, w := range warnings {

@@ -19,7 +19,7 @@ var (
 )
 
 // proper lists names that comments use without meaning Go code.
-var proper = strings.Fields("GitHub OpenTofu MinIO PostgreSQL PgBouncer DuckDB VersityGW NaN NaNs gRPC mTLS ETag ETags MiB KiB GiB CloudWatch EventBridge LocalStack OpenTelemetry JavaScript")
+var proper = strings.Fields("GitHub OpenTofu MinIO PostgreSQL PgBouncer DuckDB VersityGW NaN NaNs gRPC mTLS vCPU ETag ETags MiB KiB GiB CloudWatch EventBridge LocalStack OpenTelemetry JavaScript")
 
 // declared holds the identifiers of the repository.
 type declared struct {

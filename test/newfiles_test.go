@@ -26,7 +26,7 @@ func TestNewFilesAreRead(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("--until-idle exited with %d\n%s", code, stderr)
 	}
-	mustContain(t, out, "Read all present input: 110,000 rows so far")
+	mustContain(t, out, "Read all available input: 110,000 rows so far")
 	copyRows(t, slice, filepath.Join(in, "c.parquet"), 110_000, 150_000)
 	j.finish()
 	j.exact(mustFlights(t, slice))

@@ -24,10 +24,10 @@ type autoscaleCmd struct {
 	Scaling   []string      `help:"Addresses of /v1/scaling: the --http address of each coordinator (default ${default})." default:"http://127.0.0.1:7080" placeholder:"URL,..."`
 	Min       int           `help:"Minimum number of workers (default ${default})." default:"1" placeholder:"N"`
 	Max       int           `help:"Maximum number of workers (default ${default})." default:"8" placeholder:"N"`
-	Fixed     string        `help:"File with a number of workers that replaces the measured one. It is read again and again, and may be missing." placeholder:"FILE"`
-	Every     time.Duration `help:"Interval between two looks at the load (default ${default})." default:"2s" placeholder:"DURATION"`
-	TokenFile string        `help:"File with the token of the coordinators' --http address." placeholder:"FILE"`
-	Command   []string      `arg:"" passthrough:"" help:"Command of a worker, as in: -- ./flights worker --coordinator HOST:PORT"`
+	Fixed     string        `help:"File with a worker count that overrides the recommendation. It is reread at every poll, and may be missing." placeholder:"FILE"`
+	Every     time.Duration `help:"Polling interval (default ${default})." default:"2s" placeholder:"DURATION"`
+	TokenFile string        `help:"File with the bearer token for the coordinators' --http address." placeholder:"FILE"`
+	Command   []string      `arg:"" passthrough:"" help:"Worker command line, such as: -- ./flights worker --coordinator HOST:PORT"`
 }
 
 // finalPolls is the number of unanswered polls after a worker's clean exit that mark the end of the
@@ -40,7 +40,7 @@ func (c autoscaleCmd) Run(ctx context.Context, w io.Writer) error {
 		c.Command = c.Command[1:]
 	}
 	if len(c.Command) == 0 || c.Min < 1 || c.Max < c.Min {
-		return errors.New("autoscale needs the command of a worker, and 1 <= --min <= --max: " +
+		return errors.New("autoscale needs a worker command, and 1 <= --min <= --max: " +
 			"sabot autoscale --min 1 --max 8 -- ./flights worker")
 	}
 	token, err := secret.Read(c.TokenFile)
@@ -116,13 +116,13 @@ func (s *scaler) look(ctx context.Context) (over bool) {
 	case err == nil:
 		s.released = time.Time{}
 		if n != s.want {
-			s.log.Info("another number of workers", "workers", n, "before", s.want, "reason", reason)
+			s.log.Info("scaling the workers", "workers", n, "before", s.want, "reason", reason)
 		}
 		s.want = n
 	case !s.released.IsZero():
 		return time.Since(s.released) >= endLooks*s.Every && s.fleet.Size() == 0
 	default:
-		s.log.Warn("cannot find out how many workers there should be", "workers", s.want, "error", err)
+		s.log.Warn("could not get the desired worker count", "workers", s.want, "error", err)
 	}
 	return false
 }
@@ -139,7 +139,7 @@ func (s *scaler) fixed() (n int, err error) {
 	}
 	if err == nil {
 		if n, err = strconv.Atoi(text); err == nil && n < 1 {
-			err = fmt.Errorf("%d is not a number of workers", n)
+			err = fmt.Errorf("the worker count must be positive, not %d", n)
 		}
 	}
 	if err != nil {

@@ -68,7 +68,7 @@ func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	})
 	if err == nil {
-		fmt.Fprintf(w, "Worker %s takes a last checkpoint and leaves. The other workers take over its share.\n",
+		fmt.Fprintf(w, "Worker %s will take a final checkpoint and exit. Its work moves to the other workers.\n",
 			c.Worker)
 	}
 	return err
@@ -76,7 +76,7 @@ func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
 
 type stopCmd struct {
 	coordinator `embed:""`
-	Drain       bool   `help:"Publish all open outputs first. A change of the job's graph may require it."`
+	Drain       bool   `help:"Publish all open outputs first. Some job upgrades require this."`
 	Savepoint   bool   `help:"Keep the last checkpoint as a savepoint."`
 	Name        string `help:"Name of the savepoint (default: the current time)." placeholder:"NAME"`
 }
@@ -96,13 +96,13 @@ func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	case err != nil:
 		return err
 	case c.Savepoint:
-		fmt.Fprintf(w, "The job takes a last checkpoint, keeps it as savepoint %s, and stops. "+
+		fmt.Fprintf(w, "The job will take a final checkpoint, keep it as savepoint %s, and stop. "+
 			"It resumes from there when it is started again.\n", req.SavepointName)
 	default:
 		if c.Drain {
-			fmt.Fprintln(w, "The job publishes its committed output before it stops.")
+			fmt.Fprintln(w, "The job will publish its committed output before it stops.")
 		}
-		fmt.Fprintln(w, "The job takes a last checkpoint and stops. It resumes from there when it is started again.")
+		fmt.Fprintln(w, "The job will take a final checkpoint and stop. It resumes from there when it is started again.")
 	}
 	return nil
 }

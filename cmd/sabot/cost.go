@@ -15,9 +15,9 @@ import (
 type costCmd struct {
 	Rate       amount.Rate   `help:"Events per second." required:"" placeholder:"N"`
 	On         string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
-	PerCPU     amount.Rate   `name:"per-cpu" help:"Events per second that one processor handles (default ${default}). Measure your job for this number." default:"200k" placeholder:"N"`
-	Every      time.Duration `help:"Time between two invocations on Lambda (default ${default})." default:"1m" placeholder:"DURATION"`
-	Checkpoint time.Duration `help:"Time between two checkpoints of a cluster (default ${default})." default:"5s" placeholder:"DURATION"`
+	PerCPU     amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
+	Every      time.Duration `help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
+	Checkpoint time.Duration `help:"Checkpoint interval of a cluster (default ${default})." default:"5s" placeholder:"DURATION"`
 	JSON       bool          `name:"json" help:"Print JSON."`
 }
 
@@ -32,7 +32,7 @@ type estimate struct {
 // Run prints a job's estimated monthly cost.
 func (c costCmd) Run(w io.Writer) error {
 	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint <= 0 {
-		return errors.New("--per-cpu and --checkpoint must be positive, and --every is at least 1m")
+		return errors.New("--per-cpu and --checkpoint must be positive, and --every must be at least 1m")
 	}
 	job := cost.Job{Rate: float64(c.Rate), PerCPU: float64(c.PerCPU), Interval: c.Every, Checkpoint: c.Checkpoint}
 	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
@@ -63,6 +63,6 @@ func (c costCmd) Run(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(w, "Without the input, the output and traffic between regions. docs/cost.md has the prices and their dates.")
+	_, err = fmt.Fprintln(w, "Excludes sources, sinks and cross-region traffic. See docs/cost.md for prices.")
 	return err
 }

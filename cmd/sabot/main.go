@@ -31,20 +31,20 @@ type cli struct {
 	Bucket struct {
 		Create bucketCreateCmd `cmd:"" help:"Create a bucket unless it exists."`
 	} `cmd:"" help:"Set up buckets."`
-	UI        uiCmd        `cmd:"" name:"ui" help:"Show the jobs of a bucket in the browser, whether they run or not."`
+	UI        uiCmd        `cmd:"" name:"ui" help:"Serve a web UI for the running and stopped jobs in a bucket."`
 	Status    statusCmd    `cmd:"" help:"Show the status of a job that runs as a cluster."`
-	Drain     drainCmd     `cmd:"" help:"Let a worker take a last checkpoint, and move its share to the other workers."`
+	Drain     drainCmd     `cmd:"" help:"Checkpoint a worker and reassign its splits and partitions."`
 	Rescale   rescaleCmd   `cmd:"" help:"Change the number of keyed partitions of a running job, without copying state."`
-	Autoscale autoscaleCmd `cmd:"" help:"Run as many workers on this machine as the load asks for."`
-	Stop      stopCmd      `cmd:"" help:"Take a last checkpoint of a running job and stop it."`
+	Autoscale autoscaleCmd `cmd:"" help:"Start and stop local workers to match the load."`
+	Stop      stopCmd      `cmd:"" help:"Stop a running job after a final checkpoint."`
 
 	Savepoint savepointCmd `cmd:"" help:"Create, list, restore and remove savepoints."`
-	Clone     cloneCmd     `cmd:"" help:"Create a job from the latest checkpoint of another one, without copying state."`
+	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
 
 	Plan    planCmd    `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
 	Run     runCmd     `cmd:"" help:"Run a job file in this process: sabot run job.yaml."`
 	Nexmark nexmarkCmd `cmd:"" help:"Generate the events of the Nexmark benchmark."`
-	Cost    costCmd    `cmd:"" help:"Estimate what a job costs a month on AWS Lambda, ECS and Kubernetes."`
+	Cost    costCmd    `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
 	Version versionCmd `cmd:"" help:"Show the version."`
 }
 

@@ -22,11 +22,11 @@ type nexmarkCmd struct {
 
 type nexmarkGenerateCmd struct {
 	Events     amount.Count  `help:"Number of events, such as 500k or 10M: 2% are persons, 6% auctions, 92% bids (default ${default})." default:"1M" placeholder:"N"`
-	Seed       uint64        `help:"The same seed gives the same events (default ${default})." default:"1" placeholder:"N"`
-	Rate       amount.Rate   `help:"Events per second of event time, so that they span seconds or days (default ${default})." default:"10k" placeholder:"N"`
-	OutOfOrder time.Duration `help:"Events come late by less than this; 0: in the order of their times (default ${default})." default:"4s" placeholder:"DURATION"`
+	Seed       uint64        `help:"Random seed (default ${default})." default:"1" placeholder:"N"`
+	Rate       amount.Rate   `help:"Events per second of event time (default ${default})." default:"10k" placeholder:"N"`
+	OutOfOrder time.Duration `help:"Upper bound on event delay; 0: events are in time order (default ${default})." default:"4s" placeholder:"DURATION"`
 	Start      time.Time     `help:"Time of the first event (default ${default})." default:"2024-01-01T00:00:00Z" placeholder:"TIME"`
-	Dir        string        `aliases:"out" help:"Folder for the files. Existing ones are replaced." required:"" placeholder:"DIR"`
+	Dir        string        `aliases:"out" help:"Output folder. Existing files are replaced." required:"" placeholder:"DIR"`
 	Format     file.Format   `help:"Format of the files: parquet, arrow, csv or jsonl (default ${default})." enum:"parquet,arrow,csv,jsonl" default:"parquet"`
 }
 

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
@@ -20,7 +22,7 @@ type savepointCmd struct {
 	Create  savepointCreateCmd  `cmd:"" help:"Keep a job's latest checkpoint until the savepoint is removed."`
 	Ls      savepointLsCmd      `cmd:"" help:"List savepoints, retained checkpoints, and checkpoints that clones depend on."`
 	Restore savepointRestoreCmd `cmd:"" help:"Reset a stopped job to a savepoint or retained checkpoint, or create a new job from it."`
-	Rm      savepointRmCmd      `cmd:"" help:"Remove a savepoint, a retained checkpoint, or one that a clone no longer needs."`
+	Rm      savepointRmCmd      `cmd:"" help:"Remove a savepoint, a retained checkpoint, or a checkpoint that a clone no longer needs."`
 }
 
 // pinTarget identifies a job in a bucket and, if the job is running, its coordinators.
@@ -47,10 +49,7 @@ func (k keeping) keeper(ctx context.Context) (savepoint.PinEditor, checkpoint.St
 
 // savepointName returns name, or the current time if name is empty.
 func nameOf(name string) string {
-	if name != "" {
-		return name
-	}
-	return clock.Real().Now().UTC().Format("20060102-150405.000")
+	return cmp.Or(name, time.Now().UTC().Format("20060102-150405.000"))
 }
 
 type savepointCreateCmd struct {
@@ -72,10 +71,7 @@ func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	epoch := uint64(0)
-	if p := checkpoint.PinOf(manifest, id); p != nil {
-		epoch = p.Epoch
-	}
+	epoch := checkpoint.PinOf(manifest, id).GetEpoch()
 	fmt.Fprintf(w, "Savepoint %s keeps checkpoint %d of job %s.\n", name, epoch, s.Paths.Job())
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,19 +19,7 @@ type stateLsCmd struct {
 	summary `embed:""`
 }
 
-// tableSum sums up the references to one period of one table.
-type tableSum struct {
-	stage      uint32
-	table      string
-	lo, hi     int64
-	partitions map[uint64]int // number of partitions in each entry of the manifest, by first hash
-	refs       int
-	bytes      map[string]int64
-	rows       map[string]int64
-}
-
-// tableRow is a tableSum in the output of state ls. Rows counts the puts and deletes of all
-// segments.
+// tableRow summarizes one period of a table. Rows counts the puts and deletes in all its segments.
 type tableRow struct {
 	Stage      uint32  `json:"stage"`
 	Table      string  `json:"table"`
@@ -48,26 +37,7 @@ func (c stateLsCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer done()
-	rows := []tableRow{}
-	for _, s := range tables(v.Manifest()) {
-		count := 0
-		for _, n := range s.partitions {
-			count += n
-		}
-		r := tableRow{
-			Stage:      s.stage,
-			Table:      s.table,
-			Partitions: count,
-			References: s.refs,
-			Rows:       sum(s.rows),
-			Bytes:      sum(s.bytes),
-		}
-		if s.lo != 0 || s.hi != 0 {
-			from, to := checkpoint.Instant(s.lo), checkpoint.Instant(s.hi)
-			r.From, r.To = &from, &to
-		}
-		rows = append(rows, r)
-	}
+	rows := tables(v.Manifest())
 	if c.JSON {
 		return printJSON(w, rows)
 	}
@@ -78,42 +48,49 @@ func (c stateLsCmd) Run(ctx context.Context, w io.Writer) error {
 			r.Bytes})
 	}
 	t.Render()
-	fmt.Fprintln(w, "Rows are the puts and deletes of all segments. Compaction removes outdated ones.")
+	fmt.Fprintln(w, "Row counts include obsolete versions and tombstones until they are compacted.")
 	return nil
 }
 
-// tables sums up the manifest's references by table and period, in order.
-func tables(manifest *pb.Manifest) []*tableSum {
-	sums := map[string]*tableSum{}
+// tables aggregates the manifest's segment references by stage, table and period, in that order.
+func tables(manifest *pb.Manifest) []*tableRow {
+	type period struct {
+		stage  uint32
+		table  string
+		lo, hi int64
+	}
+	byPeriod := map[period]*tableRow{}
+	segments := map[string]bool{} // several partitions may reference the same segment
 	for st, p := range checkpoint.Partitions(manifest) {
-		_, n := checkpoint.IndexOf(st, p)
-		for _, r := range p.Refs {
-			id := fmt.Sprint(st.Id, r.Table, r.PeriodLo, r.PeriodHi)
-			s := sums[id]
-			if s == nil {
-				s = &tableSum{stage: st.Id, table: r.Table, lo: r.PeriodLo, hi: r.PeriodHi,
-					partitions: map[uint64]int{}, bytes: map[string]int64{}, rows: map[string]int64{}}
-				sums[id] = s
+		_, partitions := checkpoint.IndexOf(st, p)
+		seen := map[period]bool{}
+		for _, ref := range p.Refs {
+			key := period{st.Id, ref.Table, ref.PeriodLo, ref.PeriodHi}
+			row := byPeriod[key]
+			if row == nil {
+				row = &tableRow{Stage: st.Id, Table: ref.Table}
+				if key.lo != 0 || key.hi != 0 {
+					row.From, row.To = new(checkpoint.Instant(key.lo)), new(checkpoint.Instant(key.hi))
+				}
+				byPeriod[key] = row
 			}
-			s.partitions[p.Lo] = n
-			s.refs++
-			segment := fmt.Sprint(r.Object, r.Offset)
-			s.bytes[segment], s.rows[segment] = r.Length, r.Rows
+			row.References++
+			if !seen[key] {
+				seen[key] = true
+				row.Partitions += partitions
+			}
+			if segment := fmt.Sprint(key, ref.Object, ref.Offset); !segments[segment] {
+				segments[segment] = true
+				row.Rows += ref.Rows
+				row.Bytes += ref.Length
+			}
 		}
 	}
-	out := make([]*tableSum, 0, len(sums))
-	for _, s := range sums {
-		out = append(out, s)
-	}
-	slices.SortFunc(out, func(a, b *tableSum) int {
+	rows := []*tableRow{}
+	for _, key := range slices.SortedFunc(maps.Keys(byPeriod), func(a, b period) int {
 		return cmp.Or(cmp.Compare(a.stage, b.stage), strings.Compare(a.table, b.table), cmp.Compare(a.lo, b.lo))
-	})
-	return out
-}
-
-func sum(m map[string]int64) (n int64) {
-	for _, v := range m {
-		n += v
+	}) {
+		rows = append(rows, byPeriod[key])
 	}
-	return n
+	return rows
 }

@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"iter"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -75,7 +75,7 @@ func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	if len(rows) == 0 {
 		if !c.JSON {
-			fmt.Fprintf(w, "Table %s has no rows of this key at checkpoint %d.\n", c.Table, v.Epoch())
+			fmt.Fprintf(w, "Table %s has no rows for this key at checkpoint %d.\n", c.Table, v.Epoch())
 		}
 		return errFound
 	}
@@ -195,64 +195,25 @@ func (c stateExportCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	rows := newBatches(schema, v.Batches(ctx, c.Table))
-	defer rows.stop()
+	var written int64
+	rows := array.ReaderFromIter(schema, func(yield func(arrow.RecordBatch, error) bool) {
+		for rec, err := range v.Batches(ctx, c.Table) {
+			if err == nil {
+				written += rec.NumRows()
+				rec, err = view.ReadableRows(rec)
+			}
+			if !yield(rec, err) {
+				return
+			}
+		}
+	})
+	defer rows.Release()
 	if err := file.WriteFile(c.Out, f, rows); err != nil {
 		return err
 	}
 	if c.JSON {
-		return printJSON(w, map[string]any{"table": c.Table, "checkpoint": v.Epoch(), "rows": rows.n, "file": c.Out})
+		return printJSON(w, map[string]any{"table": c.Table, "checkpoint": v.Epoch(), "rows": written, "file": c.Out})
 	}
-	_, err = fmt.Fprintf(w, "Wrote %d rows of table %s at checkpoint %d to %s.\n", rows.n, c.Table, v.Epoch(), c.Out)
+	_, err = fmt.Fprintf(w, "Wrote %d rows of table %s at checkpoint %d to %s.\n", written, c.Table, v.Epoch(), c.Out)
 	return err
 }
-
-// batches is an array.RecordReader over a sequence.
-type batches struct {
-	schema *arrow.Schema
-	next   func() (arrow.RecordBatch, error, bool)
-	stop   func()
-	rec    arrow.RecordBatch
-	err    error
-	n      int64
-}
-
-func newBatches(schema *arrow.Schema, seq iter.Seq2[arrow.RecordBatch, error]) *batches {
-	b := &batches{schema: schema}
-	b.next, b.stop = iter.Pull2(seq)
-	return b
-}
-
-// Retain implements array.RecordReader. It does nothing, since the garbage collector frees the
-// memory.
-func (b *batches) Retain() {}
-
-// Release implements array.RecordReader.
-func (b *batches) Release() {}
-
-// Schema implements array.RecordReader.
-func (b *batches) Schema() *arrow.Schema { return b.schema }
-
-// Next implements array.RecordReader.
-func (b *batches) Next() bool {
-	rec, err, ok := b.next()
-	if ok && err == nil {
-		rec, err = view.ReadableRows(rec)
-	}
-	if !ok || err != nil {
-		b.err = err
-		return false
-	}
-	b.rec = rec
-	b.n += rec.NumRows()
-	return true
-}
-
-// RecordBatch implements array.RecordReader.
-func (b *batches) RecordBatch() arrow.RecordBatch { return b.rec }
-
-// Record implements array.RecordReader.
-func (b *batches) Record() arrow.RecordBatch { return b.rec }
-
-// Err implements array.RecordReader.
-func (b *batches) Err() error { return b.err }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
@@ -27,7 +29,7 @@ func statusText(w io.Writer, s *status.Job) {
 		orDash(s.Watermark))
 	t := narrowTable(w)
 	t.AppendHeader(table.Row{"worker", "splits", "parts", "lag rows", "lag", "busy", "blocked", "queue", "state",
-		"doing"})
+		"activity"})
 	for i, x := range s.Workers {
 		t.AppendRow(table.Row{
 			workerName(s, i), x.Splits, x.Partitions, count(x.LagRows), span(x.Lag),
@@ -62,7 +64,7 @@ func sharesText(w io.Writer, s *status.Job) {
 		case x.Idle:
 			mark = "idle"
 		}
-		t.AppendRow(table.Row{clip(x.Source, 12), clip(x.ID, 24), clip(orUnassigned(x.Worker), 16), x.Rows,
+		t.AppendRow(table.Row{clip(x.Source, 12), clip(x.ID, 24), clip(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
 			unread(x), span(x.Lag), mark})
 	}
 	t.Render()
@@ -74,7 +76,7 @@ func sharesText(w io.Writer, s *status.Job) {
 		if x.Partitions > 1 {
 			part = fmt.Sprintf("%d-%d", x.Partition, x.Partition+x.Partitions-1)
 		}
-		t.AppendRow(table.Row{x.Stage, part, clip(orUnassigned(x.Worker), 24), second(x.Watermark), x.Segments,
+		t.AppendRow(table.Row{x.Stage, part, clip(cmp.Or(x.Worker, "unassigned"), 24), second(x.Watermark), x.Segments,
 			size(x.StateBytes)})
 	}
 	t.Render()
@@ -83,7 +85,7 @@ func sharesText(w io.Writer, s *status.Job) {
 // backlog formats a split's lag in rows or, if that is unknown, in bytes.
 func unread(x status.Split) string {
 	if x.LagRows == nil && x.LagBytes != nil {
-		return sizeOf(x.LagBytes)
+		return size(*x.LagBytes)
 	}
 	return count(x.LagRows)
 }
@@ -101,13 +103,13 @@ func doing(x status.Worker) string {
 	case x.HeartbeatAge > silentAfter:
 		return "silent " + short(x.HeartbeatAge)
 	case !x.HasGroup:
-		return "no share yet"
+		return "unassigned"
 	case x.Trouble != "":
 		return "bucket " + short(x.TroubleFor)
 	case x.Leaving:
 		return "draining"
 	case x.Snapshot != 0 && x.SnapshotPhase == "":
-		return "cut " + short(x.SnapshotFor)
+		return "snapshot " + short(x.SnapshotFor)
 	case x.Snapshot != 0:
 		return x.SnapshotPhase + " " + short(x.SnapshotFor)
 	case x.Ended:
@@ -136,13 +138,6 @@ func second(instant *string) string {
 		whole += "Z"
 	}
 	return whole
-}
-
-func orUnassigned(name string) string {
-	if name == "" {
-		return "unassigned"
-	}
-	return name
 }
 
 // truncateLeft shortens s to limit characters. It keeps the end, where names usually differ.
@@ -183,13 +178,6 @@ func count(n *int64) string {
 	return fmt.Sprint(*n)
 }
 
-func sizeOf(n *int64) string {
-	if n == nil {
-		return "-"
-	}
-	return size(*n)
-}
-
 func share(x *float64) string {
 	if x == nil {
 		return "-"
@@ -197,17 +185,7 @@ func share(x *float64) string {
 	return fmt.Sprintf("%.0f %%", 100**x)
 }
 
-func size(n int64) string {
-	for _, u := range []struct {
-		unit string
-		size int64
-	}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}} {
-		if n >= u.size {
-			return fmt.Sprintf("%.1f %s", float64(n)/float64(u.size), u.unit)
-		}
-	}
-	return fmt.Sprintf("%d B", n)
-}
+func size(n int64) string { return humanize.IBytes(uint64(n)) }
 
 // printWrapped prints a labeled line with a hanging indent.
 func wrapped(w io.Writer, word, line string) {

@@ -30,9 +30,9 @@ type uiCmd struct {
 	coordinator `embed:""`
 	Bucket      string `help:"Bucket of the jobs: a folder or URL." default:".sabot" placeholder:"URL"`
 	Job         string `help:"Show this job only (default: all jobs of the bucket)." placeholder:"NAME"`
-	Listen      string `help:"Address of the page (default ${default}). Port 0: any free one." default:"127.0.0.1:8600" placeholder:"HOST:PORT"`
-	HTTPToken   string `name:"http-token-file" help:"File with the token that readers of the page need (default: the token itself in $SABOT_HTTP_TOKEN). Without one, only this machine can read it." placeholder:"FILE"`
-	Open        bool   `help:"Open the page in the browser, if there is a terminal." default:"true" negatable:""`
+	Listen      string `help:"Listen address (default ${default}). Port 0 picks a free port." default:"127.0.0.1:8600" placeholder:"HOST:PORT"`
+	HTTPToken   string `name:"http-token-file" help:"File with the token for read access (default: the token itself in $SABOT_HTTP_TOKEN). Without a token, only local clients have access." placeholder:"FILE"`
+	Open        bool   `help:"Open a browser when run from a terminal." default:"true" negatable:""`
 }
 
 // Run serves the web UI until it is interrupted.
@@ -65,7 +65,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 		err = fmt.Errorf("%w: choose another address with --listen", err)
 	}
 	if err != nil {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("serve the page: %w", err))
+		return sabot.WithKind(sabot.Invalid, fmt.Errorf("serve the web UI: %w", err))
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -77,7 +77,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 		openBrowser(ctx, address)
 	}
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve the page: %w", err)
+		return fmt.Errorf("serve the web UI: %w", err)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
 	}, options...)...)
 	if err != nil {
-		fmt.Fprintln(stderr, "error:", err)
+		fmt.Fprintln(stderr, "error: invalid flag definition:", err)
 		return nil, 2
 	}
 	parsed, err := parser.Parse(args)
@@ -38,8 +38,10 @@ func Parse(grammar any, args []string, stdout, stderr io.Writer, options ...kong
 
 // helpHint points to the help of the subcommand that failed to parse.
 func helpHint(program string, err error) string {
-	if p := (*kong.ParseError)(nil); errors.As(err, &p) && p.Context != nil && p.Context.Selected() != nil {
-		return fmt.Sprintf("Run %s --help for its arguments and flags.", p.Context.Selected().FullPath())
+	if p := (*kong.ParseError)(nil); errors.As(err, &p) && p.Context != nil {
+		if cmd := p.Context.Selected(); cmd != nil && cmd != p.Context.Model.DefaultCmd {
+			return fmt.Sprintf("Run %s --help for its arguments and flags.", cmd.FullPath())
+		}
 	}
-	return fmt.Sprintf("Run %s --help for a list of commands.", program)
+	return fmt.Sprintf("Run %s --help for a list of commands and flags.", program)
 }

@@ -69,7 +69,7 @@ func (j Job) Lambda() ([]Item, error) {
 	invocations := month.Seconds() / j.Interval.Seconds()
 	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // CPU seconds per invocation
 	if busy > lambdaProcessors*j.Interval.Seconds()*most {
-		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d processors",
+		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs",
 			j.Rate, lambdaProcessors)
 	}
 	requests := invocations * (InvocationReads*readRequest + InvocationWrites*writeRequest)
@@ -77,7 +77,7 @@ func (j Job) Lambda() ([]Item, error) {
 		requests = invocations * IdleReads * readRequest
 	}
 	return []Item{
-		{"Lambda: processor time", invocations * (busy + invocationStart.Seconds()) * lambdaSecond},
+		{"Lambda: CPU time", invocations * (busy + invocationStart.Seconds()) * lambdaSecond},
 		{"Lambda: invocations", invocations * lambdaCall},
 		{"S3: requests for state", requests},
 	}, nil

@@ -126,7 +126,7 @@ func (f *Fleet) stop(m *member) {
 		return
 	}
 	m.stopping = true
-	f.Log.Info("stopping a process after a last checkpoint", "name", m.name)
+	f.Log.Info("stopping process", "name", m.name)
 	_ = m.cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has ended
 }
 
