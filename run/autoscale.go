@@ -13,33 +13,33 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
-const sampleEvery = time.Second
+const sampleInterval = time.Second
 
 // autoscaler samples the job's load on the leader and serves the recommended worker count at
 // /v1/scaling. It starts no workers itself.
-type autoscale struct {
+type autoscaler struct {
 	clock   clock.Clock
 	tracker *scaling.Tracker
-	last    atomic.Pointer[measured] // nil until this process leads
+	last    atomic.Pointer[measurement] // nil until this process leads
 }
 
-type measured struct {
+type measurement struct {
 	scaling.Status
 	lag time.Duration // -1: unknown
 }
 
-func newAutoscale(l scaling.Limits, c clock.Clock) *autoscale {
-	return &autoscale{clock: c, tracker: scaling.NewTracker(l)}
+func newAutoscaler(l scaling.Limits, c clock.Clock) *autoscaler {
+	return &autoscaler{clock: c, tracker: scaling.NewTracker(l)}
 }
 
 // run samples the load until ctx is canceled.
-func (a *autoscale) run(ctx context.Context, d *coord.Driver) {
+func (a *autoscaler) run(ctx context.Context, d *coord.Driver) {
 	for {
 		if st, err := d.Status(ctx); err == nil {
 			sample, lag := sampleOf(st, a.clock.Now())
-			a.last.Store(&measured{a.tracker.Observe(sample), lag})
+			a.last.Store(&measurement{a.tracker.Observe(sample), lag})
 		}
-		if a.clock.Sleep(ctx, sampleEvery) != nil {
+		if a.clock.Sleep(ctx, sampleInterval) != nil {
 			return
 		}
 	}
@@ -106,7 +106,7 @@ type decision struct {
 }
 
 // decision returns the latest recommendation, however old. ok is false before the first sample.
-func (a *autoscale) decision() (d decision, ok bool) {
+func (a *autoscaler) decision() (d decision, ok bool) {
 	m := a.last.Load()
 	if m == nil {
 		return d, false
@@ -134,7 +134,7 @@ func (a *autoscale) decision() (d decision, ok bool) {
 }
 
 // ServeHTTP implements http.Handler.
-func (a *autoscale) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+func (a *autoscaler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	d, ok := a.decision()
 	if !ok {
 		http.Error(w, "this coordinator is a standby: ask the leader", http.StatusServiceUnavailable)

@@ -189,12 +189,12 @@ func slowCluster(t *testing.T, perSecond int64) *cluster {
 }
 
 // autoscaler starts the autoscaler of a coordinator, as coordinate does if --http is given.
-func (c *cluster) autoscaler(p *process) (a *autoscale, end func()) {
+func (c *cluster) autoscaler(p *process) (a *autoscaler, end func()) {
 	for p.driver.Load() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
-	a = newAutoscale(scaling.Limits{}, clock.Real())
+	a = newAutoscaler(scaling.Limits{}, clock.Real())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -207,7 +207,7 @@ func (c *cluster) autoscaler(p *process) (a *autoscale, end func()) {
 }
 
 // scalingDecision returns the answer of /v1/scaling.
-func scalingDecision(t *testing.T, a *autoscale) (d decision) {
+func scalingDecision(t *testing.T, a *autoscaler) (d decision) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	a.ServeHTTP(w, httptest.NewRequest("GET", "/v1/scaling", nil))

@@ -182,7 +182,7 @@ func TestDiskCacheDropsCorruptPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = c.Close()
-	id := (&localRun{opt: Options{Bucket: ".sabot"}}).bucketIdentity()
+	id := (&jobProcess{opt: Options{Bucket: ".sabot"}}).bucketIdentity()
 	c, err = diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: id})
 	if err != nil || c.Stats().Found == 0 {
 		t.Fatalf("open the cache of the run: %v, %+v", err, c.Stats())
@@ -269,7 +269,7 @@ func TestDiskCacheDefaults(t *testing.T) {
 		if err := c.o.defaults(); err != nil {
 			t.Fatal(err)
 		}
-		r := &localRun{opt: c.o, bucket: place{mem.New(), c.remote}}
+		r := &jobProcess{opt: c.o, bucket: place{mem.New(), c.remote}}
 		cache := r.openCache()
 		if (cache != nil) != (c.under != "") {
 			t.Errorf("%s: has a cache: %v", c.what, cache != nil)

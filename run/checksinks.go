@@ -54,14 +54,14 @@ func hasPublished(manifest *pb.Manifest, sink string) bool {
 }
 
 // sinkNotice deduplicates notices, because a sink may be checked several times during startup.
-func (r *localRun) sinkNotice(text string) {
+func (r *jobProcess) sinkNotice(text string) {
 	if _, shown := r.sinkNotices.LoadOrStore(text, true); !shown {
 		r.opt.Notice(text)
 	}
 }
 
 // sinkChecks returns the checks for the named sinks, or for all sinks if names is nil.
-func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names map[string]bool) (all []sinkCheck) {
+func (r *jobProcess) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names map[string]bool) (all []sinkCheck) {
 	for _, n := range graph.Nodes {
 		c, ok := n.Spec.Impl.(connectors.Checker)
 		if ok && n.Spec.Sink != nil && (names == nil || names[n.Spec.Name]) {
@@ -76,19 +76,19 @@ func (r *localRun) sinkChecks(graph *planner.Graph, manifest *pb.Manifest, names
 }
 
 // checkSinks validates the named sinks, or all sinks if names is nil, before their first use.
-func (r *localRun) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest,
+func (r *jobProcess) checkSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest,
 	names map[string]bool) error {
 	env.Notice = r.sinkNotice
-	var bad []error
+	var errs []error
 	for _, c := range r.sinkChecks(graph, manifest, names) {
-		bad = append(bad, c.run(ctx, env))
+		errs = append(errs, c.run(ctx, env))
 	}
-	return errors.Join(bad...)
+	return errors.Join(errs...)
 }
 
 const (
 	// recheckTimeout bounds the time that recheckSinks adds to startup.
-	recheckPatience = 10 * time.Second
+	recheckTimeout = 10 * time.Second
 	// A server that has just restarted may not have loaded all topics or tables, so a sink is
 	// rejected only after several failed checks.
 	rechecks     = 4
@@ -98,14 +98,14 @@ const (
 // recheckSinks validates the sinks of a resumed job, because a topic or table may have been deleted
 // or a permission revoked. An unreachable destination is not an error: its rows stay in the bucket,
 // and the job's status shows the cause. Failover skips the checks, since the job was just running.
-func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
-	if r.stoodBy != "" {
+func (r *jobProcess) recheckSinks(ctx context.Context, env connectors.Env, graph *planner.Graph, manifest *pb.Manifest) error {
+	if r.standbyFingerprint != "" {
 		return nil
 	}
 	env.Notice = r.sinkNotice
-	within, cancel := context.WithTimeout(ctx, recheckPatience)
+	within, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	var bad []error
+	var errs []error
 	for _, c := range r.sinkChecks(graph, manifest, nil) {
 		err := c.run(within, env)
 		for range rechecks - 1 {
@@ -119,10 +119,10 @@ func (r *localRun) recheckSinks(ctx context.Context, env connectors.Env, graph *
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case within.Err() == nil && sabot.KindOf(err) != sabot.Retry:
-			bad = append(bad, err)
+			errs = append(errs, err)
 		default:
 			r.opt.Notice(fmt.Sprintf("Cannot be reached yet, so its rows wait in the bucket: %v", err))
 		}
 	}
-	return errors.Join(bad...)
+	return errors.Join(errs...)
 }

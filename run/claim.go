@@ -31,7 +31,7 @@ type destination struct {
 const deadLetters = "dead-letters"
 
 // destinations returns the distinct destinations of the job's committed sinks.
-func (r *localRun) destinations() (out []destination) {
+func (r *jobProcess) destinations() (out []destination) {
 	add := func(name string, sink any) {
 		s, ok := sink.(connectors.OwnedSink)
 		if ok && !slices.ContainsFunc(out, func(d destination) bool { return d.Place() == s.Place() }) {
@@ -49,21 +49,21 @@ func (r *localRun) destinations() (out []destination) {
 
 // claimant is a run that is about to publish to a destination.
 type claimant struct {
-	me       connectors.Owner
+	self     connectors.Owner
 	earlier  []string // previous runs of the job in the same bucket; the run replaces their outputs
-	begins   bool     // the run is new and has published nothing
+	isNew    bool     // the run is new and has published nothing
 	fresh    bool     // the run was started with --fresh
 	existing string   // refuseExisting, adoptExisting or replaceExisting
 }
 
 // isSelf reports whether o is this run or one of its predecessors.
-func (c claimant) mine(o connectors.Owner) bool {
-	return o.Job == c.me.Job && (o.Run == c.me.Run || slices.Contains(c.earlier, o.Run))
+func (c claimant) isSelf(o connectors.Owner) bool {
+	return o.Job == c.self.Job && (o.Run == c.self.Run || slices.Contains(c.earlier, o.Run))
 }
 
 // isOrphan reports whether o is a run of the same job whose state was deleted from this bucket.
-func (c claimant) orphan(o connectors.Owner) bool {
-	return !c.mine(o) && o.Job == c.me.Job && (o.State == c.me.State || o.State == "")
+func (c claimant) isOrphan(o connectors.Owner) bool {
+	return !c.isSelf(o) && o.Job == c.self.Job && (o.State == c.self.State || o.State == "")
 }
 
 // verdict is the outcome of a claim.
@@ -71,11 +71,11 @@ type verdict struct {
 	settled bool                   // the run is already an owner
 	owners  []connectors.Owner     // the owners to record
 	remove  []connectors.Published // outputs to delete before the run starts
-	refused []rival                // owners that block the run; empty if the claim is granted
+	refused []conflict             // owners that block the run; empty if the claim is granted
 }
 
 // conflict is another run that owns a destination, with any outputs that it has published.
-type rival struct {
+type conflict struct {
 	connectors.Owner
 	outputs []connectors.Published
 }
@@ -86,45 +86,45 @@ type rival struct {
 // run would duplicate rows in the destination, so the user must choose a policy first.
 func (c claimant) decide(owners []connectors.Owner, held []connectors.Published) verdict {
 	var v verdict
-	known := slices.ContainsFunc(owners, c.mine)
+	known := slices.ContainsFunc(owners, c.isSelf)
 	for _, o := range owners {
 		outputs := slices.DeleteFunc(slices.Clone(held), func(p connectors.Published) bool {
 			return p.Owner.Job != o.Job || p.Owner.Run != o.Run
 		})
 		switch {
-		case o.Job == c.me.Job && o.Run == c.me.Run:
+		case o.Job == c.self.Job && o.Run == c.self.Run:
 			continue // recorded again below
-		case c.mine(o):
+		case c.isSelf(o):
 			v.owners = append(v.owners, o) // its outputs are deleted once the new run is committed
-		case c.orphan(o) && len(outputs) == 0:
+		case c.isOrphan(o) && len(outputs) == 0:
 			// The orphan has left nothing behind, so drop its record.
-		case c.orphan(o) && c.fresh, c.begins && c.existing == replaceExisting:
+		case c.isOrphan(o) && c.fresh, c.isNew && c.existing == replaceExisting:
 			v.remove = append(v.remove, outputs...)
 		case known || c.existing == adoptExisting:
 			v.owners = append(v.owners, o)
 		default:
-			v.refused = append(v.refused, rival{o, outputs})
+			v.refused = append(v.refused, conflict{o, outputs})
 		}
 	}
-	v.owners = append(v.owners, c.me)
+	v.owners = append(v.owners, c.self)
 	return v
 }
 
 // claimant returns the claimant for manifest's run. old is the last committed manifest, or nil.
-func (r *localRun) claimant(old, manifest *pb.Manifest) claimant {
+func (r *jobProcess) claimant(old, manifest *pb.Manifest) claimant {
 	c := claimant{
-		me: connectors.Owner{
+		self: connectors.Owner{
 			Job:   manifest.Job,
 			Run:   manifest.Run,
 			State: r.bucketIdentity(),
 			Since: r.opt.Clock.Now().UTC().Truncate(time.Second),
 		},
-		begins:   old == nil || old.Run != manifest.Run || old.Cloned,
+		isNew:    old == nil || old.Run != manifest.Run || old.Cloned,
 		fresh:    r.opt.Fresh,
 		existing: r.opt.Existing,
 	}
-	if host, err := os.Hostname(); err == nil && !strings.Contains(c.me.State, "://") {
-		c.me.State += " on " + host
+	if host, err := os.Hostname(); err == nil && !strings.Contains(c.self.State, "://") {
+		c.self.State += " on " + host
 	}
 	if old != nil {
 		c.earlier = append(slices.Clone(old.OldRuns), old.Run)
@@ -135,7 +135,7 @@ func (r *localRun) claimant(old, manifest *pb.Manifest) claimant {
 // claim registers the run as an owner of all its destinations before the first commit. It asks the
 // user once to confirm every deletion: the given deletions, replaced outputs, and the outputs that
 // --fresh deletes after the commit.
-func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed ...removal) error {
+func (r *jobProcess) claim(ctx context.Context, old, manifest *pb.Manifest, deletions ...removal) error {
 	c := r.claimant(old, manifest)
 	var refused []error
 	if r.opt.Fresh && old != nil {
@@ -143,14 +143,14 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 		if err != nil {
 			return err
 		}
-		doomed = append(files, doomed...)
+		deletions = append(files, deletions...)
 	}
 	// Examine all destinations before changing any, so that nothing is deleted if a claim fails or
 	// the user declines.
 	var todo []destination
 	for _, d := range r.destinations() {
 		v, _, err := c.examine(ctx, d)
-		if v.settled || c.unanswered(r, d, err) {
+		if v.settled || c.canDefer(r, d, err) {
 			continue
 		}
 		todo = append(todo, d)
@@ -158,19 +158,19 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 		case err != nil:
 			refused = append(refused, fmt.Errorf("sink %q: %w", d.sink, err))
 		case len(v.refused) > 0:
-			refused = append(refused, fmt.Errorf("sink %q: %w", d.sink, c.refusal(d.Place(), v.refused)))
+			refused = append(refused, fmt.Errorf("sink %q: %w", d.sink, c.conflictError(d.Place(), v.refused)))
 		case len(v.remove) > 0:
-			doomed = append(doomed, removal{d.Place(), v.remove})
+			deletions = append(deletions, removal{d.Place(), v.remove})
 		}
 	}
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	if err := r.confirm(ctx, doomed); err != nil {
+	if err := r.confirm(ctx, deletions); err != nil {
 		return err
 	}
 	for _, d := range todo {
-		if err := c.take(ctx, r, d); err != nil && !c.unanswered(r, d, err) {
+		if err := c.acquire(ctx, r, d); err != nil && !c.canDefer(r, d, err) {
 			return fmt.Errorf("sink %q: %w", d.sink, err)
 		}
 	}
@@ -179,8 +179,8 @@ func (r *localRun) claim(ctx context.Context, old, manifest *pb.Manifest, doomed
 
 // canDefer reports whether a failed ownership check can wait until the next start. A resumed run
 // may process rows while its destination is unreachable, but a new run must know the owners.
-func (c claimant) unanswered(r *localRun, d destination, err error) bool {
-	if k := sabot.KindOf(err); err == nil || c.begins || k == sabot.Invalid || k == sabot.Corrupt {
+func (c claimant) canDefer(r *jobProcess, d destination, err error) bool {
+	if k := sabot.KindOf(err); err == nil || c.isNew || k == sabot.Invalid || k == sabot.Corrupt {
 		return false
 	}
 	r.opt.Log.Warn("resuming without checking the owners of the output", "sink", d.sink, "error", err)
@@ -206,10 +206,10 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 				owners = append(owners, p.Owner)
 			}
 		}
-		if !c.begins && !slices.ContainsFunc(owners, c.mine) {
-			owners = append(owners, c.me)
+		if !c.isNew && !slices.ContainsFunc(owners, c.isSelf) {
+			owners = append(owners, c.self)
 		}
-	case c.begins || !slices.ContainsFunc(owners, c.mine):
+	case c.isNew || !slices.ContainsFunc(owners, c.isSelf):
 		if held, err = d.Published(ctx, owners); err != nil {
 			return v, "", err
 		}
@@ -223,14 +223,14 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 const claimAttempts = 10
 
 // acquire deletes the outputs that the claim replaces, then compare-and-swaps the owner record.
-func (c claimant) take(ctx context.Context, r *localRun, d destination) error {
+func (c claimant) acquire(ctx context.Context, r *jobProcess, d destination) error {
 	for attempt := 1; ; attempt++ {
 		v, version, err := c.examine(ctx, d)
 		if err != nil || v.settled {
 			return err
 		}
 		if len(v.refused) > 0 { // another run has claimed the destination in the meantime
-			return c.refusal(d.Place(), v.refused)
+			return c.conflictError(d.Place(), v.refused)
 		}
 		for _, p := range v.remove {
 			if err := d.Remove(ctx, p.Names); err != nil {

@@ -32,93 +32,93 @@ func TestClaims(t *testing.T) {
 		removed []string           // runs
 		refused []string           // runs
 	}{
-		"an empty folder": {claim: claimant{begins: true}, want: []connectors.Owner{me}},
+		"an empty folder": {claim: claimant{isNew: true}, want: []connectors.Owner{me}},
 		"a resumed run": {
 			owners: []connectors.Owner{me, other},
 			held:   []connectors.Owner{me, other},
 			want:   []connectors.Owner{other, me},
 		},
 		"state lost": {
-			claim:   claimant{begins: true},
+			claim:   claimant{isNew: true},
 			owners:  []connectors.Owner{r1},
 			held:    []connectors.Owner{r1},
 			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"state lost, --fresh": {
-			claim:   claimant{begins: true, fresh: true},
+			claim:   claimant{isNew: true, fresh: true},
 			owners:  []connectors.Owner{r1},
 			held:    []connectors.Owner{r1},
 			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"state lost, adopt": {
-			claim:  claimant{begins: true, existing: adoptExisting},
+			claim:  claimant{isNew: true, existing: adoptExisting},
 			owners: []connectors.Owner{r1},
 			held:   []connectors.Owner{r1},
 			want:   []connectors.Owner{r1, me},
 		},
 		"crashed before its first commit": {
-			claim:  claimant{begins: true},
+			claim:  claimant{isNew: true},
 			owners: []connectors.Owner{r1},
 			want:   []connectors.Owner{me},
 		},
 		"--fresh keeps the earlier run until the new one is committed": {
-			claim:  claimant{begins: true, fresh: true, earlier: []string{"r1"}},
+			claim:  claimant{isNew: true, fresh: true, earlier: []string{"r1"}},
 			owners: []connectors.Owner{r1},
 			held:   []connectors.Owner{r1},
 			want:   []connectors.Owner{r1, me},
 		},
 		"--fresh removes adopted outputs": {
-			claim:   claimant{begins: true, fresh: true, earlier: []string{"r1"}},
+			claim:   claimant{isNew: true, fresh: true, earlier: []string{"r1"}},
 			owners:  []connectors.Owner{r0, r1, other},
 			held:    []connectors.Owner{r0, r1, other},
 			want:    []connectors.Owner{r1, other, me},
 			removed: []string{"r0"},
 		},
 		"another bucket": {
-			claim:   claimant{begins: true},
+			claim:   claimant{isNew: true},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, nothing published yet": {
-			claim:   claimant{begins: true},
+			claim:   claimant{isNew: true},
 			owners:  []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, --fresh alone": {
-			claim:   claimant{begins: true, fresh: true},
+			claim:   claimant{isNew: true, fresh: true},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
 			refused: []string{"r1"},
 		},
 		"another bucket, replace": {
-			claim:   claimant{begins: true, existing: replaceExisting},
+			claim:   claimant{isNew: true, existing: replaceExisting},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"a folder without a record, --fresh": {
-			claim:   claimant{begins: true, fresh: true},
+			claim:   claimant{isNew: true, fresh: true},
 			owners:  []connectors.Owner{legacy},
 			held:    []connectors.Owner{legacy},
 			want:    []connectors.Owner{me},
 			removed: []string{"r1"},
 		},
 		"another job": {
-			claim:   claimant{begins: true},
+			claim:   claimant{isNew: true},
 			owners:  []connectors.Owner{other},
 			held:    []connectors.Owner{other},
 			want:    []connectors.Owner{me},
 			refused: []string{"r9"},
 		},
 		"another job, --fresh": {
-			claim:   claimant{begins: true, fresh: true},
+			claim:   claimant{isNew: true, fresh: true},
 			owners:  []connectors.Owner{other},
 			held:    []connectors.Owner{other},
 			want:    []connectors.Owner{me},
@@ -140,7 +140,7 @@ func TestClaims(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			c.claim.me = me
+			c.claim.self = me
 			var held []connectors.Published
 			for _, o := range c.held {
 				held = append(held, connectors.Published{Owner: o, Sink: "out", Names: []string{o.Run}, Bytes: 1})

@@ -10,11 +10,11 @@ import (
 )
 
 // reportInterval ensures a data point in each minute, which is the period of CloudWatch alarms.
-const reportEvery = 30 * time.Second
+const reportInterval = 30 * time.Second
 
 // reportMetrics writes the coordinator's CloudWatch metrics until ctx is canceled.
-func (r *localRun) reportMetrics(ctx context.Context, d *coord.Driver) {
-	for r.opt.Clock.Sleep(ctx, reportEvery) == nil {
+func (r *jobProcess) reportMetrics(ctx context.Context, d *coord.Driver) {
+	for r.opt.Clock.Sleep(ctx, reportInterval) == nil {
 		now := r.opt.Clock.Now()
 		var metrics []cloudwatch.Metric
 		if manifest := d.Manifest(); manifest != nil {

@@ -24,23 +24,23 @@ const (
 	// per worker.
 	settleTime = 500 * time.Millisecond
 	// heartbeatTimeout is how long a worker may be unresponsive before its work is reassigned.
-	silenceTime = 5 * time.Second
+	heartbeatTimeout = 5 * time.Second
 	// Bounds of the exponential backoff between attempts to reach a coordinator.
-	firstRedial = 20 * time.Millisecond
-	lastRedial  = 500 * time.Millisecond
+	minRedial = 20 * time.Millisecond
+	maxRedial = 500 * time.Millisecond
 	// stopTimeout is how long a stopping worker tries to reach a coordinator for a handoff.
-	stopPatience = 2 * time.Second
+	stopTimeout = 2 * time.Second
 	// upgradeTimeout is how long a worker tolerates a graph mismatch. The coordinator may be about
 	// to commit the worker's graph.
-	changePatience = 3 * time.Second
+	upgradeTimeout = 3 * time.Second
 )
 
 // acceptFunc attaches connecting workers to the driver until ctx is canceled. The leadership is nil
 // if the bucket is private to this process.
-type accept func(context.Context, *coord.Driver, objstore.Leadership) error
+type acceptFunc func(context.Context, *coord.Driver, objstore.Leadership) error
 
 // dialFunc connects a worker to its job's coordinator.
-type dial func(context.Context) (workerConn, error)
+type dialFunc func(context.Context) (workerConn, error)
 
 type workerConn interface {
 	worker.Coordinator
@@ -53,7 +53,7 @@ var errDrainCluster = sabot.WithKind(sabot.Invalid,
 
 // open validates the job, opens its bucket and starts telemetry. The caller must call the returned
 // function to release these resources.
-func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), error) {
+func open(ctx context.Context, job *sabot.Job, o Options) (*jobProcess, func(), error) {
 	if err := o.defaults(); err != nil {
 		return nil, nil, err
 	}
@@ -74,7 +74,7 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 		}
 		done = func() { _ = bucket.Close() } // all writes have completed
 	}
-	r := &localRun{opt: o, job: job, plan: plan, bucket: bucket, paths: checkpoint.NewPaths(plan.Job)}
+	r := &jobProcess{opt: o, job: job, plan: plan, bucket: bucket, paths: checkpoint.NewPaths(plan.Job)}
 	stop, err := r.observe(ctx)
 	if err != nil {
 		done()
@@ -91,11 +91,11 @@ func open(ctx context.Context, job *sabot.Job, o Options) (*localRun, func(), er
 }
 
 // runCoordinator runs a coordinator until the job finishes, ctx is canceled or an error occurs.
-func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (Result, error) {
+func runCoordinator(ctx context.Context, job *sabot.Job, o Options, listen acceptFunc) (Result, error) {
 	if o.Drain {
 		return Result{}, errDrainCluster
 	}
-	o.role = coordinates
+	o.role = roleCoordinator
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r, done, err := open(ctx, job, o)
 	if err != nil {
@@ -111,7 +111,7 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	if leader != nil {
 		defer func() { _ = leader.Release() }() // on failure, the lease expires by itself
 	}
-	graph, manifest, version, before, err := r.begin(ctx)
+	graph, manifest, version, before, err := r.start(ctx)
 	if err != nil || manifest == nil {
 		return before, err
 	}
@@ -121,14 +121,14 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	// canceled or the leadership is lost.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
-	var asides sync.WaitGroup
+	var background sync.WaitGroup
 	if r.scale != nil {
-		asides.Go(func() { r.scale.run(work, driver) })
+		background.Go(func() { r.scale.run(work, driver) })
 	}
 	if r.opt.metrics != nil {
-		asides.Go(func() { r.reportMetrics(work, driver) })
+		background.Go(func() { r.reportMetrics(work, driver) })
 	}
-	asides.Go(func() {
+	background.Go(func() {
 		if err := listen(work, driver, leader); err != nil {
 			stop(err)
 		}
@@ -137,9 +137,9 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 	last, err := driver.Run(work, manifest, version)
 	cause := context.Cause(work)
 	stop(nil)
-	asides.Wait()
-	res, err := r.outcome(ctx, last, cause, err)
-	if err == nil && res.Finished && r.more {
+	background.Wait()
+	res, err := r.finish(ctx, last, cause, err)
+	if err == nil && res.Finished && r.moreInput {
 		r.opt.Notice("There is more input: start the coordinator and the workers again to read it.")
 	}
 	return res, err
@@ -147,16 +147,16 @@ func coordinate(ctx context.Context, job *sabot.Job, o Options, listen accept) (
 
 // start returns the first manifest to commit and the version of CURRENT that it replaces, retrying
 // through outages. If the job has already finished, it returns a nil manifest and the job's result.
-func (r *localRun) begin(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
+func (r *jobProcess) start(ctx context.Context) (graph *planner.Graph, manifest *pb.Manifest, version objstore.Version,
 	before Result, err error) {
-	err = r.persist(ctx, func() (err error) {
-		graph, manifest, version, before, err = r.beginOnce(ctx)
+	err = r.retry(ctx, func() (err error) {
+		graph, manifest, version, before, err = r.tryStart(ctx)
 		return err
 	})
 	return graph, manifest, version, before, err
 }
 
-func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest, objstore.Version, Result, error) {
+func (r *jobProcess) tryStart(ctx context.Context) (*planner.Graph, *pb.Manifest, objstore.Version, Result, error) {
 	old, version, err := r.store.Read(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		old, err = nil, nil
@@ -166,18 +166,18 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 	}
 	// A standby usually has the same flags as the leader, which has already applied these one-time
 	// actions.
-	if old != nil && r.opt.Fresh && r.stoodBy != "" && r.opt.role == coordinates {
+	if old != nil && r.opt.Fresh && r.standbyFingerprint != "" && r.opt.role == roleCoordinator {
 		r.opt.Notice("Ignoring --fresh: another coordinator ran the job while this one was a standby, " +
 			"so this one continues it.")
 		r.opt.Fresh = false
 	}
-	if r.stoodBy != "" && r.opt.role == coordinates && len(r.opt.Resnapshot) > 0 {
+	if r.standbyFingerprint != "" && r.opt.role == roleCoordinator && len(r.opt.Resnapshot) > 0 {
 		r.opt.Notice("Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
 		r.opt.Resnapshot = nil
 	}
 	graph, manifest, err := r.prepare(ctx, old)
 	if err != nil {
-		return nil, nil, "", r.result(old), r.explain(ctx, old, &unready{err, old == nil})
+		return nil, nil, "", r.result(old), r.explainFresh(ctx, old, &connectorError{err, old == nil})
 	}
 	if manifest == nil {
 		res := r.result(old)
@@ -196,9 +196,9 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 		}
 	}
 	// Claim the destinations before the first commit, so that a refused run leaves nothing behind.
-	doomed, err := r.reconcile(ctx, graph, old, manifest)
+	deletions, err := r.reconcile(ctx, graph, old, manifest)
 	if err == nil {
-		err = r.claim(ctx, old, manifest, doomed...)
+		err = r.claim(ctx, old, manifest, deletions...)
 	}
 	if err != nil {
 		return nil, nil, "", r.result(old), err
@@ -211,7 +211,7 @@ func (r *localRun) beginOnce(ctx context.Context) (*planner.Graph, *pb.Manifest,
 }
 
 // probe verifies that the bucket's conditional writes are atomic.
-func (r *localRun) probe(ctx context.Context) error {
+func (r *jobProcess) probe(ctx context.Context) error {
 	if objstore.IsVerified(r.bucket) {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (r *localRun) probe(ctx context.Context) error {
 
 // finish returns a coordinator's result, and collects garbage if the job has finished. last is the
 // last committed manifest, and cause is non-nil if the driver was canceled.
-func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err error) (Result, error) {
+func (r *jobProcess) finish(ctx context.Context, last *pb.Manifest, cause, err error) (Result, error) {
 	res := r.result(last)
 	switch {
 	case cause != nil && err != nil:
@@ -245,27 +245,27 @@ func (r *localRun) outcome(ctx context.Context, last *pb.Manifest, cause, err er
 
 // runWorker runs a worker until the job finishes, ctx is canceled or an error occurs. The worker
 // keeps its state across coordinator failovers.
-func work(ctx context.Context, job *sabot.Job, o Options, name string, connect dial) error {
+func runWorker(ctx context.Context, job *sabot.Job, o Options, name string, connect dialFunc) error {
 	if o.Drain {
 		return errDrainCluster
 	}
-	o.role = works
+	o.role = roleWorker
 	ctx = bucketurl.With(ctx, o.Buckets...)
 	r, done, err := open(ctx, job, o)
 	if err != nil {
 		return err
 	}
 	defer done()
-	r.opt.boundMemory()
+	r.opt.limitMemory()
 	defer r.openFetcher()()
 	// The worker takes a final checkpoint after ctx is canceled, so it needs its own context.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
-	go r.outlive(ctx, life, end)
-	k := clusterWorker{localRun: r, name: name, connect: connect, stop: ctx.Done(), began: r.opt.Clock.Now()}
+	go r.limitShutdown(ctx, life, end)
+	k := clusterWorker{jobProcess: r, name: name, connect: connect, stop: ctx.Done(), began: r.opt.Clock.Now()}
 	defer k.close(life)
-	wait, stopping := firstRedial, time.Duration(0)
-	var other *otherGraphError // first seen at found
+	wait, stopping := minRedial, time.Duration(0)
+	var other *graphMismatchError // first seen at found
 	var found time.Time
 	// Each iteration is a session with one coordinator. Reconnect with exponential backoff.
 	for {
@@ -277,19 +277,19 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 			found = time.Time{}
 		}
 		switch {
-		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < changePatience:
+		case errors.As(err, &other) && ctx.Err() == nil && began.Sub(found) < upgradeTimeout:
 		case end && err == nil && other != nil && k.w == nil:
 			return other // the job finished before this worker's graph was ever committed
 		case end:
 			return err
-		case ctx.Err() != nil && (k.w == nil || stopping > stopPatience):
+		case ctx.Err() != nil && (k.w == nil || stopping > stopTimeout):
 			return context.Cause(ctx) // other workers replay the uncommitted input
 		case life.Err() != nil:
 			return context.Cause(life)
 		}
 		r.opt.Log.Info("looking for the coordinator", "wait", wait, "error", err)
-		if r.opt.Clock.Now().Sub(began) > lastRedial {
-			wait = firstRedial
+		if r.opt.Clock.Now().Sub(began) > maxRedial {
+			wait = minRedial
 		}
 		if err := r.opt.Clock.Sleep(life, wait); err != nil {
 			return context.Cause(life)
@@ -297,12 +297,12 @@ func work(ctx context.Context, job *sabot.Job, o Options, name string, connect d
 		if ctx.Err() != nil {
 			stopping += wait
 		}
-		wait = min(2*wait, lastRedial)
+		wait = min(2*wait, maxRedial)
 	}
 }
 
 // limitShutdown cancels life on an abort, or drainTimeout after ctx is canceled.
-func (r *localRun) outlive(ctx, life context.Context, end context.CancelCauseFunc) {
+func (r *jobProcess) limitShutdown(ctx, life context.Context, end context.CancelCauseFunc) {
 	select {
 	case <-ctx.Done():
 	case <-r.opt.Abort:
@@ -323,9 +323,9 @@ func (r *localRun) outlive(ctx, life context.Context, end context.CancelCauseFun
 
 // clusterWorker holds a worker's state across coordinator sessions.
 type clusterWorker struct {
-	*localRun
+	*jobProcess
 	name    string
-	connect dial
+	connect dialFunc
 	stop    <-chan struct{}
 	w       *worker.Worker // nil if it holds no state
 	run     string         // the run that w belongs to
@@ -334,7 +334,7 @@ type clusterWorker struct {
 
 // reopenTimeout is how long a new worker waits for a coordinator to reopen a finished job for new
 // input.
-const reopenPatience = 10 * time.Second
+const reopenTimeout = 10 * time.Second
 
 func (k *clusterWorker) close(ctx context.Context) {
 	if k.w != nil {
@@ -351,7 +351,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 		return sabot.KindOf(err) == sabot.Invalid, err // the first manifest may not be committed yet
 	}
 	if manifest.FinishedUs != 0 {
-		if k.w == nil && k.opt.Clock.Now().Sub(k.began) < reopenPatience {
+		if k.w == nil && k.opt.Clock.Now().Sub(k.began) < reopenTimeout {
 			return false, errors.New("the job has finished, and no coordinator has reopened it yet")
 		}
 		return true, nil // the job finished while this worker was disconnected
@@ -366,7 +366,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 		k.tools.Store(&t)
 		defer k.tools.Store(nil)
 	}
-	if err := k.make(ctx, manifest); err != nil {
+	if err := k.ensureWorker(ctx, manifest); err != nil {
 		return true, err
 	}
 	// State survives a lost connection. After any other retryable error, it is reloaded from the
@@ -379,7 +379,7 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 		return true, nil // the coordinator has released the worker
 	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the schema
 		k.close(ctx)
-		return true, &otherGraphError{err}
+		return true, &graphMismatchError{err}
 	case errors.Is(err, ErrAborted), kind == sabot.Invalid, kind == sabot.Corrupt:
 		return true, err
 	}
@@ -389,12 +389,12 @@ func (k *clusterWorker) serve(ctx context.Context) (end bool, err error) {
 
 // graphMismatchError reports that a worker's graph differs from the committed graph. It is
 // transient during an upgrade.
-type otherGraphError struct{ error }
+type graphMismatchError struct{ error }
 
-func (e *otherGraphError) Unwrap() error { return e.error }
+func (e *graphMismatchError) Unwrap() error { return e.error }
 
 // ensureWorker creates the worker unless it already exists for manifest's run.
-func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
+func (k *clusterWorker) ensureWorker(ctx context.Context, manifest *pb.Manifest) error {
 	if k.w != nil && k.run == manifest.Run {
 		return nil
 	}
@@ -413,7 +413,7 @@ func (k *clusterWorker) make(ctx context.Context, manifest *pb.Manifest) error {
 			"start it with the same program and parameters as the coordinator", k.name))
 	}
 	if err != nil {
-		return &otherGraphError{err}
+		return &graphMismatchError{err}
 	}
 	k.w, k.run = k.newWorker(k.name, graph, k.stop), manifest.Run
 	return nil

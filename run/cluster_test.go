@@ -406,7 +406,7 @@ func TestClusterOfWorkersThatDie(t *testing.T) {
 			job := []func(*ledger) *sabot.Job{meterJob, meetingJob}[(seed+1)/2%2]
 			c := newCluster(t, func() *sabot.Job { return job(l) })
 			// Half of the seeds allow so few unread exchange bytes that sources must wait for consumers.
-			c.opt.Rate, c.opt.unread = 8000, []int64{0, 4 << 10}[seed%2]
+			c.opt.Rate, c.opt.maxInFlight = 8000, []int64{0, 4 << 10}[seed%2]
 			total.Add(c.survive(rand.New(rand.NewPCG(seed, 9))))
 			l.check()
 			c.fsck()

@@ -117,7 +117,7 @@ func (c *cluster) coordinator() *process {
 	opt.Store, opt.Abort = c.bucket, p.abort
 	c.wg.Go(func() {
 		defer close(p.ended)
-		p.res, p.err = coordinate(c.ctx, c.job(), opt,
+		p.res, p.err = runCoordinator(c.ctx, c.job(), opt,
 			func(ctx context.Context, driver *coord.Driver, _ objstore.Leadership) error {
 				p.driver.Store(driver)
 				var hangUp []func()
@@ -220,7 +220,7 @@ func (c *cluster) worker(name string) *process {
 		defer close(p.ended)
 		ctx, cancel := context.WithCancelCause(c.ctx)
 		defer cancel(nil)
-		p.err = work(ctx, c.job(), opt, name, func(ctx context.Context) (workerConn, error) {
+		p.err = runWorker(ctx, c.job(), opt, name, func(ctx context.Context) (workerConn, error) {
 			there, here := coord.NewPipe()
 			l := newWire()
 			select {

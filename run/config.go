@@ -53,7 +53,7 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 	for n := parent.Node(); n != nil && n.Type != kong.ApplicationNode; n = n.Parent {
 		name = n.Name + "-" + name
 	}
-	value := find(c.top, name)
+	value := findFlag(c.top, name)
 	switch {
 	case value == nil:
 		return nil, nil
@@ -68,7 +68,7 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 }
 
 // findFlag returns a flag's value in a mapping or its nested mappings, or nil.
-func find(level *yaml.Node, name string) *yaml.Node {
+func findFlag(level *yaml.Node, name string) *yaml.Node {
 	if level == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func find(level *yaml.Node, name string) *yaml.Node {
 			return value
 		}
 		if rest, ok := strings.CutPrefix(name, key+"-"); ok && value.Kind == yaml.MappingNode {
-			if v := find(value, rest); v != nil {
+			if v := findFlag(value, rest); v != nil {
 				return v
 			}
 		}
@@ -106,7 +106,7 @@ func flagNames(n *kong.Node, prefix string) (names []string) {
 }
 
 // unknown returns an error for each key in a mapping that matches no flag.
-func (c *configFile) unknown(level *yaml.Node, prefix string, flags []string) (bad []error) {
+func (c *configFile) unknown(level *yaml.Node, prefix string, flags []string) (errs []error) {
 	for i := 0; i+1 < len(level.Content); i += 2 {
 		key, value := level.Content[i], level.Content[i+1]
 		name := prefix + key.Value
@@ -115,11 +115,11 @@ func (c *configFile) unknown(level *yaml.Node, prefix string, flags []string) (b
 		case value.Kind == yaml.MappingNode && slices.ContainsFunc(flags, func(f string) bool {
 			return strings.HasPrefix(f, name+"-")
 		}):
-			bad = append(bad, c.unknown(value, name+"-", flags)...)
+			errs = append(errs, c.unknown(value, name+"-", flags)...)
 		default:
-			bad = append(bad, fmt.Errorf("%s:%d: unknown flag %s%s", c.name, key.Line, name,
+			errs = append(errs, fmt.Errorf("%s:%d: unknown flag %s%s", c.name, key.Line, name,
 				base.DidYouMean(name, flags)))
 		}
 	}
-	return bad
+	return errs
 }

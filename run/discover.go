@@ -13,7 +13,7 @@ import (
 )
 
 // discoverer returns the source's split enumerator, or nil if its splits are fixed.
-func (r *localRun) discoverer(source string) connectors.Discoverer {
+func (r *jobProcess) discoverer(source string) connectors.Discoverer {
 	for _, n := range r.plan.Nodes {
 		if n.Name == source {
 			if d, ok := n.Impl.(connectors.Discoverer); ok && d.Every() >= 0 {
@@ -26,7 +26,7 @@ func (r *localRun) discoverer(source string) connectors.Discoverer {
 
 // live reports whether a source is unbounded, so that the end of its current input closes no
 // windows.
-func (r *localRun) live(source string) bool {
+func (r *jobProcess) live(source string) bool {
 	if r.discoverer(source) != nil {
 		return true
 	}
@@ -35,7 +35,7 @@ func (r *localRun) live(source string) bool {
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func (r *localRun) discoveries() (all []coord.Discovery) {
+func (r *jobProcess) discoveries() (all []coord.Discovery) {
 	for _, n := range r.plan.Nodes {
 		if n.Source != nil && r.discoverer(n.Name) != nil {
 			all = append(all, coord.Discovery{
@@ -52,14 +52,14 @@ func (r *localRun) discoveries() (all []coord.Discovery) {
 }
 
 // listingOf returns an empty listing for src, stamped with the current time.
-func (r *localRun) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
+func (r *jobProcess) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	l := checkpoint.ListingOf(manifest, src)
 	l.At, l.IdleAfter = r.opt.Clock.Now(), r.plan.Node(src.Name).Source.Idle
 	return l
 }
 
 // list discovers a source's current splits. It does not modify manifest.
-func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
+func (r *jobProcess) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool) (checkpoint.Listing, error) {
 	env := connectors.Env{
 		Job:          r.plan.Job,
 		Run:          manifest.Run,
@@ -98,9 +98,9 @@ func (r *localRun) list(ctx context.Context, manifest *pb.Manifest, source strin
 
 // discover updates a resumed manifest with the splits that appeared while the job was stopped.
 // Sources without discovery use the result of Describe.
-func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, described map[string]described) error {
+func (r *jobProcess) discover(ctx context.Context, manifest *pb.Manifest, described map[string]sourceInfo) error {
 	if checkpoint.Closing(manifest) { // the final watermark has already been emitted
-		if r.more = r.hasMore(manifest, described); r.more {
+		if r.moreInput = r.hasMore(manifest, described); r.moreInput {
 			r.opt.Notice("There is new input. It will be read after the results of the earlier input are published.")
 		}
 		r.updateUnfinished(manifest, described)
@@ -139,7 +139,7 @@ func (r *localRun) discover(ctx context.Context, manifest *pb.Manifest, describe
 
 // updateUnfinished refreshes the sources that a closing job has yet to finish. If a file was
 // repaired, the job could never finish reading its old version.
-func (r *localRun) updateUnfinished(manifest *pb.Manifest, described map[string]described) {
+func (r *jobProcess) updateUnfinished(manifest *pb.Manifest, described map[string]sourceInfo) {
 	for _, src := range manifest.Sources {
 		if r.discoverer(src.Name) == nil && slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }) {
 			l := r.listingOf(manifest, src)
@@ -151,7 +151,7 @@ func (r *localRun) updateUnfinished(manifest *pb.Manifest, described map[string]
 
 // applyListing applies a listing to this process's first manifest. Missing splits are left to the
 // coordinator.
-func (r *localRun) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
+func (r *jobProcess) applyListing(manifest *pb.Manifest, src *pb.Source, l checkpoint.Listing) {
 	owners := append(checkpoint.Owners(manifest), manifest.Groups[0].Id)
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
 	for _, w := range checkpoint.Discovered(manifest, l, func() uint32 { return owners[0] }).Warnings {
@@ -171,7 +171,7 @@ func withSuccessors(known, described []*pb.Split) []*pb.Split {
 		slices.DeleteFunc(described, func(s *pb.Split) bool { return s.Replaces == "" && next[s.Id] == "" }))
 }
 
-func (r *localRun) archivedSplits(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[connectors.Split, error] {
+func (r *jobProcess) archivedSplits(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[connectors.Split, error] {
 	return func(yield func(connectors.Split, error) bool) {
 		if r.store == nil {
 			return

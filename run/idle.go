@@ -9,7 +9,7 @@ import (
 
 // restoreIdleness carries the idle time of splits and sources over to an --until-idle run, which
 // may be shorter than the idle timeout. Other runs restart the timeout.
-func (r *localRun) noteSilence(manifest *pb.Manifest) {
+func (r *jobProcess) restoreIdleness(manifest *pb.Manifest) {
 	now := r.opt.Clock.Now().UnixMicro()
 	for _, src := range manifest.Sources {
 		if !r.opt.UntilIdle {

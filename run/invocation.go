@@ -26,10 +26,10 @@ const (
 
 const (
 	// Bounds of the time reserved for the final checkpoint. See invocation.margin.
-	leastMargin = 2 * time.Second
-	mostMargin  = time.Minute
+	minMargin = 2 * time.Second
+	maxMargin = time.Minute
 	// callerMargin is the time left to the caller after Invoke returns.
-	afterwards = 200 * time.Millisecond
+	callerMargin = 200 * time.Millisecond
 )
 
 // Invoke runs a job until it has caught up with its input, as with Options.UntilIdle. If ctx has a
@@ -100,7 +100,7 @@ func newInvocation(ctx context.Context, o *Options) *invocation {
 // margin returns the time reserved for the final checkpoint: three times the slowest snapshot so
 // far, within fixed bounds, and at most a third of the invocation.
 func (t *invocation) margin() time.Duration {
-	m := min(max(leastMargin, 3*time.Duration(t.slowest.Load())), mostMargin)
+	m := min(max(minMargin, 3*time.Duration(t.slowest.Load())), maxMargin)
 	return min(m, t.deadline.Sub(t.began)/3)
 }
 
@@ -130,7 +130,7 @@ func (t *invocation) measure(ctx context.Context) {
 	if d == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(afterwards, time.Until(t.deadline)/10))
+	ctx, cancel := context.WithTimeout(ctx, min(callerMargin, time.Until(t.deadline)/10))
 	defer cancel()
 	if st, err := d.Status(ctx); err == nil {
 		sample, lag := sampleOf(st, time.Now())
@@ -140,17 +140,17 @@ func (t *invocation) measure(ctx context.Context) {
 }
 
 // finalCheckpointTimeout returns how long a graceful shutdown may take.
-func (r *localRun) last() time.Duration {
+func (r *jobProcess) finalCheckpointTimeout() time.Duration {
 	if r.opt.invocation == nil || r.opt.invocation.deadline.IsZero() {
 		return drainTimeout
 	}
-	return max(0, time.Until(r.opt.invocation.deadline)-afterwards)
+	return max(0, time.Until(r.opt.invocation.deadline)-callerMargin)
 }
 
 // checkFenced turns an invocation's error into a Fenced error if another process has committed
 // since version began. That process may have garbage-collected state that this invocation was
 // reading. last is this invocation's last manifest.
-func (r *localRun) overtaken(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
+func (r *jobProcess) checkFenced(ctx context.Context, began objstore.Version, last *pb.Manifest, err error) error {
 	if err == nil || r.opt.invocation == nil || sabot.KindOf(err) == sabot.Fenced || ctx.Err() != nil {
 		return err
 	}

@@ -15,57 +15,57 @@ import (
 
 // Exponential backoff during startup.
 const (
-	firstRetry = 100 * time.Millisecond
-	lastRetry  = 2 * time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 2 * time.Second
 	// firstResponseTimeout is how long a standalone process waits for its bucket's first response.
 	// After that, a wrong address is more likely than an outage. Coordinators wait indefinitely,
 	// since they may start before the store.
-	firstAnswer = 5 * time.Second
+	firstResponseTimeout = 5 * time.Second
 )
 
 // connectorError wraps a source or sink failure during startup.
-type unready struct {
+type connectorError struct {
 	err   error
 	first bool // the job has no checkpoint, so the connector may never have worked
 }
 
-func (u *unready) Error() string { return u.err.Error() }
-func (u *unready) Unwrap() error { return u.err }
+func (u *connectorError) Error() string { return u.err.Error() }
+func (u *connectorError) Unwrap() error { return u.err }
 
 // retry calls f until it succeeds or fails permanently, or ctx is canceled. There is no time limit
 // for a bucket, source or sink that has responded before.
-func (r *localRun) persist(ctx context.Context, f func() error) error {
-	began, wait, told := r.opt.Clock.Now(), firstRetry, false
+func (r *jobProcess) retry(ctx context.Context, f func() error) error {
+	began, wait, notified := r.opt.Clock.Now(), minBackoff, false
 	for {
 		err := f()
 		missing, answered := "Bucket "+r.opt.Bucket, r.reached
-		if u := (*unready)(nil); errors.As(err, &u) {
+		if u := (*connectorError)(nil); errors.As(err, &u) {
 			missing, answered = "A source or sink", !u.first
 		}
-		switch lasts := r.opt.Clock.Now().Sub(began); {
+		switch elapsed := r.opt.Clock.Now().Sub(began); {
 		case err == nil:
 			r.reached = true
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case !objstore.MayPass(err), r.opt.role == wholeJob && !answered && lasts >= firstAnswer:
+		case !objstore.MayPass(err), r.opt.role == roleStandalone && !answered && elapsed >= firstResponseTimeout:
 			return err
-		case !told && lasts >= time.Second:
+		case !notified && elapsed >= time.Second:
 			r.opt.Notice(fmt.Sprintf("%s is not responding; retrying: %v", missing, err))
-			told = true
+			notified = true
 		}
 		r.opt.Log.Info("no response, retrying", "from", missing, "wait", wait, "error", err)
 		if err := r.opt.Clock.Sleep(ctx, wait); err != nil {
 			return context.Cause(ctx)
 		}
-		wait = min(2*wait, lastRetry)
+		wait = min(2*wait, maxBackoff)
 	}
 }
 
 // lead acquires the job's leadership, using the bucket's native lock or else a lease. It returns
 // nil if the bucket is private to this process.
-func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
-	r.opt.waits.of(r)
+func (r *jobProcess) lead(ctx context.Context) (objstore.Leadership, error) {
+	r.opt.standby.attach(r)
 	if r.bucket.Limits().Private {
 		return nil, nil
 	}
@@ -74,43 +74,43 @@ func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 		locker = &lease.Locker{
 			Bucket: r.bucket,
 			Clock:  r.opt.Clock,
-			Ask:    r.opt.ask,
-			Alive:  r.opt.waits.alive,
+			Ask:    r.opt.probeLeader,
+			Alive:  r.opt.standby.leaderAlive,
 			Log:    r.opt.Log,
 		}
 	}
-	told := false
+	notified := false
 	// Lead returns a HeldError once it has seen that the leader is alive. A standby then tries
 	// again.
 	for {
 		var l objstore.Leadership
 		var held *objstore.HeldError
-		err := r.persist(ctx, func() (err error) {
+		err := r.retry(ctx, func() (err error) {
 			held = nil
 			l, err = locker.Lead(ctx, r.paths.Prefix(), r.opt.Lease, r.opt.TakeOver)
 			if errors.As(err, &held) {
 				return nil
 			}
-			if told && err != nil { // a standby keeps trying, because even missing permissions may be restored
+			if notified && err != nil { // a standby keeps trying, because even missing permissions may be restored
 				err = sabot.WithKind(sabot.Retry, err)
 			}
 			return err
 		})
 		if held == nil || err != nil {
-			r.opt.waits.held(nil)
+			r.opt.standby.setLeader(nil)
 			return l, err
 		}
-		r.opt.waits.held(held)
+		r.opt.standby.setLeader(held)
 		if !r.opt.Wait {
 			return nil, sabot.WithKind(sabot.Fenced, fmt.Errorf("job %q in bucket %s: %w; "+
 				"wait for it to end (--wait), stop it, or take the job over (--take-over)", r.plan.Job, r.opt.Bucket,
 				held))
 		}
-		if !told {
+		if !notified {
 			r.opt.Notice(fmt.Sprintf("Waiting: %v.", held))
-			told = true
+			notified = true
 			if manifest, _, err := r.store.Read(ctx); err == nil { // see checkStaleStandby
-				r.stoodBy = manifest.Fingerprint
+				r.standbyFingerprint = manifest.Fingerprint
 			}
 		}
 	}
@@ -118,34 +118,34 @@ func (r *localRun) lead(ctx context.Context) (objstore.Leadership, error) {
 
 // standby holds the status that a coordinator reports while it is not the leader. It is safe for
 // concurrent use.
-type waiting struct {
+type standby struct {
 	mu     sync.Mutex
-	run    *localRun           // nil until the process has opened its bucket
+	run    *jobProcess         // nil until the process has opened its bucket
 	leader *objstore.HeldError // nil if none is known
 	seen   time.Time           // time of the leader's last heartbeat
 }
 
-func (w *waiting) of(r *localRun) {
+func (w *standby) attach(r *jobProcess) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.run = r
 }
 
 // leaderAlive records a heartbeat from the leader.
-func (w *waiting) alive() {
+func (w *standby) leaderAlive() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen = w.run.opt.Clock.Now()
 }
 
 // setLeader records the current leader, or nil if this process is about to lead.
-func (w *waiting) held(by *objstore.HeldError) {
+func (w *standby) setLeader(by *objstore.HeldError) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.leader, w.seen = by, w.run.opt.Clock.Now()
 }
 
-func (w *waiting) standing() (s control.StandbyState) {
+func (w *standby) status() (s control.StandbyState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.run == nil {

@@ -79,7 +79,7 @@ type flags struct {
 	TakeOver       bool            `help:"Take the job over from the process that is running it."`
 	Wait           bool            `help:"If another process is running the job, wait as a standby instead of exiting."`
 	OnBadRecord    string          `help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
-	MaxBad         share           `help:"Stop if more than this percentage of a source's records or an operator's rows is bad, checked after the first 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
+	MaxBad         percentage      `help:"Stop if more than this percentage of a source's records or an operator's rows is bad, checked after the first 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
 	HTTP           string          `help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
 	HTTPTokenFile  string          `name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez and /readyz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 	Pprof          bool            `help:"Also serve /debug/pprof at the --http address."`
@@ -174,7 +174,7 @@ func parse(into any, args []string, about string, stdout, stderr io.Writer) (par
 // execute runs a job as a standalone process and returns the exit code.
 func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
-	opt.watch = func(ctx context.Context, stats func() (worker.Stats, bool)) { show(ctx, stdout, stats) }
+	opt.progress = func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
 	res, err := Run(ctx, job, opt)
 	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
@@ -210,7 +210,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		As:              f.As,
 		Fresh:           f.Fresh,
 		Existing:        f.ExistingOutput,
-		Confirm:         f.consent(stdout).confirm,
+		Confirm:         f.confirmation(stdout).confirm,
 		Resnapshot:      f.Resnapshot,
 		AllowStateLoss:  f.AllowStateLoss,
 		Drain:           f.Drain,
@@ -237,7 +237,7 @@ func (f flags) options(stdout, stderr io.Writer, buckets []objstore.Scheme) Opti
 		HTTPToken:       f.HTTPTokenFile,
 		Pprof:           f.Pprof,
 		Traces:          f.Traces,
-		program:         true,
+		ownsProcess:     true,
 	}
 }
 

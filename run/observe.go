@@ -22,25 +22,25 @@ import (
 type role int
 
 const (
-	wholeJob role = iota
-	coordinates
-	works
+	roleStandalone role = iota
+	roleCoordinator
+	roleWorker
 )
 
 // observe starts the HTTP server and tracing, if enabled, and instruments the bucket.
-func (r *localRun) observe(ctx context.Context) (stop func(), err error) {
+func (r *jobProcess) observe(ctx context.Context) (stop func(), err error) {
 	stop = func() {}
 	var observer metered.Observer
-	if r.opt.role == coordinates && (r.opt.HTTP != "" || r.opt.metrics != nil) {
-		r.scale = newAutoscale(scaling.Limits{Min: r.opt.MinWorkers, Max: r.opt.MaxWorkers, Settle: r.opt.ScaleDown}, r.opt.Clock)
+	if r.opt.role == roleCoordinator && (r.opt.HTTP != "" || r.opt.metrics != nil) {
+		r.scale = newAutoscaler(scaling.Limits{Min: r.opt.MinWorkers, Max: r.opt.MaxWorkers, Settle: r.opt.ScaleDown}, r.opt.Clock)
 	}
 	if r.opt.HTTP != "" {
 		token, err := secret.ReadOr(r.opt.HTTPToken, "SABOT_HTTP_TOKEN")
 		if err != nil {
 			return nil, err
 		}
-		r.tele = telemetry.New(r.plan.Job, r.opt.Clock, r.state, r.ready)
-		observer = r.tele.Observe
+		r.telemetry = telemetry.New(r.plan.Job, r.opt.Clock, r.state, r.ready)
+		observer = r.telemetry.Observe
 		if stop, err = r.serve(context.WithoutCancel(ctx), token); err != nil {
 			return nil, err
 		}
@@ -65,24 +65,24 @@ func (r *localRun) observe(ctx context.Context) (stop func(), err error) {
 	}
 	// Cluster processes always track bucket failures for sabot status. An unobserved standalone
 	// process avoids the overhead.
-	if observer != nil || r.opt.role != wholeJob {
+	if observer != nil || r.opt.role != roleStandalone {
 		r.bucket = metered.Wrap(r.bucket, r.opt.Clock, observer, &r.watch)
 	}
 	return stop, nil
 }
 
 // traceFlushTimeout bounds the final export of traces at shutdown.
-const traceGrace = 2 * time.Second
+const traceFlushTimeout = 2 * time.Second
 
 // trace starts the trace exporter and returns an observer that traces bucket requests.
-func (r *localRun) trace(ctx context.Context) (observe metered.Observer, stop func(), err error) {
+func (r *jobProcess) trace(ctx context.Context) (observe metered.Observer, stop func(), err error) {
 	t, err := tracing.New(ctx, r.opt.Traces, r.plan.Job, processName(), r.opt.Log)
 	if err != nil {
 		return nil, nil, err
 	}
 	r.traced = t.Committed
 	return t.Request, func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), traceGrace)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), traceFlushTimeout)
 		defer cancel()
 		if err := t.Close(ctx); err != nil {
 			r.opt.Log.Warn("the last traces were not sent", "to", r.opt.Traces, "error", err)
@@ -91,7 +91,7 @@ func (r *localRun) trace(ctx context.Context) (observe metered.Observer, stop fu
 }
 
 // serve starts the HTTP server for metrics, health checks and the web UI.
-func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), err error) {
+func (r *jobProcess) serve(ctx context.Context, token secret.Token) (stop func(), err error) {
 	act, err := secret.ReadOr(r.opt.tokenFile, "SABOT_TOKEN")
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), 
 	if r.scale != nil {
 		e.Extra = map[string]http.Handler{"GET /v1/scaling": r.scale}
 	}
-	at, end, err := r.tele.Serve(ctx, r.opt.HTTP, e)
+	at, end, err := r.telemetry.Serve(ctx, r.opt.HTTP, e)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (r *localRun) serve(ctx context.Context, token secret.Token) (stop func(), 
 }
 
 // control returns the web UI's handle to the coordinator, or nil if none is connected.
-func (r *localRun) control(string) web.Control {
+func (r *jobProcess) control(string) web.Control {
 	if d := r.driver.Load(); d != nil {
 		return control.LocalOf(d, r.opt.Clock)
 	}
@@ -135,13 +135,13 @@ func (r *localRun) control(string) web.Control {
 }
 
 // snapshotObserver returns the callback for snapshot phase durations, or nil if none is needed.
-func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) {
-	if r.tele == nil && r.opt.OnSnapshot == nil {
+func (r *jobProcess) snapshotObserver() func(worker.SnapshotPhase, time.Duration) {
+	if r.telemetry == nil && r.opt.OnSnapshot == nil {
 		return nil
 	}
 	return func(p worker.SnapshotPhase, took time.Duration) {
-		if r.tele != nil {
-			r.tele.ObserveSnapshot(string(p), took)
+		if r.telemetry != nil {
+			r.telemetry.ObserveSnapshot(string(p), took)
 		}
 		if r.opt.OnSnapshot != nil {
 			r.opt.OnSnapshot(string(p), took)
@@ -150,7 +150,7 @@ func (r *localRun) snapshotObserver() func(worker.SnapshotPhase, time.Duration) 
 }
 
 // state collects this process's metrics for a scrape.
-func (r *localRun) state() telemetry.State {
+func (r *jobProcess) state() telemetry.State {
 	var s telemetry.State
 	_, s.Trouble = r.watch.Trouble(r.opt.Clock.Now())
 	if d := r.driver.Load(); d != nil {
@@ -181,15 +181,15 @@ func flows(of map[string]worker.Flow) map[string]telemetry.Flow {
 }
 
 // statusTimeout bounds how long a scrape waits for the coordinator.
-const statusPatience = time.Second
+const statusTimeout = time.Second
 
 func statusOf(d *coord.Driver) (coord.Status, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	return d.Status(ctx)
 }
 
-func (r *localRun) coordinatorState(st coord.Status) *telemetry.Coordinator {
+func (r *jobProcess) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
 	for source, l := range coord.LagOf(st.Splits) {
 		s.Lag[source] = telemetry.Lag(l)
@@ -203,10 +203,10 @@ func (r *localRun) coordinatorState(st coord.Status) *telemetry.Coordinator {
 }
 
 // outageThreshold is how long the bucket must fail before the readiness check fails.
-const outage = 5 * time.Second
+const outageThreshold = 5 * time.Second
 
 // ready implements /readyz. It returns nil if this process is actively working on the job.
-func (r *localRun) ready() error {
+func (r *jobProcess) ready() error {
 	trouble, lasts := r.watch.Trouble(r.opt.Clock.Now())
 	d := r.driver.Load()
 	if d != nil {
@@ -214,7 +214,7 @@ func (r *localRun) ready() error {
 			trouble, lasts = st.Outage()
 		}
 	}
-	if lasts >= outage {
+	if lasts >= outageThreshold {
 		return fmt.Errorf("the bucket has been failing for %s: %s", lasts.Round(time.Second), trouble)
 	}
 	if d != nil {

@@ -146,7 +146,7 @@ func (j *jumping) Sleep(ctx context.Context, d time.Duration) error {
 func TestSourceDoesNotAnswer(t *testing.T) {
 	for _, first := range []bool{true, false} {
 		notices := ""
-		r := &localRun{reached: true, opt: Options{
+		r := &jobProcess{reached: true, opt: Options{
 			Bucket: "b",
 			Clock:  &jumping{now: time.Now()},
 			Log:    slog.New(slog.DiscardHandler),
@@ -154,11 +154,11 @@ func TestSourceDoesNotAnswer(t *testing.T) {
 		}}
 		refused := sabot.WithKind(sabot.Retry, errors.New("connection refused"))
 		attempts := 0
-		err := r.persist(t.Context(), func() error {
+		err := r.retry(t.Context(), func() error {
 			if attempts++; attempts == 100 {
 				return nil
 			}
-			return &unready{refused, first}
+			return &connectorError{refused, first}
 		})
 		if first != errors.Is(err, refused) || first == (attempts == 100) {
 			t.Errorf("first start: %v; after %d attempts: %v", first, attempts, err)

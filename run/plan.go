@@ -57,7 +57,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 		plan.Job = o.As
 	}
 	ctx = bucketurl.With(ctx, o.Buckets...)
-	r := &localRun{opt: o, job: job, plan: plan}
+	r := &jobProcess{opt: o, job: job, plan: plan}
 	var manifest *pb.Manifest
 	if f.Diff {
 		if manifest, err = r.committed(ctx); err != nil {
@@ -77,7 +77,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 	}
 	var d upgrade.Decision
 	if manifest != nil {
-		if _, d, err = r.decide(manifest, now); err != nil {
+		if _, d, err = r.planUpgrade(manifest, now); err != nil {
 			return 0, err
 		}
 	}
@@ -103,7 +103,7 @@ func showPlan(ctx context.Context, f planFlags, o Options, stdout io.Writer, job
 
 // committed returns the job's last committed manifest, or nil if there is none. It does not create
 // the bucket.
-func (r *localRun) committed(ctx context.Context) (*pb.Manifest, error) {
+func (r *jobProcess) committed(ctx context.Context) (*pb.Manifest, error) {
 	if err := checkpoint.CheckName(r.plan.Job); err != nil {
 		return nil, err
 	}

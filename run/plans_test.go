@@ -32,7 +32,7 @@ func comparePlan(t *testing.T, program string, seed uint64) {
 	c := newCluster(t, p.Job)
 	c.opt.Lanes, c.opt.Partitions = 1+r.IntN(3), 1+r.IntN(8)
 	c.opt.Memory = []int64{0, 0, 2, 32 << 10}[r.IntN(4)]
-	c.opt.unread = []int64{0, 4 << 10}[r.IntN(2)]
+	c.opt.maxInFlight = []int64{0, 4 << 10}[r.IntN(2)]
 	var err error
 	if r.IntN(3) > 0 {
 		_, err = c.endure(r)

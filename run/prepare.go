@@ -25,12 +25,12 @@ import (
 )
 
 // sourceInfo is the result of a source's Describe.
-type described struct {
+type sourceInfo struct {
 	schema *arrow.Schema
 	splits []connectors.Split
 }
 
-func schemasOf(now map[string]described) map[string]*arrow.Schema {
+func schemasOf(now map[string]sourceInfo) map[string]*arrow.Schema {
 	schemas := map[string]*arrow.Schema{}
 	for name, d := range now {
 		schemas[name] = d.schema
@@ -40,7 +40,7 @@ func schemasOf(now map[string]described) map[string]*arrow.Schema {
 
 // prepare binds the job and returns the first manifest to commit for a new or resumed run. The
 // manifest is nil if the job has already finished.
-func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
+func (r *jobProcess) prepare(ctx context.Context, old *pb.Manifest) (*planner.Graph, *pb.Manifest, error) {
 	if err := r.checkResnapshot(); err != nil {
 		return nil, nil, err
 	}
@@ -65,7 +65,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		return nil, nil, err
 	}
 	if resume && old.FinishedUs != 0 && err != nil {
-		return nil, nil, r.endedWithout(old, err)
+		return nil, nil, r.finishedWithoutInput(old, err)
 	}
 	schemas := schemasOf(now)
 	if resume && old.FinishedUs != 0 && r.hasMore(old, now) {
@@ -76,12 +76,12 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 	// If the input has changed, a run without progress is replaced by a new run. Any other run
 	// keeps its schemas.
 	if resume && old.FinishedUs == 0 {
-		columns, err := otherColumns(old, schemas)
+		columns, err := changedColumnTypes(old, schemas)
 		if err != nil {
 			return nil, nil, err
 		}
 		switch {
-		case known == nil && r.stoodBy == "" && !r.opt.Drain && (len(columns) > 0 || r.otherInput(old, now)):
+		case known == nil && r.standbyFingerprint == "" && !r.opt.Drain && (len(columns) > 0 || r.splitsChanged(old, now)):
 			resume, run = false, r.opt.Clock.Random(4)
 		case len(columns) > 0:
 			r.opt.Notice(fmt.Sprintf(
@@ -110,7 +110,7 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 		setComponents(manifest, r.plan) // older manifests lack this field
 		setSequential(manifest, r.plan)
 		r.resnapshot(manifest, now)
-		r.noteSilence(manifest)
+		r.restoreIdleness(manifest)
 		err = r.discover(ctx, manifest, now)
 		lane.FlowOf(graph).Reopen(manifest)
 		return graph, manifest, err
@@ -121,8 +121,8 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 	if err := r.checkSinks(ctx, env, graph, nil, nil); err != nil {
 		return nil, nil, err
 	}
-	r.warnOfEndless(graph)
-	manifest, err := r.fresh(old, graph, now, run)
+	r.warnUnbounded(graph)
+	manifest, err := r.freshManifest(old, graph, now, run)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -133,34 +133,34 @@ func (r *localRun) prepare(ctx context.Context, old *pb.Manifest) (*planner.Grap
 
 // resume returns the manifest that continues old. graph and bindErr are the result of binding the
 // job to old's schemas.
-func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph, unbound error,
-	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
-	moved := unbound == nil && old.Cloned && old.FinishedUs == 0
+func (r *jobProcess) resume(ctx context.Context, env connectors.Env, old *pb.Manifest, graph *planner.Graph, bindErr error,
+	now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
+	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.
-	if moved || unbound == nil && old.Ended && old.FinishedUs == 0 && r.stoodBy == "" && !graph.Matches(old) {
+	if moved || bindErr == nil && old.Ended && old.FinishedUs == 0 && r.standbyFingerprint == "" && !graph.Matches(old) {
 		schemas, err := committedSchemas(old)
 		if err == nil {
-			old, err = r.moved(old, graph, schemas)
+			old, err = r.relocateSinks(old, graph, schemas)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 	}
-	if unbound != nil || !graph.Matches(old) || r.newLookup {
-		return r.changed(ctx, env, old, now)
+	if bindErr != nil || !graph.Matches(old) || r.newLookup {
+		return r.upgradeJob(ctx, env, old, now)
 	}
 	if joinsKeepLonger(old, graph) {
 		r.opt.Notice("An earlier version of Sabot discarded rows that a join of this job needs, so the join's " +
 			"state cannot be used. The job is treated as changed.")
-		return r.changed(ctx, env, old, now)
+		return r.upgradeJob(ctx, env, old, now)
 	}
 	if added := r.addedColumns(old, schemasOf(now)); len(added) > 0 && old.FinishedUs == 0 {
 		r.opt.Notice(fmt.Sprintf("The run keeps its original columns, without %s. To read new columns from now on, name them "+
 			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
 			strings.Join(added, ", ")))
 	}
-	manifest, err := r.resumed(old, graph, now)
+	manifest, err := r.takeOver(old, graph, now)
 	if err == nil && moved {
 		err = r.checkSinks(ctx, env, graph, manifest, nil)
 	}
@@ -170,7 +170,7 @@ func (r *localRun) resume(ctx context.Context, env connectors.Env, old *pb.Manif
 // finishedWithoutInput handles a finished job whose input is missing. If the job is unchanged, its
 // result is still valid, and nil is returned. Otherwise the input path may be a typo, and the user
 // must not mistake the old result for a new one.
-func (r *localRun) endedWithout(old *pb.Manifest, missing error) error {
+func (r *jobProcess) finishedWithoutInput(old *pb.Manifest, missing error) error {
 	was, err := committedPlan(old)
 	if err != nil {
 		return err
@@ -187,9 +187,9 @@ func (r *localRun) endedWithout(old *pb.Manifest, missing error) error {
 
 // describe returns the schema and splits of each source, and records lookup table schemas in the
 // plan. It reports all failures at once. known is the manifest to resume from, or nil.
-func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.Manifest) (map[string]described, error) {
-	out := map[string]described{}
-	var bad []error
+func (r *jobProcess) describe(ctx context.Context, env connectors.Env, known *pb.Manifest) (map[string]sourceInfo, error) {
+	out := map[string]sourceInfo{}
+	var errs []error
 	missing := 0 // errors of sources that have no input yet
 	was := &plan.Plan{}
 	if known != nil {
@@ -221,20 +221,20 @@ func (r *localRun) describe(ctx context.Context, env connectors.Env, known *pb.M
 			if errors.Is(err, connectors.ErrNoInput) {
 				missing++
 			}
-			bad = append(bad, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
+			errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		out[n.Name] = described{connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
+		out[n.Name] = sourceInfo{connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), splits}
 	}
 	env.Known = nil
-	bad = append(bad, r.describeTables(ctx, env, was)...)
-	if len(bad) > 0 && ctx.Err() != nil { // interrupted while waiting for a source
+	errs = append(errs, r.describeTables(ctx, env, was)...)
+	if len(errs) > 0 && ctx.Err() != nil { // interrupted while waiting for a source
 		return nil, context.Cause(ctx)
 	}
-	if len(bad) > 0 && missing == len(bad) {
-		return out, &noInputError{errors.Join(bad...)}
+	if len(errs) > 0 && missing == len(errs) {
+		return out, &noInputError{errors.Join(errs...)}
 	}
-	return out, errors.Join(bad...)
+	return out, errors.Join(errs...)
 }
 
 // knownOf returns a source's committed description, or nil.
@@ -254,7 +254,7 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 }
 
 // freshManifest returns the first manifest of a new run.
-func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]described, run string) (*pb.Manifest, error) {
+func (r *jobProcess) freshManifest(old *pb.Manifest, graph *planner.Graph, now map[string]sourceInfo, run string) (*pb.Manifest, error) {
 	plan, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
@@ -280,10 +280,10 @@ func (r *localRun) fresh(old *pb.Manifest, graph *planner.Graph, now map[string]
 }
 
 // partitions returns the number of partitions of a new stage.
-func (r *localRun) partitions() int { return cmp.Or(r.opt.Partitions, defaultPartitions) }
+func (r *jobProcess) partitions() int { return cmp.Or(r.opt.Partitions, defaultPartitions) }
 
 // sources returns manifest entries for the plan's sources, at their start positions.
-func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
+func (r *jobProcess) sources(now map[string]sourceInfo) (out []*pb.Source) {
 	for _, n := range r.plan.Nodes {
 		if n.Source == nil {
 			continue
@@ -300,9 +300,9 @@ func (r *localRun) sources(now map[string]described) (out []*pb.Source) {
 
 // takeOver returns the manifest that continues old with an unchanged graph, or nil if the run has
 // finished. It returns an Invalid error if the input or the partition count has changed.
-func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[string]described) (*pb.Manifest, error) {
+func (r *jobProcess) takeOver(old *pb.Manifest, graph *planner.Graph, now map[string]sourceInfo) (*pb.Manifest, error) {
 	// Collect all differences before returning an error, so that the user can fix them at once.
-	differs := r.otherPartitions(old)
+	differs := r.partitionMismatch(old)
 	partitions := len(differs)
 	for _, src := range r.sources(now) {
 		if was := checkpoint.SourceOf(old, src.Name); was != nil && r.discoverer(src.Name) == nil {
@@ -349,7 +349,7 @@ func (r *localRun) resumed(old *pb.Manifest, graph *planner.Graph, now map[strin
 
 // relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
 // jobs only a connectors.Relocatable. If anything else differs, old is returned unchanged.
-func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
+func (r *jobProcess) relocateSinks(old *pb.Manifest, graph *planner.Graph, schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
 	was, err := committedPlan(old)
 	if err != nil {
 		return nil, err
@@ -387,7 +387,7 @@ func (r *localRun) moved(old *pb.Manifest, graph *planner.Graph, schemas map[str
 }
 
 // cannotResume returns the error for a job that is incompatible with its checkpoint.
-func (r *localRun) cannotResume(why []string, help string) error {
+func (r *jobProcess) cannotResume(why []string, help string) error {
 	err := fmt.Errorf("job %q cannot resume from its last checkpoint in bucket %s:\n  %s\n%s", r.plan.Job, r.opt.Bucket,
 		strings.Join(why, "\n  "), help)
 	if help == undoHelp || help == inputHelp || help == lossHelp {
@@ -397,8 +397,8 @@ func (r *localRun) cannotResume(why []string, help string) error {
 }
 
 // partitionMismatch describes a conflict between --partitions and the manifest, if there is one.
-func (r *localRun) otherPartitions(old *pb.Manifest) []string {
-	if r.opt.role == coordinates {
+func (r *jobProcess) partitionMismatch(old *pb.Manifest) []string {
+	if r.opt.role == roleCoordinator {
 		return nil // the job may have been rescaled since the flag was set
 	}
 	for _, st := range old.Stages {

@@ -16,15 +16,15 @@ import (
 
 // Progress update intervals.
 const (
-	everyOnTerminal = 200 * time.Millisecond
-	everyInLog      = 2 * time.Second
+	terminalInterval = 200 * time.Millisecond
+	logInterval      = 2 * time.Second
 )
 
 // showProgress prints the job's progress until ctx is canceled. On a terminal it redraws a single
 // line.
-func show(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
+func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
 	if !isTerminal(w) {
-		every(ctx, everyInLog, rates(stats, func(l line) { fmt.Fprintln(w, l) }))
+		every(ctx, logInterval, rates(stats, func(l progressLine) { fmt.Fprintln(w, l) }))
 		return
 	}
 	showBar(ctx, w, func() int {
@@ -43,7 +43,7 @@ const (
 
 // showBar redraws a progress bar. The cursor stays on its line, so an echoed ^C is erased with it.
 func showBar(ctx context.Context, w io.Writer, width func() int, stats func() (worker.Stats, bool)) {
-	every(ctx, everyOnTerminal, rates(stats, func(l line) {
+	every(ctx, terminalInterval, rates(stats, func(l progressLine) {
 		text := []rune(bar(l.Done) + "  " + l.String())
 		text = text[:min(len(text), max(width()-1, 0))] // a wrapped line could not be overwritten
 		fmt.Fprint(w, lineStart+string(text)+eraseRest)
@@ -73,13 +73,13 @@ func every(ctx context.Context, d time.Duration, f func(time.Time)) {
 	}
 }
 
-type line struct {
+type progressLine struct {
 	worker.Stats
 	in, out float64 // rows per second; negative if unknown
 	age     time.Duration
 }
 
-func (l line) String() string {
+func (l progressLine) String() string {
 	mark := "none yet"
 	if l.Watermark != base.NoTime && l.Watermark != base.EndOfTime {
 		mark = l.Watermark.UTC().Format("2006-01-02 15:04:05")
@@ -100,7 +100,7 @@ func rateOf(rows float64) string {
 
 // rates returns a tick function that derives rates from successive statistics and passes them to
 // show.
-func rates(stats func() (worker.Stats, bool), show func(line)) func(time.Time) {
+func rates(stats func() (worker.Stats, bool), show func(progressLine)) func(time.Time) {
 	var last worker.Stats
 	var at time.Time
 	return func(now time.Time) {
@@ -108,7 +108,7 @@ func rates(stats func() (worker.Stats, bool), show func(line)) func(time.Time) {
 		if !ok {
 			return
 		}
-		l := line{Stats: st, in: -1, out: -1, age: now.Sub(st.Committed)}
+		l := progressLine{Stats: st, in: -1, out: -1, age: now.Sub(st.Committed)}
 		if d := now.Sub(at).Seconds(); !at.IsZero() && d > 0 {
 			l.in, l.out = float64(st.RowsIn-last.RowsIn)/d, float64(st.RowsOut-last.RowsOut)/d
 		}

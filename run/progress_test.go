@@ -12,7 +12,7 @@ import (
 
 // On a terminal, progress takes a single line that never wraps and is erased at the end.
 func TestProgressOnTerminal(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*everyOnTerminal)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*terminalInterval)
 	defer cancel()
 	var b bytes.Buffer
 	const width = 60

@@ -17,15 +17,15 @@ import (
 )
 
 // isUpsertSink reports whether n is a committed sink with an upsert key.
-func hasKey(n *plan.Node) bool {
+func isUpsertSink(n *plan.Node) bool {
 	s, ok := n.Impl.(connectors.UpsertSink)
 	return ok && n.Publishes() && len(s.UpsertKey()) > 0
 }
 
 // mustReconcile reports whether a restore has left an upsert sink ahead of manifest.
-func (r *localRun) mustReconcile(manifest *pb.Manifest) bool {
+func (r *jobProcess) mustReconcile(manifest *pb.Manifest) bool {
 	return slices.ContainsFunc(r.plan.Nodes, func(n *plan.Node) bool {
-		return hasKey(n) && slices.Contains(manifest.Rewound, n.Name)
+		return isUpsertSink(n) && slices.Contains(manifest.Rewound, n.Name)
 	})
 }
 
@@ -33,14 +33,14 @@ func (r *localRun) mustReconcile(manifest *pb.Manifest) bool {
 // adds outputs to the run's first manifest. Workers publish them like any other output, so
 // reconciliation survives crashes.
 type reconciler struct {
-	*localRun
+	*jobProcess
 	graph         *planner.Graph
 	old, manifest *pb.Manifest
-	doomed        []removal // the user must confirm these
+	deletions     []removal // the user must confirm these
 }
 
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
-func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, manifest *pb.Manifest) ([]removal, error) {
+func (r *jobProcess) reconcile(ctx context.Context, graph *planner.Graph, old, manifest *pb.Manifest) ([]removal, error) {
 	tables, err := graph.Tables()
 	if err != nil {
 		return nil, err
@@ -50,11 +50,11 @@ func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, man
 			manifest.Tables = append(manifest.Tables, t) // older manifests lack result tables
 		}
 	}
-	c := &reconciler{localRun: r, graph: graph, old: old, manifest: manifest}
+	c := &reconciler{jobProcess: r, graph: graph, old: old, manifest: manifest}
 	var refused []error
 	for _, n := range graph.Nodes {
 		switch {
-		case !hasKey(n.Spec):
+		case !isUpsertSink(n.Spec):
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
@@ -64,7 +64,7 @@ func (r *localRun) reconcile(ctx context.Context, graph *planner.Graph, old, man
 		}
 	}
 	manifest.Rewound = nil
-	return c.doomed, errors.Join(refused...)
+	return c.deletions, errors.Join(refused...)
 }
 
 // newRun truncates a sink's destination if the run replaces earlier output.
@@ -88,7 +88,7 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	if result != nil {
 		result.Complete, result.Exclusive = true, empty
 	}
-	switch obstacle := c.obstacle(n); {
+	switch obstacle := c.truncateBlocker(n); {
 	case replace && obstacle == "" && (!empty || c.old != nil): // old workers may still be publishing
 		c.replace(n, !empty && !inherited)
 	case empty:
@@ -115,7 +115,7 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 // restored replaces the rows in a sink's destination with the restored result.
 func (c *reconciler) restored(n *planner.Node) error {
 	name := n.Spec.Name
-	result, obstacle := checkpoint.ResultOf(c.manifest, name), c.obstacle(n)
+	result, obstacle := checkpoint.ResultOf(c.manifest, name), c.truncateBlocker(n)
 	switch {
 	case c.copiesTable(n): // the source replays its log, or requires a resnapshot
 		return nil
@@ -150,7 +150,7 @@ func (c *reconciler) copiesTable(n *planner.Node) bool {
 }
 
 // truncateBlocker returns the reason that a sink's destination cannot be truncated, or "".
-func (c *reconciler) obstacle(n *planner.Node) string {
+func (c *reconciler) truncateBlocker(n *planner.Node) string {
 	if !connectors.CanTruncate(n.Spec.Impl) {
 		return "the destination cannot be truncated"
 	}
@@ -164,7 +164,7 @@ func (c *reconciler) obstacle(n *planner.Node) string {
 func (c *reconciler) replace(n *planner.Node, ask bool) {
 	checkpoint.Reconcile(c.manifest, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
 	if ask {
-		c.doomed = append(c.doomed, removal{place: placeOf(n.Spec)})
+		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
 	} else if c.old.GetRun() == c.manifest.Run {
 		c.opt.Notice(fmt.Sprintf("Replacing the rows in %s with the restored checkpoint's rows.", placeOf(n.Spec)))
 	}

@@ -29,10 +29,10 @@ func (r removal) String() string {
 	if r.outputs == nil {
 		return r.place + ": all rows, whoever wrote them (--existing-output=adopt keeps them)"
 	}
-	return r.place + ": " + outputsText(r.outputs)
+	return r.place + ": " + formatOutputs(r.outputs)
 }
 
-func outputsText(outputs []connectors.Published) string {
+func formatOutputs(outputs []connectors.Published) string {
 	var names []string
 	bytes := int64(0)
 	for _, p := range outputs {
@@ -57,7 +57,7 @@ func removals(of []removal) string {
 }
 
 // published returns the outputs of manifest's run and its predecessors, which --fresh deletes.
-func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]removal, error) {
+func (r *jobProcess) published(ctx context.Context, manifest *pb.Manifest) ([]removal, error) {
 	var runs []connectors.Owner
 	for _, run := range append(slices.Clone(manifest.OldRuns), manifest.Run) {
 		runs = append(runs, connectors.Owner{Job: manifest.Job, Run: run})
@@ -77,20 +77,20 @@ func (r *localRun) published(ctx context.Context, manifest *pb.Manifest) ([]remo
 
 // freshDeletes returns a clause that lists the outputs that --fresh would delete, or "" if there
 // are none.
-func (r *localRun) freshDeletes(ctx context.Context, manifest *pb.Manifest) string {
-	doomed, err := r.published(ctx, manifest)
+func (r *jobProcess) freshDeletes(ctx context.Context, manifest *pb.Manifest) string {
+	deletions, err := r.published(ctx, manifest)
 	for _, n := range r.plan.Nodes {
-		if hasKey(n) && connectors.CanTruncate(n.Impl) && checkpoint.RowsInto(manifest, n.Name) > 0 {
-			doomed = append(doomed, removal{place: placeOf(n)})
+		if isUpsertSink(n) && connectors.CanTruncate(n.Impl) && checkpoint.RowsInto(manifest, n.Name) > 0 {
+			deletions = append(deletions, removal{place: placeOf(n)})
 		}
 	}
 	switch {
 	case err != nil:
 		return fmt.Sprintf(", which deletes the job's published output (it could not be listed: %v)", err)
-	case len(doomed) == 0:
+	case len(deletions) == 0:
 		return ""
 	}
-	return ", which deletes the job's published output:\n  " + removals(doomed)
+	return ", which deletes the job's published output:\n  " + removals(deletions)
 }
 
 // startOverError is an error whose message ends by suggesting --fresh.
@@ -99,7 +99,7 @@ type startOverError struct{ error }
 func (e *startOverError) Unwrap() error { return e.error }
 
 // explainFresh appends the freshDeletes clause to a startOverError.
-func (r *localRun) explain(ctx context.Context, old *pb.Manifest, err error) error {
+func (r *jobProcess) explainFresh(ctx context.Context, old *pb.Manifest, err error) error {
 	if over := (*startOverError)(nil); !errors.As(err, &over) || old == nil {
 		return err
 	}
@@ -110,11 +110,11 @@ func (r *localRun) explain(ctx context.Context, old *pb.Manifest, err error) err
 }
 
 // confirm passes the pending deletions to Options.Confirm, or shows them as a notice.
-func (r *localRun) confirm(ctx context.Context, doomed []removal) error {
-	if len(doomed) == 0 {
+func (r *jobProcess) confirm(ctx context.Context, deletions []removal) error {
+	if len(deletions) == 0 {
 		return nil
 	}
-	list := "This start deletes the following published output:\n  " + removals(doomed)
+	list := "This start deletes the following published output:\n  " + removals(deletions)
 	if r.opt.Confirm != nil {
 		return r.opt.Confirm(ctx, list)
 	}
@@ -123,13 +123,13 @@ func (r *localRun) confirm(ctx context.Context, doomed []removal) error {
 }
 
 // conflictError lists a destination's other owners and the possible remedies.
-func (c claimant) refusal(place string, rivals []rival) error {
+func (c claimant) conflictError(place string, conflicts []conflict) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s belongs to another run, and this run would add its rows to the existing output:", place)
-	for _, o := range rivals {
+	for _, o := range conflicts {
 		fmt.Fprintf(&b, "\n  run %s of job %q", o.Run, o.Job)
 		switch {
-		case c.orphan(o.Owner) && o.State != "":
+		case c.isOrphan(o.Owner) && o.State != "":
 			fmt.Fprintf(&b, ", whose state is no longer in %s", o.State)
 		case o.State != "":
 			fmt.Fprintf(&b, ", whose state is in %s", o.State)
@@ -137,17 +137,17 @@ func (c claimant) refusal(place string, rivals []rival) error {
 		if len(o.outputs) == 0 {
 			b.WriteString(": nothing published yet")
 		} else {
-			b.WriteString(": " + outputsText(o.outputs))
+			b.WriteString(": " + formatOutputs(o.outputs))
 		}
 	}
 	var ways []string
-	if c.begins { // a resumed run may have pending outputs for this destination
+	if c.isNew { // a resumed run may have pending outputs for this destination
 		ways = append(ways, "give the sink another folder")
 	}
-	if o := rivals[0]; o.Job == c.me.Job && o.State != "" && !c.orphan(o.Owner) {
+	if o := conflicts[0]; o.Job == c.self.Job && o.State != "" && !c.isOrphan(o.Owner) {
 		ways = append(ways, "resume that run by setting --bucket to its bucket")
 	}
-	if c.begins {
+	if c.isNew {
 		ways = append(ways, "keep these outputs with --existing-output=adopt",
 			"delete them with --existing-output=replace")
 	} else {

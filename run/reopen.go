@@ -9,7 +9,7 @@ import (
 
 // hasMore reports whether a job that has reached the end of its input has new splits or a live
 // source.
-func (r *localRun) hasMore(old *pb.Manifest, now map[string]described) bool {
+func (r *jobProcess) hasMore(old *pb.Manifest, now map[string]sourceInfo) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(old, src.Name)
 		if was == nil || src.Live {
@@ -35,8 +35,8 @@ func reopened(old *pb.Manifest) (*pb.Manifest, error) {
 			continue
 		}
 		for _, s := range checkpoint.SourceOf(old, n.Name).GetSplits() {
-			if low := checkpoint.WatermarkOf(s); low != base.NoTime {
-				latest = max(latest, low+base.Time(n.Source.MaxDelay.Microseconds()))
+			if watermark := checkpoint.WatermarkOf(s); watermark != base.NoTime {
+				latest = max(latest, watermark+base.Time(n.Source.MaxDelay.Microseconds()))
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // checkResnapshot verifies that Options.Resnapshot names only CDC sources.
-func (r *localRun) checkResnapshot() error {
+func (r *jobProcess) checkResnapshot() error {
 	var names []string
 	for _, n := range r.plan.Nodes {
 		if _, ok := n.Impl.(connectors.CaptureSource); ok && n.Source != nil {
@@ -34,7 +34,7 @@ func (r *localRun) checkResnapshot() error {
 
 // resnapshot positions each source in Options.Resnapshot at a new table snapshot, with the table's
 // current schema. The request is part of the manifest, so it survives a crash.
-func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
+func (r *jobProcess) resnapshot(manifest *pb.Manifest, now map[string]sourceInfo) {
 	for _, name := range r.opt.Resnapshot {
 		source, impl := checkpoint.SourceOf(manifest, name), r.plan.Node(name).Impl.(connectors.CaptureSource)
 		source.Schema = pack.EncodeSchema(now[name].schema)
@@ -53,7 +53,7 @@ func (r *localRun) resnapshot(manifest *pb.Manifest, now map[string]described) {
 }
 
 // resnapshots reports whether n is downstream of a table that is being resnapshotted.
-func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
+func (r *jobProcess) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
 		return slices.Contains(r.opt.Resnapshot, s.Name) && connectors.IsChangelog(s.Impl) &&
 			!s.Impl.(connectors.CaptureSource).Capture().ChangesOnly
@@ -66,7 +66,7 @@ func (r *localRun) resnapshots(p *plan.Plan, n *plan.Node) bool {
 func (c *reconciler) rewrite(n *planner.Node) {
 	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
 	result := checkpoint.ResultOf(c.manifest, name)
-	if c.copiesTable(n) || result.GetComplete() && result.GetExclusive() && c.obstacle(n) == "" {
+	if c.copiesTable(n) || result.GetComplete() && result.GetExclusive() && c.truncateBlocker(n) == "" {
 		checkpoint.Replace(c.manifest, name, schema)
 	} else {
 		checkpoint.Reconcile(c.manifest, name, schema, false)

@@ -60,7 +60,7 @@ type SourceResult struct {
 }
 
 // result returns the Result of a committed manifest, which may be nil.
-func (r *localRun) result(manifest *pb.Manifest) Result {
+func (r *jobProcess) result(manifest *pb.Manifest) Result {
 	res := resultOf(manifest)
 	if r.initial != nil && r.initial.Run == res.Run {
 		res.NewLate, res.NewDead = max(0, res.Late-r.initial.Late), max(0, res.Dead-r.initial.Dead)
@@ -72,7 +72,7 @@ func (r *localRun) result(manifest *pb.Manifest) Result {
 }
 
 // deadLettersAt returns the location of a run's dead letters for messages.
-func (r *localRun) deadLettersAt(run string) string {
+func (r *jobProcess) deadLettersAt(run string) string {
 	switch s := r.job.DeadLetterSink().(type) {
 	case nil:
 		bucket, _, _ := strings.Cut(r.opt.Bucket, "?")

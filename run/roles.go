@@ -74,19 +74,19 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 	if f.CloudWatch {
 		opt.metrics = stdout
 	}
-	asker := &control.LeaderProbe{Security: f.Security}
-	opt.ask, opt.waits = asker.Probe, &waiting{}
+	prober := &control.LeaderProbe{Security: f.Security}
+	opt.probeLeader, opt.standby = prober.Probe, &standby{}
 	// Listen before the election, so that a standby can answer status requests.
-	door := door{coordinatorFlags: f, standing: opt.waits.standing}
-	if err := door.open(); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
+	listener := listener{coordinatorFlags: f, status: opt.standby.status}
+	if err := listener.open(); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		return failed(stderr, err)
 	} else if err != nil {
 		opt.Notice(fmt.Sprintf("%s is in use: this coordinator will listen there when it leads; "+
 			"until then it cannot report its status", f.Listen))
 	}
-	res, err := coordinate(ctx, job, opt, func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
-		_ = asker.Close() // stop probing the previous leader
-		if err := door.openSoon(ctx); err != nil {
+	res, err := runCoordinator(ctx, job, opt, func(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
+		_ = prober.Close() // stop probing the previous leader
+		if err := listener.ensureOpen(ctx); err != nil {
 			return err
 		}
 		// Advertise our addresses in the lease, so that standbys can probe us instead of polling
@@ -96,16 +96,16 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 			leads = h.Answer
 			addrs := f.Advertise
 			if len(addrs) == 0 {
-				addrs = door.server.AdvertisedAddrs()
+				addrs = listener.server.AdvertisedAddrs()
 			}
 			h.Announce(addrs)
 		}
-		fmt.Fprintf(stdout, "Coordinating at %s.\n", door.server.Addr())
-		door.server.Lead(ctx, d, leads)
+		fmt.Fprintf(stdout, "Coordinating at %s.\n", listener.server.Addr())
+		listener.server.Lead(ctx, d, leads)
 		return nil
 	})
-	door.close()
-	_ = asker.Close() // if this process never led, it is still open
+	listener.close()
+	_ = prober.Close() // if this process never led, it is still open
 	return printResult(stdout, stderr, res, err,
 		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",
 		"Stopped "+res.position()+". Start the coordinator and workers again to resume.")
@@ -114,7 +114,7 @@ func executeCoordinator(ctx context.Context, f coordinatorFlags, opt Options, st
 // executeWorker runs the worker subcommand and returns the exit code.
 func executeWorker(ctx context.Context, f workerFlags, opt Options, stdout, stderr io.Writer, job *sabot.Job) int {
 	opt.tokenFile = f.Security.TokenFile
-	err := work(ctx, job, opt, cmp.Or(f.Name, processName()), func(ctx context.Context) (workerConn, error) {
+	err := runWorker(ctx, job, opt, cmp.Or(f.Name, processName()), func(ctx context.Context) (workerConn, error) {
 		return control.Connect(ctx, f.Coordinator, f.Security)
 	})
 	var sig signalError

@@ -111,19 +111,19 @@ type Options struct {
 	// "encode" and "upload". It may be called from any goroutine and must not block.
 	OnSnapshot func(phase string, took time.Duration)
 
-	role    role
-	program bool // the job is not embedded, so it may tune the Go runtime
+	role        role
+	ownsProcess bool // the job is not embedded, so it may tune the Go runtime
 	// tokenFile holds the token that enables actions in the web UI. The default is $SABOT_TOKEN.
-	tokenFile  string
-	metrics    io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
-	invocation *invocation // nil: the run has no deadline
-	unread     int64       // limit on in-flight exchange bytes; 0: the engine's default
+	tokenFile   string
+	metrics     io.Writer   // receives a coordinator's metrics for CloudWatch; nil: none
+	invocation  *invocation // nil: the run has no deadline
+	maxInFlight int64       // limit on in-flight exchange bytes; 0: the engine's default
 
 	// probeLeader asks the coordinator at one of addrs whether it still leads. If it is nil, only
 	// the lease in the bucket decides.
-	ask func(ctx context.Context, addrs []string, leadership, standby string) error
+	probeLeader func(ctx context.Context, addrs []string, leadership, standby string) error
 	// standby receives this process's status until it leads.
-	waits *waiting
+	standby *standby
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
 	autoMemory bool
 	// onState receives statistics of state reads; may be nil.
@@ -132,45 +132,45 @@ type Options struct {
 	onFetched func(fetch.Stats)
 	// cacheFile replaces os.OpenFile for the disk cache; may be nil.
 	cacheFile func(path string) (diskcache.File, error)
-	watch     func(ctx context.Context, stats func() (worker.Stats, bool)) // shows progress
+	progress  func(ctx context.Context, stats func() (worker.Stats, bool)) // shows progress
 }
 
 // defaults fills in default values and reports all invalid options at once.
 func (o *Options) defaults() error {
-	var bad []error
+	var errs []error
 	if o.Checkpoint < 0 || o.Lease < 0 || o.RetainEvery < 0 {
-		bad = append(bad, errors.New("--checkpoint, --lease and --retain-every cannot be negative"))
+		errs = append(errs, errors.New("--checkpoint, --lease and --retain-every cannot be negative"))
 	}
 	if o.Partitions < 0 || o.Partitions > checkpoint.MaxPartitions {
-		bad = append(bad, fmt.Errorf("--partitions %d: it must be 1 to %d", o.Partitions, checkpoint.MaxPartitions))
+		errs = append(errs, fmt.Errorf("--partitions %d: it must be 1 to %d", o.Partitions, checkpoint.MaxPartitions))
 	}
 	if o.Retain > 100 {
-		bad = append(bad, fmt.Errorf("--retain %d: it must be at most 100", o.Retain))
+		errs = append(errs, fmt.Errorf("--retain %d: it must be at most 100", o.Retain))
 	}
 	if o.Drain && o.Fresh {
-		bad = append(bad, errors.New("--drain finishes the current run and --fresh starts a new one: use one of them"))
+		errs = append(errs, errors.New("--drain finishes the current run and --fresh starts a new one: use one of them"))
 	}
 	if o.Drain && o.UntilIdle {
-		bad = append(bad, errors.New("--drain reads no new input and --until-idle reads all available input: use one of them"))
+		errs = append(errs, errors.New("--drain reads no new input and --until-idle reads all available input: use one of them"))
 	}
 	if !slices.Contains([]string{"", refuseExisting, adoptExisting, replaceExisting}, o.Existing) {
-		bad = append(bad, fmt.Errorf("--existing-output %s: it must be refuse, adopt or replace", o.Existing))
+		errs = append(errs, fmt.Errorf("--existing-output %s: it must be refuse, adopt or replace", o.Existing))
 	}
 	if o.Rate < 0 || o.Lanes < 0 || o.Lanes > 256 {
-		bad = append(bad, errors.New("--rate and --lanes cannot be negative, and --lanes is at most 256"))
+		errs = append(errs, errors.New("--rate and --lanes cannot be negative, and --lanes is at most 256"))
 	}
 	if o.MinWorkers < 0 || o.MaxWorkers < 0 || o.MaxWorkers > 0 && o.MaxWorkers < o.MinWorkers {
-		bad = append(bad, errors.New("--min-workers and --max-workers cannot be negative, "+
+		errs = append(errs, errors.New("--min-workers and --max-workers cannot be negative, "+
 			"and --min-workers cannot exceed --max-workers"))
 	}
 	if !(o.MaxBad >= 0 && o.MaxBad <= 1) {
-		bad = append(bad, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
+		errs = append(errs, fmt.Errorf("Options.MaxBad is %v: it must be from 0 to 1", o.MaxBad))
 	}
 	o.Bucket = cmp.Or(o.Bucket, ".sabot")
 	o.Checkpoint = cmp.Or(o.Checkpoint, time.Second)
 	o.Lease = cmp.Or(o.Lease, 5*time.Second)
-	if o.waits == nil {
-		o.waits = &waiting{}
+	if o.standby == nil {
+		o.standby = &standby{}
 	}
 	o.defaultResources()
 	if o.Log == nil {
@@ -180,7 +180,7 @@ func (o *Options) defaults() error {
 		o.Clock = clock.Real()
 	}
 	o.Notice = serialized(o.Notice)
-	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
+	return sabot.WithKind(sabot.Invalid, errors.Join(errs...))
 }
 
 // serialized returns a function that calls notice, which may be nil, from one goroutine at a time.
@@ -205,7 +205,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		return Result{}, err
 	}
 	defer done()
-	r.opt.boundMemory()
+	r.opt.limitMemory()
 	defer r.openFetcher()()
 	if o.invocation != nil { // terms provide fencing; after a crash, a lease would delay the next invocation
 		return r.run(ctx, nil)
@@ -221,7 +221,7 @@ func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 }
 
 // jobProcess is the state of one process of a job: a coordinator, a worker, or both.
-type localRun struct {
+type jobProcess struct {
 	opt    Options
 	job    *sabot.Job
 	plan   *plan.Plan
@@ -230,12 +230,12 @@ type localRun struct {
 	paths  checkpoint.Paths
 	store  *checkpoint.Store
 
-	stoodBy   string // the committed graph when this process became a standby, if it did
-	reached   bool   // the bucket has responded at least once
-	resumes   bool   // an unfinished run continues with the same graph
-	archived  bool   // the first manifest references a new split archive
-	newLookup bool   // a resnapshot adopts another version of a lookup table
-	more      bool   // new input must wait until the closing job has finished
+	standbyFingerprint string // the committed graph when this process became a standby, if it did
+	reached            bool   // the bucket has responded at least once
+	resumes            bool   // an unfinished run continues with the same graph
+	archived           bool   // the first manifest references a new split archive
+	newLookup          bool   // a resnapshot adopts another version of a lookup table
+	moreInput          bool   // new input must wait until the closing job has finished
 
 	initial *Result // the committed counts when this process began to lead; nil until then
 
@@ -244,32 +244,32 @@ type localRun struct {
 	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
 	tools atomic.Pointer[control.Remote]
 
-	shared connectors.SharedClients                           // for split discovery
-	watch  metered.Watch                                      // records bucket failures
-	traced func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // traces a commit; nil without --traces
-	tele   *telemetry.Process                                 // nil without --http
-	scale  *autoscale                                         // only in a coordinator with --http or --cloudwatch
+	shared    connectors.SharedClients                           // for split discovery
+	watch     metered.Watch                                      // records bucket failures
+	traced    func(*pb.Manifest, []*pb.SnapshotTimes, time.Time) // traces a commit; nil without --traces
+	telemetry *telemetry.Process                                 // nil without --http
+	scale     *autoscaler                                        // only in a coordinator with --http or --cloudwatch
 
 	sinkNotices sync.Map // notices already shown
 }
 
-func (r *localRun) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
+func (r *jobProcess) run(ctx context.Context, leader objstore.Leadership) (Result, error) {
 	for {
-		graph, manifest, version, before, err := r.begin(ctx)
+		graph, manifest, version, before, err := r.start(ctx)
 		if err != nil || manifest == nil {
 			return before, err
 		}
-		res, err := r.work(ctx, leader, graph, manifest, version)
-		if err != nil || !res.Finished || !r.more {
+		res, err := r.runStandalone(ctx, leader, graph, manifest, version)
+		if err != nil || !res.Finished || !r.moreInput {
 			return res, err
 		}
-		r.more = false
+		r.moreInput = false
 	}
 }
 
 // runStandalone runs a coordinator and a worker, connected in memory, until the job finishes, fails
 // or is stopped.
-func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
+func (r *jobProcess) runStandalone(ctx context.Context, leader objstore.Leadership, graph *planner.Graph, manifest *pb.Manifest,
 	version objstore.Version) (Result, error) {
 	toWorker, toCoordinator := coord.NewPipe()
 	w := r.newWorker("local", graph, nil)
@@ -287,8 +287,8 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 	go driver.Attach(work, "local", toWorker)
 	var background sync.WaitGroup
 	background.Go(func() { _ = w.Run(work, toCoordinator) }) // the worker reports its errors to the driver
-	if r.opt.watch != nil {
-		background.Go(func() { r.opt.watch(work, w.Stats) })
+	if r.opt.progress != nil {
+		background.Go(func() { r.opt.progress(work, w.Stats) })
 	}
 	go r.supervise(ctx, work, leader, driver, stop)
 
@@ -296,13 +296,13 @@ func (r *localRun) work(ctx context.Context, leader objstore.Leadership, graph *
 	cause := context.Cause(work)
 	stop(nil)
 	background.Wait()
-	return r.outcome(ctx, last, cause, r.overtaken(ctx, version, last, err))
+	return r.finish(ctx, last, cause, r.checkFenced(ctx, version, last, err))
 }
 
 // supervise cancels work on an abort or on loss of leadership. When ctx is canceled, a standalone
 // process gets a limited time for a final checkpoint. A cluster's coordinator stops at once, because
 // its workers continue under the next leader.
-func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
+func (r *jobProcess) supervise(ctx, work context.Context, leader objstore.Leadership, driver *coord.Driver,
 	stop context.CancelCauseFunc) {
 	var lost <-chan struct{}
 	if leader != nil {
@@ -313,12 +313,12 @@ func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadersh
 	for shutdown := ctx.Done(); work.Err() == nil; {
 		select {
 		case <-shutdown:
-			if r.opt.role == coordinates {
+			if r.opt.role == roleCoordinator {
 				stop(context.Cause(ctx))
 				return
 			}
 			driver.RequestStop()
-			timeout = r.last()
+			timeout = r.finalCheckpointTimeout()
 			timer := r.opt.Clock.NewTimer(timeout)
 			defer timer.Stop()
 			shutdown, expired = nil, timer.C()
@@ -335,7 +335,7 @@ func (r *localRun) supervise(ctx, work context.Context, leader objstore.Leadersh
 }
 
 // newWorker creates this process's worker. Closing stop, which may be nil, drains the worker.
-func (r *localRun) newWorker(name string, graph *planner.Graph, stop <-chan struct{}) *worker.Worker {
+func (r *jobProcess) newWorker(name string, graph *planner.Graph, stop <-chan struct{}) *worker.Worker {
 	w := worker.New(worker.Config{
 		Name:        name,
 		Graph:       graph,
@@ -354,7 +354,7 @@ func (r *localRun) newWorker(name string, graph *planner.Graph, stop <-chan stru
 		Observe:     r.snapshotObserver(),
 		Trouble:     r.watch.Trouble,
 		OnState:     r.opt.onState,
-		Unread:      r.opt.unread,
+		Unread:      r.opt.maxInFlight,
 		Drain:       stop,
 	})
 	r.worker.Store(w)
@@ -362,7 +362,7 @@ func (r *localRun) newWorker(name string, graph *planner.Graph, stop <-chan stru
 }
 
 // newDriver creates this process's coordinator.
-func (r *localRun) newDriver(graph *planner.Graph) *coord.Driver {
+func (r *jobProcess) newDriver(graph *planner.Graph) *coord.Driver {
 	opt := coord.Options{
 		Committed:   r.traced,
 		Discoveries: r.discoveries(),
@@ -377,8 +377,8 @@ func (r *localRun) newDriver(graph *planner.Graph) *coord.Driver {
 		MaxBad:      r.opt.MaxBad,
 		Trouble:     r.watch.Trouble,
 	}
-	if r.opt.role == coordinates {
-		opt.Settle, opt.Silence = settleTime, silenceTime
+	if r.opt.role == roleCoordinator {
+		opt.Settle, opt.Silence = settleTime, heartbeatTimeout
 	}
 	driver := coord.NewDriver(opt, r.store)
 	r.driver.Store(driver)

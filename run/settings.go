@@ -7,17 +7,17 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-const settingsPatience = 10 * time.Second
+const settingsTimeout = 10 * time.Second
 
 // checkSettings fails if the bucket's lifecycle rules would delete the job's objects, and warns if
 // versioning would retain garbage. It runs only on a job's first start. The check is best effort,
 // because the store may lack the API or the credentials the permission.
-func (r *localRun) checkSettings(ctx context.Context) error {
+func (r *jobProcess) checkSettings(ctx context.Context) error {
 	store := objstore.InspectorOf(r.bucket)
 	if store == nil {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, settingsPatience)
+	limited, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
 	settings, err := store.Settings(limited)
 	if err != nil {

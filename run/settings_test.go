@@ -40,7 +40,7 @@ func TestBucketSettings(t *testing.T) {
 			refused: true},
 	} {
 		warnings := 0
-		r := localRun{bucket: metered.Wrap(c.bucket, clock.Real(), nil, nil), paths: checkpoint.NewPaths("flights"),
+		r := jobProcess{bucket: metered.Wrap(c.bucket, clock.Real(), nil, nil), paths: checkpoint.NewPaths("flights"),
 			opt: Options{Log: slog.New(slog.DiscardHandler), Notice: func(text string) {
 				warnings += strings.Count(text, "Warning: ")
 			}}}

@@ -13,13 +13,13 @@ import (
 
 // describeTables records the schema of each lookup table in the plan. A resumed run keeps the table
 // version from the committed plan, because its state may hold rows of that version.
-func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *plan.Plan) (bad []error) {
+func (r *jobProcess) describeTables(ctx context.Context, env connectors.Env, committed *plan.Plan) (errs []error) {
 	now := &plan.Plan{}
 	for _, n := range r.plan.Nodes {
 		if n.Lookup == nil {
 			continue
 		}
-		known := knownTable(was, n)
+		known := knownTable(committed, n)
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, env)
 		if sabot.KindOf(err) == sabot.Retry && known != nil {
 			r.opt.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))
@@ -27,7 +27,7 @@ func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *
 			continue
 		}
 		if err != nil {
-			bad = append(bad, fmt.Errorf("the table of %q (%s): %w", n.Name, n.At, err))
+			errs = append(errs, fmt.Errorf("the table of %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
 		if known != nil && version != known.Lookup.Version && r.resnapshots(r.plan, n) {
@@ -38,12 +38,12 @@ func (r *localRun) describeTables(ctx context.Context, env connectors.Env, was *
 		now.Nodes = append(now.Nodes, planner.WithTable(n, planner.TableColumns(columns), version))
 	}
 	r.plan = withTables(r.plan, now)
-	return bad
+	return errs
 }
 
 // knownTable returns n's counterpart in another plan if it uses the same lookup table, or nil.
-func knownTable(was *plan.Plan, n *plan.Node) *plan.Node {
-	w := was.Node(n.Name)
+func knownTable(committed *plan.Plan, n *plan.Node) *plan.Node {
+	w := committed.Node(n.Name)
 	if w == nil || w.Lookup == nil || w.Lookup.Identity != n.Lookup.Identity {
 		return nil
 	}

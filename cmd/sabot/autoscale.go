@@ -32,7 +32,7 @@ type autoscaleCmd struct {
 
 // finalPolls is the number of unanswered polls after a worker's clean exit that mark the end of the
 // job.
-const endLooks = 5
+const finalPolls = 5
 
 // Run starts and stops workers until the job ends or a signal arrives.
 func (c autoscaleCmd) Run(ctx context.Context, w io.Writer) error {
@@ -92,7 +92,7 @@ func (s *scaler) run(ctx context.Context) error {
 				s.want = s.fleet.Size() // until a coordinator asks for more
 			}
 		case <-tick.C:
-			if over := s.look(ctx); over {
+			if over := s.poll(ctx); over {
 				s.log.Info("the job has ended")
 				return nil
 			}
@@ -103,8 +103,8 @@ func (s *scaler) run(ctx context.Context) error {
 }
 
 // poll updates the desired worker count and reports whether the job has ended.
-func (s *scaler) look(ctx context.Context) (over bool) {
-	n, reason, err := s.measured(ctx)
+func (s *scaler) poll(ctx context.Context) (over bool) {
+	n, reason, err := s.recommended(ctx)
 	n = min(max(n, s.Min), s.Max)
 	if err == nil {
 		var fixed int
@@ -120,7 +120,7 @@ func (s *scaler) look(ctx context.Context) (over bool) {
 		}
 		s.want = n
 	case !s.released.IsZero():
-		return time.Since(s.released) >= endLooks*s.Every && s.fleet.Size() == 0
+		return time.Since(s.released) >= finalPolls*s.Every && s.fleet.Size() == 0
 	default:
 		s.log.Warn("could not get the desired worker count", "workers", s.want, "error", err)
 	}
@@ -149,7 +149,7 @@ func (s *scaler) fixed() (n int, err error) {
 }
 
 // recommended returns the leader's recommended worker count. Standbys respond with an error.
-func (s *scaler) measured(ctx context.Context) (n int, reason string, err error) {
+func (s *scaler) recommended(ctx context.Context) (n int, reason string, err error) {
 	var errs []error
 	for _, addr := range s.Scaling {
 		var answer struct {

@@ -25,10 +25,10 @@ const requestTimeout = 10 * time.Second
 
 // call tries f on each coordinator until it reaches the leader. If there is no leader, it prefers a
 // standby's error, which is more informative than a refused connection.
-func (c coordinator) ask(ctx context.Context, f func(context.Context, *control.Client) error) error {
+func (c coordinator) call(ctx context.Context, f func(context.Context, *control.Client) error) error {
 	var errs []error
 	for _, addr := range c.Coordinator {
-		err := c.askOne(ctx, addr, f)
+		err := c.callOne(ctx, addr, f)
 		if err == nil || sabot.KindOf(err) == sabot.Invalid {
 			return err
 		}
@@ -43,7 +43,7 @@ func (c coordinator) ask(ctx context.Context, f func(context.Context, *control.C
 		"sabot inspect shows its progress in both cases", errors.Join(errs...))
 }
 
-func (c coordinator) askOne(ctx context.Context, addr string, f func(context.Context, *control.Client) error) error {
+func (c coordinator) callOne(ctx context.Context, addr string, f func(context.Context, *control.Client) error) error {
 	client, err := control.Dial(addr, c.Security)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ type drainCmd struct {
 }
 
 func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
-	err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
+	err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
 		_, err := client.Drain(ctx, &controlpb.DrainRequest{Worker: c.Worker})
 		return err
 	})
@@ -84,11 +84,11 @@ type stopCmd struct {
 func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	req := &controlpb.StopRequest{Drain: c.Drain}
 	if c.Savepoint {
-		req.SavepointId, req.SavepointName = clock.Real().Random(8), nameOf(c.Name)
+		req.SavepointId, req.SavepointName = clock.Real().Random(8), savepointName(c.Name)
 	} else if c.Name != "" {
 		return sabot.WithKind(sabot.Invalid, errors.New("--name needs --savepoint"))
 	}
-	err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
+	err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
 		_, err := client.Stop(ctx, req)
 		return err
 	})
@@ -114,7 +114,7 @@ type rescaleCmd struct {
 
 // Run changes the number of partitions and waits until the change is committed.
 func (c rescaleCmd) Run(ctx context.Context, w io.Writer) error {
-	err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
+	err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
 		_, err := client.Rescale(ctx, &controlpb.RescaleRequest{Partitions: c.Partitions})
 		return err
 	})
@@ -124,7 +124,7 @@ func (c rescaleCmd) Run(ctx context.Context, w io.Writer) error {
 	// The coordinator repartitions asynchronously, once no rows are in flight.
 	for range 300 {
 		have := 0
-		err := c.ask(ctx, func(ctx context.Context, client *control.Client) error {
+		err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
 			reply, err := client.Status(ctx, &controlpb.StatusRequest{})
 			if err == nil && len(reply.Manifest.Stages) > 0 {
 				have = checkpoint.CountOf(reply.Manifest.Stages[0])

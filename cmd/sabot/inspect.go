@@ -132,7 +132,7 @@ func (c fsckCmd) Run(ctx context.Context, w io.Writer) error {
 		}
 	}
 	if !r.OK() {
-		return errFound
+		return errReported
 	}
 	return nil
 }

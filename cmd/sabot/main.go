@@ -66,7 +66,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	switch err := k.Run(); {
 	case err == nil:
 		return 0
-	case errors.Is(err, errFound):
+	case errors.Is(err, errReported):
 		return 1
 	case errors.Is(err, objstore.ErrNotFound):
 		fmt.Fprintf(stderr, "error: job not found: %v\n", err)

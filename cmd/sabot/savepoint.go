@@ -26,7 +26,7 @@ type savepointCmd struct {
 }
 
 // pinTarget identifies a job in a bucket and, if the job is running, its coordinators.
-type keeping struct {
+type pinTarget struct {
 	target      `embed:""`
 	Coordinator []string         `help:"Addresses of the job's coordinators, if it is running as a cluster." placeholder:"HOST:PORT,..."`
 	Security    control.Security `embed:""`
@@ -35,35 +35,35 @@ type keeping struct {
 // editor opens the bucket and returns an editor for the job's pins. Edits go through the
 // coordinator if one was given, and otherwise directly to the bucket. The caller must close the
 // store's bucket.
-func (k keeping) keeper(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
+func (k pinTarget) editor(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
 	bucket, job, err := k.open(ctx)
 	if err != nil {
 		return nil, checkpoint.Store{}, err
 	}
 	s := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
 	if len(k.Coordinator) > 0 {
-		return savepoint.Live{Call: coordinator{k.Coordinator, k.Security}.ask, Clock: clock.Real()}, s, nil
+		return savepoint.Live{Call: coordinator{k.Coordinator, k.Security}.call, Clock: clock.Real()}, s, nil
 	}
 	return savepoint.Offline{Bucket: bucket, Job: job, Clock: clock.Real()}, s, nil
 }
 
 // savepointName returns name, or the current time if name is empty.
-func nameOf(name string) string {
+func savepointName(name string) string {
 	return cmp.Or(name, time.Now().UTC().Format("20060102-150405.000"))
 }
 
 type savepointCreateCmd struct {
-	keeping `embed:""`
-	Name    string `arg:"" optional:"" help:"Name of the savepoint (default: the current time)."`
+	pinTarget `embed:""`
+	Name      string `arg:"" optional:"" help:"Name of the savepoint (default: the current time)."`
 }
 
 func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
-	k, s, err := c.keeper(ctx)
+	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.Bucket.Close()
-	name, id := nameOf(c.Name), clock.Real().Random(8)
+	name, id := savepointName(c.Name), clock.Real().Random(8)
 	if err := k.Create(ctx, id, name); err != nil {
 		return err
 	}
@@ -130,12 +130,12 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type savepointRmCmd struct {
-	keeping `embed:""`
-	Name    string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
+	pinTarget `embed:""`
+	Name      string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
 }
 
 func (c savepointRmCmd) Run(ctx context.Context, w io.Writer) error {
-	k, s, err := c.keeper(ctx)
+	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,14 +150,14 @@ func (c savepointRmCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type savepointRestoreCmd struct {
-	keeping `embed:""`
-	Name    string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
-	As      string `help:"Create a new job with this name from the savepoint, and leave the original job unchanged." placeholder:"JOB"`
+	pinTarget `embed:""`
+	Name      string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
+	As        string `help:"Create a new job with this name from the savepoint, and leave the original job unchanged." placeholder:"JOB"`
 }
 
 // Run resets a job to a savepoint, or creates a new job from it.
 func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
-	k, s, err := c.keeper(ctx)
+	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
 	}
@@ -207,13 +207,13 @@ func createClone(ctx context.Context, w io.Writer, k savepoint.PinEditor, s chec
 }
 
 type cloneCmd struct {
-	keeping `embed:""`
-	As      string `arg:"" help:"Name of the new job."`
+	pinTarget `embed:""`
+	As        string `arg:"" help:"Name of the new job."`
 }
 
 // Run clones the latest checkpoint. A temporary savepoint protects it from garbage collection.
 func (c cloneCmd) Run(ctx context.Context, w io.Writer) error {
-	k, s, err := c.keeper(ctx)
+	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
 	}

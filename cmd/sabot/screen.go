@@ -41,9 +41,9 @@ func (s *screen) show(text string) error {
 	}
 	columns, rows := s.size()
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-	if most := max(1, rows-1); len(lines) > most {
-		lines = lines[:most]
-		lines[most-1] = "… the window is too small for the rest"
+	if limit := max(1, rows-1); len(lines) > limit {
+		lines = lines[:limit]
+		lines[limit-1] = "… the window is too small for the rest"
 	}
 	var out strings.Builder
 	if s.lines > 0 {

@@ -16,7 +16,7 @@ import (
 )
 
 type stateLsCmd struct {
-	summary `embed:""`
+	checkpointFlags `embed:""`
 }
 
 // tableRow summarizes one period of a table. Rows counts the puts and deletes in all its segments.

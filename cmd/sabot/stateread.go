@@ -17,14 +17,14 @@ import (
 )
 
 // checkpointFlags select a checkpoint of a job.
-type summary struct {
+type checkpointFlags struct {
 	target `embed:""`
 	At     string `help:"Name, id or number of a savepoint or retained checkpoint (see sabot savepoint ls) to read instead of the latest checkpoint." placeholder:"CHECKPOINT"`
 	JSON   bool   `help:"Print JSON."`
 }
 
 // view opens a view of the checkpoint. The caller must call done.
-func (c summary) view(ctx context.Context) (v *view.View, done func(), err error) {
+func (c checkpointFlags) view(ctx context.Context) (v *view.View, done func(), err error) {
 	bucket, job, err := c.open(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -49,9 +49,9 @@ func (c summary) view(ctx context.Context) (v *view.View, done func(), err error
 }
 
 type stateGetCmd struct {
-	summary `embed:""`
-	Table   string   `arg:"" help:"Name of the table; sabot state ls lists them."`
-	Key     []string `arg:"" help:"One value for each column of the key, optionally followed by a map key, the end of a window or the time of a timer. Write null for null, times in RFC 3339 and bytes as 0x...; put -- before a key that starts with a dash."`
+	checkpointFlags `embed:""`
+	Table           string   `arg:"" help:"Name of the table; sabot state ls lists them."`
+	Key             []string `arg:"" help:"One value for each column of the key, optionally followed by a map key, the end of a window or the time of a timer. Write null for null, times in RFC 3339 and bytes as 0x...; put -- before a key that starts with a dash."`
 }
 
 // Run shows the rows of a key. The exit code is 1 if there are none.
@@ -77,7 +77,7 @@ func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
 		if !c.JSON {
 			fmt.Fprintf(w, "Table %s has no rows for this key at checkpoint %d.\n", c.Table, v.Epoch())
 		}
-		return errFound
+		return errReported
 	}
 	p := printer{w: w, json: c.JSON}
 	if err := p.print(view.RecordOf(rows)); err != nil {
@@ -88,9 +88,9 @@ func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type stateScanCmd struct {
-	summary `embed:""`
-	Table   string       `arg:"" help:"Name of the table; sabot state ls lists them."`
-	Limit   amount.Count `help:"Maximum number of rows to show (default ${default}); 0: all." default:"100" placeholder:"N"`
+	checkpointFlags `embed:""`
+	Table           string       `arg:"" help:"Name of the table; sabot state ls lists them."`
+	Limit           amount.Count `help:"Maximum number of rows to show (default ${default}); 0: all." default:"100" placeholder:"N"`
 }
 
 // Run shows rows in key hash order.
@@ -171,9 +171,9 @@ func (p *printer) end() {
 }
 
 type stateExportCmd struct {
-	summary `embed:""`
-	Table   string `arg:"" help:"Name of the table; sabot state ls lists them."`
-	Out     string `help:"File to write: .parquet, .arrow, .csv or .jsonl. An existing file is replaced once the new one is complete." required:"" placeholder:"FILE"`
+	checkpointFlags `embed:""`
+	Table           string `arg:"" help:"Name of the table; sabot state ls lists them."`
+	Out             string `help:"File to write: .parquet, .arrow, .csv or .jsonl. An existing file is replaced once the new one is complete." required:"" placeholder:"FILE"`
 }
 
 // Run streams a table to a file.

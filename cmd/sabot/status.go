@@ -21,7 +21,7 @@ type statusCmd struct {
 	JSON        bool `help:"Print JSON, with all details."`
 }
 
-const watchEvery = 2 * time.Second
+const watchInterval = 2 * time.Second
 
 // Run prints the status of a running job.
 func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
@@ -29,7 +29,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 	var last *status.Job
 	for {
 		var text bytes.Buffer
-		now, err := c.once(ctx)
+		now, err := c.fetch(ctx)
 		if err == nil {
 			err = c.print(&text, now)
 		}
@@ -44,21 +44,21 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		if err != nil { // may be transient: a standby takes over, or the job is restarted
-			wrapped(&text, "", err.Error())
+			printWrapped(&text, "", err.Error())
 		}
 		if err := on.show(text.String()); err != nil || !c.Watch {
 			return err
 		}
-		if err := clock.Real().Sleep(ctx, watchEvery); err != nil {
+		if err := clock.Real().Sleep(ctx, watchInterval); err != nil {
 			return nil //nolint:nilerr // an interrupt is the normal end of --watch
 		}
 	}
 }
 
 // fetch requests the status from the leader.
-func (c statusCmd) once(ctx context.Context) (*status.Job, error) {
+func (c statusCmd) fetch(ctx context.Context) (*status.Job, error) {
 	var reply *controlpb.StatusReply
-	err := c.ask(ctx, func(ctx context.Context, client *control.Client) (err error) {
+	err := c.call(ctx, func(ctx context.Context, client *control.Client) (err error) {
 		reply, err = client.Status(ctx, &controlpb.StatusRequest{})
 		return err
 	})
@@ -72,9 +72,9 @@ func (c statusCmd) print(w io.Writer, s *status.Job) error {
 	if c.JSON {
 		return printJSON(w, s)
 	}
-	statusText(w, s)
+	printStatus(w, s)
 	if c.Partitions {
-		sharesText(w, s)
+		printAssignments(w, s)
 	}
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 const statusWidth = 100
 
 // printStatus prints a summary with one line per worker.
-func statusText(w io.Writer, s *status.Job) {
+func printStatus(w io.Writer, s *status.Job) {
 	fmt.Fprintf(w, "job %s, run %s, term %d: checkpoint %d, committed %s ago\n", s.Job, s.Run, s.Term, s.Epoch,
-		short(s.CommitAge))
+		formatSeconds(s.CommitAge))
 	lost := ""
 	if s.RowsLost > 0 {
 		lost = fmt.Sprintf(", %d lost", s.RowsLost)
@@ -32,8 +32,8 @@ func statusText(w io.Writer, s *status.Job) {
 		"activity"})
 	for i, x := range s.Workers {
 		t.AppendRow(table.Row{
-			workerName(s, i), x.Splits, x.Partitions, count(x.LagRows), span(x.Lag),
-			share(x.Busy), share(x.Blocked), share(x.Queue), size(x.StateBytes), doing(x),
+			workerName(s, i), x.Splits, x.Partitions, count(x.LagRows), formatLag(x.Lag),
+			percent(x.Busy), percent(x.Blocked), percent(x.Queue), size(x.StateBytes), activity(x),
 		})
 	}
 	t.Render()
@@ -41,31 +41,31 @@ func statusText(w io.Writer, s *status.Job) {
 		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}
 	for _, why := range s.Stuck {
-		wrapped(w, "stuck: ", why)
+		printWrapped(w, "stuck: ", why)
 	}
 	for _, why := range s.Slow {
-		wrapped(w, "slow:  ", why)
+		printWrapped(w, "slow:  ", why)
 	}
 	for _, warning := range s.Warnings {
-		wrapped(w, "input: ", warning)
+		printWrapped(w, "input: ", warning)
 	}
 }
 
 // printAssignments lists every split and partition with its worker.
-func sharesText(w io.Writer, s *status.Job) {
+func printAssignments(w io.Writer, s *status.Job) {
 	fmt.Fprintln(w)
 	t := narrowTable(w)
 	t.AppendHeader(table.Row{"source", "split", "worker", "rows", "unread", "lag", "watermark"})
 	for _, x := range s.Splits {
-		mark := second(x.Watermark)
+		mark := wholeSeconds(x.Watermark)
 		switch {
 		case x.Ended:
 			mark = "ended"
 		case x.Idle:
 			mark = "idle"
 		}
-		t.AppendRow(table.Row{clip(x.Source, 12), clip(x.ID, 24), clip(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
-			unread(x), span(x.Lag), mark})
+		t.AppendRow(table.Row{truncateLeft(x.Source, 12), truncateLeft(x.ID, 24), truncateLeft(cmp.Or(x.Worker, "unassigned"), 16), x.Rows,
+			backlog(x), formatLag(x.Lag), mark})
 	}
 	t.Render()
 	fmt.Fprintln(w)
@@ -76,14 +76,14 @@ func sharesText(w io.Writer, s *status.Job) {
 		if x.Partitions > 1 {
 			part = fmt.Sprintf("%d-%d", x.Partition, x.Partition+x.Partitions-1)
 		}
-		t.AppendRow(table.Row{x.Stage, part, clip(cmp.Or(x.Worker, "unassigned"), 24), second(x.Watermark), x.Segments,
+		t.AppendRow(table.Row{x.Stage, part, truncateLeft(cmp.Or(x.Worker, "unassigned"), 24), wholeSeconds(x.Watermark), x.Segments,
 			size(x.StateBytes)})
 	}
 	t.Render()
 }
 
 // backlog formats a split's lag in rows or, if that is unknown, in bytes.
-func unread(x status.Split) string {
+func backlog(x status.Split) string {
 	if x.LagRows == nil && x.LagBytes != nil {
 		return size(*x.LagBytes)
 	}
@@ -98,20 +98,20 @@ func narrowTable(w io.Writer) table.Writer {
 }
 
 // activity describes a worker's state in a word or two.
-func doing(x status.Worker) string {
+func activity(x status.Worker) string {
 	switch {
 	case x.HeartbeatAge > silentAfter:
-		return "silent " + short(x.HeartbeatAge)
+		return "silent " + formatSeconds(x.HeartbeatAge)
 	case !x.HasGroup:
 		return "unassigned"
 	case x.Trouble != "":
-		return "bucket " + short(x.TroubleFor)
+		return "bucket " + formatSeconds(x.TroubleFor)
 	case x.Leaving:
 		return "draining"
 	case x.Snapshot != 0 && x.SnapshotPhase == "":
-		return "snapshot " + short(x.SnapshotFor)
+		return "snapshot " + formatSeconds(x.SnapshotFor)
 	case x.Snapshot != 0:
-		return x.SnapshotPhase + " " + short(x.SnapshotFor)
+		return x.SnapshotPhase + " " + formatSeconds(x.SnapshotFor)
 	case x.Ended:
 		return "input read"
 	}
@@ -125,14 +125,14 @@ const silentAfter = 3
 func workerName(s *status.Job, i int) string {
 	for k, x := range s.Workers {
 		if k != i && x.Name == s.Workers[i].Name {
-			return clip(s.Workers[i].ID, 16)
+			return truncateLeft(s.Workers[i].ID, 16)
 		}
 	}
-	return clip(s.Workers[i].Name, 16)
+	return truncateLeft(s.Workers[i].Name, 16)
 }
 
 // wholeSeconds drops the fractional seconds of an RFC 3339 timestamp.
-func second(instant *string) string {
+func wholeSeconds(instant *string) string {
 	whole, _, fraction := strings.Cut(orDash(instant), ".")
 	if fraction {
 		whole += "Z"
@@ -141,16 +141,16 @@ func second(instant *string) string {
 }
 
 // truncateLeft shortens s to limit characters. It keeps the end, where names usually differ.
-func clip(s string, most int) string {
+func truncateLeft(s string, limit int) string {
 	r := []rune(s)
-	if len(r) <= most {
+	if len(r) <= limit {
 		return s
 	}
-	return "…" + string(r[len(r)-most+1:])
+	return "…" + string(r[len(r)-limit+1:])
 }
 
 // formatSeconds formats a duration, with less precision for longer durations.
-func short(seconds float64) string {
+func formatSeconds(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))
 	switch {
 	case d < 10*time.Second:
@@ -161,11 +161,11 @@ func short(seconds float64) string {
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
 
-func span(seconds *float64) string {
+func formatLag(seconds *float64) string {
 	if seconds == nil {
 		return "-"
 	}
-	return short(*seconds)
+	return formatSeconds(*seconds)
 }
 
 func count(n *int64) string {
@@ -178,7 +178,7 @@ func count(n *int64) string {
 	return fmt.Sprint(*n)
 }
 
-func share(x *float64) string {
+func percent(x *float64) string {
 	if x == nil {
 		return "-"
 	}
@@ -188,7 +188,7 @@ func share(x *float64) string {
 func size(n int64) string { return humanize.IBytes(uint64(n)) }
 
 // printWrapped prints a labeled line with a hanging indent.
-func wrapped(w io.Writer, word, line string) {
+func printWrapped(w io.Writer, word, line string) {
 	lines := strings.Split(text.WrapSoft(line, statusWidth-len(word)), "\n")
 	for i, l := range lines {
 		lead := word

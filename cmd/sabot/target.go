@@ -62,4 +62,4 @@ func (t target) find(ctx context.Context, bucket objstore.Bucket) (string, error
 }
 
 // errReported causes exit code 1 without a message, for commands that have printed their own.
-var errFound = errors.New("problems were found")
+var errReported = errors.New("problems were found")

@@ -99,34 +99,34 @@ type jobControl struct {
 
 // Status implements web.Control.
 func (c jobControl) Status(ctx context.Context, in *controlpb.StatusRequest) (*controlpb.StatusReply, error) {
-	return askJob(ctx, c, in, control.Remote.Status)
+	return callJob(ctx, c, in, control.Remote.Status)
 }
 
 // Savepoint implements web.Control.
 func (c jobControl) Savepoint(ctx context.Context, in *controlpb.SavepointRequest) (*controlpb.SavepointReply, error) {
-	return askJob(ctx, c, in, control.Remote.Savepoint)
+	return callJob(ctx, c, in, control.Remote.Savepoint)
 }
 
 // Rescale implements web.Control.
 func (c jobControl) Rescale(ctx context.Context, in *controlpb.RescaleRequest) (*controlpb.RescaleReply, error) {
-	return askJob(ctx, c, in, control.Remote.Rescale)
+	return callJob(ctx, c, in, control.Remote.Rescale)
 }
 
 // Drain implements web.Control.
 func (c jobControl) Drain(ctx context.Context, in *controlpb.DrainRequest) (*controlpb.DrainReply, error) {
-	return askJob(ctx, c, in, control.Remote.Drain)
+	return callJob(ctx, c, in, control.Remote.Drain)
 }
 
 // Stop implements web.Control.
 func (c jobControl) Stop(ctx context.Context, in *controlpb.StopRequest) (*controlpb.StopReply, error) {
-	return askJob(ctx, c, in, control.Remote.Stop)
+	return callJob(ctx, c, in, control.Remote.Stop)
 }
 
 // callJob sends a request to the job's leader. It checks the job name first, because the configured
 // addresses may belong to other jobs.
-func askJob[In, Out any](ctx context.Context, c jobControl, in In,
+func callJob[In, Out any](ctx context.Context, c jobControl, in In,
 	do func(control.Remote, context.Context, In) (Out, error)) (out Out, err error) {
-	err = c.ask(ctx, func(ctx context.Context, client *control.Client) error {
+	err = c.call(ctx, func(ctx context.Context, client *control.Client) error {
 		r := control.Remote{Client: client}
 		st, err := r.Status(ctx, &controlpb.StatusRequest{})
 		if err == nil && st.Manifest.Job != c.job {

@@ -33,19 +33,19 @@ func Buckets() []objstore.Scheme { return []objstore.Scheme{gcs.Scheme(), azure.
 func (f Flags) Build() *sabot.Job {
 	switch {
 	case f.JobFile != "" && f.Example != "":
-		return none(errors.New("--job-file and --example both select a job: use one of them"))
+		return invalidJob(errors.New("--job-file and --example both select a job: use one of them"))
 	case f.JobFile != "":
 		return jobfile.Load(f.JobFile, f.Param, Buckets()...)
 	case f.Example == "flights":
 		return jobfile.Parse("flights.yaml", examples.Flights, f.Param)
 	case f.Example != "":
-		return none(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
+		return invalidJob(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
 	}
-	return none(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), or use --example flights"))
+	return invalidJob(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), or use --example flights"))
 }
 
 // invalidJob returns a job whose Plan returns err.
-func none(err error) *sabot.Job {
+func invalidJob(err error) *sabot.Job {
 	job := sabot.NewJob("job")
 	job.Problem("command line", err)
 	return job

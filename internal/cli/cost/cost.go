@@ -24,12 +24,12 @@ const (
 	lambdaMemory = 1769.0 / 1024               // GB of memory that come with one vCPU
 	lambdaCall   = 0.20 / 1e6                  // unverified
 
-	fargateProcessor = 0.03238 // per vCPU-hour on Arm
-	fargateMemory    = 0.00356 // per GB-hour on Arm
-	spot             = 0.31    // Spot price as a fraction of the on-demand price
+	fargateCPU    = 0.03238 // per vCPU-hour on Arm
+	fargateMemory = 0.00356 // per GB-hour on Arm
+	spot          = 0.31    // Spot price as a fraction of the on-demand price
 
-	nodeProcessor = 0.0363 // per vCPU-hour with 2 GB on c7g; unverified
-	clusterHour   = 0.10   // EKS control plane; unverified
+	nodeCPU     = 0.0363 // per vCPU-hour with 2 GB on c7g; unverified
+	clusterHour = 0.10   // EKS control plane; unverified
 )
 
 const (
@@ -37,9 +37,9 @@ const (
 	// invocationStart is the duration of an invocation without input.
 	invocationStart = 250 * time.Millisecond
 	// targetUtilization matches the target in package scaling.
-	most = 0.75
+	targetUtilization = 0.75
 	// lambdaMaxCPUs is the vCPU count of the largest function.
-	lambdaProcessors = 6
+	lambdaMaxCPUs = 6
 )
 
 // Job describes the load of a job.
@@ -68,9 +68,9 @@ func Total(items []Item) (sum float64) {
 func (j Job) Lambda() ([]Item, error) {
 	invocations := month.Seconds() / j.Interval.Seconds()
 	busy := j.Rate * j.Interval.Seconds() / j.PerCPU // CPU seconds per invocation
-	if busy > lambdaProcessors*j.Interval.Seconds()*most {
+	if busy > lambdaMaxCPUs*j.Interval.Seconds()*targetUtilization {
 		return nil, fmt.Errorf("%.0f events per second are too many for a function, which has at most %d vCPUs",
-			j.Rate, lambdaProcessors)
+			j.Rate, lambdaMaxCPUs)
 	}
 	requests := invocations * (InvocationReads*readRequest + InvocationWrites*writeRequest)
 	if j.Rate == 0 {
@@ -84,7 +84,7 @@ func (j Job) Lambda() ([]Item, error) {
 }
 
 // workers returns the number of single-vCPU workers needed.
-func (j Job) workers() float64 { return max(1, math.Ceil(j.Rate/j.PerCPU/most)) }
+func (j Job) workers() float64 { return max(1, math.Ceil(j.Rate/j.PerCPU/targetUtilization)) }
 
 // checkpoints returns a cluster's request cost: per checkpoint, one PUT for each worker and one for
 // the manifest. An idle job takes no checkpoints.
@@ -101,8 +101,8 @@ func (j Job) checkpoints() Item {
 func (j Job) ECS() []Item {
 	hours := month.Hours()
 	return []Item{
-		{"Fargate: two coordinators", 2 * hours * (0.25*fargateProcessor + 0.5*fargateMemory)},
-		{fmt.Sprintf("Fargate Spot: %.0f workers", j.workers()), j.workers() * hours * (fargateProcessor + 2*fargateMemory) * spot},
+		{"Fargate: two coordinators", 2 * hours * (0.25*fargateCPU + 0.5*fargateMemory)},
+		{fmt.Sprintf("Fargate Spot: %.0f workers", j.workers()), j.workers() * hours * (fargateCPU + 2*fargateMemory) * spot},
 		j.checkpoints(),
 	}
 }
@@ -112,7 +112,7 @@ func (j Job) Kubernetes() []Item {
 	hours := month.Hours()
 	return []Item{
 		{"EKS: the cluster, which other programs may share", hours * clusterHour},
-		{fmt.Sprintf("EC2: two coordinators and %.0f workers", j.workers()), (0.5 + j.workers()) * hours * nodeProcessor},
+		{fmt.Sprintf("EC2: two coordinators and %.0f workers", j.workers()), (0.5 + j.workers()) * hours * nodeCPU},
 		j.checkpoints(),
 	}
 }

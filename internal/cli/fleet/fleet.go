@@ -24,7 +24,7 @@ type Fleet struct {
 	exits   chan *member
 	next    int // number of the next process
 	retry   time.Time
-	wait    time.Duration // current restart backoff
+	backoff time.Duration // current restart backoff
 	done    int           // unrequested clean exits since the last call to Released
 }
 
@@ -37,10 +37,10 @@ type member struct {
 }
 
 const (
-	firstWait = time.Second
-	lastWait  = time.Minute
+	minBackoff = time.Second
+	maxBackoff = time.Minute
 	// stableUptime is the uptime after which a failure resets the backoff.
-	stable = time.Minute
+	stableUptime = time.Minute
 )
 
 // New returns an empty fleet.
@@ -79,12 +79,12 @@ func (f *Fleet) Exited(m *member) {
 		f.done++
 		f.Log.Info("process has ended", "name", m.name)
 	default:
-		f.wait = min(max(firstWait, 2*f.wait), lastWait)
-		if time.Since(m.began) >= stable {
-			f.wait = firstWait
+		f.backoff = min(max(minBackoff, 2*f.backoff), maxBackoff)
+		if time.Since(m.began) >= stableUptime {
+			f.backoff = minBackoff
 		}
-		f.retry = time.Now().Add(f.wait)
-		f.Log.Warn("process has failed", "name", m.name, "error", m.err, "restart_in", f.wait)
+		f.retry = time.Now().Add(f.backoff)
+		f.Log.Warn("process has failed", "name", m.name, "error", m.err, "restart_in", f.backoff)
 	}
 }
 

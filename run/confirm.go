@@ -15,15 +15,15 @@ import (
 )
 
 // confirmation prompts the user before published outputs are deleted.
-type consent struct {
+type confirmation struct {
 	in       io.Reader
 	out      io.Writer
 	terminal bool // in and out are terminals, so the user can answer
 	given    bool // --yes is set
 }
 
-func (f flags) consent(stdout io.Writer) consent {
-	return consent{in: os.Stdin, out: stdout, terminal: isTerminal(stdout) && isTerminal(os.Stdin), given: f.Yes}
+func (f flags) confirmation(stdout io.Writer) confirmation {
+	return confirmation{in: os.Stdin, out: stdout, terminal: isTerminal(stdout) && isTerminal(os.Stdin), given: f.Yes}
 }
 
 func isTerminal(stream any) bool {
@@ -32,7 +32,7 @@ func isTerminal(stream any) bool {
 }
 
 // confirm returns nil if the listed outputs may be deleted.
-func (c consent) confirm(ctx context.Context, list string) error {
+func (c confirmation) confirm(ctx context.Context, list string) error {
 	if !c.given && !c.terminal {
 		return sabot.WithKind(sabot.Invalid, errors.New(list+"\nNothing has been deleted. Add --yes to delete these outputs and start"))
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // changedColumnTypes describes each source column whose type differs from the committed schema.
-func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
+func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
 	was, err := committedSchemas(manifest)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func otherColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ [
 
 // addedColumns lists the source columns that a new run would read but the committed schema lacks.
 // For a CDC source it shows a notice instead, because the remedy differs.
-func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (added []string) {
+func (r *jobProcess) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Schema) (added []string) {
 	was, err := committedSchemas(manifest)
 	if err != nil {
 		return nil // prepare has already reported this error
@@ -69,7 +69,7 @@ func (r *localRun) addedColumns(manifest *pb.Manifest, now map[string]*arrow.Sch
 }
 
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
-func (r *localRun) otherInput(manifest *pb.Manifest, now map[string]described) bool {
+func (r *jobProcess) splitsChanged(manifest *pb.Manifest, now map[string]sourceInfo) bool {
 	for _, src := range r.sources(now) {
 		was := checkpoint.SourceOf(manifest, src.Name)
 		if was != nil && r.discoverer(src.Name) == nil { // a start position is chosen only once

@@ -20,12 +20,12 @@ import (
 // upgradeJob returns the manifest that continues old under a changed graph. If the change is
 // incompatible, or drops state without --allow-state-loss, it returns an Invalid error with all
 // reasons.
-func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Manifest,
-	now map[string]described) (*planner.Graph, *pb.Manifest, error) {
-	if err := r.mayChange(old); err != nil {
+func (r *jobProcess) upgradeJob(ctx context.Context, env connectors.Env, old *pb.Manifest,
+	now map[string]sourceInfo) (*planner.Graph, *pb.Manifest, error) {
+	if err := r.checkStaleStandby(old); err != nil {
 		return nil, nil, err
 	}
-	graph, d, err := r.decide(old, now)
+	graph, d, err := r.planUpgrade(old, now)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -33,10 +33,10 @@ func (r *localRun) changed(ctx context.Context, env connectors.Env, old *pb.Mani
 		all := changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped, upgrade.Changed, upgrade.New, upgrade.Removed)
 		return nil, nil, r.cannotResume(all, "Run the previous program with --drain: this program has a different graph")
 	}
-	if other := r.otherPartitions(old); len(other) > 0 {
+	if other := r.partitionMismatch(old); len(other) > 0 {
 		return nil, nil, r.cannotResume(other, "Omit --partitions: the job keeps its partition count")
 	}
-	if err := r.allowed(d); err != nil {
+	if err := r.checkUpgrade(d); err != nil {
 		return nil, nil, err
 	}
 	fresh := map[string]bool{} // only new and changed sinks need a first check
@@ -78,8 +78,8 @@ func joinsKeepLonger(old *pb.Manifest, graph *planner.Graph) bool {
 
 // checkStaleStandby fails if the job was upgraded while this process was a standby, because its
 // takeover would revert the upgrade.
-func (r *localRun) mayChange(old *pb.Manifest) error {
-	if r.stoodBy == "" || r.stoodBy == old.Fingerprint {
+func (r *jobProcess) checkStaleStandby(old *pb.Manifest) error {
+	if r.standbyFingerprint == "" || r.standbyFingerprint == old.Fingerprint {
 		return nil
 	}
 	was, err := committedPlan(old)
@@ -95,7 +95,7 @@ func (r *localRun) mayChange(old *pb.Manifest) error {
 }
 
 // planUpgrade binds the job to the current source schemas and decides which state of old survives.
-func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.Graph, upgrade.Decision, error) {
+func (r *jobProcess) planUpgrade(old *pb.Manifest, now map[string]sourceInfo) (*planner.Graph, upgrade.Decision, error) {
 	graph, err := planner.Bind(r.plan, schemasOf(now), r.opt.DisableRules...)
 	if err != nil {
 		return nil, upgrade.Decision{}, err
@@ -127,7 +127,7 @@ func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.
 	}
 	for _, st := range graph.Stages {
 		if st.Keyed() {
-			job.Stages = append(job.Stages, inflow(graph, st))
+			job.Stages = append(job.Stages, upstreamOf(graph, st))
 		}
 	}
 	d, err := upgrade.Decide(old, job)
@@ -135,7 +135,7 @@ func (r *localRun) decide(old *pb.Manifest, now map[string]described) (*planner.
 }
 
 // upstreamOf returns the stages and sources that feed a keyed stage.
-func inflow(g *planner.Graph, st *planner.Stage) upgrade.Stage {
+func upstreamOf(g *planner.Graph, st *planner.Stage) upgrade.Stage {
 	out := upgrade.Stage{ID: uint32(st.ID), Inputs: len(st.Inputs)}
 	for _, e := range st.Inputs {
 		if e.From.Stage > 0 {
@@ -172,7 +172,7 @@ const (
 
 // checkUpgrade fails if a change is incompatible, needs a drain first, or drops state without
 // --allow-state-loss.
-func (r *localRun) allowed(d upgrade.Decision) error {
+func (r *jobProcess) checkUpgrade(d upgrade.Decision) error {
 	switch d.Verdict() {
 	case upgrade.Refused:
 		return r.cannotResume(changes(d, upgrade.Refused, upgrade.Drain, upgrade.Dropped), undoHelp)

@@ -12,16 +12,16 @@ import (
 
 // listener serves the control API for the lifetime of a coordinator process, even on a standby. If
 // two coordinators on one machine share an address, the second binds it on becoming the leader.
-type door struct {
+type listener struct {
 	coordinatorFlags
-	standing func() control.StandbyState
-	server   *control.Server // nil if another process uses the address
-	close    func()
+	status func() control.StandbyState
+	server *control.Server // nil if another process uses the address
+	close  func()
 }
 
-func (d *door) open() error {
+func (d *listener) open() error {
 	d.close = func() {}
-	s, err := control.Listen(d.Listen, d.Security, clock.Real(), d.standing)
+	s, err := control.Listen(d.Listen, d.Security, clock.Real(), d.status)
 	if err != nil {
 		return err
 	}
@@ -39,13 +39,13 @@ func (d *door) open() error {
 }
 
 // bindTimeout is how long a new leader waits for its predecessor to release the address.
-const addressPatience = 10 * time.Second
+const bindTimeout = 10 * time.Second
 
 // ensureOpen binds the address if necessary, retrying while it is in use.
-func (d *door) openSoon(ctx context.Context) error {
+func (d *listener) ensureOpen(ctx context.Context) error {
 	for began := time.Now(); d.server == nil; {
 		err := d.open()
-		if err != nil && (!errors.Is(err, syscall.EADDRINUSE) || time.Since(began) > addressPatience) {
+		if err != nil && (!errors.Is(err, syscall.EADDRINUSE) || time.Since(began) > bindTimeout) {
 			return err
 		}
 		if err != nil && clock.Real().Sleep(ctx, 100*time.Millisecond) != nil {

@@ -19,16 +19,16 @@ func TestConsent(t *testing.T) {
 	defer unanswered.Close() // ends the goroutine that waits for the answer
 	for name, c := range map[string]struct {
 		ctx context.Context
-		consent
+		confirmation
 		granted bool
 	}{
-		"--yes":            {t.Context(), consent{given: true}, true},
-		"yes":              {t.Context(), consent{terminal: true, in: strings.NewReader("Y\n")}, true},
-		"no":               {t.Context(), consent{terminal: true, in: strings.NewReader("n\n")}, false},
-		"an empty line":    {t.Context(), consent{terminal: true, in: strings.NewReader("\n")}, false},
-		"the end of input": {t.Context(), consent{terminal: true, in: strings.NewReader("")}, false},
-		"an interrupt":     {interrupted, consent{terminal: true, in: never}, false},
-		"no terminal":      {t.Context(), consent{in: strings.NewReader("y\n")}, false},
+		"--yes":            {t.Context(), confirmation{given: true}, true},
+		"yes":              {t.Context(), confirmation{terminal: true, in: strings.NewReader("Y\n")}, true},
+		"no":               {t.Context(), confirmation{terminal: true, in: strings.NewReader("n\n")}, false},
+		"an empty line":    {t.Context(), confirmation{terminal: true, in: strings.NewReader("\n")}, false},
+		"the end of input": {t.Context(), confirmation{terminal: true, in: strings.NewReader("")}, false},
+		"an interrupt":     {interrupted, confirmation{terminal: true, in: never}, false},
+		"no terminal":      {t.Context(), confirmation{in: strings.NewReader("y\n")}, false},
 	} {
 		var out bytes.Buffer
 		c.out = &out

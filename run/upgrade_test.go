@@ -329,15 +329,15 @@ func TestStandbyDoesNotRevertAChange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	standby := localRun{plan: plan, stoodBy: first, opt: Options{Bucket: ".sabot"}}
-	err = standby.mayChange(manifest)
+	standby := jobProcess{plan: plan, standbyFingerprint: first, opt: Options{Bucket: ".sabot"}}
+	err = standby.checkStaleStandby(manifest)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `the window "tens" was removed`) ||
 		!strings.HasSuffix(err.Error(), "To deploy this program's graph, restart it") {
 		t.Errorf("standby with the replaced graph: %v", err)
 	}
 	for _, waited := range []string{"", manifest.Fingerprint} {
-		standby.stoodBy = waited
-		if err := standby.mayChange(manifest); err != nil {
+		standby.standbyFingerprint = waited
+		if err := standby.checkStaleStandby(manifest); err != nil {
 			t.Errorf("standby that waited for graph %q: %v", waited, err)
 		}
 	}

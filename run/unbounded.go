@@ -10,23 +10,23 @@ import (
 
 // warnUnbounded warns about operators that wait for the end of an unbounded input, and would
 // therefore never emit.
-func (r *localRun) warnOfEndless(graph *planner.Graph) {
-	endless := make([]string, len(graph.Nodes)) // by node: why its input is unbounded
-	for i, n := range graph.Nodes {             // in topological order
+func (r *jobProcess) warnUnbounded(graph *planner.Graph) {
+	unbounded := make([]string, len(graph.Nodes)) // by node: why its input is unbounded
+	for i, n := range graph.Nodes {               // in topological order
 		switch {
 		case n.Spec.Source == nil:
 		case r.discoverer(n.Spec.Name) != nil:
-			endless[i] = fmt.Sprintf("the source %q never ends", n.Spec.Name)
+			unbounded[i] = fmt.Sprintf("the source %q never ends", n.Spec.Name)
 		case r.live(n.Spec.Name):
-			endless[i] = "the input does not end in a run with --until-idle"
+			unbounded[i] = "the input does not end in a run with --until-idle"
 		}
 		for _, in := range n.Spec.Inputs {
-			endless[i] = cmp.Or(endless[i], endless[in])
+			unbounded[i] = cmp.Or(unbounded[i], unbounded[in])
 		}
-		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && endless[i] != "" {
+		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
 			r.opt.Notice(fmt.Sprintf("Warning: the rows of %q are emitted only when the input ends, but %s. To get results earlier, write the "+
 				"changes (changes: true in a job file, or Changes in Go), or use a table or a compacted topic with a key.",
-				n.Spec.Name, endless[i]))
+				n.Spec.Name, unbounded[i]))
 		}
 	}
 }
