@@ -44,6 +44,9 @@ type CapturedTable struct {
 	// OpUpdate, they may hold Unchanged.
 	Stored   []string
 	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
+	// AtomicSnapshot makes the initial snapshot count as one transaction. It is set unless the job
+	// merely copies the table: a query over a part of a table has results that the table never had.
+	AtomicSnapshot bool
 }
 
 // Unchanged stands for a large value that an update did not modify and the log does not repeat.

@@ -38,7 +38,8 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 		if !ok || len(key) != 1 || len(splits) != 1 {
 			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key, len(splits))
 		}
-		c.tables = append(c.tables, connectors.CapturedTable{Source: source, Schema: schema, Key: key})
+		table := connectors.CapturedTable{Source: source, Schema: schema, Key: key, AtomicSnapshot: true}
+		c.tables = append(c.tables, table)
 	}
 	for i, changes := range [][]TableChange{
 		{{0, insert, "a", "1"}, {0, insert, "b", "2"}, {1, insert, "a", "3"}}, // before the snapshot
@@ -55,7 +56,7 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 			c.tables[0].Position = sources[0].Resnapshot(c.tables[0].Position)
 		}
 		for inside := true; inside || c.snapshot || !maps.Equal(c.got, c.want); {
-			if inside = c.step(); i > 0 && !inside && !maps.Equal(c.got, before) && !maps.Equal(c.got, c.want) {
+			if inside = c.step(); !inside && !maps.Equal(c.got, before) && !maps.Equal(c.got, c.want) {
 				t.Fatalf("between transactions, the rows are %v, want %v or %v", c.got, before, c.want)
 			}
 		}

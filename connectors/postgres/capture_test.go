@@ -185,6 +185,23 @@ func TestRefusedTables(t *testing.T) {
 	}
 }
 
+// recordTotals records the total of the table result after each transaction that writes to it.
+const recordTotals = `create table seen (x xid8 primary key, total bigint);
+	create function note() returns trigger language plpgsql as $$ begin
+		insert into seen select pg_current_xact_id(), sum(cents) from result on conflict (x) do update set total = excluded.total;
+		return null; end $$;
+	create trigger note after insert or update or delete on result execute function note()`
+
+// Backpressure forces checkpoints during the initial snapshot. None of them publishes a partial sum.
+func TestInitialSnapshotIsAtomic(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "off")
+	s := newShop(t, accounts+`insert into accounts select i, 'c', 1 from generate_series(4, 103) i;
+		create table result (bank text primary key, n bigint, cents bigint);`+recordTotals)
+	s.build, s.opt.Memory, s.opt.Rate, s.opt.Checkpoint = s.sum, 2, 400, 10*time.Millisecond
+	s.expect(sums)
+	s.same("select distinct total from seen", "select 700")
+}
+
 // Transfers between two tables never show a wrong total, although they exceed the memory for state. Neither
 // do a truncation and a resnapshot after the shared slot is lost.
 func TestTransfersAreAtomic(t *testing.T) {
@@ -200,11 +217,7 @@ func TestTransfersAreAtomic(t *testing.T) {
 	const query = "select id % 7, sum(c.cents + s.cents) from checking c join savings s using (id) group by 1"
 	s.expect(query)
 	s.same("select count(*) from pg_replication_slots where database = current_database() and not temporary", "select 1")
-	s.Exec(`create table seen (x xid8 primary key, total bigint);
-		create function note() returns trigger language plpgsql as $$ begin
-			insert into seen select pg_current_xact_id(), sum(cents) from result on conflict (x) do update set total = excluded.total;
-			return null; end $$;
-		create trigger note after insert or update or delete on result execute function note()`)
+	s.Exec(recordTotals)
 	const transfer = "update checking set cents = cents - 1; update savings set cents = cents + 30000 where id = 1"
 	s.Exec(transfer, "create table copy as table savings; truncate savings; insert into savings table copy")
 	s.expect(query)

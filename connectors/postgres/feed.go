@@ -162,7 +162,9 @@ func (f *feed) copying() bool {
 // inTransaction reports whether the decoded rows end inside a transaction. A resnapshot counts as one,
 // so that readers of the results never see the table emptied.
 func (f *feed) inTransaction() bool {
-	return f.lsn < f.until || slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Resync && t.at.Copying })
+	return f.lsn < f.until || slices.ContainsFunc(f.tables, func(t *capture) bool {
+		return t.at.Copying && (t.at.Resync || t.AtomicSnapshot)
+	})
 }
 
 // publications returns the publications of all tables, or only of the tables that follow the log. The

@@ -64,6 +64,8 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		Schema:   s.in.schema,
 		Position: s.position,
 		SkipLost: s.in.spec.SkipLost,
+
+		AtomicSnapshot: s.in.normalized(),
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
