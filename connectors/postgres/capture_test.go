@@ -161,6 +161,38 @@ func TestMigrations(t *testing.T) {
 	}
 }
 
+// A table can leave a publication that does not name it, and return, without a trace in the log.
+func TestTemporarilyUnpublished(t *testing.T) {
+	const (
+		all      = "create publication sabot_accounts for all tables;"
+		schema   = "create schema away; create publication sabot_accounts for tables in schema public;"
+		unlogged = "alter table accounts set unlogged; insert into accounts values (4); alter table accounts set logged"
+		moved    = "alter table accounts set schema away; insert into away.accounts values (4); " +
+			"alter table away.accounts set schema public"
+	)
+	for name, c := range map[string]struct{ setup, migration, stop string }{
+		"unlogged":           {accounts + all, unlogged, "unlogged"},
+		"without TOAST":      {"create table accounts (id int primary key);" + schema, unlogged, "unlogged"},
+		"unlogged partition": {partitioned, strings.ReplaceAll(unlogged, "accounts", "low"), "unlogged"},
+		"moved":              {accounts + schema, moved, "another schema"},
+		"moved, but named":   {accounts + "create schema away", moved, ""},
+		"vacuumed":           {accounts + schema, "vacuum full accounts", ""},
+	} {
+		for _, insertsOnly := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", insertsOnly), func(t *testing.T) {
+				s := newShop(t, c.setup)
+				s.source.InsertsOnly = insertsOnly
+				s.expect("table accounts")
+				if s.Exec(c.migration); insertsOnly && c.stop != "" {
+					s.stops(c.stop, "--resnapshot accounts")
+				} else {
+					s.expect("table accounts")
+				}
+			})
+		}
+	}
+}
+
 // A job does not start if the snapshot and the log would differ, and it never breaks the application's writes.
 func TestRefusedTables(t *testing.T) {
 	for word, setup := range map[string]string{

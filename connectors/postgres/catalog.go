@@ -21,13 +21,25 @@ import (
 // A version is the xmin of a catalog row. Versions and object ids reveal a change even if it was undone
 // while the job was down.
 type definition struct {
-	OID         uint32          `json:"oid"`
-	File        uint32          `json:"file"` // relfilenode, which a rewrite or TRUNCATE changes
+	OID uint32 `json:"oid"`
+	storage
 	Key         []string        `json:"key,omitempty"`
 	Constraints []uint32        `json:"constraints,omitempty"` // that enforce the key; only for the replica identity full
 	Columns     []sourceColumn  `json:"columns"`
 	Partitions  []partition     `json:"partitions,omitempty"`
 	Publication publicationLink `json:"publication"`
+}
+
+// storage identifies the files of a table.
+type storage struct {
+	File  uint32 `json:"file"`            // relfilenode, which a rewrite or TRUNCATE changes
+	Toast uint32 `json:"toast,omitempty"` // OID of the TOAST table; 0 if there is none
+}
+
+// maybeUnloggedSince reports whether the table may have been unlogged for a while. SET UNLOGGED
+// replaces both the file and the TOAST table, whereas TRUNCATE and VACUUM FULL keep the latter.
+func (s storage) maybeUnloggedSince(old storage) bool {
+	return s.File != old.File && (s.Toast == 0 || s.Toast != old.Toast)
 }
 
 type sourceColumn struct {
@@ -73,8 +85,8 @@ func (c *sourceColumn) textual() (t connectors.TextualType, ok bool) {
 
 // partition is a partition at any depth.
 type partition struct {
-	OID     uint32 `json:"oid"`
-	File    uint32 `json:"file"`
+	OID uint32 `json:"oid"`
+	storage
 	Version string `json:"v"` // of its attachment
 }
 
@@ -82,6 +94,8 @@ type partition struct {
 type publicationLink struct {
 	Version string   `json:"v"`                 // empty: the publication does not exist
 	Members []uint32 `json:"members,omitempty"` // its entries for the table, its ancestors or its schema
+	// Path has the versions of the catalog rows that place the table in its parents and schemas.
+	Path string `json:"path,omitempty"`
 }
 
 func (d *definition) column(name string) *sourceColumn {
@@ -113,6 +127,8 @@ type catalog struct {
 	Operations bool // the publication has all of insert, update, delete and truncate
 	Inserts    bool
 	ViaRoot    bool
+	AllTables  bool
+	Entry      uint32    // the publication's entry that names the table itself; 0 if there is none
 	Published  *struct { // nil: the publication does not include the table
 		Attnames  []string // nil before PostgreSQL 15
 		Rowfilter string
@@ -145,7 +161,8 @@ with recursive children as (
 	select attnum, t.typbasetype, t.typtypmod from types join pg_type t using (oid) where t.typtype = 'd'
 ), ancestors as (select relid::oid as oid from pg_partition_ancestors($1::bigint::oid) where relid <> $1::bigint::oid)
 select json_build_object(
-	'oid', c.oid::bigint, 'file', c.relfilenode::bigint, 'partitioned', c.relkind = 'p',
+	'oid', c.oid::bigint, 'file', c.relfilenode::bigint, 'toast', c.reltoastrelid::bigint,
+	'partitioned', c.relkind = 'p',
 	'logged', c.relkind in ('r', 'p') and c.relpersistence = 'p', 'rowsecurity', row_security_active(c.oid),
 	'columns', (select json_agg(json_build_object(
 			'name', a.attname, 'n', a.attnum, 'v', a.xmin::text, 'type', a.atttypid::bigint,
@@ -161,8 +178,8 @@ select json_build_object(
 	'keyids', (select json_object_agg(k.relname, coalesce(u.oid, k.oid)::bigint) from pg_index i join pg_class k on k.oid = i.indexrelid
 		left join pg_constraint u on u.conindid = k.oid and u.contype in ('p', 'u')
 		where i.indrelid = c.oid and i.indisunique and c.relreplident = 'f'),
-	'partitions', (select json_agg(json_build_object('oid', oid::bigint, 'file', k.relfilenode::bigint, 'v', version)
-			order by oid) from children join pg_class k using (oid)),
+	'partitions', (select json_agg(json_build_object('oid', oid::bigint, 'file', k.relfilenode::bigint, 'v', version,
+			'toast', k.reltoastrelid::bigint) order by oid) from children join pg_class k using (oid)),
 	'children', (select json_agg(json_build_object(
 			'oid', k.oid::bigint, 'name', k.oid::regclass::text, 'leaf', k.relkind <> 'p',
 			'logged', k.relkind = 'r' and k.relpersistence = 'p', 'full', k.relreplident = 'f',
@@ -179,9 +196,13 @@ select json_build_object(
 	'publication', json_build_object('v', p.oid || '.' || p.xmin::text, 'members', array(
 		select objid::bigint from pg_depend d join pg_depend e using (classid, objid)
 		where d.refclassid = 'pg_publication'::regclass and d.refobjid = p.oid
-			and (e.refobjid in (c.oid, n.oid) or e.refobjid in (select oid from ancestors)) group by 1 order by 1)),
+			and (e.refobjid in (c.oid, n.oid) or e.refobjid in (select oid from ancestors)) group by 1 order by 1),
+		'path', (select string_agg(xmin::text, '.' order by objid, refobjid) from pg_depend
+			where classid = 'pg_class'::regclass and objid = any (c.oid || array(table ancestors))
+				and (refclassid = 'pg_namespace'::regclass or refobjid in (table ancestors) and objsubid = 0))),
+	'entry', (select oid::bigint from pg_publication_rel where prpubid = p.oid and prrelid = c.oid),
 	'operations', p.pubinsert and p.pubupdate and p.pubdelete and p.pubtruncate, 'inserts', p.pubinsert,
-	'viaroot', p.pubviaroot,
+	'viaroot', p.pubviaroot, 'alltables', p.puballtables,
 	'published', (select to_json(t) from pg_publication_tables t
 		where t.pubname = $2 and t.schemaname = n.nspname and t.tablename = c.relname limit 1))::text
 from pg_class c join pg_namespace n on n.oid = c.relnamespace left join pg_publication p on p.pubname = $2

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,7 +56,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 		if err != nil {
 			return err
 		}
-		if why != "" {
+		if why = cmp.Or(why, c.unpublishedSince(was)); why != "" {
 			return f.resnapshot(ctx, t, why)
 		}
 	}
@@ -99,6 +100,21 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	return nil
 }
 
+// unpublishedSince describes how the table may have left its publication temporarily, or returns "".
+// That is impossible while the publication names the table: the entry follows the table to another
+// schema, and the server refuses SET UNLOGGED.
+func (c *catalog) unpublishedSince(was *definition) string {
+	const remedy = " (a publication that names the table avoids this)"
+	switch {
+	case slices.Contains(was.Publication.Members, c.Entry):
+	case c.maybeUnloggedSince(was.storage):
+		return "it was truncated or rewritten, and may have been unlogged" + remedy
+	case !c.AllTables && was.Publication.Path != "" && was.Publication.Path != c.Publication.Path:
+		return "it was moved to another schema or detached from its parent" + remedy
+	}
+	return ""
+}
+
 // noneLeft reports whether there were ids, and all of them are gone.
 func noneLeft(was, now []uint32) bool {
 	return len(was) > 0 && !slices.ContainsFunc(was, func(id uint32) bool { return slices.Contains(now, id) })
@@ -133,7 +149,12 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 // or returns "" if there is none.
 func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definition, c *catalog) (string, error) {
 	for _, old := range was.Partitions {
-		if now := c.partition(old.OID); !t.source.InsertsOnly && (now == nil || *now != old) {
+		switch now := c.partition(old.OID); {
+		case t.source.InsertsOnly: // removed rows do not matter, but unlogged inserts do
+			if now != nil && now.maybeUnloggedSince(old.storage) {
+				return "a partition was truncated or rewritten, and may have been unlogged", nil
+			}
+		case now == nil || now.File != old.File || now.Version != old.Version:
 			return "a partition was detached, dropped, truncated or rewritten", nil
 		}
 	}
@@ -142,7 +163,7 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	attached := ""
 	for _, child := range c.Children {
 		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
-			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID && !t.source.InsertsOnly {
+			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID {
 				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil // a table's first file has its id
 			}
 			if added = append(added, int64(child.OID)); child.Attached {
@@ -166,7 +187,7 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 // for. It always returns an error, which is errRestart on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
 	if !t.source.mirrors() {
-		return t.diverged("table %s has changed outside the log: %s", t.source.Table, why)
+		return t.diverged("table %s may have changed outside the log: %s", t.source.Table, why)
 	}
 	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
 	t.at = position{Copying: true, Truncate: true, Resync: true}
