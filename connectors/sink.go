@@ -186,6 +186,14 @@ type Sweeper interface {
 	Sweep(ctx context.Context, job, sink string, runs []string) (int, error)
 }
 
+// Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather than
+// dead. After --fresh, the engine calls Fence before the new run's first Publish.
+type Fencer interface {
+	// Fence makes all current and future calls of Publish for the given runs fail without an effect.
+	// It must be idempotent, and may be called concurrently.
+	Fence(ctx context.Context, job string, runs []string) error
+}
+
 // ImmediateSink gets rows as soon as they are produced, before their checkpoint is committed.
 // After a failure it may get rows again, and rows that it got may never be committed.
 type ImmediateSink interface {

@@ -416,3 +416,14 @@ func TestOverflowStops(t *testing.T) {
 	s.Exec("delete from accounts where id = 4")
 	s.expect(sums, "accounts")
 }
+
+// The engine fences the previous run after --fresh, even in a table without a key.
+func TestFreshFencesOldRun(t *testing.T) {
+	s := newShop(t, accounts)
+	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts")) }
+	s.expect("table accounts")
+	s.Exec("truncate result; create table old_runs as select distinct run from sabot_outputs")
+	s.opt.Fresh = true
+	s.expect("table accounts")
+	s.same("select run from sabot_outputs where sink = ''", "table old_runs")
+}

@@ -186,6 +186,44 @@ func TestTruncateFences(t *testing.T) {
 	}
 }
 
+// A frozen publisher is fenced even if its range has never published: by a truncate of its own run, as
+// after a restore, and by a new run.
+func TestFenceCoversUnknownRanges(t *testing.T) {
+	db := server.Get(t).Database(t)
+	s := &Sink{URL: db.URL, Table: "t", Key: []string{"shop"}, Create: true}
+	defer s.Close()
+	rec := rows(t, `[{"shop":"a"}]`, shopField)
+	check(t, s, rec)
+	truncate := output(2)
+	truncate.Range = "g0"
+	if err := s.Publish(t.Context(), truncate, rows(t, `[{"_op":"truncate"}]`, shopField, opField)); err != nil {
+		t.Fatal(err)
+	}
+	publish(t, s, 1, rec)
+
+	frozen, err := s.acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeNow(frozen.Conn)
+	tx, err := frozen.claim(t.Context(), output(3), 0)
+	if err == nil {
+		err = s.Fence(t.Context(), "job", []string{"run1"})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if tx.Commit(t.Context()) == nil {
+		t.Error("a transaction of the fenced run has committed")
+	}
+	if err := s.Publish(t.Context(), output(3), rec); sabot.KindOf(err) != sabot.Invalid {
+		t.Errorf("Publish of the fenced run: %v", err)
+	}
+	if got := db.Rows("table t"); len(got) > 0 {
+		t.Errorf("the table has %v", got)
+	}
+}
+
 // A key changes to one that the table considers equal. The delete and the insert come in either
 // order, and in a cluster they may be in different outputs.
 func TestRespelledKey(t *testing.T) {

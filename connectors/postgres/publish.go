@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,17 +13,6 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 )
-
-// outputsTable is the table with the number of the last output of each range.
-const outputsTable = "sabot_outputs"
-
-// createOutputs returns the statement that creates it in a schema.
-func createOutputs(schema string) string {
-	return fmt.Sprintf(`create table %s (
-	job text, run text, sink text, range text, number bigint not null,
-	primary key (job, run, sink, range)
-)`, quoteIfNeeded(schema, outputsTable))
-}
 
 // writer is a connection that publishes outputs.
 type writer struct {
@@ -140,68 +128,6 @@ func (s *Sink) publish(ctx context.Context, w *writer, id connectors.OutputID, r
 	return tx.Commit(ctx)
 }
 
-const (
-	// A server may be set to confirm commits before they are durable. The engine forgets an output
-	// as soon as it is confirmed, so this transaction has to wait.
-	durable = `select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'`
-
-	// lockRange excludes all other publishers of a range. The lock ends with the transaction.
-	lockRange = `select pg_advisory_xact_lock(hashtextextended($1, 0))`
-
-	// endPublisher ends the connection that holds the lock of a range.
-	endPublisher = `
-select pg_terminate_backend(pid) from pg_locks
-where locktype = 'advisory' and granted and objsubid = 1 and pid <> pg_backend_pid()
-	and database = (select oid from pg_database where datname = current_database())
-	and classid::bigint << 32 | objid::bigint = hashtextextended($1, 0)`
-
-	// claimNumber affects no row if the output has been published.
-	claimNumber = `
-insert into %s as o (job, run, sink, range, number) values ($1, $2, $3, $4, $5)
-on conflict (job, run, sink, range) do update set number = excluded.number where o.number < excluded.number`
-)
-
-// claim begins a transaction that publishes an output, and stores the number of the output in it.
-// It returns nil if the output has been published before.
-func (w *writer) claim(ctx context.Context, id connectors.OutputID, timeout time.Duration) (pgx.Tx, error) {
-	name := strings.Join([]string{id.Job, id.Run, id.Sink, id.Range}, "\x1f")
-	for attempt := 1; ; attempt++ {
-		tx, err := w.Begin(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if _, err = tx.Exec(ctx, fmt.Sprintf("set local lock_timeout = %d", timeout.Milliseconds())); err == nil {
-			_, err = tx.Exec(ctx, lockRange, name)
-		}
-		if sqlState(err) == lockNotAvailable && attempt <= 3 {
-			// The range has moved here from a process that has stopped in the middle of a
-			// transaction. Its connection may stay open for hours.
-			if err := tx.Rollback(ctx); err != nil {
-				return nil, err
-			}
-			if _, err := w.Exec(ctx, endPublisher, name); err != nil {
-				return nil, fmt.Errorf("end the connection of an earlier publisher: %w", err)
-			}
-			continue
-		}
-		if err == nil {
-			_, err = tx.Exec(ctx, "set local lock_timeout = 0; set constraints all deferred")
-		}
-		if err == nil {
-			_, err = tx.Exec(ctx, durable)
-		}
-		if err == nil {
-			sql := fmt.Sprintf(claimNumber, identifier(w.table.schema, outputsTable))
-			tag, e := tx.Exec(ctx, sql, id.Job, id.Run, id.Sink, id.Range, int64(id.Number))
-			if e == nil && tag.RowsAffected() > 0 {
-				return tx, nil
-			}
-			err = e
-		}
-		return nil, errors.Join(err, tx.Rollback(ctx))
-	}
-}
-
 // write writes rows to the table: directly if all are new, or else through a temporary table.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.OutputID, rows array.RecordReader) error {
 	columns, op := s.bind(w.table, rows.Schema())
@@ -218,30 +144,11 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 		return err
 	}
 	if m.from > 0 {
-		if err := w.fence(ctx, tx, id); err != nil {
+		if err := w.fenceEarlierOutputs(ctx, tx, id); err != nil {
 			return fmt.Errorf("fence earlier publishers: %w", err)
 		}
 	}
 	return m.apply(ctx, tx)
-}
-
-// fence marks all earlier outputs of a sink as published, in every run and range that has published
-// before. Otherwise a frozen process could bring back rows after a truncate.
-func (w *writer) fence(ctx context.Context, tx pgx.Tx, id connectors.OutputID) error {
-	const earlier = " where job = $1 and sink = $2 and number < $3"
-	table, args := identifier(w.table.schema, outputsTable), []any{id.Job, id.Sink, int64(id.Number)}
-	rows, _ := tx.Query(ctx, "select concat_ws(chr(31), job, run, sink, range) from "+table+earlier, args...)
-	locks, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return err
-	}
-	for _, lock := range locks {
-		if _, err := tx.Exec(ctx, endPublisher, lock); err != nil {
-			return err
-		}
-	}
-	_, err = tx.Exec(ctx, "update "+table+" set number = $3"+earlier, args...)
-	return err
 }
 
 func quoted(names []string) []string {

@@ -223,6 +223,9 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		err := fmt.Errorf("publish %s: the job has no committed sink %q", id, o.Sink)
 		return refused, base.WithKind(base.Internal, err)
 	}
+	if err := fenceOldRuns(ctx, manifest, sink); err != nil {
+		return refused, err
+	}
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
 		// Binding refuses a sink whose rows are retracted, except for rows that were final.
 		err := fmt.Errorf("publish %s: the input had ended and has gone on, and rows that were final have changed, but "+
@@ -391,6 +394,9 @@ func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
 }
 
 func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
+	if err := fenceOldRuns(ctx, manifest, sink); err != nil {
+		return err
+	}
 	if s, ok := sink.(connectors.OwnedSink); ok {
 		if err := removeRuns(ctx, s, manifest.Job, manifest.OldRuns); err != nil {
 			return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
@@ -451,4 +457,12 @@ func (p *publisher) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.done) > 0 || len(p.written) > 0 || p.swept
+}
+
+// fenceOldRuns locks earlier runs out of a sink, unless a committed sweep has already done so.
+func fenceOldRuns(ctx context.Context, manifest *pb.Manifest, sink connectors.Sink) error {
+	if f, ok := sink.(connectors.Fencer); ok && checkpoint.Unswept(manifest) {
+		return f.Fence(ctx, manifest.Job, manifest.OldRuns)
+	}
+	return nil
 }
