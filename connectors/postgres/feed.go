@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -228,6 +229,15 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 	return err
 }
 
+// outputFormats are the session settings that determine the text form of values.
+var outputFormats = map[string]string{
+	"datestyle":          "ISO",
+	"intervalstyle":      "postgres",
+	"timezone":           "UTC",
+	"extra_float_digits": "1",
+	"bytea_output":       "hex",
+}
+
 // config returns connection settings under which queries and the log format all values alike, and under
 // which neither a timeout nor row-level security can cut a snapshot short.
 func (f *feed) config() (*pgx.ConnConfig, error) {
@@ -235,21 +245,14 @@ func (f *feed) config() (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	for name, value := range map[string]string{
-		"client_encoding":                     "UTF8",
-		"datestyle":                           "ISO",
-		"intervalstyle":                       "postgres",
-		"timezone":                            "UTC",
-		"extra_float_digits":                  "1",
-		"bytea_output":                        "hex",
+	maps.Copy(c.RuntimeParams, outputFormats)
+	maps.Copy(c.RuntimeParams, map[string]string{
 		"standard_conforming_strings":         "on",
 		"row_security":                        "off",
 		"statement_timeout":                   "0",
 		"idle_in_transaction_session_timeout": "0",
 		"jit":                                 "off",
-	} {
-		c.RuntimeParams[name] = value
-	}
+	})
 	return c, nil
 }
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -245,13 +246,74 @@ func TestRespelledKey(t *testing.T) {
 			"-old,+new": c.now, "+new,-old": c.now, "+new -old": c.now, "truncate,+new": c.now, "-old,+new,-new": "",
 		} {
 			db.Exec("delete from t", "insert into t values ('"+c.old+"')")
-			for _, out := range strings.Fields(outputs) {
+			for pending := strings.Fields(outputs); len(pending) > 0; pending = pending[1:] {
 				number++
-				publish(t, s, number, rows(t, "["+expand.Replace(out)+"]", shopAs(connectors.OpColumn), shopAs("k")))
+				err := s.Publish(t.Context(), output(number), rows(t, "["+expand.Replace(pending[0])+"]", opField, shopAs("k")))
+				if errors.Is(err, errKeyCollision) && sabot.KindOf(err) != sabot.Invalid && len(pending) > 1 {
+					pending = append(pending, pending[0]) // the engine retries while the other worker publishes
+				} else if err != nil {
+					t.Fatal(err)
+				}
 			}
 			if got := strings.Join(db.Rows("select k::text from t"), " "); got != want {
 				t.Errorf("%s after %s: %q, want %q", c.column, outputs, got, want)
 			}
 		}
+	}
+}
+
+// Two live keys that the table treats as equal stop the job, whether or not they share an output.
+func TestKeyCollision(t *testing.T) {
+	db := server.Get(t).Database(t)
+	db.Exec("create extension citext", createOutputs("public"))
+	for i, text := range []string{`[{"k":"ANN"}]`, `[{"k":"bob"},{"k":"BOB"}]`} {
+		db.Exec("drop table if exists t", "create table t (k citext primary key)", "insert into t values ('ann')")
+		s := &Sink{URL: db.URL, Table: "t", Key: []string{"k"}}
+		defer s.Close()
+		rec := rows(t, text, opField, shopAs("k"))
+		for attempt := range conflictRetries + 1 {
+			err := s.Publish(t.Context(), output(uint64(i+1)), rec)
+			if !errors.Is(err, errKeyCollision) || (sabot.KindOf(err) == sabot.Invalid) != (attempt == conflictRetries) {
+				t.Fatalf("%s, attempt %d: %v", text, attempt, err)
+			}
+		}
+		db.Exec("alter table t alter k type text")
+		publish(t, s, uint64(i+1), rec)
+	}
+}
+
+// A key that the column would convert to another key neither overwrites nor deletes that key's row.
+func TestAlteredKeys(t *testing.T) {
+	db := server.Get(t).Database(t)
+	db.Exec(createOutputs("public"))
+	const uuid = `"a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"`
+	str, types := arrow.BinaryTypes.String, arrow.PrimitiveTypes
+	for _, c := range []struct {
+		column         string
+		of             arrow.DataType
+		exact, altered string
+	}{
+		{"uuid", str, uuid, strings.ToUpper(uuid)},
+		{"numeric(10,2)", str, `"1.00"`, `"1.0"`},
+		{"int", str, `"1"`, `"01"`},
+		{"char(3)", str, `"a"`, `"a "`},
+		{"varchar(1)", str, `"a"`, `"a "`},
+		{"inet", str, `"10.0.0.1"`, `"10.0.0.1/32"`},
+		{"text", str, `"\ufffd"`, `"\u0000"`},
+		{"numeric(10,2)", types.Float64, "1.1", "1.101"},
+		{"money", types.Float64, "1.1", "1.101"},
+		{"real", types.Int64, "16777216", "16777217"},
+		{"date", arrow.FixedWidthTypes.Timestamp_us, `"2026-01-02T00:00:00Z"`, `"2026-01-02T03:00:00Z"`},
+	} {
+		t.Run(c.column, func(t *testing.T) {
+			db.Exec("drop table if exists t", "delete from sabot_outputs", "create table t (k "+c.column+" primary key)")
+			s := &Sink{URL: db.URL, Table: "t", Key: []string{"k"}}
+			defer s.Close()
+			text := fmt.Sprintf(`[{"k":%s},{"k":%s},{"_op":"delete","k":%[2]s}]`, c.exact, c.altered)
+			conntest.Refusals(t, s, rows(t, text, opField, field("k", c.of)), 1, 2)
+			if got := db.Rows("table t"); len(got) != 1 {
+				t.Errorf("the table has %v", got)
+			}
+		})
 	}
 }

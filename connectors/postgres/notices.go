@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -47,9 +48,13 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 	if env.Notice == nil {
 		return
 	}
-	columns, _ := s.bind(d, rows)
+	columns, op := s.bind(d, rows)
 	for _, c := range columns {
 		from := rows.Field(c.index).Type
+		if op < 0 && (c.spelled || c.convertsKey(from) && c.output != "varcharout") {
+			env.Notice(fmt.Sprintf("Table %s compares key column %q as %s. Rows whose keys are equal in that type "+
+				"replace each other, even if their %s values differ.", s.Table, c.name, c.baseType, types.Name(from)))
+		}
 		if !rounds(from, c.baseType) {
 			continue
 		}
@@ -66,10 +71,13 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 // rounds reports whether a SQL type rounds or truncates some values of an Arrow type. Integer
 // types do not: they reject fractions.
 func rounds(from arrow.DataType, sqlType string) bool {
+	if from.ID() == arrow.STRING && roundsStrings.MatchString(sqlType) {
+		return true
+	}
 	var precision, scale int32
 	if from.ID() == arrow.TIMESTAMP {
 		_, err := fmt.Sscanf(sqlType, "timestamp(%d)", &precision)
-		return err == nil && precision < 6 || sqlType == "date" || strings.HasPrefix(sqlType, "time(")
+		return err == nil && precision < 6 || sqlType == "date"
 	}
 	dec, isDecimal := from.(*arrow.Decimal128Type)
 	bits := 0
@@ -95,3 +103,8 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	}
 	return arrow.IsFloating(from.ID()) || isDecimal && dec.Scale > scale || bits > 0 && scale < 0
 }
+
+// roundsStrings matches the types, other than numeric, whose input functions silently drop digits, a
+// time of day or a UTC offset.
+var roundsStrings = regexp.MustCompile(
+	`^(real$|double precision$|date$|timestamp.* without|interval |(time|timestamp|interval)\([0-5]\))`)

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -88,16 +89,16 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	}
 	if err = s.publish(ctx, w, id, rows); err == nil {
 		w.used = true
-		s.foreignKeyFailures.Store(0)
+		s.conflicts.Store(0)
 	}
 	return s.finish(w, err)
 }
 
 const (
 	foreignKeyViolation = "23503"
-	// foreignKeyRetries is how often such a violation is retried, for about 13 seconds in all.
+	// conflictRetries is how often such a violation is retried, for about 13 seconds in all.
 	// Another sink of the job may be about to write the missing row.
-	foreignKeyRetries = 8
+	conflictRetries = 8
 )
 
 // finish releases a connection, and returns the error of its work with the right kind.
@@ -109,7 +110,8 @@ func (s *Sink) finish(w *writer, err error) error {
 	// A connection that has been used before may know an earlier definition of the table. Its
 	// errors are therefore retried, on a new connection.
 	name := quoteIfNeeded(w.table.schema, w.table.name)
-	if w.used || !permanent(err) || sqlState(err) == foreignKeyViolation && s.foreignKeyFailures.Add(1) <= foreignKeyRetries {
+	conflict := sqlState(err) == foreignKeyViolation || errors.Is(err, errKeyCollision)
+	if w.used || !conflict && !permanent(err) || conflict && s.conflicts.Add(1) <= conflictRetries {
 		return fmt.Errorf("write to table %s: %w", name, err)
 	}
 	return sabot.Permanent(fmt.Errorf("write to table %s: %w; the rows are kept: "+
@@ -146,6 +148,11 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 	if m.from > 0 {
 		if err := w.fenceEarlierOutputs(ctx, tx, id); err != nil {
 			return fmt.Errorf("fence earlier publishers: %w", err)
+		}
+	}
+	if op >= 0 && len(m.spelled()) > 0 {
+		if err := m.checkCollisions(ctx, tx); err != nil {
+			return err
 		}
 	}
 	return m.apply(ctx, tx)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -42,10 +43,26 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []c
 
 func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	columns, op := s.bind(w.table, rows.Schema())
-	if w.table.holds(columns, rows) {
-		return nil, nil
+	refused := map[int]connectors.Refusal{}
+	if !w.table.holds(columns, rows) {
+		if err := s.probeRows(ctx, w, rows, refused); err != nil {
+			return nil, err
+		}
 	}
-	var refused []connectors.Refusal
+	for _, c := range columns {
+		if c.key && op >= 0 {
+			if err := w.refuseAlteredKeys(ctx, c, columns, rows, refused); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(refused), func(a, b connectors.Refusal) int { return a.Row - b.Row }), nil
+}
+
+// probeRows adds the rows that the server rejects to refused.
+func (s *Sink) probeRows(ctx context.Context, w *writer, rows arrow.RecordBatch,
+	refused map[int]connectors.Refusal) error {
+	columns, op := s.bind(w.table, rows.Schema())
 	writes := probe{table: w.table, columns: columns}
 	deletes := probe{table: &destination{schema: w.table.schema, name: w.table.name}}
 	deletes.columns = slices.DeleteFunc(slices.Clone(columns), func(c boundColumn) bool { return !c.key })
@@ -55,12 +72,12 @@ func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) (
 		case kind == connectors.OpDelete:
 			deletes.rows = append(deletes.rows, row)
 		case null != "": // no null equals another, so no later row could replace this one
-			refused = append(refused, connectors.Refusal{
+			refused[row] = connectors.Refusal{
 				Row:    row,
 				Reason: fmt.Sprintf("column %q of its key for table %s is null", null, s.Table),
 				Column: null,
 				Remedy: fmt.Sprintf("filter out rows without %s, or give them a value with coalesce", null),
-			})
+			}
 		default:
 			writes.rows = append(writes.rows, row)
 		}
@@ -68,12 +85,13 @@ func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) (
 	for _, p := range []probe{writes, deletes} {
 		found, err := p.run(ctx, w.PgConn(), rows)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		refused = append(refused, found...)
+		for _, r := range found {
+			refused[r.Row] = r
+		}
 	}
-	slices.SortFunc(refused, func(a, b connectors.Refusal) int { return a.Row - b.Row })
-	return refused, nil
+	return nil
 }
 
 // longValue is the size in bytes above which a value may overflow a B-tree entry, which has at most

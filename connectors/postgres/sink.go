@@ -48,7 +48,7 @@ type Sink struct {
 
 	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
-	foreignKeyFailures atomic.Int32 // consecutive attempts that violated a foreign key
+	conflicts atomic.Int32 // consecutive attempts that violated a foreign key
 
 	mu   sync.Mutex
 	idle []*writer // connections without a transaction

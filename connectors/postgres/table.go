@@ -165,7 +165,7 @@ func (c *column) accepts(t arrow.DataType) bool {
 	case arrow.BINARY:
 		return c.sqlType == "bytea"
 	case arrow.TIMESTAMP, arrow.DATE32:
-		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && c.sqlType != "time"
+		return c.category == "D" && !strings.HasPrefix(c.sqlType, "time ") && !strings.HasPrefix(c.sqlType, "time(")
 	}
 	return c.category == "N"
 }

@@ -1,0 +1,136 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// A changing result is only right in the table if distinct keys of the job stay distinct there. A key
+// column can break this in two ways:
+//
+//   - It normalizes or rounds values, as uuid and numeric(10, 2) do. The original is lost, so a
+//     collision cannot be detected later. Only keys that survive a round trip are accepted.
+//   - It stores values verbatim, but has a coarser equality, as citext does. The merge then finds
+//     actual collisions by comparing the spellings of equal keys.
+
+// convertsKey reports whether c is a key column that may alter values of the given type.
+func (c *boundColumn) convertsKey(from arrow.DataType) bool {
+	if from.ID() == arrow.STRING {
+		return c.key && c.baseType != "character varying" &&
+			!slices.Contains([]string{"", "textout", "citextout", "enum_out"}, c.output)
+	}
+	return c.key && rounds(from, c.baseType)
+}
+
+// roundTrip returns an expression for the string v as the column returns it, and a type in which to
+// compare the two.
+func (c *boundColumn) roundTrip(from arrow.DataType) (stored, comparedAs string) {
+	// concat formats values as the source does. A cast to text also strips the padding of character(n).
+	stored = "concat(v::" + c.baseType + ")"
+	switch {
+	case c.isString():
+		return "v::" + c.baseType + "::text", "text"
+	case from.ID() == arrow.STRING:
+		return stored, "text"
+	case from.ID() == arrow.TIMESTAMP:
+		return stored, "timestamptz"
+	case strings.HasPrefix(c.output, "time"):
+		return stored, "time"
+	case c.baseType == "money":
+		return "v::money::numeric::text", "numeric"
+	}
+	return stored, "numeric"
+}
+
+// replacesCharacters reports whether a value is a string in which appendEscaped substitutes U+FFFD.
+func replacesCharacters(values arrow.Array, row int) bool {
+	s, ok := values.(*array.String)
+	return ok && (strings.IndexByte(s.Value(row), 0) >= 0 || !utf8.ValidString(s.Value(row)))
+}
+
+// refuseAlteredKeys adds a refusal for each row whose key the table would not store exactly. Refused
+// must already have the rows whose values cannot be converted at all.
+func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []boundColumn, rec arrow.RecordBatch,
+	refused map[int]connectors.Refusal) error {
+	refuse := func(row int, stored string) {
+		refused[row] = connectors.Refusal{
+			Row:    row,
+			Column: c.name,
+			Reason: fmt.Sprintf("key column %q of table %s (%s) would store the value as %.60q, "+
+				"so it could overwrite another key", c.name, w.table.name, c.sqlType, stored),
+			Remedy: "normalize the key before grouping by it, for example with lower or cast, or change the column's type",
+		}
+	}
+	column := rec.Column(c.index)
+	converts := c.convertsKey(column.DataType())
+	var rows []int
+	var values []string
+	for row := range column.Len() {
+		switch _, done := refused[row]; {
+		case done || nullKey(all, rec, row) != "":
+		case replacesCharacters(column, row):
+			refuse(row, string(appendValue(nil, column, row)))
+		case converts && column.DataType().ID() == arrow.STRING:
+			rows, values = append(rows, row), append(values, column.ValueStr(row))
+		case converts:
+			rows, values = append(rows, row), append(values, string(appendValue(nil, column, row)))
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+
+	// Use the output formats of the source, so that captured values always pass.
+	options := pgx.TxOptions{BeginQuery: "begin"}
+	for name, value := range outputFormats {
+		options.BeginQuery += fmt.Sprintf("; set local %s = %s", name, literal(value))
+	}
+	return pgx.BeginTxFunc(ctx, w, options, func(tx pgx.Tx) error {
+		expr, comparedAs := c.roundTrip(column.DataType())
+		altered, _ := tx.Query(ctx, fmt.Sprintf(`select n, %s from unnest($1::text[]) with ordinality u(v, n)
+			where %[1]s::%[2]s <> v::%[2]s`, expr, comparedAs), values)
+		n, stored := 0, ""
+		_, err := pgx.ForEachRow(altered, []any{&n, &stored}, func() error { // also returns the error of Query
+			refuse(rows[n-1], stored)
+			return nil
+		})
+		return err
+	})
+}
+
+var errKeyCollision = errors.New("the table treats distinct keys of the job as equal")
+
+// checkCollisions returns errKeyCollision if the output would leave two spellings of a key alive.
+func (m merge) checkCollisions(ctx context.Context, tx pgx.Tx) error {
+	// Serialize the table's publishers, which could otherwise each insert one of the spellings.
+	if _, err := tx.Exec(ctx, "select pg_advisory_xact_lock(hashtextextended($1, 0))", m.table.sql()); err != nil {
+		return err
+	}
+	// Stored rows count as writes that precede the output.
+	var spellings string
+	err := tx.QueryRow(ctx, fmt.Sprintf(`select string_agg(_sabot_key, ' and ') from (
+		select distinct on (%[1]s, _sabot_key) * from (
+			select %[1]s, %[2]s as _sabot_key, %[3]s, %[4]s from %[5]s t
+			union all
+			select %[1]s, %[2]s, false, 0 from %[6]s t where exists (select from %[5]s s where %[7]s)
+		) u where %[4]s >= %[8]d order by %[1]s, _sabot_key, %[4]s desc
+	) l where not %[3]s group by %[1]s having count(*) > 1 limit 1`, sqlList("%s", ", ", m.key), m.spelling("t"),
+		connectors.OpColumn, numberColumn, m.staged(), m.table.sql(), m.sameKey(), m.from)).Scan(&spellings)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w, %.200s: column %s needs the type text with a deterministic collation",
+		errKeyCollision, spellings, nameList(m.spelled()))
+}
