@@ -6,13 +6,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// CaptureSource is a Source that captures a database table: it returns a snapshot of the table and
-// then follows the database's change log. It has exactly one split.
+// CaptureSource is a change data capture (CDC) source: it returns a snapshot of a database table
+// and then follows the database's change log. It has exactly one split.
 //
-// Unless Capture.InsertsOnly is set, Describe returns a [ChangeSchema], and each row says in
-// OpColumn what happened. OpInsert and OpUpdate carry the new row, and OpDelete at least its key. A
-// change of the key is a delete followed by an insert, as is every update of a table without a key.
-// OpTruncate removes all rows; it has only nulls, and is the only row of its LogReader.Read. The
+// Unless Capture.InsertsOnly is set, Describe returns a [ChangeSchema], and OpColumn gives each
+// row's operation. OpInsert and OpUpdate carry the new row, and OpDelete at least its key. A key
+// change is a delete followed by an insert, as is every update of a table without a key. OpTruncate
+// removes all rows; its other columns are null, and it is the only row of its LogReader.Read. The
 // planner turns these upserts into retractions, so jobs never see OpColumn.
 type CaptureSource interface {
 	Source

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// SharedClients are the shared values of one process or test. The zero value is ready for use.
+// SharedClients is the per-process cache behind Env.SharedClient. The zero value is ready to use.
 type SharedClients struct {
 	mu     sync.Mutex
 	byKey  map[clientKey]*sharedClient
@@ -16,7 +16,7 @@ type SharedClients struct {
 
 type clientKey struct{ source, name string }
 
-// sharedClient is opened once, by the first caller; the others wait for ready.
+// sharedClient is opened by its first caller. Later callers wait for ready.
 type sharedClient struct {
 	ready  chan struct{}
 	client io.Closer
@@ -25,7 +25,7 @@ type sharedClient struct {
 
 var errClosed = errors.New("the source is closed, and shares no more values")
 
-// Of returns the function Share of one source's Env.
+// Of returns the Env.SharedClient function for a source.
 func (v *SharedClients) Of(source string) func(name string, open func() (io.Closer, error)) (io.Closer, error) {
 	return func(name string, open func() (io.Closer, error)) (io.Closer, error) {
 		return v.get(clientKey{source, name}, open)
@@ -50,8 +50,7 @@ func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client
 	v.byKey[k] = x
 	v.mu.Unlock()
 
-	// Waiting callers must go on even if open panics, which the engine reports as a fault of the
-	// connector.
+	// Wake the waiting callers even if open panics.
 	defer func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -59,7 +58,7 @@ func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client
 		switch {
 		case x.err != nil:
 			delete(v.byKey, k) // the next call tries again
-		case v.closed: // nobody else would close it
+		case v.closed: // Close ran while the client was opening
 			x.err = errors.Join(errClosed, x.client.Close())
 		default:
 			v.opened = append(v.opened, x.client)
@@ -70,7 +69,7 @@ func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client
 	return x.client, x.err
 }
 
-// Close closes all values, the latest first. Later calls of Share fail.
+// Close closes all clients in reverse order of creation. Later requests for a client fail.
 func (v *SharedClients) Close() error {
 	v.mu.Lock()
 	opened := v.opened

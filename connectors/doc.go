@@ -1,12 +1,14 @@
 // Package connectors defines how rows enter and leave a job. A connector implements [Source],
-// [Sink] or [ImmediateSink], and any of the small interfaces beside them.
+// [Sink] or [ImmediateSink], plus any of the optional interfaces in this package.
 //
-// A source divides its data into splits and returns a reader for each of them. The engine stores
-// the position of every reader with the job's state, and opens new readers there after a restart:
-// exactly-once processing needs only that a reader returns the same rows after the same position.
+// A source divides its data into splits and opens a reader for each split, as in Flink's source API
+// (FLIP-27). The engine checkpoints each reader's position together with the job's state, and
+// reopens the split there after a restart. Exactly-once processing therefore requires only that a
+// split is replayable: the same position is always followed by the same rows.
 //
-// A committed sink publishes outputs, each at least once and always with the same [OutputID]. A
-// sink that ignores ids which it has already published delivers exactly once.
+// A committed sink receives rows after their checkpoint has committed, grouped into outputs. Each
+// output is published at least once, always with the same [OutputID] and the same rows. A sink that
+// deduplicates by ID delivers exactly once.
 //
 // Package connectors/conntest checks an implementation against these contracts.
 package connectors

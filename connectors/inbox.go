@@ -5,15 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// Message is a message that a process was called with, such as a record of a function's event.
+// Message is one record of an invocation's payload, such as an SQS message in a Lambda event.
 type Message struct {
-	ID   string // the same if the message is sent again; empty: none
+	ID   string // stable across redeliveries; empty if unknown
 	Body []byte
 }
 
-// Inbox holds the messages that a process was called with. A source that otherwise waits for requests
-// reads them instead. The caller of the process keeps them until they are committed, and sends them again
-// if they are not.
+// Inbox holds the messages that a process was invoked with. A push source reads them instead of
+// listening for requests. The invoker must redeliver them unless they are committed.
 type Inbox struct {
 	Messages []Message
 
@@ -22,22 +21,22 @@ type Inbox struct {
 
 type inboxKey struct{}
 
-// WithInbox returns a context from which the sources of a job get their mail.
+// WithInbox returns a context that carries m to the job's sources.
 func WithInbox(ctx context.Context, m *Inbox) context.Context {
 	return context.WithValue(ctx, inboxKey{}, m)
 }
 
-// InboxFrom returns the mail that ctx carries, or nil if the process has to wait for requests.
+// InboxFrom returns the inbox in ctx, or nil if sources should listen for requests.
 func InboxFrom(ctx context.Context) *Inbox {
 	m, _ := ctx.Value(inboxKey{}).(*Inbox)
 	return m
 }
 
-// Subscribe records that a source reads the mail. Sources call it in Describe.
+// Subscribe records that a source reads the inbox. Sources call it in Describe.
 func (m *Inbox) Subscribe() { m.subscribed.Store(true) }
 
-// Commit records that a checkpoint has all messages.
+// Commit records that a checkpoint covers all messages.
 func (m *Inbox) Commit() { m.committed.Store(true) }
 
-// Lost reports whether messages that a source wanted are in no checkpoint.
+// Lost reports whether a source subscribed to messages that no checkpoint covers.
 func (m *Inbox) Lost() bool { return len(m.Messages) > 0 && m.subscribed.Load() && !m.committed.Load() }

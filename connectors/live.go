@@ -7,40 +7,38 @@ import (
 	"time"
 )
 
-// Discoverer is a Source whose splits come and go while a job runs: files that arrive in a folder,
-// partitions that are added to a topic, shards that are divided.
+// Discoverer is a Source whose set of splits changes while a job runs, for example through new
+// files, new Kafka partitions or resharding.
 //
-// At a run's first start, the splits come from Describe, which resolves the user's choice of a
-// starting point to Split.Start. From then on they come from Discover, also when the job is started
-// again; the engine then ignores the splits that Describe returns.
+// At a run's first start, the splits come from Describe, which resolves the configured starting
+// point to Split.Start. All later splits come from Discover. After a restart, the engine ignores
+// the splits that Describe returns.
 type Discoverer interface {
 	Source
-	// Discover returns the splits that exist now. Known has the splits of the last checkpoint; Ended
-	// is set if a split has been read to its end. New splits are assigned in the order of the result.
+	// Discover returns the splits that currently exist. Known lists the splits in the last
+	// checkpoint, with Ended set on finished splits. New splits are assigned in the order returned.
 	//
-	// A split whose ID or Version is not in known is new. It is read from its Start, which should
-	// be the beginning: "from the end" applies to the job's first start only, and would lose the
-	// rows written before the split was discovered.
+	// A split is new if its ID or Version is not in known. It is read from its Start, which should
+	// be the beginning: starting at the end would lose the rows written before the discovery.
 	//
-	// A known split that is not returned no longer exists. If it had ended, the engine forgets it,
-	// unless another split names it in After. A source that would later take it for a new split must
-	// therefore keep returning it. If it had not ended, the rest of its rows is lost, and the job stops unless the
-	// user accepts the loss. A source that cannot see all of its splits must therefore return an
-	// error, never a shorter list. After an error the splits stay as they are, and the engine tries
-	// again.
+	// A known split that is omitted counts as deleted. If it had ended, the engine forgets it,
+	// unless another split lists it in After. The source must therefore keep returning any split
+	// that it could later mistake for a new one. If the split had not ended, its remaining rows are
+	// lost, and the job stops unless the user accepts the loss. A source that cannot list all of
+	// its splits must return an error rather than a partial list. The engine then keeps the known
+	// splits and retries.
 	//
-	// Only the process that leads the job calls Discover, from one goroutine at a time: at each start
-	// before any split is opened, at the interval Every, and soon after a split has ended. It must
-	// not change anything outside the process.
+	// Only the leader calls Discover, from one goroutine at a time: at each start before any split
+	// is opened, at the interval Every, and soon after a split ends. Discover must have no side
+	// effects outside the process.
 	Discover(ctx context.Context, env Env, known []Split) ([]Split, error)
-	// Every returns the interval between two discoveries; zero means 30 seconds. If it is negative, the
-	// source is configured with fixed splits, and the engine treats it as if it were no Discoverer. The
-	// result must not change.
+	// Every returns the discovery interval. Zero means 30 seconds, and a negative value disables
+	// discovery. The result must not change.
 	Every() time.Duration
 }
 
 // Fixed is a Source that knows whether a later run can find more splits. With --until-idle, the
-// engine otherwise assumes so, and the source holds the watermark back after its last row.
+// engine assumes by default that it can, so a source holds back the watermark after its last row.
 type Fixed interface {
 	Source
 	// Fixed reports whether Describe always returns the same splits, such as a single file. The source
@@ -48,14 +46,14 @@ type Fixed interface {
 	Fixed() bool
 }
 
-// Accumulating is a Discoverer whose splits stay when they have been read, such as the files of a
-// folder. A checkpoint does not list all of them: the engine moves the splits that have been read to
-// an archive.
+// Accumulating is a Discoverer whose splits still exist after they have been read, such as the
+// files in a folder. To keep checkpoints small, the engine moves finished splits to an archive.
 type Accumulating interface {
 	Discoverer
-	// DiscoverNew is called in place of Discover. Archived iterates over the archive in ascending
-	// byte order of the IDs, and may be used more than once. Its splits have ID, Version, Position and
-	// Ended; those archived by early releases lack Version and Position. Its errors must be returned.
+	// DiscoverNew is called instead of Discover. Archived iterates over the archive in ascending
+	// byte order of ID, and may be iterated more than once. Archived splits have ID, Version,
+	// Position and Ended, except that early releases stored neither Version nor Position.
+	// DiscoverNew must return any error from the iterator.
 	DiscoverNew(ctx context.Context, env Env, known []Split, archived iter.Seq2[Split, error]) (Discovery, error)
 }
 
@@ -90,27 +88,27 @@ func (e *Fatal) Unwrap() error { return e.Err }
 
 // Discovery is the result of DiscoverNew.
 type Discovery struct {
-	// Splits has the known splits that still exist, and new ones, as the result of Discover does. Those
-	// of the archive are left out.
+	// Splits lists the new splits and the known splits that still exist, as for Discover. It
+	// excludes archived splits.
 	Splits []Split
-	// Gone has the ids of the archive whose splits no longer exist, in ascending order. The engine
-	// forgets them, so that a later split of the same id counts as new.
+	// Gone lists the archived splits that no longer exist, in ascending order. The engine forgets
+	// them, so a later split with the same ID counts as new.
 	Gone []SplitID
-	// Pinned has the ids of splits that must not move to the archive.
+	// Pinned lists the splits that must not be archived.
 	Pinned []SplitID
-	// More means that there are further new splits. A source may return a part of many new ones, so
-	// that checkpoints stay small. The engine asks again when most of them have been read.
+	// More reports that Splits is one page of a longer list of new splits. Paging keeps checkpoints
+	// small. The engine asks again when most of the page has been read.
 	More bool
 }
 
-// Lost is the error of Open or Read if rows that follow the position no longer exist, for example
-// because the retention of a topic has passed it. It may be wrapped. The job stops and reports the
-// loss. If the user accepts it, the engine closes the reader and opens the split again at Next.
+// Lost is returned by Open or Read if rows after the position no longer exist, for example because
+// a topic's retention has expired. It may be wrapped. The job stops and reports the loss. If the
+// user accepts it, the engine closes the reader and reopens the split at Next.
 //
 // A reader must never skip a gap on its own.
 type Lost struct {
-	After Position // the last position whose successor was asked for
-	Next  Position // where the rows that still exist begin
+	After Position // the position before the gap
+	Next  Position // the position after the gap
 	Rows  int64    // number of lost rows; -1 if unknown
 }
 
@@ -125,8 +123,8 @@ func (l *Lost) Error() string {
 	return fmt.Sprintf("%d rows after position %q no longer exist", l.Rows, l.After)
 }
 
-// Lag is the part of a split that its reader has not returned yet. A field is -1 if it is unknown,
-// as all are while the source cannot be reached: rows may have arrived in the meantime.
+// Lag measures the unread part of a split. A field is -1 if it is unknown. While the source is
+// unreachable, all fields are unknown, because rows may have arrived in the meantime.
 type Lag struct {
 	Rows   int64         // rows and bad records; for a bounded split, everything up to its end
 	Bytes  int64         // size of the data as the source stores it
@@ -147,11 +145,11 @@ type Lagger interface {
 	Lag() Lag
 }
 
-// OutageReporter is implemented by readers that repeat failed requests themselves. A job's status then names
-// the cause of the delay.
+// OutageReporter is implemented by readers that retry failed requests internally. The job's status
+// uses it to explain a delay.
 type OutageReporter interface {
 	Lagger
-	// Outage returns the error because of which the reader has no new rows, and since when. It is nil
-	// if the source answers. Like Lag, it does no I/O and may be called from any goroutine.
+	// Outage returns the start time and latest error of the current outage, or a nil error if the
+	// source is healthy. It does no I/O and may be called from any goroutine.
 	Outage() (since time.Time, err error)
 }

@@ -10,18 +10,18 @@ import (
 // Refuser is a Sink or ImmediateSink whose destination cannot store every row, such as a topic that
 // limits the size of its records. One such row would otherwise block the job.
 type Refuser interface {
-	// Refused returns the rows of a batch that the destination would refuse at every attempt, in
-	// their order. The engine calls it for all rows of an output before it publishes them. It keeps
-	// the refused ones as dead letters and publishes the others.
+	// Refused returns the rows that the destination would reject permanently, in ascending order.
+	// The engine calls it for every batch of an output before publishing. Refused rows become dead
+	// letters, and the remaining rows are published.
 	//
-	// The result should depend on the rows alone, and on settings that hardly ever change: if an
-	// attempt to publish is repeated and the row is now accepted, it is in both places. Errors are
-	// handled like those of Publish.
+	// The result should depend only on the rows and on stable settings. If a retry accepts a row
+	// that was refused earlier, the row is both published and dead-lettered. Errors are handled as
+	// for Publish.
 	Refused(context.Context, arrow.RecordBatch) ([]Refusal, error)
 }
 
-// RejectingSink is a Sink that learns only by sending a row that the destination refuses it for good.
-// A sink that can tell beforehand implements Refuser instead.
+// RejectingSink is a Sink that has to send a row to learn that the destination rejects it
+// permanently. A sink that can tell in advance implements Refuser instead.
 type RejectingSink interface {
 	Sink
 	// PublishOrReject is called in place of Publish and PublishAll, under the same contract. It passes
@@ -34,7 +34,7 @@ type RejectingSink interface {
 // is not retained.
 type RejectFunc func(ctx context.Context, batch arrow.RecordBatch, offset int, r Refusal) error
 
-// Refusal is a row that a destination refuses for good.
+// Refusal identifies a row that a destination rejects permanently.
 type Refusal struct {
 	Row    int // its index in the batch
 	Reason string
@@ -42,8 +42,8 @@ type Refusal struct {
 	Remedy string // a setting that may help, as in BadRecord; may be empty
 }
 
-// Accepted returns the rows of a batch without the refused ones, as slices of the batch. The caller
-// releases them.
+// Accepted returns the slices of a batch between its refused rows, which must be in ascending
+// order. The caller releases the slices.
 func Accepted(rows arrow.RecordBatch, refused []Refusal) (accepted []arrow.RecordBatch) {
 	from := int64(0)
 	add := func(to int64) {

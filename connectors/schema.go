@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// The keys of schema metadata, whose values are JSON. A run stores them with the columns of its sources.
+// Schema metadata keys. Their values are JSON, and are checkpointed with the source's schema.
 const (
 	keyMetadata     = "sabot.change_key"
 	textualMetadata = "sabot.textual"
@@ -26,7 +26,8 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the key and the textual columns of the schema from.
+// KeepAnnotations returns s with the change key and textual column types copied from another
+// schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
 	for _, key := range []string{keyMetadata, textualMetadata} {
 		if value, ok := annotation[json.RawMessage](from, key); ok {

@@ -16,15 +16,15 @@ type OutputID struct {
 	Run    string // random; chosen when a job starts with empty state
 	Sink   string // the sink node's name
 	Range  string // the key range, source lane or worker that wrote the output
-	Number uint64 // the cut that opened the output; rises
+	Number uint64 // the snapshot that opened the output; increases within a range
 	Part   int    // counts the parts of a large output from 0; always 0 unless the sink is a PartSink
-	// Opened is the time at which the output was opened, before its first row was published. Zero if it
-	// is not known. It identifies nothing.
+	// Opened is the time at which the output was opened, or zero if unknown. It precedes the
+	// publication of the first row, and is not part of the identity.
 	Opened time.Time
 }
 
-// String returns the id in a form that is fit for file names and idempotency keys: lower-case
-// letters, digits, '-' and '_', provided that the names of the job and the sink have no others.
+// String formats the ID for file names and idempotency keys. Apart from the job and sink names, it
+// contains only lower-case letters, digits, '-' and '_'.
 func (o OutputID) String() string {
 	s := fmt.Sprintf("%s-%s-%s-%s-%08d", o.Job, o.Run, o.Sink, o.Range, o.Number)
 	if o.Part > 0 {
@@ -33,12 +33,12 @@ func (o OutputID) String() string {
 	return s
 }
 
-// Sink is a committed sink. It gets only rows of committed checkpoints, in complete outputs, each
-// at least once and always under the same id.
+// Sink is a committed sink. It receives only rows of committed checkpoints, grouped into outputs.
+// Each output is delivered at least once, always under the same ID.
 //
-// A Sink or an ImmediateSink that keeps connections between calls implements io.Closer. The engine
-// calls Close when a process has ended its work for the job. A later run in the same process may use
-// the sink again, which then connects anew.
+// A Sink or ImmediateSink that keeps connections between calls should implement io.Closer. The
+// engine calls Close when the process stops working on the job. A later run in the same process may
+// reuse the sink, which must then reconnect.
 type Sink interface {
 	// Publish makes one output visible. Every retry has the same id and the same rows, so an
 	// implementation that ignores ids it has seen delivers exactly once. Each output is published
@@ -63,25 +63,26 @@ type PartSink interface {
 	TakesParts()
 }
 
-// DictionarySink is a Sink that can take columns of text as Arrow dictionaries. Others get them as plain text.
+// DictionarySink is a Sink that accepts dictionary-encoded string columns. The engine decodes
+// dictionaries for all other sinks.
 type DictionarySink interface {
 	Sink
-	// TakesDictionaries reports whether batches may have dictionaries of text with indexes of 32 bits. A column may
-	// be a dictionary in one batch, and plain in another one of the same output.
+	// TakesDictionaries reports whether batches may contain string dictionaries with 32-bit
+	// indices. A column's encoding may vary between the batches of an output.
 	TakesDictionaries() bool
 }
 
-// TakesDictionaries reports whether a sink is a DictionarySink that takes them.
+// TakesDictionaries reports whether a sink accepts dictionary-encoded string columns.
 func TakesDictionaries(sink any) bool {
 	s, ok := sink.(DictionarySink)
 	return ok && s.TakesDictionaries()
 }
 
-// Ordered marks a Sink whose outputs must be published one after another, for example because its
-// destination remembers only the number of the last one. The engine then calls Publish for an output
-// only after it has succeeded for every earlier output of the same range, and for every output of
-// an earlier division of the keys among ranges. Outputs of different ranges may still be published
-// concurrently. The rows of a key are thus published in order, also when workers come and go.
+// Ordered marks a Sink whose outputs must be published sequentially, for example because its
+// destination stores only the latest output number. The engine publishes an output only after all
+// earlier outputs of the same range, and all outputs from before the last rescale. Outputs of
+// different ranges may still be published concurrently. Each key's rows therefore arrive in order,
+// even when the key moves between workers.
 type Ordered interface {
 	Sink
 	Ordered()
@@ -91,7 +92,7 @@ type Ordered interface {
 // all lanes of a worker into one output, so with one worker a reader sees whole checkpoints.
 type Transactional interface {
 	Ordered
-	// Transactional reports whether this applies to the sink as it is configured.
+	// Transactional reports whether outputs are atomic in the sink's current configuration.
 	Transactional() bool
 }
 
@@ -162,8 +163,8 @@ type Relocatable interface {
 	Relocatable()
 }
 
-// Roller is a Sink that determines when an output is closed. The default is after 128 MiB, after
-// one minute, or at the end of input.
+// Roller is a Sink with its own rolling policy: an output closes when it reaches the given size or
+// age, or at the end of input. Zero values select the defaults, 128 MiB and one minute.
 type Roller interface {
 	Roll() (bytes int64, age time.Duration)
 }
@@ -171,8 +172,8 @@ type Roller interface {
 // Checker is a sink that checks its destination and the schema of its rows before the job starts, and
 // whenever it resumes.
 type Checker interface {
-	// Check returns an error of kind Retry if the destination cannot be reached. A job resumes all the
-	// same: its rows are safe, and Publish is repeated until it succeeds.
+	// Check returns an error of kind Retry if the destination is unreachable. An existing job
+	// resumes anyway, because its outputs are durable and Publish is retried until it succeeds.
 	Check(context.Context, Env, *arrow.Schema) error
 }
 
@@ -194,8 +195,8 @@ type Fencer interface {
 	Fence(ctx context.Context, job string, runs []string) error
 }
 
-// ImmediateSink gets rows as soon as they are produced, before their checkpoint is committed.
-// After a failure it may get rows again, and rows that it got may never be committed.
+// ImmediateSink receives rows as soon as they are produced, before their checkpoint commits. After
+// a failure it may receive duplicates, and rows that it has received may never be committed.
 type ImmediateSink interface {
 	// Write writes a batch, which is valid only during the call. Each lane has at most one call
 	// in flight.
@@ -206,7 +207,7 @@ type ImmediateSink interface {
 type Owner struct {
 	Job   string    `json:"job"`
 	Run   string    `json:"run"`
-	State string    `json:"state,omitempty"` // the bucket of the job's state, for people; empty if not known
+	State string    `json:"state,omitempty"` // the job's bucket, for messages; empty if unknown
 	Since time.Time `json:"since,omitzero"`
 }
 
@@ -218,10 +219,9 @@ type Published struct {
 	Bytes int64
 }
 
-// OwnedSink is a Sink whose destination records the runs that publish there. A run that starts
-// with empty state publishes every row anew, so the engine refuses a destination that belongs to
-// another run unless the user decides otherwise. All methods may be called before the first
-// Publish.
+// OwnedSink is a Sink whose destination records the runs that publish to it. A run that starts with
+// empty state republishes every row, so the engine refuses a destination that belongs to another
+// run unless the user overrides this. All methods may be called before the first Publish.
 type OwnedSink interface {
 	Sink
 	// Place returns a name of the destination for messages. All sinks that publish to one
@@ -229,8 +229,9 @@ type OwnedSink interface {
 	Place() string
 	// Owners returns the recorded owners and the record's version, which is empty if there is none.
 	Owners(context.Context) (owners []Owner, version string, err error)
-	// SetOwners replaces the record if it still has the given version, or creates it if version
-	// is empty. Otherwise it changes nothing and returns an error of kind Retry.
+	// SetOwners is a compare-and-swap: it replaces the record if the version matches, or creates
+	// the record if version is empty. Otherwise it changes nothing and returns an error of kind
+	// Retry.
 	SetOwners(ctx context.Context, owners []Owner, version string) error
 	// Published returns the outputs of the given runs, or of all runs it can find if the list is
 	// nil.

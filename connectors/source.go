@@ -15,27 +15,26 @@ import (
 // SplitID identifies a split of a source for the duration of a run.
 type SplitID string
 
-// Position records how far a split has been read. Its content belongs to the source; the engine
-// only stores it. An empty Position is the beginning of the split.
+// Position records how far a split has been read. It is opaque to the engine. The empty Position is
+// the beginning of the split.
 type Position string
 
 // Source reads rows from outside the job. Implementations are plain values that describe the
 // location and format of the data.
 type Source interface {
-	// Describe returns the columns and splits of the source. The result of a run's first start is
-	// stored in the root, so a resumed run keeps its schema. Later starts call Describe again, with
-	// Env.Known, and also read the splits that are new. Describe must not change anything outside the
-	// process.
+	// Describe returns the schema and splits of the source. The result at a run's first start is
+	// stored in the manifest, so a resumed run keeps its schema. Later starts call Describe with
+	// Env.Known, and add any new splits. Describe must have no side effects outside the process.
 	Describe(context.Context, Env) (*arrow.Schema, []Split, error)
-	// Open returns a reader of all rows of the split after the position. The rows must be the
-	// same, in the same order, at every call. They have only the columns of the given schema, a
-	// subset of Describe's, in its order. If the split no longer has the given Version, Open
-	// returns an error of kind Invalid.
+	// Open returns a reader for the split's rows after the position. Every call must produce the
+	// same rows in the same order. The schema is a projection of the schema from Describe, and
+	// determines the columns to return and their order. If the split no longer has the given
+	// Version, Open returns an error of kind Invalid.
 	Open(context.Context, Env, *arrow.Schema, Split, Position) (Reader, error)
 }
 
-// ErrNoInput is wrapped by the error of Describe if the source has no input yet, and its columns are
-// therefore unknown. A job that runs in turns then tries again at the next one.
+// ErrNoInput is wrapped by Describe's error if the source has no input yet from which to infer a
+// schema. A job on Lambda then retries at its next invocation.
 var ErrNoInput = errors.New("there is no input yet")
 
 // Split is the unit in which a source is divided among workers, such as a file, a shard or a
@@ -76,13 +75,12 @@ type Split struct {
 
 // Reader reads one split. It is used by one goroutine.
 type Reader interface {
-	// Read returns the next rows without waiting for them: at most Env.MaxRows and, if rows are
-	// large, about a megabyte. The engine divides larger chunks, but holds them in memory as a
-	// whole.
+	// Read returns the next rows without blocking: at most Env.MaxRows rows and about one megabyte.
+	// The engine splits larger chunks, but must hold them in memory.
 	//
-	// If there are no rows yet, Read returns an empty Chunk. It is then called again a little
-	// later or, if the Reader is a Notifier, after a wake. At the end of the split it returns
-	// io.EOF. If the context is done, Read returns its error promptly.
+	// If no rows are available, Read returns an empty Chunk. The engine polls again shortly or, for
+	// a Notifier, after a wakeup. At the end of the split, Read returns io.EOF. If the context is
+	// done, Read promptly returns the context's error.
 	Read(context.Context) (Chunk, error)
 	Close() error
 }
@@ -92,12 +90,13 @@ type Chunk struct {
 	Rows  arrow.RecordBatch // nil if there are none; the caller releases it
 	Bad   []BadRecord       // records of this part of the split that could not be decoded
 	After Position          // where to continue after Rows and Bad
-	// Needed has the numbers of the rows that Env.Needed has chosen; nil: the reader has not used it.
+	// Needed lists the row indices that Env.Needed selected, or is nil if the reader did not apply
+	// it.
 	Needed []int32
-	// Unknown counts, by field name, the records of this part that have a field missing from
-	// Env.Columns. The job's closing message lists these fields.
+	// Unknown counts, by field name, the chunk's records with a field that is not in Env.Columns.
+	// The job's summary lists these fields.
 	Unknown map[string]int64
-	Done    float64 // share of the split read, 0 to 1
+	Done    float64 // fraction of the split that has been read, from 0 to 1
 	// Unordered means that rows of any event time may follow, as in the snapshot of a table. The
 	// watermark of the split does not rise until a chunk with a new position lacks the flag.
 	Unordered bool
@@ -106,7 +105,7 @@ type Chunk struct {
 // BadRecord is a record that could not be decoded. It becomes a dead letter.
 type BadRecord struct {
 	Raw      []byte // as read, truncated to 64 KiB
-	Position string // for people: "line 17", "row 120 of row group 3"
+	Position string // human-readable: "line 17", "row 120 of row group 3"
 	Reason   string
 	Column   string // the column with the bad value; empty: the whole record is bad
 	Remedy   string // a setting that may help: "give the column another type (Schema)"; may be empty
@@ -120,40 +119,46 @@ type Env struct {
 	Notice   func(string)     // shows a message to the user who starts the job; may be nil
 	MaxRows  int              // maximum number of rows per Chunk; 0: 8192
 	Known    *Known           // for Describe: the source as recorded at the run's first start; nil at that start
-	// Starting is for Describe and Discover: the job is starting, so all known positions are final.
+	// Starting tells Describe and Discover that the job is starting, so all known positions are
+	// final.
 	Starting bool
-	// SkipLost is for Describe and Discover: the user accepts the loss of rows that no longer exist.
+	// SkipLost tells Describe and Discover that the user accepts the loss of deleted rows.
 	SkipLost bool
-	// Lookup is for Describe: the source is a lookup table, so no position is ever stored.
+	// Lookup tells Describe that the source is a lookup table, so no position is ever stored.
 	Lookup bool
-	// Published is for Check: the run has published rows to this sink, and does not write them again.
+	// Published tells Check that the run has already published rows to this sink, and will not
+	// rewrite them.
 	Published bool
-	// Columns is for Open: all columns of the source, even if the job does not read them; nil if unknown.
+	// Columns gives Open all columns of the source, including unread columns. It is nil if unknown.
 	Columns []string
-	// BufferBytes is for Open: the memory that this source may use for input that is pushed to it, such
-	// as HTTP requests; 0: no limit.
+	// BufferBytes gives Open the memory budget for pushed input, such as HTTP requests. Zero means
+	// no limit.
 	BufferBytes int64
-	// Needed is for Open: the rows that have an effect; nil: all.
+	// Needed gives Open a pushed-down filter. If it is nil, all rows are needed.
 	Needed *Needed
-	// Dictionaries is for Open: columns of text may be Arrow dictionaries with indexes of 32 bits, in some chunks or all.
+	// Dictionaries allows a reader to dictionary-encode string columns, with 32-bit indices, in any
+	// chunk.
 	Dictionaries bool
-	// SharedClient returns the value that open has made for this key, and calls open if there is none yet.
-	// All readers of one source in this process share the values, such as a client with its
-	// connections; other sources have their own. Share may be called from any goroutine; concurrent
-	// calls with one key wait for a single open. If open fails, every waiting call returns its error,
-	// and the next call tries again. The value outlives the reader that made it and must not depend
-	// on a context passed to Open. The engine closes it after it has closed all readers of the
-	// source. Share is set for Open and Discover, and nil for Describe and sinks.
+	// SharedClient returns the value cached under key, and calls open to create it on first use.
+	// The cache is shared by all readers of one source in this process, and typically holds a
+	// client with its connections.
+	//
+	// Any goroutine may call SharedClient. Concurrent calls with the same key wait for a single
+	// open. If open fails, they all return its error, and the next call retries. The value outlives
+	// the reader that created it, so it must not depend on a context passed to Open. The engine
+	// closes it after the source's last reader.
+	//
+	// SharedClient is set for Open and Discover, and nil for Describe and sinks.
 	SharedClient func(key string, open func() (io.Closer, error)) (io.Closer, error)
 }
 
-// Needed describes the rows of a source that have an effect in the job. A reader that can read columns apart may
-// use it to save work: it still returns all rows, but all columns other than those in Columns may be empty or zero
-// in the rows that are not needed.
+// Needed is a pushed-down filter for late materialization. A columnar reader may decode Columns
+// first, and decode the other columns only for the rows that pass. It must still return all rows,
+// but may leave the skipped values empty or zero.
 type Needed struct {
 	Columns []string
-	// Rows returns the numbers of the needed ones among n rows, in ascending order, given their Columns. The result
-	// is valid until the next call.
+	// Rows evaluates the filter on n rows, given their Columns, and returns the passing indices in
+	// ascending order. The result is valid until the next call.
 	Rows func(columns []arrow.Array, n int) []int32
 }
 
@@ -192,12 +197,12 @@ type Notifier interface {
 	Notify(wake func())
 }
 
-// TimeBounded is a Source some of whose splits overlap in event time. The engine ignores the rows that
-// another split is to provide.
+// TimeBounded is a Source whose splits may overlap in event time. The engine drops rows outside
+// their split's bounds, because another split provides them.
 type TimeBounded interface {
 	Source
-	// TimeBounds returns the event times of the rows that a split provides: not before from, and before
-	// until. A zero time is no limit. The result must not change.
+	// TimeBounds returns the half-open range of event times [from, until) that a split provides. A
+	// zero time means no bound. The result must not change.
 	TimeBounds(SplitID) (from, until time.Time)
 }
 

@@ -9,19 +9,18 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Table is a table that is not a stream. A job looks up rows in it by their key. It is either a
-// WholeTable or a KeyedTable.
+// Table is the table side of a lookup join: either a WholeTable or a KeyedTable.
 type Table interface {
-	// Describe returns the columns of the table. It is called whenever the job starts. Version
-	// identifies the content; it is empty if the same key may have other rows the next time.
+	// Describe returns the table's columns, and is called at every start of the job. Version
+	// identifies the content, and is empty if the content may change between lookups.
 	Describe(context.Context, Env) (columns *arrow.Schema, version string, err error)
 }
 
-// WholeTable is a Table that is held in memory. Each process reads it once, when a row is first looked
-// up, and all lanes use it.
+// WholeTable is a Table that is cached in memory in full. Each process loads it at the first
+// lookup, and shares it among its lanes.
 type WholeTable struct {
 	Source   Source // all splits must be bounded
-	MaxBytes int64  // limit of the columns that the job uses, in memory
+	MaxBytes int64  // memory limit for the columns that the job uses
 }
 
 // Describe implements Table.
@@ -50,15 +49,14 @@ func (t WholeTable) Splits(ctx context.Context, env Env) (*arrow.Schema, []Split
 	return columns, splits, fmt.Sprintf("%x", h.Sum(nil)), nil
 }
 
-// KeyedTable is a Table that answers questions for keys, such as a database or a service.
+// KeyedTable is a Table that is queried by key, such as a database or a service.
 type KeyedTable interface {
 	Table
-	// Find returns the rows of the given keys, which are distinct and not null. Keys has the columns
-	// of the table that must be equal, and the result the given columns of the table.
+	// Find returns the rows for the given keys, which are distinct and not null. Keys contains the
+	// table's join columns, and the result must have the requested columns.
 	//
-	// All lanes of a process call Find concurrently, and wait for its result. It should repeat
-	// attempts that fail for a short time: an error makes the lanes start again from the last
-	// checkpoint.
+	// All lanes of a process call Find concurrently, and block on it. Find should retry transient
+	// failures itself, because an error restarts the lanes from the last checkpoint.
 	Find(ctx context.Context, env Env, keys arrow.RecordBatch, columns *arrow.Schema) (Found, error)
 }
 
@@ -66,7 +64,7 @@ type KeyedTable interface {
 type Found struct {
 	Rows arrow.RecordBatch // the caller releases it
 	Of   []int32           // by row: the index of its key, in ascending order
-	// Bad has the keys that cannot be looked up, by index, with the reason. The rows that ask for them
-	// become dead letters.
+	// Bad maps the index of each key that cannot be looked up to the reason. Input rows with such a
+	// key become dead letters.
 	Bad map[int32]string
 }

@@ -17,16 +17,15 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Get returns the rows of a key, and no rows if the key has no state. A table of values has at most
-// one row per key; other tables return their rows in the order of Table.More.
+// Get returns the rows of a key, or no rows if the key has no state. A table of values has at most
+// one row per key. Other tables return their rows ordered by Table.More.
 //
-// key has one value for each column of Table.Key. One more value selects the rows with that value
-// in the column of Table.More: a map key, the end of a window, or the time of a timer. Values are
-// nil, bools, integers, floats, strings, []byte, time.Time or decimal128.Num, according to the
-// types of the columns.
+// The key has one value for each column of Table.Key. An optional extra value filters on
+// Table.More: a map key, a window end or a timer's time. Depending on the column type, a value is
+// nil, a bool, an integer, a float, a string, []byte, time.Time or decimal128.Num.
 //
-// An error of kind Invalid names the wrong table or key. ErrStale means that the checkpoint is no
-// longer kept.
+// An unknown table or malformed key is an error of kind Invalid. ErrStale means that the checkpoint
+// is no longer retained.
 func (v *View) Get(ctx context.Context, table string, key ...any) ([]Row, error) {
 	rows, err := v.GetAll(ctx, table, key)
 	if err != nil {
@@ -81,7 +80,7 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 	return g.out, nil
 }
 
-// multiGet is a call of GetAll.
+// multiGet is the state of one GetAll call.
 type multiGet struct {
 	*table
 	snap  *version
@@ -89,13 +88,13 @@ type multiGet struct {
 	out   [][]Row
 }
 
-// partitionLookup is the part of a get that concerns one partition.
+// partitionLookup lists the keys of a multiGet that fall in one partition.
 type partitionLookup struct {
 	meta  *pb.Partition
-	wants []int // indices into get.wants
+	wants []int // indices into multiGet.wants
 }
 
-// lookups divides the wanted keys by partition.
+// lookups groups the requested keys by partition.
 func (g *multiGet) lookups() (out []*partitionLookup) {
 	parts := g.snap.partitions(g.table)
 	by := make([]*partitionLookup, len(parts))
@@ -111,7 +110,7 @@ func (g *multiGet) lookups() (out []*partitionLookup) {
 	return out
 }
 
-// read looks up a share's keys in its partition, and builds their rows.
+// read looks up the keys of one partition and builds their rows.
 func (g *multiGet) read(p *partitionReader, s *partitionLookup) error {
 	wants := make([]objstate.LookupKey, len(s.wants))
 	for i, n := range s.wants {
@@ -120,8 +119,7 @@ func (g *multiGet) read(p *partitionReader, s *partitionLookup) error {
 	if err := p.lookup(wants); err != nil { // lookup reorders wants, hence the copy
 		return err
 	}
-	// All rows of the share go into one record batch. Rows are appended key by key, so that the
-	// rows of a key follow each other, as RecordOf requires.
+	// Build one record batch per partition. Each key's rows must be contiguous for RecordOf.
 	b, at, total := batch.NewBuilder(g.schema), g.snap.instant(g.table, s.meta), 0
 	counts := make([]int, len(s.wants))
 	for i, n := range s.wants {
@@ -149,7 +147,7 @@ func (g *multiGet) read(p *partitionReader, s *partitionLookup) error {
 	return nil
 }
 
-// show appends a stored row unless it was deleted or has expired. It returns the number of rows that it appended.
+// show appends a stored row unless it is deleted or expired, and returns the number of output rows.
 func (t *table) show(b *batch.Builder, key, suffix []byte, rows *segment.Rows, i int, at operator.Instant) (int, error) {
 	if rows.Ops[i] == segment.Delete || !t.rows.Live(suffix, rows, i, at) {
 		return 0, nil

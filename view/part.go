@@ -13,11 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// filterBytes limits the memory for the filters of one table, in all partitions together.
+// filterBytes is the memory budget for one table's segment filters, across all partitions.
 const filterBytes = 64 << 20
 
-// readerCache holds the partitions that a view has read, with the indexes of their segments. The zero
-// value is not usable.
+// readerCache caches partition readers, and with them the indexes of their segments.
 type readerCache struct {
 	mu sync.Mutex
 	of map[readerKey]*partitionReader
@@ -28,8 +27,8 @@ type readerKey struct {
 	lo, hi uint64
 }
 
-// partitionReader is one partition of one table. It survives a refresh of the view, so that segments that both
-// checkpoints have are not opened again.
+// partitionReader reads one partition of a table. It survives Refresh, so that segments shared by
+// both checkpoints are not reopened.
 type partitionReader struct {
 	mu     sync.Mutex
 	snap   *version
@@ -45,7 +44,7 @@ func (p *readerCache) clear() {
 	clear(p.of)
 }
 
-// retain drops the parts of tables and partitions that a checkpoint does not have.
+// retain evicts the readers whose table or partition is not in s.
 func (p *readerCache) retain(s *version) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +61,7 @@ func (p *readerCache) retain(s *version) {
 	}
 }
 
-// get returns the part for a partition, and creates it if necessary.
+// get returns the reader for a partition, creating it if necessary.
 func (p *readerCache) get(t *table, m *pb.Partition, partitions int) (*partitionReader, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +94,7 @@ func newPartitionReader(t *table, m *pb.Partition, partitions int) (*partitionRe
 	return x, nil
 }
 
-// use prepares the part for one call, which reads checkpoint s by f.
+// use sets the checkpoint and fetch function for the next call.
 func (p *partitionReader) use(s *version, m *pb.Partition, f objstate.Fetch) {
 	p.snap, p.meta, p.fetch = s, m, f
 }
@@ -116,8 +115,8 @@ func fetchFunc(ctx context.Context, read func(context.Context, []fetch.Range) ([
 	}
 }
 
-// lookupResult collects the rows of a lookup. A full key is a key of a segment: hash, the stream's key and
-// the suffix.
+// lookupResult collects the newest version of each row. A full key consists of the hash, the
+// stream's key and the suffix.
 type lookupResult struct {
 	rows      *segment.Rows
 	newest    []int            // the newest row of each full key

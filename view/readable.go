@@ -53,7 +53,7 @@ func ReadableRows(rec arrow.RecordBatch) (arrow.RecordBatch, error) {
 	return array.NewRecordBatch(schema, cols, rec.NumRows()), nil
 }
 
-// layoutKey is the metadata key for the layout of encoded Go values, in the form of row.Layout.
+// layoutKey is the metadata key for the layout of encoded Go values; see structs.TypeOfLayout.
 const layoutKey = "sabot.layout"
 
 // withLayouts adds the layout of the values to each field whose shape has one.
@@ -101,7 +101,7 @@ func decoded(t reflect.Type, to arrow.DataType, from *array.Binary) (arrow.Array
 	return b.NewArray(), nil
 }
 
-// arrowOf returns the Arrow type for a Go type that row.Codec supports.
+// arrowOf returns the Arrow type for a Go type that structs.Codec supports.
 func arrowOf(t reflect.Type) arrow.DataType {
 	if scalar := structs.TypeOf(t); scalar != nil {
 		return scalar

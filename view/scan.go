@@ -17,10 +17,9 @@ import (
 // batchRows is the largest number of rows in a batch of a scan.
 const batchRows = 8192
 
-// Scan iterates over all rows of a table, in the order of the hashes of their keys. The rows of one
-// key follow each other in the order of Table.More. All rows come from the view's checkpoint at the
-// start of the scan, even if the view is refreshed meanwhile. An error ends the iteration; ErrStale
-// means that the checkpoint is no longer kept.
+// Scan iterates over a table in key hash order. Each key's rows are contiguous and ordered by
+// Table.More. The scan reads one checkpoint, even if the view is refreshed meanwhile. An error ends
+// the iteration; ErrStale means that the checkpoint is no longer retained.
 func (v *View) Scan(ctx context.Context, table string) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		for rec, err := range v.Batches(ctx, table) {
@@ -37,7 +36,7 @@ func (v *View) Scan(ctx context.Context, table string) iter.Seq2[Row, error] {
 	}
 }
 
-// Batches is Scan in batches of up to some thousand rows. The batches need no release.
+// Batches is like Scan, but yields batches of a few thousand rows. They do not need to be released.
 func (v *View) Batches(ctx context.Context, table string) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
 		s := v.current()

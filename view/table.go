@@ -22,7 +22,7 @@ type Table struct {
 	Operator string        // name of the operator that keeps the state
 	Kind     string        // window, session, values, entries or timers; see the package documentation
 	Key      []arrow.Field // columns of the stream's key
-	More     []arrow.Field // at most one column, which distinguishes the rows of a key and may follow the key in Get
+	More     []arrow.Field // at most one column: the subkey that distinguishes a key's rows
 	Values   []arrow.Field // all other columns
 }
 
@@ -42,7 +42,7 @@ type table struct {
 	rows    operator.RowView
 }
 
-// newTable returns a table of a checkpoint. n is the node of the plan that keeps the table.
+// newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
 func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, error) {
 	key, err := operator.FieldsOf(t.Key)
 	if err != nil {
@@ -76,7 +76,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	return out, nil
 }
 
-// deduplicateNames renames columns that have the name of an earlier one.
+// deduplicateNames appends underscores to duplicate column names.
 func (t *table) deduplicateNames() {
 	seen := map[string]bool{}
 	for _, fields := range [][]arrow.Field{t.Key, t.More, t.Values} {

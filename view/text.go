@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Text formats a value of a readable row for people. ParseKey accepts the result.
+// Text formats a value from ReadableRows for display. ParseKey accepts the result.
 func Text(c arrow.Array, i int) string {
 	if c.IsNull(i) {
 		return "null"

@@ -19,17 +19,17 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// ErrStale is returned when a view needs state that the job has deleted since, because the view's
-// checkpoint is no longer kept. Errors that wrap it are of kind Retry.
+// ErrStale is returned when garbage collection has deleted state that the view's checkpoint needs.
+// Errors that wrap it are of kind Retry.
 var ErrStale = errors.New("the view's checkpoint is no longer kept, and the job has deleted some of its state: " +
 	"refresh the view, or read a savepoint")
 
 // Option configures a View.
 type Option func(*View)
 
-// Follow makes Get and GetAll refresh a stale view and try once more, instead of returning
-// ErrStale. The rows of one call always come from one checkpoint, but two calls may read different
-// ones. Scans never refresh the view.
+// Follow makes Get and GetAll refresh a stale view and retry once, instead of returning ErrStale.
+// Each call reads a single checkpoint, but successive calls may read different checkpoints. Scans
+// never refresh the view.
 func Follow() Option { return func(v *View) { v.follow = true } }
 
 // Now sets the time that processing-time TTLs are compared with; the default is the clock.
@@ -55,7 +55,7 @@ type version struct {
 	tables   []*table
 	err      error     // why the tables cannot be read
 	now      base.Time // processing time
-	last     base.Time // see operators.Instant
+	last     base.Time // see operator.Instant
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -187,7 +187,8 @@ func (v *View) AtSavepoint(ctx context.Context, nameOrID string) (*View, error) 
 	})
 }
 
-// Named returns a view of a kept checkpoint, or of the newest, by its name, id or number as people write it.
+// Named returns a view of the retained or newest checkpoint with the given name, ID or decimal
+// number.
 func (v *View) Named(ctx context.Context, checkpoint string) (*View, error) {
 	manifest, pin, err := v.store.ReadKept(ctx, checkpoint)
 	if err != nil {
@@ -204,8 +205,8 @@ func (v *View) of(manifest *pb.Manifest, pin *pb.Pin) *View {
 	return out
 }
 
-// at returns a view of the newest pin that match accepts. If there is none, it returns a view of the
-// newest checkpoint, provided that this has the given epoch. Errors call the checkpoint name.
+// at returns a view of the newest matching pin, or else of the newest checkpoint if it has the
+// given epoch. Name describes the request in errors.
 func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*pb.Pin) bool) (*View, error) {
 	manifest, _, err := v.store.Read(ctx)
 	if err != nil {
@@ -225,9 +226,8 @@ func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*p
 	return v.of(manifest, pin), nil
 }
 
-// readError returns the error for a failed read of a table. If an object is missing, it reads the manifest
-// again: either the checkpoint is no longer kept, and the view is stale, or the bucket has lost an
-// object, and the state is corrupt.
+// readError classifies a failed read. A missing object means corruption if the manifest still
+// retains the view's checkpoint, and a stale view otherwise.
 func (v *View) readError(ctx context.Context, s *version, table string, err error) error {
 	if !errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("job %s at checkpoint %d: %w", s.manifest.Job, s.manifest.Epoch, err)
@@ -254,8 +254,7 @@ func (s *version) instant(t *table, p *pb.Partition) operator.Instant {
 	return operator.Instant{Watermark: checkpoint.InputWatermark(p, t.inputs...), Last: s.last, Now: s.now}
 }
 
-// refs returns a partition's references to segments of a table, without those whose periods
-// have expired.
+// refs returns a partition's segment references for a table, excluding expired periods.
 func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	dead := t.rows.ExpiredBefore(s.instant(t, p))
 	for _, r := range p.Refs {

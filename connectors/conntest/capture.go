@@ -17,12 +17,11 @@ type TableChange struct {
 	ID, Value string
 }
 
-// Capture checks two sources that share a change log. Their tables must be empty, and have two string
-// columns, of which the first is the key. Commit applies changes in one transaction.
+// Capture checks two sources that share a change log. Their tables must be empty and have two
+// string columns, the first of which is the key. Commit applies changes in one transaction.
 //
-// Whenever the reader is not inside a transaction, the rows so far must add up to a state that the
-// database had. That must also hold for a reader that is reopened at each position, and through a
-// resnapshot.
+// Between transactions, the rows read so far must equal a state that the database had. The reader
+// is reopened at every position, including during the initial snapshot and a resnapshot.
 func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]TableChange)) {
 	const insert, update, remove = connectors.OpInsert, connectors.OpUpdate, connectors.OpDelete
 	c := &captureTrial{t: t, env: connectors.Env{Job: "conntest", MaxRows: 1}, got: tableRows{}, want: tableRows{}}

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Discoverer checks a source whose splits come and go. Open returns a new value at each call, always
-// over the same data. Grow adds a split to the data and returns its rows, with all columns.
+// Discoverer checks split discovery. Open returns a new source over the same data at each call.
+// Grow adds a split and returns its rows, with all columns.
 func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *testing.T) arrow.RecordBatch) {
 	t.Helper()
 	schema, known, err := open().Describe(t.Context(), env(0))
@@ -36,7 +36,8 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		if len(added) != 1 {
 			t.Fatalf("one split was added, but Discover returned %v besides the known ones", idsOf(added))
 		}
-		// Whatever the user has chosen as the start of the job, a new split is read from its beginning.
+		// A new split is read from its beginning, regardless of the job's configured starting
+		// point.
 		s.splits = added
 		got := s.read(t, schema, 0, "", 7, &want)
 		if diff := cmp.Diff(want.rows, got.rows, emptyIsNil); diff != "" {

@@ -22,7 +22,7 @@ type Store interface {
 	Source() connectors.Discoverer
 	// Put creates or overwrites a split.
 	Put(name string, values ...int64)
-	// PutDamaged creates or overwrites a split of which no row can be read.
+	// PutDamaged creates or overwrites a split with unreadable content.
 	PutDamaged(name string)
 	// Rename moves a split. The source must not see names that begin with a dot.
 	Rename(from, to string)
@@ -115,7 +115,7 @@ var accidents = map[string]func(Store, *modelJob){
 	},
 }
 
-// modelJob keeps the splits of a source as the engine does.
+// modelJob models the engine's bookkeeping of splits.
 type modelJob struct {
 	t        *testing.T
 	store    Store

@@ -10,8 +10,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// rowsOf returns each row as a text that is unique to its values: quoted cells, or null. The
-// records must have the columns of the schema, in its order.
+// rowsOf formats each row unambiguously, as quoted cells or null separated by tabs. The records
+// must match the schema.
 func rowsOf(t *testing.T, schema *arrow.Schema, recs ...arrow.RecordBatch) []string {
 	t.Helper()
 	var out []string

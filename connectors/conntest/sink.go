@@ -17,16 +17,16 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Destination is the place that a sink under test publishes to. It is empty at first.
+// Destination is the initially empty target of a sink under test.
 type Destination struct {
-	Open    func() connectors.Sink                // returns a new value at each call, always for this destination
-	Outputs func() map[string]string              // returns everything that a consumer sees there: content by name
-	Put     func(name, content string)            // adds a foreign object; nil: the destination can hold outputs only
-	Foreign func(id connectors.OutputID) []string // returns names of foreign objects that look like the output id
+	Open    func() connectors.Sink                // returns a new sink for this destination
+	Outputs func() map[string]string              // returns the visible outputs: content by name
+	Put     func(name, content string)            // adds a foreign object; nil if that is impossible
+	Foreign func(id connectors.OutputID) []string // returns foreign names that resemble the output's
 }
 
-// Sink checks a sink. Open returns an empty destination at each call, and rows are the rows to
-// publish. Bad contains sinks that Check must refuse, by the reason for it.
+// Sink checks that a sink publishes rows idempotently. Open returns an empty destination at each
+// call. Bad maps a description of a misconfiguration to a sink that Check must refuse.
 func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBatch, bad map[string]connectors.Sink) {
 	t.Helper()
 	t.Run("same id again", func(t *testing.T) { sameID(t, open(t), rows) })
@@ -87,7 +87,7 @@ func sameIDConcurrently(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	errs := make([]error, 4)
 	for i := range errs {
 		all.Go(func() {
-			// A sink may refuse a publisher that another one has replaced. The engine then tries again.
+			// Concurrent publishers may fence each other. Retry with backoff, as the engine does.
 			for try := range 20 {
 				errs[i] = d.Open().Publish(t.Context(), firstID(), rows)
 				if errs[i] == nil || sabot.KindOf(errs[i]) == sabot.Invalid {
@@ -127,8 +127,8 @@ func otherIDs(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	}
 }
 
-// inOrder publishes outputs of a range one after another, and then earlier ones again, as a process
-// does that was frozen.
+// inOrder publishes a range's outputs in order, and then repeats earlier outputs, like a zombie
+// process.
 func inOrder(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	id := firstID()
 	for ; id.Number < 12; id.Number++ {
@@ -172,6 +172,7 @@ func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
 		}
 	}
 	goes := 0
+	// The names are prefixes of each other, to catch sinks that match by prefix.
 	for _, job := range []string{"job", "job-r1x", "jo"} {
 		for _, sink := range []string{"out", "out-2", "ou"} {
 			for _, run := range []string{"r1x", "r2x", "r3x", "r1"} {
@@ -208,7 +209,7 @@ func sweep(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	}
 }
 
-// owners makes one run the owner of a destination and then lets another one take it over.
+// owners checks the transfer of a destination from one run to another.
 func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	s, ok := d.Open().(connectors.OwnedSink)
 	if !ok {
@@ -231,6 +232,7 @@ func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 			t.Fatalf("SetOwners: %v", err)
 		}
 	}
+	// The owner record must be updated by compare-and-swap, and be invisible to consumers.
 	none := recorded(nil)
 	set(first, none)
 	if err := s.SetOwners(t.Context(), second, none); sabot.KindOf(err) != sabot.Retry {
@@ -245,6 +247,7 @@ func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	if err != nil || len(found) != 1 || found[0].Sink != id.Sink || len(found[0].Names) != 1 || found[0].Bytes == 0 {
 		t.Fatalf("Published returns %+v, error %v, want the one output", found, err)
 	}
+	// After the transfer, the previous owner is fenced, and its outputs can be removed.
 	set(second, version)
 	id.Number++
 	if err := s.Publish(t.Context(), id, rows); sabot.KindOf(err) != sabot.Invalid {

@@ -17,13 +17,13 @@ import (
 // sizes are the values of Env.MaxRows with which a source is read.
 var sizes = []int{1, 7, 8192}
 
-// timeout is how long an unbounded split may return nothing until its rows count as missing.
+// timeout is how long an unbounded split may stay silent before its rows count as missing.
 const timeout = 10 * time.Second
 
-// Source checks a source. Open returns a new value over the same data at each call. Want has the
-// expected rows, those of the first split first. Without it, the source is only compared with
-// itself, and its splits must be bounded. The number of reads grows with the square of the number
-// of rows, so a hundred rows are enough.
+// Source checks that a source is replayable. Open returns a new source over the same data at each
+// call. Want lists the expected rows in split order. Without it, the source is only compared with
+// itself, and its splits must be bounded. The test takes quadratic time, so use about a hundred
+// rows.
 func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBatch) {
 	t.Helper()
 	ctx := t.Context()
@@ -44,6 +44,7 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 			*s.total += int(r.NumRows())
 		}
 	}
+	// The first pass is the reference for all replays.
 	s.readAll(t)
 	if len(want) > 0 {
 		expect := rowsOf(t, schema, want...)
@@ -112,7 +113,7 @@ func (s *suite) env(maxRows int) connectors.Env {
 	return e
 }
 
-// close closes what the readers have shared.
+// close closes the readers' shared clients.
 func (s *suite) close(t *testing.T) {
 	if err := s.shared.Close(); err != nil {
 		t.Errorf("closing the values that readers shared: %v", err)
@@ -136,8 +137,8 @@ type mark struct {
 // after returns the part of c that follows a mark.
 func (c content) after(m mark) content { return content{rows: c.rows[m.rows:], bad: c.bad[m.bad:]} }
 
-// readAll reads every split once. Unbounded splits are read in turn until all rows have arrived,
-// since the suite does not know how rows are distributed among them.
+// readAll reads every split once. Unbounded splits are polled round-robin until all rows have
+// arrived, because the distribution of rows among them is unknown.
 func (s *suite) readAll(t *testing.T) {
 	t.Helper()
 	got, unbounded := 0, []int{}
@@ -275,7 +276,7 @@ func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connector
 	return r.content
 }
 
-// readerRun is a reader in use, with everything it has returned.
+// readerRun is an open reader and everything it has returned.
 type readerRun struct {
 	s       *suite
 	split   connectors.Split

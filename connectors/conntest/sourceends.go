@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// canceledContext checks that Read returns an error once its context has ended.
+// canceledContext checks that Read fails once its context is canceled.
 func (s *suite) canceledContext(t *testing.T) {
 	for i, sp := range s.splits {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -19,14 +19,14 @@ var (
 	freezes = flag.Int("freezes", 1, "how often a test freezes a job while another process takes over")
 )
 
-// JobVariable is the variable of the environment with the name of the job that a test binary is to
-// run in place of its tests. TestMain looks at it.
+// JobVariable is the environment variable that tells a test binary to run the named job instead of
+// its tests. The caller's TestMain must check it.
 const JobVariable = "SABOT_TEST_JOB"
 
-// ChaosJob is a job whose processes are killed and frozen at random moments. They run the test's own
-// program.
+// ChaosJob is a job whose processes are killed and frozen at random moments. Each process
+// re-executes the test binary.
 type ChaosJob struct {
-	Kills, Freezes int // how often Torment does it
+	Kills, Freezes int // the number of faults that InjectFaults injects
 
 	t      *testing.T
 	job    string
@@ -35,7 +35,7 @@ type ChaosJob struct {
 	out    output
 }
 
-// output is what all processes have written.
+// output collects the standard output and error of all processes.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer // not embedded: io.Copy would use its ReadFrom and bypass the lock
@@ -53,8 +53,8 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// NewChaosJob returns the job that TestMain knows by this name. Its processes get the arguments
-// besides those for a bucket and for frequent checkpoints.
+// NewChaosJob returns the job that TestMain runs under the given name. Its processes receive args,
+// a temporary bucket and a short checkpoint interval.
 func NewChaosJob(t *testing.T, job string, args ...string) *ChaosJob {
 	v := &ChaosJob{t: t, job: job, Kills: *kills, Freezes: *freezes, random: rand.New(rand.NewPCG(1, 2))}
 	v.args = append([]string{"--bucket", filepath.Join(t.TempDir(), "state"), "--checkpoint", "50ms"}, args...)
@@ -78,10 +78,10 @@ func (v *ChaosJob) Start(more ...string) *exec.Cmd {
 	return cmd
 }
 
-// Kill kills a process, and waits until it is gone.
+// Kill kills a process and waits for it to exit.
 func (v *ChaosJob) Kill(cmd *exec.Cmd) {
 	_ = cmd.Process.Kill() // it may have ended
-	_ = cmd.Wait()         // returns that it was killed
+	_ = cmd.Wait()         // the error only reports the signal
 }
 
 func (v *ChaosJob) signal(cmd *exec.Cmd, s os.Signal) {
@@ -95,8 +95,8 @@ func (v *ChaosJob) pause() {
 	time.Sleep(150*time.Millisecond + time.Duration(v.random.IntN(300))*time.Millisecond)
 }
 
-// InjectFaults kills processes, one after another, and then freezes others while the next one takes
-// over. It calls meanwhile, unless it is nil, in the life of every process that it kills.
+// InjectFaults starts and kills a series of processes. It then freezes processes, and resumes each
+// after a successor has taken over. If meanwhile is not nil, it is called before each kill.
 func (v *ChaosJob) InjectFaults(meanwhile func(kill int)) {
 	v.t.Helper()
 	for i := range v.Kills {

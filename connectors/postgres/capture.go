@@ -14,7 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// capture is one table of a feed. Its Position is the one delivered last.
+// capture is the decoding state for one table of a feed. The embedded Position is the last
+// delivered position.
 type capture struct {
 	connectors.CapturedTable
 	source  Source
@@ -34,7 +35,7 @@ type capture struct {
 	keyAt    []int    // by key column
 	padded   []bool   // by column: it has type character(n), whose trailing spaces are insignificant
 	enums    []int    // the columns with an enum type
-	mismatch string   // why the log's tuples cannot be decoded; empty: they can
+	mismatch string   // why the log's tuples cannot be decoded; empty if they can
 
 	build *batch.Builder
 	bad   []connectors.BadRecord
@@ -90,8 +91,9 @@ func (t *capture) appendOp(op string) {
 	}
 }
 
-// appendRow appends a row. One with a value that its column's type cannot hold, such as NaN in a decimal,
-// becomes a dead letter and is absent from the results, so an update to it deletes the previous version.
+// appendRow decodes and appends a row. If a value does not fit its Arrow type, such as NaN in a
+// decimal, the row becomes a dead letter. It must then be absent from the results, so an update
+// turns into a delete.
 func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	rows := t.build.Len()
 	for c, at := range t.columnAt {
@@ -120,7 +122,7 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	f.rows++
 }
 
-// reject makes a row a bad record.
+// reject records a row as a bad record.
 func (f *feed) reject(t *capture, row *tuple, column, reason string) {
 	raw := bytes.Join(row.values, []byte{'\t'})
 	t.bad = append(t.bad, connectors.BadRecord{

@@ -143,7 +143,7 @@ type child struct {
 	Logged   bool
 	Full     bool     // its replica identity is the whole row
 	Identity []string // otherwise these columns
-	Attached bool     // it was a table of its own first, so it may have brought rows along
+	Attached bool     // it was created as a separate table, so it may have rows that were never published
 }
 
 // catalogQuery returns a catalog as JSON, given the table, its publication and all publications of the reader.
@@ -208,7 +208,8 @@ select json_build_object(
 from pg_class c join pg_namespace n on n.oid = c.relnamespace left join pg_publication p on p.pubname = $2
 where c.oid = $1::bigint::oid`
 
-// readCatalog returns the catalog of the source's table. Publications lists all that its reader uses.
+// readCatalog returns the catalog of the source's table. Publications lists all publications of its
+// reader.
 func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []string) (*catalog, error) {
 	t, err := describe(ctx, db, s.Table)
 	if err != nil {

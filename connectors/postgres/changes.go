@@ -23,6 +23,9 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		if err := s.advance(ctx, commit); err != nil {
 			return err
 		}
+		// Begin carries the commit LSN. The position stays there until the commit, and each table
+		// counts its changes so that a restart inside the transaction can skip the delivered
+		// prefix.
 		s.open, s.xid, s.since, s.until = true, xid, time, max(s.until, commit+1)
 		for _, t := range s.tables {
 			t.step = 0
@@ -74,8 +77,8 @@ func (t *capture) takes(oid uint32) bool {
 	return t.step > t.at.Step
 }
 
-// describe handles a relation message, which precedes the first change of a table and the first after
-// any DDL. For a partitioned table, a second one names the partition.
+// describe handles a relation message, which precedes a table's first change and its first change
+// after any DDL. For a partitioned table, a second message names the partition.
 func (s *logStream) describe(ctx context.Context, r relation) error {
 	for _, t := range s.tables {
 		if t.is(s.relation) && t.catalog.Partitioned && r.id != s.relation {
@@ -165,6 +168,8 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 		s.reject(t, &c.old, "", t.mismatch)
 		return nil
 	}
+	// An update of the key, or of a table without a key, becomes a delete and an insert. The two
+	// rows may lie on different sides of the snapshot's progress, so each is checked separately.
 	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 ||
 		slices.ContainsFunc(t.keyAt, func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }))
 	if (kind == deleteMessage || moved) && t.copied(&c.old) {

@@ -15,8 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// withDetail adds the context that the server gives to an error, such as the row and column of a
-// value.
+// withDetail adds the server's error context, such as the row and column of a bad value.
 func withDetail(err error) error {
 	var e *pgconn.PgError
 	if !errors.As(err, &e) {
@@ -32,7 +31,8 @@ func withDetail(err error) error {
 	return fmt.Errorf("%w (%s)", err, more)
 }
 
-// findings collects the obstacles to a job, with the SQL that removes them.
+// findings collects setup problems and the SQL that fixes them, so that one error can report them
+// all.
 type findings struct {
 	problems []string
 	sql      []string
@@ -68,6 +68,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		return err
 	}
 	defer db.Close(ctx)
+	// Collect missing tables separately from other problems, because Create resolves them.
 	var missing, f findings
 	t, err := describe(ctx, db, s.Table)
 	if err != nil {
@@ -95,6 +96,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 			return err
 		}
 	}
+	// The table of published outputs lives in the destination's schema.
 	outputs, err := describe(ctx, db, schema+"."+outputsTable)
 	if err != nil {
 		return err
@@ -113,6 +115,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		f.problems, f.sql = slices.Concat(missing.problems, f.problems), slices.Concat(missing.sql, f.sql)
 		return f.err(hint)
 	}
+	// Create tables last, so that a failed check leaves the database unchanged.
 	for _, sql := range missing.sql {
 		if _, err := db.Exec(ctx, sql); err != nil {
 			return invalid("create a table in %s: %w. Run this SQL as a user who may:\n\n%s;\n", s.database(), err, sql)
@@ -201,7 +204,7 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 	return requirePrivileges(ctx, db, f, t, privileges...)
 }
 
-// requirePrivileges adds the rights on a table that the user lacks.
+// requirePrivileges adds a finding if the user lacks any of the privileges on a table.
 func requirePrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, privileges ...string) error {
 	var lacks []string
 	for _, r := range privileges {
@@ -236,8 +239,8 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 	return empty, err
 }
 
-// warnEarlierRuns shows a notice at the first start of a run if a table without a key may have rows of
-// another run of the job.
+// warnEarlierRuns warns at a run's first start if a table without a key may contain rows from
+// earlier runs.
 func (s *Sink) warnEarlierRuns(ctx context.Context, db *pgx.Conn, env connectors.Env, outputs *table) error {
 	if len(s.Key) > 0 || env.Published || env.Notice == nil {
 		return nil

@@ -18,20 +18,19 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// copyEncoder is the data of a COPY in the text format, made from rows as they are read. The server
-// converts each value to the type of its column, so columns of any type can be written, including
-// enums and domains.
+// copyEncoder streams rows in the text format of COPY. Unlike the binary format, it lets the server
+// convert each value to the column's type, including enums and domains.
 type copyEncoder struct {
 	rows    array.RecordReader
 	columns []boundColumn
-	// merge is set if the rows are staged for it. They then end with two more columns: whether the
-	// row is a delete, and its number. Deletes and truncates are recorded in merge.
+	// merge is set if the rows are staged for a merge. Each row then ends with a delete flag and a
+	// sequence number, and the encoder records deletes and truncates in merge.
 	merge   *merge
 	op      int // index of connectors.OpColumn, or -1
 	rec     arrow.RecordBatch
 	row     int    // next row of rec
-	buf     []byte // text that has not been read yet
-	scratch []byte // the memory of buf
+	buf     []byte // encoded bytes that have not been read yet
+	scratch []byte // the backing array of buf
 
 	mu      sync.Mutex
 	stopped bool
@@ -69,7 +68,7 @@ func (c *copyEncoder) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// encode writes rows until there are size bytes of text.
+// encode fills buf with about size bytes from the current batch.
 func (c *copyEncoder) encode(size int) {
 	b := c.scratch[:0]
 	for ; c.row < int(c.rec.NumRows()) && len(b) < size; c.row++ {
@@ -143,7 +142,7 @@ func appendInteger(b []byte, col arrow.Array, i int) []byte {
 	return appendValue(b, col, i)
 }
 
-// appendValue appends a value as the text format of COPY has it.
+// appendValue appends a value in the text format of COPY.
 func appendValue(b []byte, col arrow.Array, i int) []byte {
 	if col.IsNull(i) {
 		return append(b, `\N`...)
@@ -213,9 +212,10 @@ func appendTime(b []byte, t time.Time, rest string) []byte {
 	return append(t.AppendFormat(fmt.Appendf(b, "%04d", 1-year), rest), " BC"...)
 }
 
-// appendEscaped appends text. Postgres stores neither the character 0 nor invalid UTF-8. Both become
-// U+FFFD, because one such value would otherwise keep the whole output from being published.
+// appendEscaped appends a string with COPY's escapes. PostgreSQL can store neither NUL nor invalid
+// UTF-8, so both become U+FFFD.
 func appendEscaped(b []byte, s string) []byte {
+	// Copy unescaped runs in one piece; from marks the start of the current run.
 	from := 0
 	for i := 0; i < len(s); {
 		c := s[i]

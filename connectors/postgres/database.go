@@ -14,18 +14,18 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// database is the address of a database and where its password is.
+// database holds the connection settings.
 type database struct{ url, passwordFile string }
 
-// config returns the settings of a new connection. The password file is read each time, so that a
-// password can be replaced while the job runs.
+// config returns the settings for a new connection. It rereads the password file each time, so that
+// passwords can be rotated while the job runs.
 func (d database) config() (*pgx.ConnConfig, error) {
 	if d.url == "" {
 		return nil, invalid("the url is empty: use one such as postgres://user@host/database")
 	}
 	c, err := pgx.ParseConfig(d.url)
 	if err != nil {
-		return nil, invalid("%w", err) // shows no password
+		return nil, invalid("%w", err) // pgx redacts the password
 	}
 	if d.passwordFile != "" {
 		b, err := os.ReadFile(d.passwordFile)
@@ -77,7 +77,7 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// rootCause shortens the error of a connection, which lists the same cause for every address.
+// rootCause unwraps a connection error, which otherwise repeats its cause for every address.
 func rootCause(err error) error {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 		return e
@@ -109,16 +109,15 @@ func sqlState(err error) string {
 	return ""
 }
 
-// The codes of conditions that have an answer of their own.
+// SQLSTATE codes that need special handling.
 const (
 	lockNotAvailable = "55P03"
 	objectInUse      = "55006"
 	undefinedTable   = "42P01"
 )
 
-// permanent reports whether the server refused a statement for a reason that no retry removes: the
-// values or the constraints of the table (classes 22 and 23), the objects and permissions that the
-// statement needs (42), or a limit of the server (54).
+// permanent reports whether retrying a statement is pointless: after a data exception (class 22), a
+// constraint violation (23), a missing object or privilege (42), or an exceeded limit (54).
 func permanent(err error) bool {
 	c := sqlState(err)
 	return len(c) == 5 && (c[:2] == "22" || c[:2] == "23" || c[:2] == "42" || c[:2] == "54")
@@ -127,7 +126,7 @@ func permanent(err error) bool {
 // identifier returns names as quoted SQL.
 func identifier(names ...string) string { return pgx.Identifier(names).Sanitize() }
 
-// quoteIfNeeded returns a name as people write it: in quotes only if it needs them.
+// quoteIfNeeded formats a qualified name for messages and suggested SQL.
 func quoteIfNeeded(names ...string) string {
 	out := make([]string, len(names))
 	for i, n := range names {
@@ -147,7 +146,7 @@ func isPlain(name string) bool {
 	return name != "" && !reserved[name]
 }
 
-// reserved has the reserved words that are likely names of columns and tables.
+// reserved lists the SQL keywords that are likely to be used as column or table names.
 var reserved = map[string]bool{"all": true, "analyse": true, "analyze": true, "and": true, "any": true, "array": true,
 	"as": true, "asc": true, "both": true, "case": true, "cast": true, "check": true, "collate": true, "column": true,
 	"constraint": true, "create": true, "default": true, "desc": true, "distinct": true, "do": true, "else": true,

@@ -179,7 +179,7 @@ type boundColumn struct {
 func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, op int) {
 	write, op := s.columns(rows)
 	for _, i := range write {
-		// If the table has lost the column, the server says so when the rows are written.
+		// If the column has been dropped, the write fails with the server's own error.
 		f := rows.Field(i)
 		c := boundColumn{index: i, key: slices.Contains(s.Key, f.Name)}
 		c.name, c.sqlType = f.Name, typeFor(f.Type)
@@ -204,8 +204,8 @@ func columnNames(columns []boundColumn, keep func(boundColumn) bool) (names []st
 	return names
 }
 
-// tempTable returns the name of a temporary table. It depends on the table's definition, because
-// the destination may be altered, and clients of a connection pooler find each other's tables.
+// tempTable returns the name of a temporary table. The name includes a hash of the definition,
+// because the destination may be altered, and clients of a connection pooler share sessions.
 func tempTable(purpose string, definition ...any) string {
 	h := fnv.New64a()
 	fmt.Fprint(h, definition...) // never fails

@@ -1,12 +1,16 @@
-// Package postgres reads tables of PostgreSQL and their changes, and writes rows to tables exactly
-// once.
+// Package postgres captures PostgreSQL tables, and writes rows to tables exactly once.
 //
 //	job.Source("customers", &postgres.Source{URL: url, Table: "customers"})
-//	totals.Sink("totals", &postgres.Sink{URL: url, Table: "totals", Key: []string{"shop", "window_start"}})
+//	totals.Sink("totals", &postgres.Sink{URL: url, Table: "totals", Key: []string{"shop"}})
 //
-// A Source is change data capture through logical replication with the pgoutput plugin. One feed reads all
-// tables of a replication slot. Its invariant is that the rows delivered so far are the tables as of one
-// LSN, restricted to the keys that the snapshot has reached:
+// Nothing is created in a database unless Create is set. Without it, errors include the SQL to run.
+//
+// # Source
+//
+// A Source is log-based change data capture with the pgoutput plugin; see "Logical Streaming
+// Replication Protocol" in the PostgreSQL manual. One feed reads all tables of a replication slot.
+// Its invariant is that the delivered rows equal the tables as of one LSN, restricted to the keys
+// that the snapshot has reached. Each session takes these steps:
 //
 //	check that the slot still has the log after the position          slot.go
 //	if rows are left to copy: take a snapshot, replay the log up to
@@ -14,17 +18,19 @@
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
 //
-// A Sink publishes an output in one transaction, which also stores the number of the output in the
-// table sabot_outputs:
+// The only state is each table's position, a JSON object with the LSN, the last copied key and the
+// table's definition.
 //
-//	lock the range; store the number, or stop if it is not greater than the stored one
-//	copy the rows into the table, or merge them through a temporary table if there is a key
-//	commit
+// # Sink
 //
-// If the outcome of a transaction is unknown, the output is repeated. It then finds its number, or
-// the transaction had no effect. If a stopped process has left a transaction open, the next
-// publisher of the range ends it.
+// A Sink is an idempotent consumer. It writes an output's rows and its sequence number in one
+// transaction:
 //
-// Nothing is created in a database unless Create is set. Otherwise the error of a missing table has
-// the SQL that creates it.
+//	lock the range, and advance its number in sabot_outputs           fence.go
+//	COPY the rows into the table, or into a staging table             publish.go
+//	with a key: merge the staging table into the table                merge.go
+//
+// If the outcome of a commit is unknown, the engine retries the output. The retry either finds its
+// number and does nothing, or the first attempt had no effect. If a frozen process holds a lock,
+// the next publisher terminates its connection.
 package postgres

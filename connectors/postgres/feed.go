@@ -22,7 +22,7 @@ import (
 // wall is the clock for network deadlines.
 var wall = clock.Real()
 
-// process is the name by which the server knows the replication connections of this process.
+// process is the application_name of this process's replication connections.
 var process = "sabot " + wall.Random(8)
 
 // errRestart makes a feed start over from its delivered positions, without a delay.
@@ -160,8 +160,9 @@ func (f *feed) copying() bool {
 	return slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Copying })
 }
 
-// inTransaction reports whether the decoded rows end inside a transaction. A resnapshot counts as one,
-// so that readers of the results never see the table emptied.
+// inTransaction reports whether the decoded rows end inside a transaction. A resnapshot or an
+// atomic initial snapshot counts as a transaction, so that readers never see results over a partial
+// table.
 func (f *feed) inTransaction() bool {
 	return f.lsn < f.until || slices.ContainsFunc(f.tables, func(t *capture) bool {
 		return t.at.Copying && (t.at.Resync || t.AtomicSnapshot)
@@ -238,8 +239,8 @@ var outputFormats = map[string]string{
 	"bytea_output":       "hex",
 }
 
-// config returns connection settings under which queries and the log format all values alike, and under
-// which neither a timeout nor row-level security can cut a snapshot short.
+// config returns connection settings under which queries and the log format values identically, and
+// neither a timeout nor row-level security can truncate a snapshot.
 func (f *feed) config() (*pgx.ConnConfig, error) {
 	c, err := f.db.config()
 	if err != nil {

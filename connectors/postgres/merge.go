@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// numberColumn has the number of a row in its output. The last row of a key wins.
+// numberColumn holds a staged row's sequence number. The last row of a key wins.
 const numberColumn = "_sabot_row"
 
 const (
@@ -75,13 +75,14 @@ func (m merge) spelled() []string {
 	return columnNames(m.columns, func(c boundColumn) bool { return c.spelled })
 }
 
-// spelling returns an expression that tells equal keys of a relation apart by their bytes.
+// spelling returns an expression that distinguishes equal keys of a relation by their bytes.
 func (m merge) spelling(relation string) string {
 	return fmt.Sprintf(`row(%s)::text collate "C"`, sqlList(relation+".%s", ", ", m.spelled()))
 }
 
-// lastSpelled is last for keys with several spellings. The job treats those as different keys and
-// does not order their rows, so a key is deleted only if none of its spellings ends with a write.
+// lastSpelled is the variant of last for keys with several spellings. The job treats spellings as
+// distinct keys and does not order their rows, so a key is deleted only if no spelling ends with a
+// write.
 func (m merge) lastSpelled(deletes bool) string {
 	key := sqlList("%s", ", ", m.key)
 	each := fmt.Sprintf(`(select distinct on (%[1]s, %[2]s) * from %[3]s r where %[4]s >= %[5]d
@@ -125,8 +126,8 @@ func (m merge) updated() []string {
 	return columnNames(m.columns, func(c boundColumn) bool { return c.spelled || !c.key && !c.identity })
 }
 
-// upsert returns the statement that writes the staged rows that meet a condition. With lists the
-// common table expressions that precede it.
+// upsert returns the statement that writes the staged rows that satisfy a condition, preceded by
+// the given common table expressions.
 func (m merge) upsert(where string, with ...string) string {
 	sql := fmt.Sprintf("insert into %s (%s) overriding system value select %[2]s from %s where %s",
 		m.table.sql(), sqlList("%s", ", ", m.inserted()), m.last(false), where)
@@ -185,6 +186,7 @@ func (m merge) apply(ctx context.Context, tx pgx.Tx) error {
 	case m.table.uniques <= 1:
 		return exec(m.inPlace())
 	}
+	// With several unique indexes, try the cheap in-place update first.
 	err := exec("savepoint sabot_merge; " + m.inPlace())
 	if c := sqlState(err); c != uniqueViolation && c != exclusionViolation {
 		return err
@@ -193,6 +195,7 @@ func (m merge) apply(ctx context.Context, tx pgx.Tx) error {
 	if m.rows > 1000 {
 		undo += noNestedLoops
 	}
+	// Reinserting works for every column type, but is only safe if no delete cascades.
 	if !m.table.cascades {
 		return exec(undo + m.reinsert())
 	}

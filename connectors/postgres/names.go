@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// longestName is the length of a name that the server does not truncate.
+// longestName is the server's limit on the length of identifiers, in bytes.
 const longestName = 63
 
 func (s Source) publication() string { return cmp.Or(s.Publication, slotName("sabot_"+s.Table)) }
@@ -17,10 +17,10 @@ func (s Source) slot(job string) string {
 	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
 }
 
-// legacySlot returns the default name from the time when each table had its own slot.
+// legacySlot returns the default slot name of earlier versions, which used one slot per table.
 func (s Source) legacySlot(job string) string { return slotName("sabot_" + job + "_" + s.Table) }
 
-// slotName returns a name with the characters and the length that the server allows for slots.
+// slotName converts s to a valid slot name. Names that are too long end with a hash.
 func slotName(s string) string {
 	out := strings.Map(func(r rune) rune {
 		if r == '_' || r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {

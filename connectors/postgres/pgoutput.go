@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// errMessage is the error of a message that does not follow the protocol.
+// errMessage reports a protocol violation.
 var errMessage = errors.New("the server sent a message that this program does not understand")
 
-// The first byte of a message of the output plugin pgoutput.
+// The message types of pgoutput.
 const (
 	beginMessage    = 'B'
 	commitMessage   = 'C'
@@ -20,8 +20,8 @@ const (
 	truncateMessage = 'T'
 )
 
-// wire reads fields from a message. After the first field that is missing, all are zero and short
-// is set.
+// wire decodes the fields of a message. Errors are sticky: after a read past the end, short is set
+// and all reads return zero.
 type wire struct {
 	b     []byte
 	short bool
@@ -84,7 +84,7 @@ func (w *wire) err() error {
 	return nil
 }
 
-// epoch is the beginning of the server's times, which are in microseconds.
+// epoch is the origin of the protocol's timestamps, which count microseconds.
 var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (w *wire) time() time.Time {
@@ -125,10 +125,10 @@ func parseRelation(data []byte) (relation, error) {
 const (
 	nullValue      = 'n'
 	textValue      = 't'
-	unchangedValue = 'u' // a large value that an update did not change and the log does not repeat
+	unchangedValue = 'u' // a TOASTed value that the update did not modify
 )
 
-// tuple is a row in text form. It refers to the memory of its message.
+// tuple is a row in text form. Its values alias the message buffer.
 type tuple struct {
 	kinds  []byte
 	values [][]byte
@@ -140,7 +140,6 @@ func (t *tuple) add(kind byte, value []byte) {
 	t.kinds, t.values = append(t.kinds, kind), append(t.values, value)
 }
 
-// read reads a tuple.
 func (t *tuple) read(w *wire) {
 	t.reset()
 	for range w.uint16() {
@@ -191,7 +190,7 @@ func (c *change) parse(message []byte) error {
 	if !c.hasOld && !c.hasNew {
 		return errMessage
 	}
-	// A value that is not repeated is that of the old row, if the log has all of it.
+	// Under the replica identity full, the old row supplies unchanged TOASTed values.
 	for i, kind := range c.new.kinds {
 		if c.hasNew && c.hasOld && kind == unchangedValue && i < len(c.old.kinds) && c.old.kinds[i] == textValue {
 			c.new.kinds[i], c.new.values[i] = textValue, c.old.values[i]

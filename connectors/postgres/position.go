@@ -30,7 +30,8 @@ func (l *lsn) UnmarshalText(text []byte) error {
 	return err
 }
 
-// positionVersion is the format of positions. Those without a version belong to a slot for each table.
+// positionVersion is the current position format. Unversioned positions date from one slot per
+// table.
 const positionVersion = 2
 
 // position is the decoded connectors.Position of one table. The rows returned up to it are the table as

@@ -22,7 +22,7 @@ type writer struct {
 	used  bool // it has published an output before
 }
 
-// acquire returns a connection without a transaction.
+// acquire returns an idle connection from the pool, or opens a new one.
 func (s *Sink) acquire(ctx context.Context) (*writer, error) {
 	s.mu.Lock()
 	if n := len(s.idle); n > 0 {
@@ -44,8 +44,8 @@ func (s *Sink) acquire(ctx context.Context) (*writer, error) {
 	return w, nil
 }
 
-// release keeps the connection for the next output. After an error, it closes the connection and
-// all idle ones, which may have the same fault.
+// release returns a connection to the pool. After an error it closes the whole pool, because the
+// idle connections may have the same fault.
 func (s *Sink) release(w *writer, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +60,7 @@ func (s *Sink) release(w *writer, err error) {
 	s.idle = nil
 }
 
-// Close ends the idle connections. The sink can be used again, and then connects anew.
+// Close closes the idle connections. The sink reconnects if it is used again.
 func (s *Sink) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,11 +77,11 @@ func (s *Sink) Close() error {
 func closeNow(conn *pgx.Conn) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_ = conn.Close(ctx) // nothing depends on the answer
+	_ = conn.Close(ctx) // the connection is discarded either way
 }
 
-// PublishAll implements connectors.StreamSink. One transaction stores the number of the output and
-// its rows, so an output is visible as a whole, and a repetition finds its number and does nothing.
+// PublishAll implements connectors.StreamSink. One transaction stores the output's number and rows,
+// so the output is atomic and a retry has no effect.
 func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	w, err := s.acquire(ctx)
 	if err != nil {
@@ -96,19 +96,20 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 
 const (
 	foreignKeyViolation = "23503"
-	// conflictRetries is how often such a violation is retried, for about 13 seconds in all.
-	// Another sink of the job may be about to write the missing row.
+	// conflictRetries bounds the retries after a foreign key violation or key collision, to about
+	// 13 seconds. Another publisher may be about to insert the missing row or delete the colliding
+	// row.
 	conflictRetries = 8
 )
 
-// finish releases a connection, and returns the error of its work with the right kind.
+// finish releases a connection, and classifies err as retryable or permanent.
 func (s *Sink) finish(w *writer, err error) error {
 	s.release(w, err)
 	if err == nil {
 		return nil
 	}
-	// A connection that has been used before may know an earlier definition of the table. Its
-	// errors are therefore retried, on a new connection.
+	// A reused connection may have cached an outdated table definition, so its errors are always
+	// retried on a new connection.
 	name := quoteIfNeeded(w.table.schema, w.table.name)
 	conflict := sqlState(err) == foreignKeyViolation || errors.Is(err, errKeyCollision)
 	if w.used || !conflict && !permanent(err) || conflict && s.conflicts.Add(1) <= conflictRetries {
@@ -130,7 +131,7 @@ func (s *Sink) publish(ctx context.Context, w *writer, id connectors.OutputID, r
 	return tx.Commit(ctx)
 }
 
-// write writes rows to the table: directly if all are new, or else through a temporary table.
+// write copies rows into the table. With a key, they go through a staging table and a merge.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.OutputID, rows array.RecordReader) error {
 	columns, op := s.bind(w.table, rows.Schema())
 	text := &copyEncoder{rows: rows, columns: columns, op: op}
@@ -170,7 +171,7 @@ func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyEncoder) er
 	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, "copy "+into+" from stdin")
 	from.stop()
 	if e := from.rows.Err(); e != nil {
-		return e // the rows could not be read; the server was told to give up
+		return e // the cause for which the COPY was aborted
 	}
 	return err
 }

@@ -79,7 +79,7 @@ func (r *reader) InTransaction() bool { return r.inTransaction }
 // Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) { r.feed.wake = wake }
 
-// Lag implements connectors.Lagger. The server does not say how many rows are left.
+// Lag implements connectors.Lagger. The server reports the lag in bytes, not in rows.
 func (r *reader) Lag() connectors.Lag {
 	end, read := r.feed.end.Load(), r.read.Load()
 	behind := max(1, wall.Now().Sub(time.UnixMicro(r.since.Load())))

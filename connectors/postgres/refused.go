@@ -20,11 +20,12 @@ import (
 )
 
 // Refused implements connectors.Refuser. It refuses rows that the table cannot hold regardless of
-// its other rows: because of a column's type, a not-null or check constraint, the encoding of the
-// database, the size of an index entry, or a null in the key. Of a delete, only the key counts.
+// its other rows: because of a column's type, a not-null or check constraint, the database's
+// encoding, the size of an index entry, or a null key. For a changing result, it also refuses keys
+// that the table would alter. Only the key of a delete is checked.
 //
-// Only the server knows all types, so rows are tried in a temporary table, unless their Arrow
-// types already guarantee that they fit.
+// Only the server knows all types, so rows are tried in a temporary table unless their Arrow types
+// guarantee that they fit.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
 	w, err := s.acquire(ctx)
 	if err != nil {
@@ -140,6 +141,8 @@ type probe struct {
 // Constraints on columns that the rows do not provide are left out, so no default is evaluated.
 func (p probe) create() (name, sql string) {
 	d, have := p.table, columnNames(p.columns, nil)
+	// Generated columns can only be evaluated if the rows provide all other columns. No constraint
+	// can be evaluated if a trigger may rewrite the rows first.
 	complete := !d.rewritten && !slices.ContainsFunc(d.columns, func(c targetColumn) bool {
 		return c.generated == "" && !slices.Contains(have, c.name)
 	})
@@ -168,6 +171,7 @@ func (p probe) create() (name, sql string) {
 	name = tempTable("probe", parts, d.indexes)
 	sql = fmt.Sprintf("create temporary table if not exists %s (%s) on commit delete rows;", name,
 		strings.Join(parts, ", "))
+	// Partial indexes detect oversized entries without the cost of indexing short values.
 	for i, index := range d.indexes {
 		long := columnNames(p.columns, func(c boundColumn) bool {
 			return slices.Contains(index, c.name) && (c.isString() || c.output == "byteaout")
@@ -226,6 +230,7 @@ func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec 
 		if bad == nil {
 			return nil, err
 		}
+		// The error context usually names the line of the bad row.
 		line := 0
 		if m := copyLine.FindStringSubmatch(bad.Where); n == 1 {
 			line = 1

@@ -2,15 +2,15 @@ package postgres
 
 import "slices"
 
-// The replica identities of a table (pg_class.relreplident): what the log has of a row before it changes.
+// The replica identity (pg_class.relreplident) selects the columns of an old row that are logged.
 const (
 	defaultIdentity = "d" // the primary key
 	fullIdentity    = "f" // all columns
 	indexIdentity   = "i" // the columns of a unique index
 )
 
-// rowKey returns the columns by which the log and the source identify the rows of a table. Without any, the
-// log has either all columns of a changed row or none.
+// rowKey returns the columns that identify a row in the log. If it returns nil, the log contains
+// either the whole old row or nothing.
 func (t *table) rowKey() []string {
 	switch t.replica {
 	case defaultIdentity:
@@ -28,7 +28,8 @@ func (t *table) rowKey() []string {
 	return nil
 }
 
-// uniqueRows returns a unique index that tells all rows apart, which nulls would prevent, and its columns.
+// uniqueRows returns the name and columns of a unique index on non-nullable columns, if there is
+// one.
 func (t *table) uniqueRows() (index string, columns []string) {
 	for i, columns := range t.unique {
 		if !slices.ContainsFunc(columns, func(name string) bool { return !t.column(name).notNull }) {
@@ -38,7 +39,7 @@ func (t *table) uniqueRows() (index string, columns []string) {
 	return "", nil
 }
 
-// checkIdentity adds what keeps the source from identifying the rows that change or that it copies.
+// checkIdentity adds a finding if the source cannot identify changed rows or resume a snapshot.
 func (s Source) checkIdentity(f *findings, t *table) {
 	name := quoteIfNeeded(t.schema, t.name)
 	index, _ := t.uniqueRows()

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// checkSetup returns an error that lists everything the server lacks to capture a table, with the SQL
-// that repairs it. Objects that Create will make are not missed.
+// checkSetup returns an error that lists all unmet prerequisites for capturing a table, with the
+// SQL that fixes them. Missing objects are accepted if Create is set.
 func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
 	var f findings
 	if err := requirePrivileges(ctx, db, &f, c.table, "select"); err != nil {
@@ -34,6 +34,8 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 	if !replicates {
 		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s may not replicate", user)
 	}
+	// The order of the findings is the order of the suggested SQL. The publication must precede the
+	// slot, or the server cannot decode the log between the two.
 	s.checkTable(&f, c, user)
 	if sql := s.publishTable(c); sql != "" && !s.Create {
 		f.add(sql, "publication %s does not exist, or does not include table %s", s.publication(), s.Table)
@@ -79,6 +81,7 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 			f.add("", "the key of table %s has the generated column %s, which the log lacks", s.Table, k)
 		}
 	}
+	// Changes are logged by the leaf partitions, so each needs its own replica identity.
 	for _, child := range c.Children {
 		switch {
 		case !c.Partitioned:
@@ -96,6 +99,8 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 		f.add("", "publication %s reports the changes of partition %s under its parent table: capture the parent, or give "+
 			"this source its own publication and slot", c.Shadowed, s.Table)
 	}
+	// A missing publication is created with the right options. An existing one must not filter
+	// changes.
 	if c.Publication.Version == "" {
 		return
 	}

@@ -27,28 +27,27 @@ const (
 	Delete = "delete"
 )
 
-// Sink writes rows to a table, each exactly once. The columns of the rows are those of the table
-// with the same names.
+// Sink writes rows to a table exactly once. Columns are matched by name.
 //
-// A Sink keeps connections for later outputs, so use it by pointer.
+// A Sink pools its connections, so use it by pointer.
 type Sink struct {
 	// URL is the connection string, such as postgres://user@host/database?sslmode=verify-full.
 	// Missing parts come from the variables PGHOST, PGUSER, PGPASSWORD and so on, and from
 	// ~/.pgpass.
 	URL string
-	// PasswordFile names a file with the password. Empty: as the URL says.
+	// PasswordFile names a file whose content overrides the password in URL.
 	PasswordFile string
 	// Table is the name of the table, with or without its schema. Names are case-sensitive.
 	Table string
-	// Key has the columns that identify a row. A row with the same key as an earlier one replaces
-	// it, and one whose OpColumn is Delete removes it. Without a key, every row is inserted.
+	// Key lists the columns that identify a row. A row replaces the stored row with the same key,
+	// or removes it if the operation is connectors.OpDelete. Without a key, every row is inserted.
 	Key []string
 	// Create creates the table, and sabot_outputs beside it, if they do not exist.
 	Create bool
 
 	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
-	conflicts atomic.Int32 // consecutive attempts that violated a foreign key
+	conflicts atomic.Int32 // consecutive attempts that failed on a foreign key or key collision
 
 	mu   sync.Mutex
 	idle []*writer // connections without a transaction
@@ -62,7 +61,7 @@ func (s *Sink) Identity() string { return "postgres " + s.database().name() + " 
 // String returns the identity, which has no password.
 func (s *Sink) String() string { return s.Identity() }
 
-// GoString does the same for %#v.
+// GoString keeps the password out of %#v.
 func (s *Sink) GoString() string { return s.Identity() }
 
 // UpsertKey implements connectors.UpsertSink.
@@ -91,8 +90,8 @@ func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.Re
 	return s.PublishAll(ctx, id, r)
 }
 
-// columns returns the indexes of the columns to write, and that of OpColumn, which a sink with a
-// key applies and does not write, or -1.
+// columns returns the indexes of the columns to write. For a sink with a key, op is the index of
+// connectors.OpColumn, which is applied instead of written. Otherwise op is -1.
 func (s *Sink) columns(rows *arrow.Schema) (write []int, op int) {
 	op = -1
 	for i, f := range rows.Fields() {
@@ -105,7 +104,7 @@ func (s *Sink) columns(rows *arrow.Schema) (write []int, op int) {
 	return write, op
 }
 
-// validate returns the mistakes in the options.
+// validate returns a message for each invalid option.
 func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
 	if s.Table == "" {
 		wrong = append(wrong, "the table is empty")

@@ -36,8 +36,8 @@ func (f *feed) readSlot(ctx context.Context, name string) (s slotState, err erro
 	return s, nil
 }
 
-// checkSlot verifies that the slot still has the changes after the position. If asked for older ones, the
-// server would silently begin with the oldest that it has.
+// checkSlot verifies that the slot still has all changes after the position. Otherwise the server
+// would silently start at the oldest change that it retains.
 func (f *feed) checkSlot(ctx context.Context) error {
 	if len(f.publications(true)) == 0 { // no table depends on the log
 		return nil
@@ -114,8 +114,9 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 		if sqlState(err) != objectInUse || wall.Now().Sub(began) > slotTimeout {
 			return nil, fmt.Errorf("read replication slot %s: %v", f.slot, err) // the next attempt checks the slot
 		}
-		// A process that owned the tables before still holds the slot. Ending its connection also keeps it
-		// from reading on. A connection of this process ends by itself, unless another reader has it.
+		// The slot is in use. If a previous owner of the tables holds it, terminate that
+		// connection, which also fences the owner. A connection of this process closes by itself,
+		// unless it belongs to another reader.
 		var own bool
 		err = f.queries.QueryRow(ctx, `select coalesce(bool_or(a.application_name = $2), false)
 			from pg_replication_slots s join pg_stat_activity a on a.pid = s.active_pid where s.slot_name = $1`,

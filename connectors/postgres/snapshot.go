@@ -28,12 +28,13 @@ func (f *feed) snapshot(ctx context.Context) error {
 		return err
 	}
 	defer closeNow(db)
-	at := slot.confirmed // if no rows are wanted, a slot that the user has made marks the beginning
+	at := slot.confirmed // without a copy, a slot created by the user marks the start
 	if at == 0 || slices.ContainsFunc(f.tables, func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }) {
 		if at, err = f.beginSnapshot(ctx, db, slot.exists); err != nil {
 			return err
 		}
 	}
+	// Catch up first, so that earlier rows and newly copied rows belong to the same database state.
 	if f.lsn != 0 {
 		if err := f.follow(ctx, at); err != nil {
 			return err
@@ -56,6 +57,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	if err != nil {
 		return slot, err
 	}
+	// An invalidated slot cannot be repaired, only replaced.
 	if slot.invalidated {
 		slot = slotState{}
 		if !f.tables[0].source.Create {
@@ -66,6 +68,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, fmt.Errorf("drop replication slot %s: %w", f.slot, err)
 		}
 	}
+	// Publish the tables before the snapshot, so that the log covers every change after it.
 	for _, t := range f.tables {
 		if t.at.follows() {
 			continue
@@ -128,6 +131,8 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	case len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < 3:
 		return 0, errMessage
 	}
+	// The result has the slot's consistent point and an exported snapshot. The snapshot must be
+	// imported while the replication connection is still open.
 	row := results[0].Rows[0]
 	if err := at.UnmarshalText(row[1]); err != nil {
 		return 0, errMessage

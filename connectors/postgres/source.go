@@ -44,7 +44,7 @@ func (s Source) Identity() string { return "postgres " + s.database().name() + "
 // String returns the identity, which has no password.
 func (s Source) String() string { return s.Identity() }
 
-// GoString does the same for %#v.
+// GoString keeps the password out of %#v.
 func (s Source) GoString() string { return s.Identity() }
 
 // options returns the Source behind an interface that holds it by value or by pointer.
@@ -72,8 +72,8 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	if err != nil {
 		return nil, nil, err
 	}
-	// A job that resumes is checked by its reader, which knows what has changed since the snapshot. SQL
-	// that merely repairs the setup would hide that changes were missed.
+	// On resume, the reader runs the checks, because it can compare the catalog with its position.
+	// Suggesting SQL that merely repairs the setup would hide that changes were missed.
 	if env.Known == nil {
 		if err := s.checkSetup(ctx, db, c, s.slot(env.Job)); err != nil {
 			return nil, nil, err

@@ -17,8 +17,8 @@ const (
 	statusInterval = time.Second           // between confirmations of the committed position
 	verifyInterval = 3 * time.Second       // between comparisons of the catalog with the positions
 	serverTimeout  = time.Minute           // of silence, after which the connection counts as broken
-	// quietInterval is how often the position moves while no captured table changes. The server can then
-	// remove the log that other tables fill.
+	// quietInterval is how often the position advances while no captured table changes. This
+	// heartbeat lets the server discard the log of other tables.
 	quietInterval = 10 * time.Second
 )
 
@@ -37,7 +37,7 @@ type logStream struct {
 	leaf     uint32 // the partition that was described for the next change
 
 	verified           lsn  // the catalog was read after all transactions before this LSN
-	announced          lsn  // the last LSN that the reader has heard of
+	announced          lsn  // the last LSN that was delivered to the reader
 	visible            lsn  // the commit that awaitVisible has seen last
 	due                bool // the decoded rows have lingered long enough
 	verifyAt, statusAt time.Time

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// table is a table as the server describes it.
+// table is a table's definition in the system catalog.
 type table struct {
 	oid          uint32
 	schema, name string
@@ -20,7 +20,7 @@ type table struct {
 	indexes      []string   // the names of these indexes
 	primary      []string   // of the primary key
 	replica      string     // the replica identity
-	identityKey  []string   // the columns of the index that is the replica identity, if one is
+	identityKey  []string   // the columns of the replica identity index, if any
 }
 
 type column struct {
@@ -30,7 +30,7 @@ type column struct {
 	modifier   int32  // precision and scale of a numeric
 	category   string // pg_type.typcategory
 	notNull    bool
-	hasDefault bool // has a default
+	hasDefault bool
 	generated  bool // generated from other columns
 }
 
@@ -45,7 +45,7 @@ func (t *table) column(name string) *column {
 // sql returns the quoted name of the table.
 func (t *table) sql() string { return identifier(t.schema, t.name) }
 
-// splitName splits the name of a table as users write it, with or without a schema.
+// splitName splits a table name at its optional schema qualifier.
 func splitName(name string) (schema, table string) {
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
 		return name[:i], name[i+1:]
@@ -73,7 +73,7 @@ from pg_index i
 where i.indrelid = $1::bigint::oid and i.indisunique and i.indisvalid and i.indimmediate and i.indpred is null and i.indexprs is null
 order by i.indexrelid`
 
-// describe returns a table, or nil if there is none of this name.
+// describe reads a table's definition. It returns nil if the table does not exist.
 func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	schema, local := splitName(name)
 	quoted := identifier(local)
@@ -121,7 +121,7 @@ func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
 	return t, nil
 }
 
-// typeFor returns the type of the column that holds all values of a type.
+// typeFor returns the SQL type that holds all values of an Arrow type.
 func typeFor(t arrow.DataType) string {
 	switch t.ID() {
 	case arrow.BOOL:
@@ -151,8 +151,8 @@ func typeFor(t arrow.DataType) string {
 	return "text"
 }
 
-// accepts reports whether values of a type can be converted to the column's. Text is accepted by
-// every column: whether it can be converted depends on the value.
+// accepts reports whether values of a type can be converted to the column's type. Every column
+// accepts strings, whose conversion is checked value by value.
 func (c *column) accepts(t arrow.DataType) bool {
 	if c.category == "S" { // text
 		return true

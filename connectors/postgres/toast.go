@@ -11,12 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// detoast returns the new row of the current change, or nil if it can be skipped.
+// detoast returns the complete new row of the current change, or nil if the change can be skipped.
 //
 // Unless the replica identity is full, the log omits large (TOASTed) values that an update did not
 // modify. A job that stores the previous row fills them in itself. Otherwise they are read from the
-// table. If the row has changed again by then, the values come from the future, and the current
-// transaction is extended until the log has caught up with them.
+// table.
 func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple, error) {
 	logged := &s.change.new
 	var missing []int
@@ -34,6 +33,8 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	} else if err != nil {
 		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
 	}
+	// If a later transaction has changed the row, the values are ahead of the log. Extend the
+	// current transaction to the end of the log, so that this mixed state is never published.
 	if current == nil || string(current[0]) != strconv.FormatUint(uint64(s.xid), 10) {
 		end, err := s.endOfLog(ctx)
 		if err != nil {

@@ -60,6 +60,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 			return f.resnapshot(ctx, t, why)
 		}
 	}
+	// Record only the columns in use, so that DDL on other columns does not stop the job.
 	now := c.definition
 	now.Columns = slices.DeleteFunc(now.Columns, func(c sourceColumn) bool {
 		return !slices.Contains(t.columns, c.Name) && !slices.Contains(now.Key, c.Name)
@@ -115,7 +116,7 @@ func (c *catalog) unpublishedSince(was *definition) string {
 	return ""
 }
 
-// noneLeft reports whether there were ids, and all of them are gone.
+// noneLeft reports whether was is not empty and has no element in common with now.
 func noneLeft(was, now []uint32) bool {
 	return len(was) > 0 && !slices.ContainsFunc(was, func(id uint32) bool { return slices.Contains(now, id) })
 }
@@ -183,8 +184,8 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	return fmt.Sprintf("partition %s was attached with rows", attached), nil
 }
 
-// resnapshot schedules a new snapshot after partition maintenance, which is too routine to stop a job
-// for. It always returns an error, which is errRestart on success.
+// resnapshot schedules a new snapshot after maintenance that is too routine to stop a job for. It
+// always returns an error, which is errRestart on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
 	if !t.source.mirrors() {
 		return t.diverged("table %s may have changed outside the log: %s", t.source.Table, why)

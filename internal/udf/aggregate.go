@@ -9,7 +9,7 @@ type AggregateFunc interface {
 	// of type in.
 	Result(in arrow.DataType) (arrow.DataType, error)
 	Merges() bool  // reports whether accumulators can be merged, as sessions require
-	Removes() bool // reports whether values can be taken back, as changelogs require
+	Removes() bool // reports whether values can be retracted, as changelogs require
 	Open() AggregateLane
 }
 
@@ -21,11 +21,11 @@ type AggregateLane interface {
 	Remove(acc any, row int) any            // the opposite of Add
 	Merge(a, b any) any                     // combines two accumulators
 	Append(dst []byte, acc any) []byte      // encodes an accumulator
-	Decode(text string) any                 // decodes one
+	Decode(text string) any                 // the inverse of Append
 	AppendResult(acc any, out ResultColumn) // appends the result of an accumulator
 }
 
-// ResultColumn receives a result. A call of one method appends it.
+// ResultColumn receives aggregate results. Each call appends one value.
 type ResultColumn interface {
 	Int(int64)
 	Float(float64)

@@ -11,9 +11,8 @@ import (
 
 // ProcessFunc is a process function with its types erased, as a Job hands it to the engine.
 type ProcessFunc interface {
-	// Bind checks the types of the function against the columns and key of its input. It runs the
-	// set-up once, against a recording host, and returns the columns of the output and the
-	// declared state.
+	// Bind checks the function's types against the columns and key of its input. It runs the setup
+	// once against a recording host, and returns the output columns and the declared state.
 	Bind(in *arrow.Schema, key []string) (out *arrow.Schema, state []plan.StateDecl, err error)
 	// Columns returns the names of the input columns that the function reads.
 	Columns(in *arrow.Schema) ([]string, error)
@@ -49,14 +48,14 @@ type Host interface {
 	// Key returns field i of the current key: bool, int64 (all integers, timestamps, dates),
 	// float64, string, []byte or nil.
 	Key(i int) any
-	KeyString(i int) string // the same for a field of text; null is empty
-	KeyInt(i int) int64     // the same for a signed integer; null is 0
-	// KeyNumber returns a small number that the current key has for a while. Same reports whether the
-	// number has belonged to this key since the last call in which same was false.
+	KeyString(i int) string // Key for a string field, without boxing; null is empty
+	KeyInt(i int) int64     // Key for a signed integer field, without boxing; null is 0
+	// KeyNumber returns a small index under which the caller may cache the decoded key. Indexes are
+	// reused. If same is false, the cache entry is stale and the caller must refill it.
 	KeyNumber() (number uint32, same bool)
 	KeyLength() int // length of the encoded key
-	// Emitted must be called for each row that the handler emits. Text is the size of the text and binary values in all
-	// rows since the last Flush.
+	// Emitted must be called for each emitted row, with the total size in bytes of the string and
+	// binary values emitted since the last Flush.
 	Emitted(text int)
 	// Now returns the event time of the current row, the latest one if there are several rows, or
 	// the time for which the current timer was set.

@@ -16,7 +16,7 @@ type RowLane interface {
 	Reset(columns []arrow.Array) error
 	Row(i int) error
 	Emitted() int      // rows emitted since the last Flush
-	EmittedBytes() int // bytes of text and binary values in these rows
+	EmittedBytes() int // size of the string and binary values in these rows
 	Truncate(n int)
 	Flush() []arrow.Array
 }

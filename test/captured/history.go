@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// tables have the default replica identity, the full one, no key, and partitions.
+// tables lists the table variants: default replica identity, full replica identity, no key, and
+// partitioned.
 var tables = []string{"plain", "plain", "whole", "bag", "parted"}
 
 // History generates SQL that creates and changes the tables of a query.

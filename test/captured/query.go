@@ -1,5 +1,6 @@
-// Package captured generates random jobs over PostgreSQL tables, the same queries in SQL, and random
-// histories of the tables. PostgreSQL itself is the oracle.
+// Package captured supports differential testing of change data capture. It generates random jobs
+// over PostgreSQL tables, the equivalent SQL queries, and random table histories. PostgreSQL is the
+// oracle.
 package captured
 
 import (

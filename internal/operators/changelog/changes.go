@@ -19,13 +19,13 @@ const (
 	opDelete = "delete"
 )
 
-// changes adds a column with the kind of change to the rows of a changelog. Rows that are inserted and
-// retracted in the same batch cancel each other out.
+// changes turns a changelog into an append-only log by adding an operation column. An insert and a
+// retraction of the same row cancel out if they share a batch.
 type changes struct {
 	operator.Forward
 	out     *arrow.Schema
 	rows    *rowstore.Rows // only compares rows
-	inserts arrow.Array    // a column of inserts, which grows as needed
+	inserts arrow.Array    // a constant column that is reused for insert-only batches
 	net     consolidator
 }
 
@@ -78,18 +78,18 @@ func opsOf(signs []int8) arrow.Array {
 	return b.NewArray()
 }
 
-// consolidator finds the rows of a batch that remain when inserts and retractions of equal rows have
-// cancelled each other out.
+// consolidator cancels inserts against retractions of equal rows within a batch.
 type consolidator struct {
 	sel     []int32
 	hashes  []uint64
-	table   []int32 // by hash: the number of a distinct row plus one, in the next free place
-	rows    []int32 // by number of a distinct row: one of the rows that are equal to it
-	weights []int32 // by number of a distinct row: the sum of the signs
-	number  []int32 // by selected row: the number of its distinct row
+	table   []int32 // linear-probing hash table of group index plus one; 0 is empty
+	rows    []int32 // by group of equal rows: a representative row
+	weights []int32 // by group: the sum of the signs
+	number  []int32 // by selected row: its group
 }
 
-// consolidate returns the selection of the remaining rows, in order. The columns of b are bound to rows.
+// consolidate returns the surviving rows of b in their original order. The columns of b must be
+// bound to rows.
 func (r *consolidator) consolidate(rows *rowstore.Rows, b *batch.Batch) []int32 {
 	r.sel = operator.Selected(b, r.sel)
 	r.hashes = rows.Hashes(r.sel, r.hashes)
@@ -97,6 +97,7 @@ func (r *consolidator) consolidate(rows *rowstore.Rows, b *batch.Batch) []int32 
 	r.table = slices.Grow(r.table[:0], size)[:size]
 	clear(r.table)
 	r.rows, r.weights, r.number = r.rows[:0], r.weights[:0], r.number[:0]
+	// Group equal rows and sum their signs.
 	for k, i := range r.sel {
 		at := r.hashes[k] & uint64(size-1)
 		for ; r.table[at] != 0; at = (at + 1) & uint64(size-1) {
@@ -112,6 +113,7 @@ func (r *consolidator) consolidate(rows *rowstore.Rows, b *batch.Batch) []int32 
 		r.weights[n] += int32(b.Signs[i])
 		r.number = append(r.number, n)
 	}
+	// Keep as many rows of each group as its weight, all with the weight's sign.
 	out := make([]int32, 0, len(r.sel))
 	for k, i := range r.sel {
 		sum, sign := &r.weights[r.number[k]], int32(b.Signs[i])

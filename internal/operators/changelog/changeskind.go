@@ -12,7 +12,7 @@ import (
 // ChangesKind turns a changelog into append-only rows that describe its changes.
 type ChangesKind struct{ operator.Stateless }
 
-// Bind implements Kind. The column with the kind of change follows those of the changelog.
+// Bind implements Kind. The operation column is appended to the input columns.
 func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	op := n.Changes.Op
 	if _, taken := in[0].Columns.FieldsByName(op); taken {
@@ -20,7 +20,7 @@ func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 			"rename it with Select (select in a job file)", in[0].From, op)
 	}
 	out := operator.RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}
-	if n.Changes.Key != nil { // it waits for the barrier
+	if n.Changes.Key != nil { // upserts are emitted at the barrier, without an event time
 		out.Timed, out.TimeKeys, out.Upserts = false, nil, in[0].Changelog
 		out.Collides = !in[0].IsUnique(n.Changes.Key)
 	}

@@ -8,11 +8,10 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// final adds up a changelog, and emits the rows that remain at the end of the input.
+// final materializes a changelog as a multiset, and emits it at the end of input.
 //
-// Its entries are due at the end of time, and gone afterwards. If the input goes on, they add up the
-// changes since then: a row that had been emitted and is retracted has a negative number of copies, and
-// comes out as a retraction.
+// The entries expire once they are emitted. If a later run finds more input, the multiset holds
+// only the changes since then. A negative count is then emitted as a retraction.
 type final struct {
 	keys      *objstate.Keys
 	due       *objstate.TimedEntries
@@ -79,8 +78,8 @@ func (f *final) FlushEarly(operator.Collector) error { return nil }
 // FlushSome implements Flusher.
 func (f *final) FlushSome(operator.Collector) (more bool, err error) { return false, nil }
 
-// Flush implements Flusher. Operators before this one may hold back changes until their own Flush, so
-// the result is complete only now.
+// Flush implements Flusher. Upstream operators may buffer changes until their own Flush, so the
+// result is not yet complete when the last watermark arrives.
 func (f *final) Flush(out operator.Collector) error {
 	if f.ended || f.watermark != base.EndOfTime {
 		return nil

@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// FinalKind returns the rows that remain of a changelog at the end of the input.
+// FinalKind emits the net result of a changelog at the end of input.
 type FinalKind struct{}
 
-// Bind implements Kind. Rows that are never retracted pass at once.
+// Bind implements Kind. An append-only input passes through unchanged.
 func (FinalKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{nil}, Passes: true}
 	if in[0].Changelog {

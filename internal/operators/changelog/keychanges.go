@@ -20,8 +20,8 @@ import (
 // The kind of change that replaces a row, beside opInsert and opDelete.
 const opUpdate = "update"
 
-// upsertBuffer describes the changes of a changelog by key: at each Flush, the row that a key has now, or
-// the one that it has no longer. It holds the changes since the last Flush, and no state.
+// upsertBuffer converts retractions to upserts. It buffers all changes until the barrier, and then
+// emits at most one insert, update or delete per key. It has no checkpointed state.
 type upsertBuffer struct {
 	operator.Forward
 	name        string
@@ -30,9 +30,9 @@ type upsertBuffer struct {
 	out         *rowstore.ChangeBuilder
 	buffer      *rowstore.Buffer // the rows of all changes
 	signs       []int8           // by change
-	rowHashes   []uint64         // by change: of the row
+	rowHashes   []uint64         // by change
 	keys        rowkey.Column
-	keyHashes   []uint64 // by change: the hash of the key
+	keyHashes   []uint64 // by change
 	sel         []int32
 	batchHashes []uint64
 	slots       []uint32
@@ -76,7 +76,7 @@ func (c *upsertBuffer) Batch(_ int, b *batch.Batch, _ operator.Collector) error 
 	return nil
 }
 
-// record adds a change, without its row.
+// record appends the metadata of a change. The caller appends its row to the buffer.
 func (c *upsertBuffer) record(sign int8, rowHash, keyHash uint64, key []byte) {
 	c.signs, c.rowHashes, c.keyHashes = append(c.signs, sign), append(c.rowHashes, rowHash), append(c.keyHashes, keyHash)
 	c.keys.Bytes = append(c.keys.Bytes, key...)
@@ -137,12 +137,14 @@ func (c *upsertBuffer) compareKeys(a, b uint32) int {
 	return bytes.Compare(c.keys.At(int(a)), c.keys.At(int(b)))
 }
 
-// emitKey emits the net change of one key, given all its changes in the order of their rows' hashes.
+// emitKey emits the net change of one key. Its changes must be sorted by row hash.
 func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
+	// Sum the signs of each distinct row. The key's old row ends up negative and its new row
+	// positive, while intermediate versions cancel out.
 	was, is, present := -1, -1, 0
 	for k, i := range changes {
 		sum := 0
-		for j, x := range changes[k:] { // nearly always, the equal rows are the next ones
+		for j, x := range changes[k:] { // equal rows are adjacent unless hashes collide
 			if c.rowHashes[x] != c.rowHashes[i] {
 				break
 			}

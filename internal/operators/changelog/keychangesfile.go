@@ -13,10 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// spillFile holds the changes of a upsertBuffer that do not fit into memory, partitioned by the hash of
-// their keys. They cannot be emitted before the barrier, since an insert may overtake the retraction
-// that it replaces, and they are not state, since none outlives the barrier. The file is unlinked at
-// once, so it vanishes with the process.
+// spillFile holds the changes that do not fit in an upsertBuffer's memory, hash-partitioned by key.
+// They cannot be emitted early, because an insert may overtake the retraction that it replaces.
+// They need no checkpoint, because none outlives the barrier. The file is unlinked on creation, so
+// it disappears with the process.
 type spillFile struct {
 	file   *os.File
 	size   int64
@@ -25,7 +25,7 @@ type spillFile struct {
 
 const changePartitions = 256
 
-// changeBlock is some changes of one partition, as the file holds them.
+// changeBlock is the gob-encoded form of one partition's changes in one spill.
 type changeBlock struct {
 	Columns              []blockColumn
 	Signs                []int8

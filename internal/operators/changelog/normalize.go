@@ -35,7 +35,7 @@ type normalize struct {
 // The columns of the operator's table.
 const normalizedTime, normalizedCopies, normalizedRow = 0, 1, 2
 
-// truncateStep is the number of rows that a truncation retracts between two chances for a checkpoint.
+// truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const truncateStep = 4096
 
 func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
@@ -111,7 +111,7 @@ func (x *normalize) unchanged(column int, row int32) bool {
 	return x.rows.In[column].Text(int(row)) == connectors.Unchanged
 }
 
-// patch is upsert for an update that lacks some values. It takes them from the stored row.
+// patch applies an update that omits unchanged values, which it takes from the stored row.
 func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out operator.Collector) error {
 	if *x.copies(slot) == 0 {
 		return out.Dead(b, int(row), "the update does not repeat a large value, and the previous version of the row "+
@@ -150,8 +150,8 @@ func (x *normalize) retract(slot uint32, out operator.Collector) error {
 	return err
 }
 
-// truncate retracts some of the rows, and tells the source whether any may be left. The scan is not
-// part of the state: after a restart, the source repeats the truncation from the beginning.
+// truncate retracts the next truncateStep rows, and tells the source whether more may remain. The
+// scan is not checkpointed: after a restart, the source repeats the truncation.
 func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
 	if x.scan == nil {
 		x.scan = x.keys.Scan()

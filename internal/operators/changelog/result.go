@@ -45,7 +45,8 @@ func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 			r.keys.Delete(slot)
 			continue
 		}
-		// upsertBuffer sees only one checkpoint, so it takes a second row of a key for the first.
+		// upsertBuffer sees only one checkpoint. A duplicate of an older key reaches us as an
+		// insert.
 		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
 			b.Release()
 			return duplicateKey(r.sink, r.key, r.rows, rowstore.Ref{Cols: r.keys.Cols, At: slot})

@@ -1,2 +1,30 @@
-// Package process runs keyed process functions.
+// Package process runs keyed process functions: user code with per-key state and timers. The model
+// comes from MillWheel (Akidau et al., VLDB 2013) and Flink's KeyedProcessFunction.
+//
+// The function is called once per row, or once per key and batch, and once per timer. By default,
+// rows are processed in arrival order. With InTimeOrder, a reorder buffer holds them until the
+// watermark passes, and rows and timers are interleaved by event time.
+//
+// # State
+//
+// An operator named OP has these tables:
+//
+//	OP          key -> one column per value handle
+//	OP.HANDLE   key, map key or list index -> value
+//	OP.timers   key, event time, timer ID
+//	OP.ticks    key, processing time, timer ID
+//	OP.waiting  key, event time + 1, row hash -> encoded row, count
+//
+// State with a TTL has an extra column with its last access time.
+//
+// # Invariants
+//
+// Each call is atomic. Handles keep an undo log, so a call that fails leaves no state, timers or
+// output behind, only a dead letter.
+//
+// Reads check the TTL themselves. Sweeps and compactions only reclaim space, so their timing never
+// affects results.
+//
+// State slots are valid only during one batch, watermark or tick, because keys may be evicted in
+// between.
 package process

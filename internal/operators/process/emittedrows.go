@@ -6,12 +6,12 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// emittedRows is the event times and keys of the rows that a process function has emitted. A key is the number of
-// its slot until the rows are passed on.
+// emittedRows tracks the event times and key slots of the output rows, whose columns the handler
+// buffers.
 type emittedRows struct {
 	n         int  // number of rows
-	committed int  // those of the calls before the current one
-	bytes     int  // size of their text
+	committed int  // number of rows from completed calls
+	bytes     int  // size of the string and binary values
 	bare      bool // neither times nor keys are needed
 	times     []int64
 	slots     []uint32
@@ -37,8 +37,8 @@ func (e *emittedRows) rollback() {
 	}
 }
 
-// take returns the data of all rows and removes them. It makes room for a few more, because the next batch is mostly
-// about as large.
+// take returns the metadata of all rows and resets e. It preallocates for a next batch of similar
+// size.
 func (e *emittedRows) take(keys *objstate.Keys) (rows batch.Rows) {
 	if !e.bare {
 		rows.Times = e.times

@@ -17,12 +17,12 @@ import (
 // host gives a process function access to its operator: the current key, time, state and timers.
 type host struct{ p *process }
 
-// currentKey is the key of the current call. Its text is copied when the function first asks for it, and
-// all fields of text are parts of the copy.
+// currentKey caches the key of the current call. The encoded key is copied on first use, and string
+// fields alias the copy.
 type currentKey struct {
 	known   bool
 	encoded string
-	ends    []int // of its fields
+	ends    []int // end offset of each field
 }
 
 // field returns the bytes of field i of the current key.
@@ -74,8 +74,8 @@ func (h host) Emitted(text int) {
 // Now implements udf.Host.
 func (h host) Now() base.Time { return h.p.now }
 
-// Watermark implements udf.Host. In time order, it must not show how far the input has been read, because
-// that depends on how the job runs.
+// Watermark implements udf.Host. In time order it returns the call's own time, because the actual
+// watermark depends on batching and would make results nondeterministic.
 func (h host) Watermark() base.Time {
 	if h.p.order != nil && !h.p.ticking {
 		return h.p.now
@@ -109,8 +109,8 @@ func (h host) Value(d plan.StateDecl) any {
 	return newCell(base, func(c *objstate.Column) *[]int64 { return &c.Ints })
 }
 
-// newCell returns the cell of a column. The columns exist only once all handles are declared, so
-// the cell is connected to its own later.
+// newCell returns the cell for a column. Columns are allocated only after all handles are declared,
+// so the cell is bound to its column later.
 func newCell[T any](base valueCell, of func(*objstate.Column) *[]T) *cell[T] {
 	c := &cell[T]{valueCell: base}
 	p := base.p
@@ -159,7 +159,7 @@ type cell[T any] struct {
 	before cellContent[T] // the key's value before the last call that changed it, for undo
 }
 
-// cellContent is the value of a key, unless it had none.
+// cellContent is the undo record of a cell.
 type cellContent[T any] struct {
 	value T
 	used  int64
@@ -200,7 +200,7 @@ func (c *cell[T]) Get() (v T, ok bool) {
 func (c *cell[T]) Put(v T) {
 	slot := c.p.slot
 	c.logUndo(slot)
-	if c.ttl.col < 0 { // as set does, which the compiler does not inline
+	if c.ttl.col < 0 { // set, inlined by hand
 		c.p.keys.TouchOne(slot)
 		(*c.values)[slot], (*c.valid)[slot] = v, true
 		return
@@ -243,8 +243,7 @@ func (c *cell[T]) undo() {
 	}
 }
 
-// sweep clears the expired values among the next n slots. Only values that have expired for every
-// row that is not late are cleared.
+// sweep clears the expired values among the next n slots.
 func (c *cell[T]) sweep(n int) {
 	now := c.ttl.sweepTime(c.p)
 	c.p.keys.Sweep(c.col, n, func(slot uint32) bool { return c.ttl.expired(c.used(slot), now) })

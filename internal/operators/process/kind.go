@@ -54,8 +54,8 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	return out, errors.Join(bad...)
 }
 
-// bindTimeOrder records the columns of the rows that wait for the watermark: those that the function
-// reads, and the key.
+// bindTimeOrder records the columns that the reorder buffer stores: the key and the columns that
+// the function reads.
 func bindTimeOrder(p *plan.ProcessSpec, rows operator.RowType, reads []string) error {
 	if !rows.Timed {
 		return errors.New("InTimeOrder needs an event time: " + operator.EventTimeHint)
@@ -76,6 +76,7 @@ func bindTimeOrder(p *plan.ProcessSpec, rows operator.RowType, reads []string) e
 
 // Tables implements Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	// All value handles share one table. Each map or list has its own.
 	values := operator.TableOf(n, operator.ValuesTable, "", "values")
 	values.Evolution = pb.Evolution_FREE
 	var tables []*pb.Table
@@ -96,6 +97,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 			values.Columns = append(values.Columns, operator.ValueColumns(d, value, d.Name+".")...)
 		}
 	}
+	// A timer's ID is its index among all declared timers, so both timer tables list all of them.
 	if clocks[plan.ByEventTime] {
 		t := operator.TableOf(n, operator.TimersTable, operator.EventTimers, "timers of event time")
 		t.Timers = timers

@@ -61,7 +61,7 @@ func mapOf[K any](e *entries, t arrow.DataType, encode func([]byte, K) []byte, d
 // intOfSuffix decodes an integer from its order-preserving form; see package rowkey.
 func intOfSuffix(suffix []byte) int64 { return int64(binary.BigEndian.Uint64(suffix[1:]) ^ 1<<63) }
 
-// stringOfSuffix decodes text from its order-preserving form; see package rowkey.
+// stringOfSuffix decodes a string from its order-preserving encoding; see package rowkey.
 func stringOfSuffix(suffix []byte) string {
 	text := suffix[1 : len(suffix)-2]
 	if bytes.IndexByte(text, 0) < 0 {
@@ -99,7 +99,7 @@ type mapCell[K, V any] struct {
 	suffix []byte
 
 	lastChange
-	log []mapChange[V] // of the last call with changes, for undo
+	log []mapChange[V] // undo log of the last call that changed the map
 }
 
 func newMapCell[K, V any](e *entries, encode func([]byte, K) []byte, decode func([]byte) K, values *[]V) *mapCell[K, V] {
@@ -108,7 +108,7 @@ func newMapCell[K, V any](e *entries, encode func([]byte, K) []byte, decode func
 	return c
 }
 
-// mapChange is an entry before the current call changed it.
+// mapChange is the undo record of a map entry.
 type mapChange[V any] struct {
 	suffix []byte
 	value  V
@@ -116,7 +116,7 @@ type mapChange[V any] struct {
 	had    bool
 }
 
-// findEntry returns the entry of a map key, or NoSlot. c.suffix is the encoded key then.
+// findEntry returns the entry for a map key, or NoSlot. It leaves the encoded key in c.suffix.
 func (c *mapCell[K, V]) findEntry(k K) uint32 {
 	c.suffix = c.encode(c.suffix[:0], k)
 	return c.Find(c.p.slot, c.suffix)
@@ -208,7 +208,7 @@ func (c *mapCell[K, V]) logUndo(suffix []byte, row uint32) {
 	if c.begin(c.p) {
 		c.log = c.log[:0]
 	}
-	// Logged changes keep their memory for the next call, so that logging does not allocate.
+	// Reuse the suffix buffers of earlier records, so that logging does not allocate.
 	n := len(c.log)
 	if n < cap(c.log) {
 		c.log = c.log[:n+1]

@@ -22,12 +22,12 @@ type Config struct {
 	Now       func() time.Time // processing time
 	Latest    func() base.Time // see Lane
 
-	// Buffered has the columns of the rows that wait for the watermark, or is nil if the function gets
-	// rows in the order of their arrival. Closed is that of Lane.
+	// Buffered is the schema of the reorder buffer, or nil to process rows in arrival order.
 	Buffered *arrow.Schema
-	Closed   *base.Time
-	// TiesEqual reports that the waiting rows have no columns but the key and the event time. Rows of a key that have the
-	// same time are then equal, and their order does not matter.
+	// Closed is described at operator.Lane.
+	Closed *base.Time
+	// TiesEqual reports that the buffered columns are only the key and the event time. Rows that
+	// tie on both are then identical, and need no tie-breaking.
 	TiesEqual bool
 }
 
@@ -43,11 +43,11 @@ type process struct {
 	eventTimers *objstate.Timers
 	wallTimers  *objstate.Timers
 	fire        []func(time.Time) error // by timer id
-	watermark   base.Time               // watermark
-	expiryTime  base.Time               // watermark before the current one; state expired by then counts as gone
-	latest      base.Time               // latest event time of the rows since the start, if some state has a TTL
-	ticking     bool                    // processing-time timers are firing
-	hasOverdue  bool                    // a call has set an event-time timer that is already due
+	watermark   base.Time
+	expiryTime  base.Time // the previous watermark, a lower bound for ttlTime
+	latest      base.Time // latest event time of the rows since the start, if some state has a TTL
+	ticking     bool      // processing-time timers are firing
+	hasOverdue  bool      // a call has set an event-time timer that is already due
 	perKey      *rowsByKey
 	order       *timeOrder // nil: rows are processed in the order of their arrival
 
@@ -64,21 +64,21 @@ type process struct {
 	now     base.Time
 	ttlTime base.Time // event time that TTLs are compared with
 	key     currentKey
-	callID  uint64   // of the call
-	states  []undoer // all that the function has declared
+	callID  uint64
+	states  []undoer // all declared handles
 	decoder *rowkey.Decoder
 
-	emitted emittedRows // that the handler holds
+	emitted emittedRows
 }
 
-// undoer is state that records its changes in the current call. If the call fails, they are undone.
+// undoer is a handle that can roll back the changes of the current call.
 type undoer interface{ undo() }
 
-// lastChange is the number of the last call that changed a piece of state. The state ignores its records of earlier
-// calls, so a call that succeeds need not visit it again.
+// lastChange is the ID of the last call that changed a handle. Undo records of other calls are
+// ignored, so a successful call does not need to clear them.
 type lastChange uint64
 
-// begin reports whether the current call has not changed the state before, and notes that it does.
+// begin marks the handle as changed, and reports whether this is the current call's first change.
 func (c *lastChange) begin(p *process) bool {
 	if uint64(*c) == p.callID {
 		return false
@@ -115,8 +115,8 @@ func New(cfg Config, fn udf.ProcessFunc, store *objstate.Store) (operator.Operat
 	for i, f := range cfg.KeyFields {
 		names[i] = f.Name
 	}
-	// Open calls back into host, which adds a column for each Value handle. Only after that do the
-	// columns have their final place, and the store can learn the schema.
+	// Open calls back into host, which adds a column for each value handle. The table can only be
+	// created, and the cells bound, after that.
 	in := cfg.In
 	if cfg.Buffered != nil {
 		in = cfg.Buffered
@@ -139,7 +139,7 @@ func New(cfg Config, fn udf.ProcessFunc, store *objstate.Store) (operator.Operat
 	return p, nil
 }
 
-// readClock updates the time that TTLs of processing time are compared with.
+// readClock samples the clock for processing-time TTLs.
 func (p *process) readClock() {
 	if p.hasWallTTL {
 		p.wall = base.TimeOf(p.cfg.Now())
@@ -196,6 +196,7 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 		if b.Times != nil {
 			p.now = base.Time(b.Times[i])
 		}
+		// In time order, earlier timers fire before the row.
 		if p.order != nil && p.now > p.watermark {
 			if err := p.advanceTo(p.now, out); err != nil {
 				return err
@@ -204,6 +205,7 @@ func (p *process) byRow(b *batch.Batch, rows []int32, out operator.Collector) er
 		p.begin(slot)
 		p.row = i
 		p.ttlTime = max(p.now, p.expiryTime)
+		// A failed call is rolled back, and only its row becomes a dead letter.
 		if err := p.handler.Row(i); err != nil {
 			p.rollback()
 			if err := out.Dead(b, i, err.Error()); err != nil {
@@ -232,7 +234,7 @@ func (p *process) begin(slot uint32) {
 	}
 }
 
-// end completes a call, and passes the emitted rows on if there are enough of them.
+// end commits a call, and flushes the output if it fills a batch.
 func (p *process) end(out operator.Collector) error {
 	if p.emitted.commit(); !operator.BatchFull(p.emitted.n, p.emitted.bytes) {
 		return nil
@@ -249,7 +251,7 @@ func (p *process) rollback() {
 	p.handler.Truncate(p.emitted.n)
 }
 
-// finish completes a batch, watermark or tick. The slots of keys are not valid beyond it.
+// finish completes a batch, watermark or tick. Key slots are invalid afterwards.
 func (p *process) finish(out operator.Collector) error {
 	p.slot = objstate.NoSlot
 	return p.flush(out)
@@ -273,7 +275,8 @@ func (p *process) Watermark(w base.Time, out operator.Collector) error {
 			return err
 		}
 	}
-	// Rows in time order have gone beyond the last watermark.
+	// Timers must see state as of their own time, so expiry lags behind until they have fired. In
+	// time order, draining the buffer has already advanced p.watermark.
 	p.expiryTime, p.watermark = p.watermark, w
 	if w == base.EndOfTime && p.cfg.Latest != nil {
 		p.latest = max(p.latest, p.cfg.Latest())
@@ -306,7 +309,7 @@ func (p *process) sweepWall() {
 // Latest implements Closer.
 func (p *process) Latest() base.Time {
 	if p.order == nil {
-		return base.NoTime // rows may go on from any time
+		return base.NoTime // a later run may continue at any event time
 	}
 	return p.order.latest
 }

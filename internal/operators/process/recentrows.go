@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// recentRows is a batch that selects some rows by number, which wait for the watermark or are due.
+// recentRows is a batch in the in-memory part of the reorder buffer. Its selection is never nil.
 type recentRows struct {
 	*batch.Batch
 	timeSpan
@@ -19,7 +19,7 @@ type timeSpan struct {
 	sorted      bool // the rows are in order of time
 }
 
-// spanOf returns the span of the given rows. That of no rows ends before it begins.
+// spanOf returns the span of the given rows. If there are no rows, first is greater than last.
 func spanOf(times []int64, rows []int32) timeSpan {
 	first, last, sorted := int64(base.EndOfTime), int64(base.NoTime), true
 	for _, i := range rows {
@@ -34,7 +34,8 @@ func spanOf(times []int64, rows []int32) timeSpan {
 	return timeSpan{base.Time(first), base.Time(last), sorted}
 }
 
-// divide returns the rows before a time and the others. Either has no batch if there are none. It consumes r.
+// divide splits r into the rows before t and the remaining rows. An empty part has a nil batch. It
+// takes ownership of r.
 func (r recentRows) divide(t base.Time) (early, late recentRows) {
 	switch {
 	case r.last < t:
@@ -47,8 +48,7 @@ func (r recentRows) divide(t base.Time) (early, late recentRows) {
 	return r.subset(before), r.subset(after)
 }
 
-// split returns the numbers of the rows before a time, and of the others. Files are mostly in order of time, so that a
-// search finds where the others begin.
+// split partitions the selection at t. Sorted input is common, and needs only a binary search.
 func (r recentRows) split(t base.Time) (before, after []int32) {
 	if r.sorted {
 		n := sort.Search(len(r.Sel), func(k int) bool { return base.Time(r.Times[r.Sel[k]]) >= t })
@@ -64,7 +64,7 @@ func (r recentRows) split(t base.Time) (before, after []int32) {
 	return before, after
 }
 
-// subset selects some of the rows. It consumes a reference of the batch.
+// subset selects the given rows. It takes ownership of one reference to the batch.
 func (r recentRows) subset(rows []int32) recentRows {
 	x := timeSpan{sorted: true}
 	if r.sorted {

@@ -8,16 +8,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// rowsByKey divides the rows of a batch by key for handlers that take all rows of a key at once. Keys
-// are in the order of their first rows, and the rows of a key in their order in the batch.
+// rowsByKey groups a batch by key with a counting sort, for handlers that take all rows of a key at
+// once. Groups are ordered by first appearance, and keep the order of their rows.
 type rowsByKey struct {
-	number   []int32  // by slot: the number of its key plus one; all 0 between batches
-	slots    []uint32 // by number of the key: its slot
-	ends     []int32  // by number of the key: the end of its rows in rows
-	keys     []int32  // by row: the number of its key
-	rows     []int32  // the rows of all keys, one key after the other
+	number   []int32  // by slot: the group index plus one; all 0 between batches
+	slots    []uint32 // by group
+	ends     []int32  // by group: its end offset in rows
+	keys     []int32  // by row: its group
+	rows     []int32  // row indices, ordered by group
 	rejected []rejectedRow
-	reject   func(row int32, reason error) // adds to unread
+	reject   func(row int32, reason error) // appends to rejected; bound once to avoid allocations
 }
 
 // rejectedRow is a row that could not be decoded for the handler.
@@ -56,7 +56,7 @@ func (r *rowsByKey) add(slot uint32) {
 func (r *rowsByKey) end(sel []int32) {
 	at := int32(0)
 	for k, n := range r.ends {
-		r.ends[k] = at // for now the position of the key's next row; it ends up at the end of its rows
+		r.ends[k] = at // the group's start offset, which the next loop advances to its end
 		at += n
 		r.number[r.slots[k]] = 0
 	}
@@ -138,8 +138,7 @@ func (p *process) callRows(b *batch.Batch, rows []int32, slot uint32, now base.T
 	return p.fireOverdue(out)
 }
 
-// DeadLetters sends the rows that could not be decoded to the dead letters, and all other rows too if
-// the handler's call has failed.
+// deadLetter reports the undecodable rows as dead letters, or all rows if the call has failed.
 func (r *rowsByKey) deadLetter(b *batch.Batch, rows []int32, failed error, out operator.Collector) error {
 	unread := r.rejected
 	if failed == nil && len(unread) == 0 {

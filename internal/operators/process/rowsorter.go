@@ -12,17 +12,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 )
 
-// rowSorter sorts rows by event time. Those of a key that have the same time are sorted by their content, so that they
-// always come in the same order.
+// rowSorter sorts rows by event time. Ties within a key are broken by row content, so that the
+// order is deterministic.
 type rowSorter struct {
 	content *rowstore.Codec
 	rows    []int32
 	words   []uint64
-	seen    []uint32 // by slot of a key: the number of its last row
-	next    uint32   // the number of the next row
-	tied    []int32  // rows of equal time and key, one group after the other
-	ends    []int    // of these groups in tied
-	starts  []int    // of these groups in rows
+	seen    []uint32 // by slot: the sequence number of the key's last row
+	next    uint32   // the next sequence number
+	tied    []int32  // concatenated groups of rows with equal time and key
+	ends    []int    // by group: its end offset in tied
+	starts  []int    // by group: its start offset in rows
 	encoded rowkey.Column
 	group   []encodedRow
 }
@@ -32,12 +32,12 @@ type encodedRow struct {
 	key []byte
 }
 
-// sort returns rows with the given times and span in order of time. The result is valid until the next call.
+// sort orders rows by event time, given their span x. The result is valid until the next call.
 func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
 	if s.rows = append(s.rows[:0], rows...); x.sorted {
 		return s.rows
 	}
-	// A time and the number of its row mostly fit into one word, which sorts several times faster.
+	// The time offset and row index usually pack into one word, which sorts several times faster.
 	width, first := bits.Len(uint(len(times))), uint64(x.first)
 	if uint64(x.last)-first >= 1<<(64-width) {
 		slices.SortFunc(s.rows, func(i, j int32) int { return cmp.Compare(times[i], times[j]) })
@@ -54,8 +54,8 @@ func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
 	return s.rows
 }
 
-// breakTies puts rows that sort has returned in their final order. Rows of equal time come one key after the other if there
-// are several of a key. Slots has the keys of the rows, and is sorted with them.
+// breakTies reorders the result of sort in place. If a key occurs twice in a run of equal times,
+// the run is sorted by key and content. Slots is permuted along with the rows.
 func (s *rowSorter) breakTies(b *batch.Batch, slots []uint32) {
 	s.tied, s.ends, s.starts = s.tied[:0], s.ends[:0], s.starts[:0]
 	if math.MaxUint32-s.next <= uint32(len(slots)) {
@@ -83,7 +83,8 @@ func (s *rowSorter) breakTies(b *batch.Batch, slots []uint32) {
 	}
 }
 
-// hasDuplicates reports whether a key has several of the rows with these slots.
+// hasDuplicates reports whether a slot occurs twice. Sequence numbers avoid clearing seen between
+// calls.
 func (s *rowSorter) hasDuplicates(slots []uint32) bool {
 	first, some := s.next, false
 	for _, slot := range slots {
@@ -94,7 +95,7 @@ func (s *rowSorter) hasDuplicates(slots []uint32) bool {
 	return some
 }
 
-// byKey sorts a part of the rows by key, and lists the rows of each key that has several.
+// byKey sorts rows[start:end] by key, and records each group of tied rows.
 func (s *rowSorter) byKey(slots []uint32, start, end int) {
 	s.words = s.words[:0]
 	for k := start; k < end; k++ {

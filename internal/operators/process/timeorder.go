@@ -10,15 +10,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// timeOrder hands rows to a process function in order of event time, once the watermark has passed
+// timeOrder is a reorder buffer. It releases rows in event-time order once the watermark has passed
 // them.
 //
-// Most rows wait only for the next watermark, so they stay in the batches that brought them. At a
-// barrier, the others become keyed state. They do so earlier if they are too many, because the batches
-// do not count as state that can be evicted.
+// Most rows wait only for the next watermark, so they stay in their input batches. They move to
+// keyed state at a barrier, or when the batches exceed a limit, because only keyed state can be
+// evicted.
 type timeOrder struct {
 	p        *process
-	columns  []int         // of the input: those that the function reads, and the key
+	columns  []int         // input indices of the buffered columns
 	schema   *arrow.Schema // of these columns
 	recent   []recentRows
 	count    int // of recent rows
@@ -27,19 +27,18 @@ type timeOrder struct {
 	due      *rowBuilder // rows from waiting that are due
 	sorter   rowSorter
 	identity []int32   // 0, 1, 2 and so on
-	closed   base.Time // rows up to this time are late, because the input had ended before it went on
+	closed   base.Time // rows up to this time are late, because an earlier run's input ended there
 	latest   base.Time // see Closer
 }
 
-// The most rows and bytes that wait outside of keyed state. Storing them at a barrier delays the lane by
-// some milliseconds.
+// Limits on the rows buffered outside keyed state. Storing this much stalls a barrier for a few
+// milliseconds.
 const (
 	recentRowsLimit  = 1 << 15
 	recentBytesLimit = 8 << 20
 )
 
-// newTimeOrder returns the order for an input with columns in, of which schema has those that the
-// function reads.
+// newTimeOrder returns a reorder buffer that projects rows from in to schema.
 func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*timeOrder, error) {
 	o := &timeOrder{p: p, schema: schema, closed: base.NoTime, latest: base.NoTime}
 	for _, f := range schema.Fields() {
@@ -57,8 +56,7 @@ func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*tim
 	return o, nil
 }
 
-// add takes the rows of a batch, except for those that the watermark has passed already: they are late.
-// It takes over one reference.
+// add buffers a batch, and reports rows behind the watermark as late. It takes ownership of b.
 func (o *timeOrder) add(b *batch.Batch, out operator.Collector) error {
 	rows := o.rows(b)
 	x := spanOf(b.Times, rows)
@@ -85,10 +83,9 @@ func (o *timeOrder) add(b *batch.Batch, out operator.Collector) error {
 	return nil
 }
 
-// isLate reports whether a row comes too late.
 func (o *timeOrder) isLate(t base.Time) bool { return t < o.p.watermark || t <= o.closed }
 
-// splitLate returns which rows are in time and which are not.
+// splitLate partitions rows into on-time and late rows.
 func (o *timeOrder) splitLate(times []int64, rows []int32) (in, late []int32) {
 	for _, i := range rows {
 		if t := base.Time(times[i]); o.isLate(t) || t == base.EndOfTime {
@@ -100,7 +97,7 @@ func (o *timeOrder) splitLate(times []int64, rows []int32) (in, late []int32) {
 	return in, late
 }
 
-// project returns b with only the columns that the function reads. It consumes b.
+// project returns the buffered columns of b. It takes ownership of b.
 func (o *timeOrder) project(b *batch.Batch) *batch.Batch {
 	if len(o.columns) == len(b.Cols) {
 		return b
@@ -113,7 +110,7 @@ func (o *timeOrder) project(b *batch.Batch) *batch.Batch {
 	return batch.Derive(b, o.schema, cols)
 }
 
-// buffer lets rows wait.
+// buffer adds r to the in-memory part of the buffer.
 func (o *timeOrder) buffer(r recentRows) {
 	if 4*len(r.Sel) < r.N {
 		r.Batch = batch.Compact(r.Batch) // frees the memory of the other rows
@@ -131,7 +128,7 @@ func (o *timeOrder) rows(b *batch.Batch) []int32 {
 	return o.all(b.N)
 }
 
-// all returns the numbers below n, which select all rows of a batch.
+// all returns the identity selection for n rows.
 func (o *timeOrder) all(n int) []int32 {
 	for i := len(o.identity); i < n; i++ {
 		o.identity = append(o.identity, int32(i))
@@ -153,12 +150,13 @@ func (o *timeOrder) reset() {
 	o.recent, o.count, o.bytes = o.recent[:0], 0, 0
 }
 
-// advance hands over the rows that a watermark has passed.
+// advance processes the rows that the watermark has passed.
 func (o *timeOrder) advance(watermark base.Time, out operator.Collector) error {
 	last := base.NoTime
 	err := o.waiting.AdvanceHolding(watermark, func(slot, x uint32) error {
 		t := o.waiting.Time(x) - 1
-		// At the end of input, everything is due, which may not fit into memory.
+		// The due rows may not fit in memory, so drain them in batches. Rows with equal times must
+		// stay in one batch for tie-breaking.
 		if t > last && o.due.full() {
 			if err := o.drain(t, out); err != nil {
 				return err
@@ -173,7 +171,7 @@ func (o *timeOrder) advance(watermark base.Time, out operator.Collector) error {
 	return o.drain(watermark, out)
 }
 
-// drain calls the function for all rows before a time.
+// drain calls the function for all buffered rows before until.
 func (o *timeOrder) drain(until base.Time, out operator.Collector) error {
 	parts := o.takeRecent(until)
 	if b := o.due.take(); b != nil {
@@ -225,9 +223,8 @@ func (o *timeOrder) takeRecent(until base.Time) (parts []recentRows) {
 	return parts
 }
 
-// merge returns the rows of several batches in at most two, of which the first has the earlier rows.
-// Batches mostly follow each other in time, so the largest one need not be copied beyond the point from
-// which no other has rows.
+// merge combines parts into at most two batches that do not overlap in time, earliest first. Parts
+// rarely overlap much, so the tail of the largest part is passed on without a copy.
 func (o *timeOrder) merge(parts []recentRows) ([]recentRows, error) {
 	at, latest := 0, base.NoTime
 	for i, r := range parts {

@@ -13,7 +13,7 @@ type timerCell struct {
 	id uint8
 
 	lastChange
-	log []timerChange // of the last call with changes, for undo
+	log []timerChange // undo log of the last call that changed a timer
 }
 
 func (p *process) timer(s *objstate.Timers, id uint8) *timerCell {

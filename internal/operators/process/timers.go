@@ -25,10 +25,11 @@ func (p *process) fireOverdue(out operator.Collector) error {
 	return p.fireBefore(p.watermark, out)
 }
 
-// fireAll fires the timers that are due, including those that are set meanwhile. With evict, the
-// caller holds no slots, so state may be evicted along the way.
+// fireAll fires all due timers, including timers that are set while firing. If evict is set, the
+// caller must hold no slots, because state may be evicted between timers.
 func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out operator.Collector) error {
 	for n := 1; ; n++ {
+		// One watermark can fire timers for more keys than fit in memory.
 		if evict && n%operator.EvictEvery == 0 && !p.keys.Complete() {
 			if err := p.finish(out); err != nil {
 				return err
@@ -45,8 +46,9 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 		p.row, p.now, p.ttlTime = -1, t.At, max(t.At, p.expiryTime)
 		switch {
 		case s == p.wallTimers:
-			// Processing time says nothing about the age of event-time state. Before the first watermark, the latest row does:
-			// state that is written without a time would never expire.
+			// A processing-time timer has no event time, so event-time TTLs use the watermark.
+			// Before the first watermark they use the latest row, because state without a timestamp
+			// would never expire.
 			if p.ttlTime = p.watermark; p.watermark == base.NoTime {
 				p.ttlTime = p.latest
 			}
@@ -71,12 +73,12 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 	}
 }
 
-// lastTime returns the event time that the input had reached when it ended. Timers for the end of time see the state as
-// of then. Otherwise, they would also see expired state that no sweep has removed yet.
+// lastTime returns the event time at which the input ended. Timers set for the end of time evaluate
+// TTLs at that time. Otherwise they would see expired state that has not been swept yet.
 func (p *process) lastTime() base.Time { return max(p.expiryTime, p.latest) }
 
-// advanceTo raises the watermark to the time of the next row, if rows are processed in order of time. Timers
-// before it fire first.
+// advanceTo moves the watermark to the next row's time and fires all earlier timers. It is used
+// only in time order.
 func (p *process) advanceTo(t base.Time, out operator.Collector) error {
 	p.watermark = t
 	if err := p.fireBefore(t, out); err != nil {

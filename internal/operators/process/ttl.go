@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// ttl is the time to live of a piece of state: it expires when it has not been used for length.
+// ttl is a handle's time to live. State expires when it has not been used for length.
 type ttl struct {
 	length base.Time
 	onRead bool // reading counts as use
@@ -14,7 +14,7 @@ type ttl struct {
 	col    int  // column with the time of last use; -1: no TTL
 }
 
-// storedTTL returns the TTL of a state declaration. The caller sets col when it creates the column.
+// ttlOf returns the TTL of a state declaration. The caller sets col when it creates the column.
 func (p *process) ttlOf(d plan.StateDecl) ttl {
 	t := ttl{length: base.Time(d.TTL.Microseconds()), onRead: d.OnRead, wall: d.Clock == plan.ByProcessingTime,
 		col: -1}
@@ -48,7 +48,7 @@ func (t ttl) now(p *process) base.Time {
 	return p.ttlTime
 }
 
-// sweepTime returns the time by which state has expired for every row that is not late.
+// sweepTime returns the time at which sweeps evaluate the TTL. No future call uses an earlier time.
 func (t ttl) sweepTime(p *process) base.Time {
 	if t.wall {
 		return p.wall

@@ -18,8 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// storedTTL returns the TTL of a state. prefix begins the name of the column with the times of last
-// use.
+// storedTTL returns the TTL of a handle whose access time column has the given name prefix.
 func storedTTL(t *operator.StoredTable, d plan.StateDecl, prefix string) (operator.TTLView, error) {
 	x := operator.TTLView{Length: d.TTL, Wall: d.Clock == plan.ByProcessingTime, Col: -1}
 	if d.TTL == 0 {
@@ -33,8 +32,8 @@ func storedTTL(t *operator.StoredTable, d plan.StateDecl, prefix string) (operat
 	return x, nil
 }
 
-// viewValues returns the view of a process function's values. It omits the internal value in which
-// a list keeps its next number.
+// viewValues returns the view of the value handles. It hides the internal index counter of each
+// list.
 func viewValues(t *operator.StoredTable, state []plan.StateDecl) (*operator.View, error) {
 	k, v := operator.ValueRows{}, &operator.View{}
 	for _, d := range state {

@@ -16,9 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// waitingRows is the keyed state of a process function in time order: the rows that were waiting for
-// the watermark at a barrier. An entry belongs to the time after its row, so it is due when no row of
-// the same time can follow. Equal rows of a key share an entry.
+// waitingRows is the checkpointed part of the reorder buffer. A row with event time t is stored at
+// t+1, so it becomes due only when no other row with time t can arrive. Duplicate rows share an
+// entry.
 type waitingRows struct {
 	*objstate.TimedEntries
 	keys    *objstate.Keys
@@ -28,11 +28,10 @@ type waitingRows struct {
 	id      [8]byte
 }
 
-// waitingTable is the kind of table that holds them, and its name behind that of the operator.
+// waitingTable is both the kind and the name suffix of the reorder buffer's table.
 const waitingTable = "waiting"
 
-// waitingSchema is the columns of an entry: the row as Codec encodes it, and how many of them
-// there are.
+// waitingSchema describes an entry: the encoded row and its count.
 var waitingSchema = segment.Schema{{Name: "row", Type: arrow.BinaryTypes.Binary}, {Name: "copies", Type: types.Int64}}
 
 // waitingWidth is the width of the narrowest periods of waiting rows, in microseconds. Most rows wait
@@ -56,8 +55,8 @@ func (w *waitingRows) add(b *batch.Batch) {
 	rows, copies := &w.Cols[0], &w.Cols[1]
 	for k, slot := range w.slots {
 		row := w.encoded.At(k)
-		// The hash tells the rows of a key and time apart. If two have the same, the second one gets the
-		// next free number.
+		// Rows with the same key and time are identified by their hash. Linear probing resolves
+		// collisions.
 		for id := rowkey.HashOf(row); ; id++ {
 			binary.BigEndian.PutUint64(w.id[:], id)
 			x := w.Put(slot, base.Time(b.Times[b.Sel[k]])+1, w.id[:])
@@ -72,12 +71,12 @@ func (w *waitingRows) add(b *batch.Batch) {
 	}
 }
 
-// rowBuilder collects rows from state in a batch.
+// rowBuilder decodes stored rows into a batch.
 type rowBuilder struct {
 	waiting *waitingRows
 	schema  *arrow.Schema
 	columns *batch.Builder
-	places  []int // of all columns
+	places  []int // the identity mapping of columns
 	data    batch.Rows
 }
 

@@ -16,11 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// waitingView shows the rows that wait for the watermark, with their event time and the number of equal
-// rows.
+// waitingView shows the rows of the reorder buffer, with their event times and counts.
 type waitingView struct {
 	content *rowstore.Codec
-	places  []int // by column of the row: its place behind the event time; -1: it belongs to the key
+	places  []int // by stored column: its index among the value columns, or -1 for a key column
 	shown   int
 }
 
