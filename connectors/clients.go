@@ -3,6 +3,7 @@ package connectors
 import (
 	"errors"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -23,7 +24,7 @@ type sharedClient struct {
 	err    error
 }
 
-var errClosed = errors.New("the source is closed, and shares no more values")
+var errClosed = errors.New("the source is closed")
 
 // Of returns the Env.SharedClient function for a source.
 func (v *SharedClients) Of(source string) func(name string, open func() (io.Closer, error)) (io.Closer, error) {
@@ -43,7 +44,7 @@ func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client
 		<-x.ready
 		return x.client, x.err
 	}
-	x := &sharedClient{ready: make(chan struct{}), err: errors.New("opening the shared value panicked")}
+	x := &sharedClient{ready: make(chan struct{}), err: errors.New("opening the shared client panicked")}
 	if v.byKey == nil {
 		v.byKey = map[clientKey]*sharedClient{}
 	}
@@ -76,8 +77,8 @@ func (v *SharedClients) Close() error {
 	v.opened, v.byKey, v.closed = nil, nil, true
 	v.mu.Unlock()
 	var errs []error
-	for i := len(opened) - 1; i >= 0; i-- {
-		errs = append(errs, opened[i].Close())
+	for _, client := range slices.Backward(opened) {
+		errs = append(errs, client.Close())
 	}
 	return errors.Join(errs...)
 }

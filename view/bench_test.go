@@ -67,6 +67,8 @@ func million(b *testing.B) objstore.Bucket {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { bucket.Close() })
+	ctx, cancel := context.WithCancel(b.Context())
+	defer cancel()
 	var seen atomic.Int64
 	job := sabot.NewJob("seen")
 	sabot.Process(job.Source("in", numbers{1 << 20}).KeyBy("k"), "all", func(p *sabot.Proc[int64, number, nothing]) {
@@ -75,18 +77,12 @@ func million(b *testing.B) objstore.Bucket {
 		p.OnRow(func(n number) error {
 			v.Put(n.K * 3)
 			w.Put(fmt.Sprint("the word of ", n.K))
-			seen.Add(1)
+			if seen.Add(1) == 1<<20 {
+				cancel() // the final checkpoint contains all rows
+			}
 			return nil
 		})
 	}).Sink("none", callback.Committed(func(context.Context, connectors.OutputID, []nothing) error { return nil }))
-	ctx, cancel := context.WithCancel(b.Context())
-	defer cancel()
-	go func() {
-		for seen.Load() < 1<<20 && ctx.Err() == nil {
-			time.Sleep(time.Millisecond) // until all rows are in the state; the final checkpoint contains them
-		}
-		cancel()
-	}()
 	if _, err := run.Run(ctx, job, run.Options{Store: bucket, Checkpoint: 200 * time.Millisecond}); ctx.Err() == nil {
 		b.Fatal(err)
 	}

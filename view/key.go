@@ -95,13 +95,13 @@ func (t Table) keyValue(f arrow.Field, x any) (types.Value, error) {
 // ParseKey converts a key from text to the values that Get expects. "null" is null. Times are RFC
 // 3339 or dates, and bytes are hexadecimal after 0x. Text in double quotes is read as a JSON
 // string, so that "null" in quotes is a string.
-func (t Table) ParseKey(texts ...string) ([]any, error) {
+func (t Table) ParseKey(values ...string) ([]any, error) {
 	fields := append(append([]arrow.Field{}, t.Key...), t.More...)
-	if len(texts) < len(t.Key) || len(texts) > len(fields) {
-		return nil, t.badKey("has %d values, want %s", len(texts), t.keyText())
+	if len(values) < len(t.Key) || len(values) > len(fields) {
+		return nil, t.badKey("has %d values, want %s", len(values), t.keyText())
 	}
-	out := make([]any, len(texts))
-	for i, s := range texts {
+	out := make([]any, len(values))
+	for i, s := range values {
 		var err error
 		if out[i], err = parseValue(fields[i].Type, s); err != nil {
 			return nil, t.badKey("column %q: %q is not of type %s: %v", fields[i].Name, s, fields[i].Type, err)

@@ -3,12 +3,13 @@ package conntest
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Discoverer checks split discovery. Open returns a new source over the same data at each call.
@@ -19,7 +20,7 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 	if err != nil {
 		t.Fatalf("Describe: %v", err)
 	}
-	s := &suite{open: func() connectors.Source { return open() }, schema: schema, shared: connectors.SharedClients{}}
+	s := &suite{open: func() connectors.Source { return open() }, schema: schema}
 	defer s.close(t)
 	same := s.discover(t, open(), known)
 	if added := without(same, known); len(added) > 0 {
@@ -30,9 +31,10 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		want := content{rows: rowsOf(t, schema, rows)}
 		rows.Release()
 		var added []connectors.Split
-		for last := time.Now(); len(added) == 0 && time.Since(last) < timeout; time.Sleep(10 * time.Millisecond) {
+		tier.Wait(t, "the new split", func() bool {
 			added = without(s.discover(t, open(), known), known)
-		}
+			return len(added) > 0
+		})
 		if len(added) != 1 {
 			t.Fatalf("one split was added, but Discover returned %v besides the known ones", idsOf(added))
 		}
@@ -40,7 +42,7 @@ func Discoverer(t *testing.T, open func() connectors.Discoverer, grow func(t *te
 		// point.
 		s.splits = added
 		got := s.read(t, schema, 0, "", 7, &want)
-		if diff := cmp.Diff(want.rows, got.rows, emptyIsNil); diff != "" {
+		if diff := cmp.Diff(want.rows, got.rows, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("rows of the new split %q (-want +got):\n%s", added[0].ID, diff)
 		}
 		known = append(known, added...)

@@ -1,7 +1,6 @@
 package conntest
 
 import (
-	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,28 +52,16 @@ func project(from, to *arrow.Schema, rows []string) []string {
 	return out
 }
 
-// projections yields selections of columns: all, reversed, every other one, and only the last.
-func projections(schema *arrow.Schema) iter.Seq2[string, *arrow.Schema] {
-	return func(yield func(string, *arrow.Schema) bool) {
-		all := schema.Fields()
-		var odd []arrow.Field
-		for i := 1; i < len(all); i += 2 {
-			odd = append(odd, all[i])
-		}
-		reversed := slices.Clone(all)
-		slices.Reverse(reversed)
-		choices := []struct {
-			name   string
-			fields []arrow.Field
-		}{{"all columns", all}, {"columns reversed", reversed}, {"every other column", odd},
-			{"last column", all[len(all)-1:]}}
-		for i, c := range choices {
-			if i > 0 && (len(all) < 2 || len(c.fields) == 0) {
-				continue
-			}
-			if !yield(c.name, arrow.NewSchema(c.fields, nil)) {
-				return
-			}
-		}
+// projections returns the column selections with which a source is read, by name.
+func projections(schema *arrow.Schema) map[string][]arrow.Field {
+	all := schema.Fields()
+	out := map[string][]arrow.Field{"all columns": all}
+	if len(all) > 1 {
+		out["last column"], out["columns reversed"] = all[len(all)-1:], slices.Clone(all)
+		slices.Reverse(out["columns reversed"])
 	}
+	for i := 1; i < len(all); i += 2 {
+		out["every other column"] = append(out["every other column"], all[i])
+	}
+	return out
 }

@@ -33,7 +33,7 @@ func Sink(t *testing.T, open func(t *testing.T) Destination, rows arrow.RecordBa
 	t.Run("same id at the same time", func(t *testing.T) { sameIDConcurrently(t, open(t), rows) })
 	t.Run("other ids", func(t *testing.T) { otherIDs(t, open(t), rows) })
 	t.Run("in order", func(t *testing.T) { inOrder(t, open(t), rows) })
-	t.Run("ended context", func(t *testing.T) { publishCanceled(t, open(t), rows) })
+	t.Run("canceled context", func(t *testing.T) { publishCanceled(t, open(t), rows) })
 	t.Run("extreme values", func(t *testing.T) { extremeValues(t, open(t), rows.Schema()) })
 	t.Run("sweep", func(t *testing.T) { sweep(t, open(t), rows) })
 	t.Run("owners", func(t *testing.T) { owners(t, open(t), rows) })
@@ -150,7 +150,7 @@ func publishCanceled(t *testing.T, d Destination, rows arrow.RecordBatch) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := d.Open().Publish(ctx, firstID(), rows); err == nil {
-		t.Error("Publish by an ended context: no error")
+		t.Error("Publish with a canceled context: no error")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -56,12 +57,13 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 			t.Fatalf("rows of all splits (-want +got):\n%s", d)
 		}
 	}
-	for name, p := range projections(schema) {
+	for name, fields := range projections(schema) {
+		p := arrow.NewSchema(fields, nil)
 		for _, n := range sizes {
 			t.Run(fmt.Sprintf("%s/%d rows", name, n), func(t *testing.T) { s.resume(t, p, n) })
 		}
 	}
-	t.Run("ended context", s.canceledContext)
+	t.Run("canceled context", s.canceledContext)
 	t.Run("Close", s.closes)
 	t.Run("changed version", s.changedVersion)
 }
@@ -92,7 +94,7 @@ func checkDescription(t *testing.T, open func() connectors.Source, schema *arrow
 	resumed := env(0)
 	resumed.Known = &connectors.Known{Schema: schema, Splits: splits}
 	if _, known, err := open().Describe(t.Context(), resumed); err != nil || !cmp.Equal(splits, known) {
-		t.Errorf("Describe of a run that goes on: splits (-want +got):\n%s%v", cmp.Diff(splits, known), err)
+		t.Errorf("Describe of a resumed run: splits (-want +got):\n%s%v", cmp.Diff(splits, known), err)
 	}
 }
 
@@ -116,7 +118,7 @@ func (s *suite) env(maxRows int) connectors.Env {
 // close closes the readers' shared clients.
 func (s *suite) close(t *testing.T) {
 	if err := s.shared.Close(); err != nil {
-		t.Errorf("closing the values that readers shared: %v", err)
+		t.Errorf("close the shared clients: %v", err)
 	}
 }
 
@@ -236,20 +238,13 @@ func (s *suite) resume(t *testing.T, schema *arrow.Schema, n int) {
 
 func compare(t *testing.T, what string, want, got content) {
 	t.Helper()
-	if d := cmp.Diff(want.rows, got.rows, emptyIsNil); d != "" {
+	if d := cmp.Diff(want.rows, got.rows, cmpopts.EquateEmpty()); d != "" {
 		t.Errorf("%s: rows (-want +got):\n%s", what, d)
 	}
-	if d := cmp.Diff(want.bad, got.bad, emptyIsNil); d != "" {
+	if d := cmp.Diff(want.bad, got.bad, cmpopts.EquateEmpty()); d != "" {
 		t.Errorf("%s: bad records (-want +got):\n%s", what, d)
 	}
 }
-
-var emptyIsNil = cmp.Transformer("emptyIsNil", func(v []string) []string {
-	if len(v) == 0 {
-		return nil
-	}
-	return v
-})
 
 // read reads a split to its end. An unbounded split ends when it has returned as many rows as
 // expect has.

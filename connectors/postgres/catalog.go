@@ -216,7 +216,7 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []st
 		return nil, err
 	}
 	if t == nil {
-		return nil, invalid("table %s does not exist in %s, or user %s may not see its schema. If it was renamed, rename it "+
+		return nil, invalid("table %s does not exist in %s, or user %s cannot access its schema. If it was renamed, rename it "+
 			"back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(), db.Config().User)
 	}
 	c, encoded := &catalog{table: t}, ""

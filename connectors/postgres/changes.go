@@ -117,11 +117,11 @@ func (t *capture) differs(r relation) string {
 		}
 		if logged := r.types[i]; !t.at.Resync && logged.id != c.Type &&
 			!arrow.TypeEqual(arrowType(logged.id, logged.modifier), c.arrowType()) {
-			return fmt.Sprintf("the log has another type for column %s of table %s", c.Name, t.source.Table)
+			return fmt.Sprintf("the log has a different type for column %s of table %s", c.Name, t.source.Table)
 		}
 	}
 	if key := t.at.Table.Key; !t.source.InsertsOnly && !r.full && (len(key) == 0 || !containsAll(r.identity, key)) {
-		return fmt.Sprintf("the log has another key or replica identity for table %s", t.source.Table)
+		return fmt.Sprintf("the log has a different key or replica identity for table %s", t.source.Table)
 	}
 	return ""
 }

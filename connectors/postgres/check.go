@@ -78,8 +78,9 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	schema := ""
 	if t == nil {
 		given, name := splitName(s.Table)
-		if schema, err = schemaOr(ctx, db, given); err != nil {
-			return err
+		err := db.QueryRow(ctx, "select coalesce(nullif($1, ''), current_schema()::text, 'public')", given).Scan(&schema)
+		if err != nil {
+			return fmt.Errorf("find the current schema: %w", err)
 		}
 		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key), "table %s does not exist in %s", s.Table,
 			s.database())
@@ -118,7 +119,7 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	// Create tables last, so that a failed check leaves the database unchanged.
 	for _, sql := range missing.sql {
 		if _, err := db.Exec(ctx, sql); err != nil {
-			return invalid("create a table in %s: %w. Run this SQL as a user who may:\n\n%s;\n", s.database(), err, sql)
+			return invalid("create a table in %s: %w. Run this SQL as a user with the CREATE privilege:\n\n%s;\n", s.database(), err, sql)
 		}
 	}
 	if err := s.warnMissingRows(ctx, db, env, schema, t == nil); err != nil {
@@ -130,22 +131,6 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	return nil
 }
 
-// schemaOr returns the schema in which a new table is created.
-func schemaOr(ctx context.Context, db *pgx.Conn, given string) (string, error) {
-	if given != "" {
-		return given, nil
-	}
-	var schema *string
-	err := db.QueryRow(ctx, "select current_schema()::text").Scan(&schema)
-	if err == nil && schema == nil {
-		return "public", nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("find the current schema: %w", err)
-	}
-	return *schema, nil
-}
-
 func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns []int) {
 	written := map[string]bool{}
 	for _, i := range columns {
@@ -153,7 +138,7 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 		written[field.Name] = true
 		switch c := t.column(field.Name); {
 		case c == nil:
-			f.add(fmt.Sprintf("alter table %s add column %s %s", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(field.Name),
+			f.add(fmt.Sprintf("alter table %s add column %s %s", t.display(), quoteIfNeeded(field.Name),
 				typeFor(field.Type)), "table %s has no column %q", s.Table, field.Name)
 		case c.generated: // the table computes the value itself
 		case !c.accepts(field.Type):
@@ -163,8 +148,8 @@ func (s *Sink) checkColumns(f *findings, t *table, rows *arrow.Schema, columns [
 	}
 	for _, c := range t.columns {
 		if c.notNull && !c.hasDefault && !written[c.name] {
-			f.add(fmt.Sprintf("alter table %s alter column %s drop not null", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(c.name)),
-				"column %q of table %s must not be null, but the rows do not have it", c.name, s.Table)
+			f.add(fmt.Sprintf("alter table %s alter column %s drop not null", t.display(), quoteIfNeeded(c.name)),
+				"column %q of table %s is NOT NULL without a default, but the job does not write it", c.name, s.Table)
 		}
 	}
 }
@@ -174,17 +159,14 @@ func (s *Sink) checkKey(f *findings, t *table, d *destination) {
 	if len(s.Key) == 0 {
 		return
 	}
-	want := slices.Sorted(slices.Values(s.Key))
-	if !d.defers(s.Key) && !slices.ContainsFunc(t.unique, func(u []string) bool {
-		return slices.Equal(slices.Sorted(slices.Values(u)), want)
-	}) {
-		f.add(fmt.Sprintf("create unique index on %s (%s)", quoteIfNeeded(t.schema, t.name), nameList(s.Key)),
+	if !hasIndexOn(d.deferrable, s.Key) && !hasIndexOn(t.unique, s.Key) {
+		f.add(fmt.Sprintf("create unique index on %s (%s)", t.display(), nameList(s.Key)),
 			"table %s has no unique index on the key (%s)", s.Table, strings.Join(s.Key, ", "))
 	}
 	for _, k := range s.Key {
 		if c := t.column(k); c != nil && !c.notNull {
-			f.add(fmt.Sprintf("alter table %s alter column %s set not null", quoteIfNeeded(t.schema, t.name), quoteIfNeeded(k)),
-				"column %q of the key may be null in table %s, and no null equals another", k, s.Table)
+			f.add(fmt.Sprintf("alter table %s alter column %s set not null", t.display(), quoteIfNeeded(k)),
+				"key column %q of table %s must be NOT NULL", k, s.Table)
 		}
 	}
 }
@@ -199,7 +181,7 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 	}
 	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
 		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(cmp.Or(db.Config().Database, user)), quoteIfNeeded(user)),
-			"user %s may not create temporary tables", user)
+			"user %s lacks permission to create temporary tables", user)
 	}
 	return requirePrivileges(ctx, db, f, t, privileges...)
 }
@@ -207,20 +189,15 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 // requirePrivileges adds a finding if the user lacks any of the privileges on a table.
 func requirePrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, privileges ...string) error {
 	var lacks []string
-	for _, r := range privileges {
-		var may bool
-		err := db.QueryRow(ctx, "select has_table_privilege($1::bigint::oid, $2)", int64(t.oid), r).Scan(&may)
-		if err != nil {
-			return fmt.Errorf("read the rights on table %s: %w", t.name, err)
-		}
-		if !may {
-			lacks = append(lacks, r)
-		}
+	err := db.QueryRow(ctx, `select array(select p from unnest($2::text[]) p
+		where not has_table_privilege($1::bigint::oid, p))`, int64(t.oid), privileges).Scan(&lacks)
+	if err != nil {
+		return fmt.Errorf("read the privileges on table %s: %w", t.name, err)
 	}
 	if len(lacks) > 0 {
-		f.add(fmt.Sprintf("grant %s on %s to %s", strings.Join(lacks, ", "), quoteIfNeeded(t.schema, t.name),
-			quoteIfNeeded(db.Config().User)), "user %s lacks the right to %s on table %s", db.Config().User,
-			strings.Join(lacks, ", "), quoteIfNeeded(t.schema, t.name))
+		f.add(fmt.Sprintf("grant %s on %s to %s", strings.Join(lacks, ", "), t.display(),
+			quoteIfNeeded(db.Config().User)), "user %s lacks permission to %s on table %s", db.Config().User,
+			strings.Join(lacks, ", "), t.display())
 	}
 	return nil
 }

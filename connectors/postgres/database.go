@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -15,13 +18,16 @@ import (
 )
 
 // database holds the connection settings.
-type database struct{ url, passwordFile string }
+type database struct {
+	url, passwordFile string
+	settings          map[string]string // session parameters that override the URL
+}
 
 // config returns the settings for a new connection. It rereads the password file each time, so that
 // passwords can be rotated while the job runs.
 func (d database) config() (*pgx.ConnConfig, error) {
 	if d.url == "" {
-		return nil, invalid("the url is empty: use one such as postgres://user@host/database")
+		return nil, invalid("the url option is required, for example postgres://user@host/database")
 	}
 	c, err := pgx.ParseConfig(d.url)
 	if err != nil {
@@ -37,6 +43,7 @@ func (d database) config() (*pgx.ConnConfig, error) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "sabot"
 	}
+	maps.Copy(c.RuntimeParams, d.settings)
 	// Arrow strings are UTF-8. The server converts them from and to the encoding of the database.
 	c.RuntimeParams["client_encoding"] = "UTF8"
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
@@ -111,9 +118,15 @@ func sqlState(err error) string {
 
 // SQLSTATE codes that need special handling.
 const (
-	lockNotAvailable = "55P03"
-	objectInUse      = "55006"
-	undefinedTable   = "42P01"
+	lockNotAvailable    = "55P03"
+	objectInUse         = "55006"
+	undefinedTable      = "42P01"
+	undefinedColumn     = "42703"
+	duplicateObject     = "42710"
+	limitExceeded       = "53400"
+	foreignKeyViolation = "23503"
+	uniqueViolation     = "23505"
+	exclusionViolation  = "23P01"
 )
 
 // permanent reports whether retrying a statement is pointless: after a data exception (class 22), a
@@ -130,31 +143,19 @@ func identifier(names ...string) string { return pgx.Identifier(names).Sanitize(
 func quoteIfNeeded(names ...string) string {
 	out := make([]string, len(names))
 	for i, n := range names {
-		if out[i] = n; !isPlain(n) {
+		if out[i] = n; !bareName.MatchString(n) || slices.Contains(reserved, n) {
 			out[i] = identifier(n)
 		}
 	}
 	return strings.Join(out, ".")
 }
 
-func isPlain(name string) bool {
-	for i, r := range name {
-		if r != '_' && (r < 'a' || r > 'z') && (i == 0 || r < '0' || r > '9') {
-			return false
-		}
-	}
-	return name != "" && !reserved[name]
-}
-
 // reserved lists the SQL keywords that are likely to be used as column or table names.
-var reserved = map[string]bool{"all": true, "analyse": true, "analyze": true, "and": true, "any": true, "array": true,
-	"as": true, "asc": true, "both": true, "case": true, "cast": true, "check": true, "collate": true, "column": true,
-	"constraint": true, "create": true, "default": true, "desc": true, "distinct": true, "do": true, "else": true,
-	"end": true, "except": true, "false": true, "fetch": true, "for": true, "foreign": true, "from": true,
-	"grant": true,
-	"group": true, "having": true, "in": true, "initially": true, "into": true, "lateral": true, "leading": true,
-	"limit": true, "not": true, "null": true, "offset": true, "on": true, "only": true, "or": true, "order": true,
-	"placing": true, "primary": true, "references": true, "returning": true, "select": true, "some": true,
-	"symmetric": true, "table": true, "then": true, "to": true, "trailing": true, "true": true, "union": true,
-	"unique": true, "user": true, "using": true, "variadic": true, "when": true, "where": true, "window": true,
-	"with": true}
+var reserved = strings.Fields(`
+	all analyse analyze and any array as asc both case cast check collate column constraint create
+	default desc distinct do else end except false fetch for foreign from grant group having in
+	initially into lateral leading limit not null offset on only or order placing primary references
+	returning select some symmetric table then to trailing true union unique user using variadic when
+	where window with`)
+
+var bareName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)

@@ -14,17 +14,17 @@ import (
 
 // destination is the definition of a sink's table, as far as it affects how rows are written.
 type destination struct {
-	schema, name string
-	columns      []targetColumn
-	checks       []checkConstraint
-	indexes      [][]string // the columns of each B-tree index, whose entries have a size limit
-	deferrable   [][]string // the columns of each deferrable unique constraint
-	uniques      int        // number of unique indexes and exclusion constraints
-	utf8         bool       // the database can store every character
-	temporary    bool       // the user may create temporary tables
-	rewritten    bool       // a trigger may change rows before constraints are checked
-	referenced   bool       // a foreign key of the table points to the table itself
-	cascades     bool       // a foreign key to the table has an "on delete" action
+	tableName
+	columns    []targetColumn
+	checks     []checkConstraint
+	indexes    [][]string // the columns of each B-tree index, whose entries have a size limit
+	deferrable [][]string // the columns of each deferrable unique constraint
+	uniques    int        // number of unique indexes and exclusion constraints
+	utf8       bool       // the database can store every character
+	temporary  bool       // the user may create temporary tables
+	rewritten  bool       // a trigger may change rows before constraints are checked
+	referenced bool       // a foreign key of the table points to the table itself
+	cascades   bool       // a foreign key to the table has an "on delete" action
 }
 
 // targetColumn is a column of a destination.
@@ -114,7 +114,7 @@ func (s *Sink) describe(ctx context.Context, db *pgx.Conn) (*destination, error)
 	if t == nil {
 		return nil, sabot.Permanent(fmt.Errorf("table %s does not exist in %s", s.Table, s.database()))
 	}
-	d := &destination{schema: t.schema, name: t.name}
+	d := &destination{tableName: t.tableName}
 	if err := d.read(ctx, db, int64(t.oid)); err != nil {
 		return nil, fmt.Errorf("read the definition of table %s: %w", s.Table, err)
 	}
@@ -154,12 +154,9 @@ func (d *destination) read(ctx context.Context, db *pgx.Conn, oid int64) error {
 	return err
 }
 
-// sql returns the quoted name of the table.
-func (d *destination) sql() string { return identifier(d.schema, d.name) }
-
-// defers reports whether a deferrable constraint enforces a key.
-func (d *destination) defers(key []string) bool {
-	return slices.ContainsFunc(d.deferrable, func(columns []string) bool {
+// hasIndexOn reports whether one of the indexes has exactly the columns of key, in any order.
+func hasIndexOn(indexes [][]string, key []string) bool {
+	return slices.ContainsFunc(indexes, func(columns []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(columns)), slices.Sorted(slices.Values(key)))
 	})
 }

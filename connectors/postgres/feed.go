@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -81,6 +80,7 @@ func newFeed(env connectors.Env, tables []connectors.CapturedTable) *feed {
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(env.Job), cmp.Or(first.process, process)
+	f.db.settings = captureSettings
 	return f
 }
 
@@ -104,7 +104,7 @@ func (f *feed) run(ctx context.Context) {
 				backoff = 100 * time.Millisecond
 			}
 			f.outage.Store(&outage{since, err})
-			f.log.Warn("reading from Postgres failed, trying again", "slot", f.slot, "wait", backoff, "error", err)
+			f.log.Warn("reading from Postgres failed; retrying", "slot", f.slot, "wait", backoff, "error", err)
 			f.err = wall.Sleep(ctx, backoff)
 		}
 	}
@@ -115,7 +115,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if err := f.rewind(); err != nil {
 		return err
 	}
-	if f.queries, err = f.connect(ctx); err != nil {
+	if f.queries, err = f.db.connect(ctx); err != nil {
 		return err
 	}
 	defer closeNow(f.queries)
@@ -230,49 +230,24 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 	return err
 }
 
-// outputFormats are the session settings that determine the text form of values.
-var outputFormats = map[string]string{
-	"datestyle":          "ISO",
-	"intervalstyle":      "postgres",
-	"timezone":           "UTC",
-	"extra_float_digits": "1",
-	"bytea_output":       "hex",
-}
-
-// config returns connection settings under which queries and the log format values identically, and
-// neither a timeout nor row-level security can truncate a snapshot.
-func (f *feed) config() (*pgx.ConnConfig, error) {
-	c, err := f.db.config()
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(c.RuntimeParams, outputFormats)
-	maps.Copy(c.RuntimeParams, map[string]string{
-		"standard_conforming_strings":         "on",
-		"row_security":                        "off",
-		"statement_timeout":                   "0",
-		"idle_in_transaction_session_timeout": "0",
-		"jit":                                 "off",
-	})
-	return c, nil
-}
-
-// connect opens a connection for queries.
-func (f *feed) connect(ctx context.Context) (*pgx.Conn, error) {
-	c, err := f.config()
-	if err != nil {
-		return nil, err
-	}
-	conn, err := pgx.ConnectConfig(ctx, c)
-	if err != nil {
-		return nil, sabot.WithKind(kindOf(err), fmt.Errorf("connect to %s: %w", f.db, rootCause(err)))
-	}
-	return conn, nil
+// captureSettings make queries and the log format values identically. They also keep timeouts and
+// row-level security from truncating a snapshot.
+var captureSettings = map[string]string{
+	"datestyle":                           "ISO",
+	"intervalstyle":                       "postgres",
+	"timezone":                            "UTC",
+	"extra_float_digits":                  "1",
+	"bytea_output":                        "hex",
+	"standard_conforming_strings":         "on",
+	"row_security":                        "off",
+	"statement_timeout":                   "0",
+	"idle_in_transaction_session_timeout": "0",
+	"jit":                                 "off",
 }
 
 // replication opens a connection for replication commands.
 func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
-	c, err := f.config()
+	c, err := f.db.config()
 	if err != nil {
 		return nil, err
 	}

@@ -166,8 +166,8 @@ func TestMirror(t *testing.T) {
 	defer v.Kill(last)
 	const differences = `select count(*) from (select * from original except select * from mirror) a
 		full join (select * from mirror except select * from original) b on a.id = b.id`
-	differ, patience := int64(1), 30*time.Second+time.Duration(v.Kills+v.Freezes)*3*time.Second // the more kills, the more is left
-	for end := time.Now().Add(patience); differ > 0 && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+	differ, timeout := int64(1), 30*time.Second+time.Duration(v.Kills+v.Freezes)*3*time.Second // the more kills, the more is left
+	for end := time.Now().Add(timeout); differ > 0 && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		differ = db.Int(differences)
 	}
 	if differ > 0 {

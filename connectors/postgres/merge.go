@@ -14,11 +14,6 @@ import (
 // numberColumn holds a staged row's sequence number. The last row of a key wins.
 const numberColumn = "_sabot_row"
 
-const (
-	uniqueViolation    = "23505"
-	exclusionViolation = "23P01"
-)
-
 // noNestedLoops precedes joins whose inner side has neither statistics nor an index, and that
 // would take quadratic time if the planner underestimated them.
 const noNestedLoops = "set local enable_nestloop = off; set local jit = off; "
@@ -42,6 +37,8 @@ func sqlList(format, separator string, names []string) string {
 	}
 	return strings.Join(out, separator)
 }
+
+func quoteList(names []string) string { return sqlList("%s", ", ", names) }
 
 func (m merge) staged() string { return tempTable("rows", m.table.sql(), m.columns) }
 
@@ -68,7 +65,7 @@ func (m merge) last(deletes bool) string {
 	}
 	return fmt.Sprintf(`(select * from (select distinct on (%[1]s) * from %[2]s where %[3]s >= %[4]d
 		order by %[1]s, %[3]s desc) l where %[5]s = %[6]t) s`,
-		sqlList("%s", ", ", m.key), m.staged(), numberColumn, m.from, connectors.OpColumn, deletes)
+		quoteList(m.key), m.staged(), numberColumn, m.from, connectors.OpColumn, deletes)
 }
 
 func (m merge) spelled() []string {
@@ -84,7 +81,7 @@ func (m merge) spelling(relation string) string {
 // distinct keys and does not order their rows, so a key is deleted only if no spelling ends with a
 // write.
 func (m merge) lastSpelled(deletes bool) string {
-	key := sqlList("%s", ", ", m.key)
+	key := quoteList(m.key)
 	each := fmt.Sprintf(`(select distinct on (%[1]s, %[2]s) * from %[3]s r where %[4]s >= %[5]d
 		order by %[1]s, %[2]s, %[4]s desc) l`, key, m.spelling("r"), m.staged(), numberColumn, m.from)
 	if deletes {
@@ -130,10 +127,10 @@ func (m merge) updated() []string {
 // the given common table expressions.
 func (m merge) upsert(where string, with ...string) string {
 	sql := fmt.Sprintf("insert into %s (%s) overriding system value select %[2]s from %s where %s",
-		m.table.sql(), sqlList("%s", ", ", m.inserted()), m.last(false), where)
-	key := sqlList("%s", ", ", m.key)
+		m.table.sql(), quoteList(m.inserted()), m.last(false), where)
+	key := quoteList(m.key)
 	switch updated := m.updated(); {
-	case m.table.defers(m.key): // "on conflict" does not support such a key
+	case hasIndexOn(m.table.deferrable, m.key): // "on conflict" does not support such a key
 		sql += fmt.Sprintf(" and not exists (select from %s t where %s)", m.table.sql(), m.sameKey())
 		if len(updated) > 0 {
 			with = append(with, fmt.Sprintf("updated as (update %s t set %s from %s where %s and %s)",
@@ -245,7 +242,7 @@ func (m merge) reinsert() string {
 		fmt.Sprintf("removed as (delete from %s t where %s returning 1)", m.table.sql(), m.removed()),
 		fmt.Sprintf("moved as (delete from %s t where %s returning t.*)", m.table.sql(), m.changed(moving)),
 		fmt.Sprintf("back as (insert into %s (%s) overriding system value select %s from moved t, %s where %s and %s)",
-			m.table.sql(), sqlList("%s", ", ", columns), values, m.last(false), m.sameKey(), afterDeletes))
+			m.table.sql(), quoteList(columns), values, m.last(false), m.sameKey(), afterDeletes))
 }
 
 // park returns statements that replace the unique values that are about to change with
@@ -259,7 +256,7 @@ func (m merge) park() (sql string) {
 		for _, where := range []string{m.changed([]string{c.name}), m.removed()} {
 			sql += fmt.Sprintf(`update %[1]s t set %[2]s = (%[3]s)::%[4]s
 				from (select %[5]s, row_number() over () as %[6]s from %[1]s t where %[7]s) s where %[8]s;`,
-				m.table.sql(), identifier(c.name), value, c.sqlType, sqlList("%s", ", ", m.key), numberColumn,
+				m.table.sql(), identifier(c.name), value, c.sqlType, quoteList(m.key), numberColumn,
 				where, m.sameKey())
 		}
 	}

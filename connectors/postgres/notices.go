@@ -64,7 +64,7 @@ func (s *Sink) warnRounding(env connectors.Env, d *destination, rows *arrow.Sche
 		}
 		env.Notice(fmt.Sprintf("Warning: column %q of table %s is %s, so the job's %s values may lose precision. "+
 			"If that is intended, cast them in a select. Otherwise run: alter table %s alter column %s type %s;",
-			c.name, s.Table, c.baseType, types.Name(from), quoteIfNeeded(d.schema, d.name), quoteIfNeeded(c.name), wider))
+			c.name, s.Table, c.baseType, types.Name(from), d.display(), quoteIfNeeded(c.name), wider))
 	}
 }
 

@@ -1,13 +1,14 @@
 package postgres
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"time"
 )
 
 // errMessage reports a protocol violation.
-var errMessage = errors.New("the server sent a message that this program does not understand")
+var errMessage = errors.New("malformed replication message from the server")
 
 // The message types of pgoutput.
 const (
@@ -37,44 +38,23 @@ func (w *wire) bytes(n int) []byte {
 	return out
 }
 
-func (w *wire) uint8() byte {
-	if b := w.bytes(1); b != nil {
-		return b[0]
+// fixed is like bytes, but returns zeros after the end of the message.
+func (w *wire) fixed(n int) []byte {
+	if b := w.bytes(n); b != nil {
+		return b
 	}
-	return 0
+	return make([]byte, 8)
 }
 
-func (w *wire) uint16() int {
-	if b := w.bytes(2); b != nil {
-		return int(binary.BigEndian.Uint16(b))
-	}
-	return 0
-}
-
-func (w *wire) uint32() uint32 {
-	if b := w.bytes(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (w *wire) uint64() uint64 {
-	if b := w.bytes(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
+func (w *wire) uint8() byte    { return w.fixed(1)[0] }
+func (w *wire) uint16() int    { return int(binary.BigEndian.Uint16(w.fixed(2))) }
+func (w *wire) uint32() uint32 { return binary.BigEndian.Uint32(w.fixed(4)) }
+func (w *wire) uint64() uint64 { return binary.BigEndian.Uint64(w.fixed(8)) }
 
 func (w *wire) cstring() string {
-	for i, c := range w.b {
-		if c == 0 {
-			s := string(w.b[:i])
-			w.b = w.b[i+1:]
-			return s
-		}
-	}
-	w.b, w.short = nil, true
-	return ""
+	s := w.bytes(bytes.IndexByte(w.b, 0))
+	w.bytes(1)
+	return string(s)
 }
 
 func (w *wire) err() error {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -94,13 +93,10 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	return s.finish(w, err)
 }
 
-const (
-	foreignKeyViolation = "23503"
-	// conflictRetries bounds the retries after a foreign key violation or key collision, to about
-	// 13 seconds. Another publisher may be about to insert the missing row or delete the colliding
-	// row.
-	conflictRetries = 8
-)
+// conflictRetries bounds the retries after a foreign key violation or key collision, to about
+// 13 seconds. Another publisher may be about to insert the missing row or delete the colliding
+// row.
+const conflictRetries = 8
 
 // finish releases a connection, and classifies err as retryable or permanent.
 func (s *Sink) finish(w *writer, err error) error {
@@ -110,7 +106,7 @@ func (s *Sink) finish(w *writer, err error) error {
 	}
 	// A reused connection may have cached an outdated table definition, so its errors are always
 	// retried on a new connection.
-	name := quoteIfNeeded(w.table.schema, w.table.name)
+	name := w.table.display()
 	conflict := sqlState(err) == foreignKeyViolation || errors.Is(err, errKeyCollision)
 	if w.used || !conflict && !permanent(err) || conflict && s.conflicts.Add(1) <= conflictRetries {
 		return fmt.Errorf("write to table %s: %w", name, err)
@@ -136,7 +132,7 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 	columns, op := s.bind(w.table, rows.Schema())
 	text := &copyEncoder{rows: rows, columns: columns, op: op}
 	if len(s.Key) == 0 {
-		return copyRows(ctx, tx, w.table.sql()+" ("+strings.Join(quoted(columnNames(columns, nil)), ", ")+")", text)
+		return copyRows(ctx, tx, w.table.sql()+" ("+quoteList(columnNames(columns, nil))+")", text)
 	}
 	m := &merge{table: w.table, columns: columns, key: s.Key}
 	if _, err := tx.Exec(ctx, m.stage()); err != nil {
@@ -157,14 +153,6 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 		}
 	}
 	return m.apply(ctx, tx)
-}
-
-func quoted(names []string) []string {
-	out := make([]string, len(names))
-	for i, n := range names {
-		out[i] = identifier(n)
-	}
-	return out
 }
 
 func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyEncoder) error {

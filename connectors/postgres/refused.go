@@ -65,14 +65,14 @@ func (s *Sink) probeRows(ctx context.Context, w *writer, rows arrow.RecordBatch,
 	refused map[int]connectors.Refusal) error {
 	columns, op := s.bind(w.table, rows.Schema())
 	writes := probe{table: w.table, columns: columns}
-	deletes := probe{table: &destination{schema: w.table.schema, name: w.table.name}}
+	deletes := probe{table: &destination{tableName: w.table.tableName}}
 	deletes.columns = slices.DeleteFunc(slices.Clone(columns), func(c boundColumn) bool { return !c.key })
 	for row := range int(rows.NumRows()) {
 		switch kind, null := connectors.OpAt(rows, op, row), nullKey(columns, rows, row); {
 		case kind == connectors.OpTruncate, kind == connectors.OpDelete && null != "":
 		case kind == connectors.OpDelete:
 			deletes.rows = append(deletes.rows, row)
-		case null != "": // no null equals another, so no later row could replace this one
+		case null != "": // nulls never compare equal, so the row could never be replaced
 			refused[row] = connectors.Refusal{
 				Row:    row,
 				Reason: fmt.Sprintf("column %q of its key for table %s is null", null, s.Table),
@@ -178,7 +178,7 @@ func (p probe) create() (name, sql string) {
 		})
 		if len(long) > 0 && !d.rewritten && !slices.ContainsFunc(index, lacks) {
 			sql += fmt.Sprintf("create index if not exists %s_%d on %s (%s) where %s > %d;",
-				strings.TrimPrefix(name, "pg_temp."), i, name, sqlList("%s", ", ", index),
+				strings.TrimPrefix(name, "pg_temp."), i, name, quoteList(index),
 				sqlList("coalesce(octet_length(%s), 0)", " + ", long), longValue)
 		}
 	}
@@ -214,7 +214,7 @@ func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBat
 func (p *probe) pass(ctx context.Context, conn *pgconn.PgConn, temp string, rec arrow.RecordBatch) (
 	refused []connectors.Refusal, err error) {
 	sql := fmt.Sprintf("rollback to probe; copy %s (%s) from stdin", temp,
-		sqlList("%s", ", ", columnNames(p.columns, nil)))
+		quoteList(columnNames(p.columns, nil)))
 	var good []int
 	var text []byte
 	for left, n := p.rows, len(p.rows); len(left) > 0; n = min(n, len(left)) {
@@ -277,7 +277,7 @@ func (p probe) refusal(row int, temp string, e *pgconn.PgError) connectors.Refus
 	if r.Column != "" {
 		what = fmt.Sprintf("the value of column %q", r.Column)
 	}
-	r.Reason = fmt.Sprintf("table %s cannot hold %s: %.300s", quoteIfNeeded(p.table.schema, p.table.name), what,
+	r.Reason = fmt.Sprintf("table %s cannot hold %s: %.300s", p.table.display(), what,
 		strings.ReplaceAll(e.Message, strings.TrimPrefix(temp, "pg_temp."), p.table.name))
 	return r
 }

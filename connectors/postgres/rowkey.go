@@ -21,9 +21,8 @@ func (t *table) rowKey() []string {
 		if len(t.primary) > 0 {
 			return t.primary
 		}
-		if _, columns := t.uniqueRows(); columns != nil {
-			return columns
-		}
+		_, columns := t.uniqueRows()
+		return columns
 	}
 	return nil
 }
@@ -41,7 +40,7 @@ func (t *table) uniqueRows() (index string, columns []string) {
 
 // checkIdentity adds a finding if the source cannot identify changed rows or resume a snapshot.
 func (s Source) checkIdentity(f *findings, t *table) {
-	name := quoteIfNeeded(t.schema, t.name)
+	name := t.display()
 	index, _ := t.uniqueRows()
 	switch {
 	case len(t.rowKey()) > 0:
@@ -50,12 +49,12 @@ func (s Source) checkIdentity(f *findings, t *table) {
 			"in parts: add one, or read only its changes (changes_only: true in a job file, ChangesOnly in Go)", s.Table)
 	case t.replica == fullIdentity:
 	case len(t.primary) > 0:
-		f.add("alter table "+name+" replica identity default", "the log does not say which rows of table %s change", s.Table)
+		f.add("alter table "+name+" replica identity default", "the log does not identify the changed rows of table %s", s.Table)
 	case index != "":
 		f.add("alter table "+name+" replica identity using index "+quoteIfNeeded(index),
-			"table %s has no primary key, so the log does not say which rows change", s.Table)
+			"table %s has no primary key, so the log does not identify changed rows", s.Table)
 	default:
 		f.add("alter table "+name+" replica identity full",
-			"table %s has no primary key, so the log does not say which rows change", s.Table)
+			"table %s has no primary key, so the log does not identify changed rows", s.Table)
 	}
 }

@@ -32,7 +32,7 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 			"the server's wal_level is %s, not logical: restart it after the change", level)
 	}
 	if !replicates {
-		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s may not replicate", user)
+		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
 	}
 	// The order of the findings is the order of the suggested SQL. The publication must precede the
 	// slot, or the server cannot decode the log between the two.
@@ -53,7 +53,7 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 
 // publishTable returns the statement that adds the table to its publication, or "" if none is needed.
 func (s Source) publishTable(c *catalog) string {
-	name := quoteIfNeeded(c.table.schema, c.table.name)
+	name := c.table.display()
 	switch {
 	case c.Publication.Version == "":
 		return fmt.Sprintf("create publication %s for table %s with (publish_via_partition_root = true)",

@@ -16,17 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// OpColumn is the column with the kind of change that a row describes: Insert, Update or Delete.
-// The rows of a Source have it.
-const OpColumn = "_op"
-
-// The values of OpColumn.
-const (
-	Insert = "insert"
-	Update = "update"
-	Delete = "delete"
-)
-
 // Sink writes rows to a table exactly once. Columns are matched by name.
 //
 // A Sink pools its connections, so use it by pointer.
@@ -53,7 +42,7 @@ type Sink struct {
 	idle []*writer // connections without a transaction
 }
 
-func (s *Sink) database() database { return database{s.URL, s.PasswordFile} }
+func (s *Sink) database() database { return database{url: s.URL, passwordFile: s.PasswordFile} }
 
 // Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s *Sink) Identity() string { return "postgres " + s.database().name() + " " + s.Table }
@@ -107,10 +96,10 @@ func (s *Sink) columns(rows *arrow.Schema) (write []int, op int) {
 // validate returns a message for each invalid option.
 func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
 	if s.Table == "" {
-		wrong = append(wrong, "the table is empty")
+		wrong = append(wrong, "the table option is required")
 	}
 	if len(s.Key) > 0 && rows.HasField(numberColumn) {
-		wrong = append(wrong, fmt.Sprintf("the connector needs the name %s for itself: rename the column", numberColumn))
+		wrong = append(wrong, fmt.Sprintf("the column name %s is reserved: rename the column", numberColumn))
 	}
 	var missing []string
 	for i, k := range s.Key {
@@ -118,17 +107,16 @@ func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
 			missing = append(missing, strconv.Quote(k))
 		}
 		if k == connectors.OpColumn || slices.Contains(s.Key[:i], k) {
-			wrong = append(wrong, fmt.Sprintf("the key cannot have the column %q here", k))
+			wrong = append(wrong, fmt.Sprintf("key column %q is repeated or reserved", k))
 		}
 	}
 	if len(missing) > 0 {
-		names := make([]string, rows.NumFields())
-		for i, f := range rows.Fields() {
-			names[i] = f.Name
+		var names []string
+		for _, f := range rows.Fields() {
+			names = append(names, f.Name)
 		}
 		wrong = append(wrong, fmt.Sprintf("the rows have no column %s for the key; they have %s",
-			strings.Join(missing, ", "),
-			strings.Join(names, ", ")))
+			strings.Join(missing, ", "), strings.Join(names, ", ")))
 	}
 	return wrong
 }

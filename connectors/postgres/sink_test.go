@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // rows returns a record of rows given as JSON.
@@ -37,7 +39,7 @@ func field(name string, t arrow.DataType) arrow.Field {
 var (
 	shopField  = field("shop", arrow.BinaryTypes.String)
 	centsField = field("cents", arrow.PrimitiveTypes.Int64)
-	opField    = field(OpColumn, arrow.BinaryTypes.String)
+	opField    = field(connectors.OpColumn, arrow.BinaryTypes.String)
 )
 
 func output(number uint64) connectors.OutputID {
@@ -164,19 +166,23 @@ func TestRivals(t *testing.T) {
 	db.Exec("create table totals (shop text, cents bigint)", createOutputs("public"))
 	rec := rows(t, `[{"shop":"a","cents":1},{"shop":"b","cents":2}]`, shopField, centsField)
 	const outputs = 150
+	retry := time.NewTicker(2 * time.Millisecond) // limits the rate of retries
+	defer retry.Stop()
+	var published atomic.Uint64
 	var all sync.WaitGroup
 	for range 3 {
 		all.Go(func() {
 			s := &Sink{URL: db.URL, Table: "totals"}
 			for n := uint64(1); n <= outputs; n++ {
 				for s.Publish(t.Context(), output(n), rec) != nil {
-					time.Sleep(5 * time.Millisecond)
+					<-retry.C
 				}
+				published.Add(1)
 			}
 		})
 	}
-	for range 2 {
-		time.Sleep(100 * time.Millisecond)
+	for i := range uint64(2) {
+		tier.Wait(t, "more outputs", func() bool { return published.Load() > 20+100*i })
 		p.Stop()
 		if err := p.Resume(); err != nil {
 			t.Fatal(err)
@@ -254,7 +260,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	publish(t, s, 1, rec)
 
 	s.URL = strings.Replace(db.URL, "postgres@", "writer@", 1)
-	if text = problem(s); !strings.Contains(text, "user writer lacks the right to select, insert, update on table sales.sabot_outputs") {
+	if text = problem(s); !strings.Contains(text, "user writer lacks permission to select, insert, update on table sales.sabot_outputs") {
 		t.Errorf("missing rights: %s", text)
 	}
 	db.Exec(strings.Split(strings.TrimSuffix(sql(text), ";\n"), ";")...)

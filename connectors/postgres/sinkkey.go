@@ -92,7 +92,7 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 
 	// Use the output formats of the source, so that captured values always pass.
 	options := pgx.TxOptions{BeginQuery: "begin"}
-	for name, value := range outputFormats {
+	for name, value := range captureSettings {
 		options.BeginQuery += fmt.Sprintf("; set local %s = %s", name, literal(value))
 	}
 	return pgx.BeginTxFunc(ctx, w, options, func(tx pgx.Tx) error {
@@ -124,7 +124,7 @@ func (m merge) checkCollisions(ctx context.Context, tx pgx.Tx) error {
 			union all
 			select %[1]s, %[2]s, false, 0 from %[6]s t where exists (select from %[5]s s where %[7]s)
 		) u where %[4]s >= %[8]d order by %[1]s, _sabot_key, %[4]s desc
-	) l where not %[3]s group by %[1]s having count(*) > 1 limit 1`, sqlList("%s", ", ", m.key), m.spelling("t"),
+	) l where not %[3]s group by %[1]s having count(*) > 1 limit 1`, quoteList(m.key), m.spelling("t"),
 		connectors.OpColumn, numberColumn, m.staged(), m.table.sql(), m.sameKey(), m.from)).Scan(&spellings)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil

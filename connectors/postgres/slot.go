@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -101,7 +100,7 @@ const slotTimeout = 30 * time.Second
 // acquireSlot starts to stream the log from the position.
 func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 	sql := fmt.Sprintf(`START_REPLICATION SLOT %s LOGICAL %s (proto_version '1', publication_names %s)`,
-		identifier(f.slot), f.lsn, literal(strings.Join(quoted(f.publications(true)), ",")))
+		identifier(f.slot), f.lsn, literal(quoteList(f.publications(true))))
 	for began := wall.Now(); ; {
 		conn, err := f.replication(ctx)
 		if err != nil {
@@ -130,7 +129,7 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 				where slot_name = $1 and active`, f.slot)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("end the previous reader of replication slot %s: %w", f.slot, err)
+			return nil, fmt.Errorf("terminate the previous reader of replication slot %s: %w", f.slot, err)
 		}
 		if err := wall.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return nil, err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,7 +22,7 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	db, err := f.connect(ctx)
+	db, err := f.db.connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -97,13 +96,6 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	return slot, nil
 }
 
-// SQLSTATE codes of the source.
-const (
-	duplicateObject = "42710"
-	undefinedColumn = "42703"
-	limitExceeded   = "53400"
-)
-
 // beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the returned
 // LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used if the job has its own.
 func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (at lsn, err error) {
@@ -117,7 +109,7 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 		name = identifier(slotName("sabot_snapshot_"+wall.Random(8))) + " TEMPORARY"
 	}
 	slow := time.AfterFunc(10*time.Second, func() {
-		f.log.Warn("the snapshot waits for open transactions on the server to end", "slot", f.slot)
+		f.log.Warn("the snapshot is waiting for open transactions on the server to end", "slot", f.slot)
 	})
 	results, err := conn.Exec(ctx, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput").ReadAll()
 	slow.Stop()
@@ -173,11 +165,7 @@ func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
 // lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that was
 // rewritten or replaced between the snapshot and the lock looks empty, and the copy must start over.
 func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
-	schema, name := splitName(table)
-	sql := identifier(name)
-	if schema != "" {
-		sql = identifier(schema, name)
-	}
+	sql := quoteTable(table)
 	var stale bool
 	_, err := db.Exec(ctx, "lock table "+sql+" in access share mode")
 	if err == nil {
@@ -200,7 +188,7 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 		columns = append(columns, c.Name)
 	}
 	t.setLayout(columns)
-	query := fmt.Sprintf("select %s from %s", strings.Join(quoted(columns), ", "), t.catalog.table.sql())
+	query := fmt.Sprintf("select %s from %s", quoteList(columns), t.catalog.table.sql())
 	if t.at.After != nil {
 		query += " where " + t.order.after(t.at.After)
 	}

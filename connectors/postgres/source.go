@@ -36,7 +36,7 @@ type Source struct {
 	process string // replaces the name of this process in tests
 }
 
-func (s Source) database() database { return database{s.URL, s.PasswordFile} }
+func (s Source) database() database { return database{url: s.URL, passwordFile: s.PasswordFile} }
 
 // Identity implements connectors.Identifier. It leaves out the server, whose address may change.
 func (s Source) Identity() string { return "postgres " + s.database().name() + " " + s.Table }
@@ -61,7 +61,7 @@ func (s Source) mirrors() bool { return !s.ChangesOnly && !s.InsertsOnly }
 // Describe implements connectors.Source. The table is one split.
 func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if s.Table == "" {
-		return nil, nil, invalid("the table is empty")
+		return nil, nil, invalid("the table option is required")
 	}
 	db, err := s.database().connect(ctx)
 	if err != nil {

@@ -16,10 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // follower reads a source in a test, as the engine does.
 type follower struct {
+	woken  chan struct{}
 	t      *testing.T
 	source Source
 	schema *arrow.Schema
@@ -55,16 +57,23 @@ func (f *follower) close() {
 }
 
 // next reads until there is a chunk, or for the given time.
-func (f *follower) next(patience time.Duration) (connectors.Chunk, error) {
+func (f *follower) next(timeout time.Duration) (connectors.Chunk, error) {
 	f.t.Helper()
 	if f.reader == nil {
 		r, err := f.source.Open(f.t.Context(), f.env(), f.schema, f.split, f.at)
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		f.reader = r
+		woken := make(chan struct{}, 1)
+		r.(connectors.Notifier).Notify(func() {
+			select {
+			case woken <- struct{}{}:
+			default:
+			}
+		})
+		f.reader, f.woken = r, woken
 	}
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for expired := time.After(timeout); ; {
 		c, err := f.reader.Read(f.t.Context())
 		if err != nil {
 			return c, err
@@ -73,8 +82,12 @@ func (f *follower) next(patience time.Duration) (connectors.Chunk, error) {
 			f.at = c.After
 			return c, nil
 		}
+		select {
+		case <-f.woken:
+		case <-expired:
+			return connectors.Chunk{}, nil
+		}
 	}
-	return connectors.Chunk{}, nil
 }
 
 // rows reads n rows, bad records included.
@@ -88,12 +101,12 @@ func (f *follower) rows(n int) (out []string) {
 		if c.After == "" {
 			f.t.Fatalf("%d rows and then nothing after %s, want %d: %q", len(out), f.at, n, out)
 		}
-		out = append(out, texts(c)...)
+		out = append(out, formatRows(c)...)
 	}
 	return out
 }
 
-func texts(c connectors.Chunk) (out []string) {
+func formatRows(c connectors.Chunk) (out []string) {
 	if c.Rows != nil {
 		for i := range int(c.Rows.NumRows()) {
 			cells := make([]string, c.Rows.NumCols())
@@ -205,15 +218,15 @@ func TestCopyWhileRowsChange(t *testing.T) {
 			state := map[string]string{}
 			changes := 0
 			apply := func(c connectors.Chunk) {
-				for _, row := range texts(c) {
+				for _, row := range formatRows(c) {
 					changes++
 					cells := strings.Split(row, "|")
 					key, op := cells[0]+"|"+cells[1], cells[3]
 					_, there := state[key]
-					if there != (op != Insert) {
+					if there != (op != connectors.OpInsert) {
 						t.Fatalf("%s, but the row exists: %v", row, there)
 					}
-					if state[key] = cells[2]; op == Delete {
+					if state[key] = cells[2]; op == connectors.OpDelete {
 						delete(state, key)
 					}
 				}
@@ -316,11 +329,12 @@ func TestServerRestart(t *testing.T) {
 	other.at = f.at
 	db.Exec("insert into customers values (3, 'c')")
 	other.want("3|c|insert")
-	for end := time.Now().Add(15 * time.Second); !other.reader.(connectors.Lagger).Lag().Empty(); time.Sleep(10 * time.Millisecond) {
-		if _, err := other.reader.Read(t.Context()); err != nil || time.Now().After(end) {
-			t.Fatalf("the lag is still %+v, error %v", other.reader.(connectors.Lagger).Lag(), err)
+	tier.Wait(t, "the lag to be empty", func() bool {
+		if _, err := other.reader.Read(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
+		return other.reader.(connectors.Lagger).Lag().Empty()
+	})
 }
 
 // Postgres begins with the oldest change that it still has, whatever position is asked for.
@@ -335,9 +349,9 @@ func TestLostChanges(t *testing.T) {
 	f.rows(1)
 	f.close()
 	free := func() {
-		for db.Int("select count(*) from pg_replication_slots where active and slot_name = '"+s.Slot+"'") > 0 {
-			time.Sleep(10 * time.Millisecond)
-		}
+		tier.Wait(t, "the slot to be released", func() bool {
+			return db.Int("select count(*) from pg_replication_slots where active and slot_name = '"+s.Slot+"'") == 0
+		})
 	}
 	free()
 	db.Exec(fmt.Sprintf("select pg_replication_slot_advance('%s', pg_current_wal_lsn())", s.Slot),

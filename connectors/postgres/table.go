@@ -13,21 +13,19 @@ import (
 
 // table is a table's definition in the system catalog.
 type table struct {
-	oid          uint32
-	schema, name string
-	columns      []column
-	unique       [][]string // the columns of each unique index that covers all rows
-	indexes      []string   // the names of these indexes
-	primary      []string   // of the primary key
-	replica      string     // the replica identity
-	identityKey  []string   // the columns of the replica identity index, if any
+	oid uint32
+	tableName
+	columns     []column
+	unique      [][]string // the columns of each unique index that covers all rows
+	indexes     []string   // the names of these indexes
+	primary     []string   // of the primary key
+	replica     string     // the replica identity
+	identityKey []string   // the columns of the replica identity index, if any
 }
 
 type column struct {
 	name       string
 	sqlType    string // as in create table
-	typeID     uint32
-	modifier   int32  // precision and scale of a numeric
 	category   string // pg_type.typcategory
 	notNull    bool
 	hasDefault bool
@@ -42,8 +40,13 @@ func (t *table) column(name string) *column {
 	return &t.columns[i]
 }
 
+type tableName struct{ schema, name string }
+
 // sql returns the quoted name of the table.
-func (t *table) sql() string { return identifier(t.schema, t.name) }
+func (t tableName) sql() string { return identifier(t.schema, t.name) }
+
+// display returns the name for messages and suggested SQL.
+func (t tableName) display() string { return quoteIfNeeded(t.schema, t.name) }
 
 // splitName splits a table name at its optional schema qualifier.
 func splitName(name string) (schema, table string) {
@@ -53,13 +56,21 @@ func splitName(name string) (schema, table string) {
 	return "", name
 }
 
+// quoteTable quotes a table name that may be qualified by a schema.
+func quoteTable(name string) string {
+	if schema, table := splitName(name); schema != "" {
+		return identifier(schema, table)
+	}
+	return identifier(name)
+}
+
 const findTable = `
 select c.oid, n.nspname, c.relname, c.relreplident::text
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
 where c.oid = to_regclass($1) and c.relkind in ('r', 'p', 'f', 'v')`
 
 const findColumns = `
-select a.attname, format_type(a.atttypid, a.atttypmod), a.atttypid, a.atttypmod, t.typcategory::text, a.attnotnull,
+select a.attname, format_type(a.atttypid, a.atttypmod), t.typcategory::text, a.attnotnull,
 	a.atthasdef or a.attidentity <> '', a.attgenerated <> ''
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
@@ -75,32 +86,25 @@ order by i.indexrelid`
 
 // describe reads a table's definition. It returns nil if the table does not exist.
 func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
-	schema, local := splitName(name)
-	quoted := identifier(local)
-	if schema != "" {
-		quoted = identifier(schema, local)
-	}
 	t := &table{}
-	err := db.QueryRow(ctx, findTable, quoted).Scan(&t.oid, &t.schema, &t.name, &t.replica)
+	err := db.QueryRow(ctx, findTable, quoteTable(name)).Scan(&t.oid, &t.schema, &t.name, &t.replica)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find table %s: %w", name, err)
 	}
-	rows, err := db.Query(ctx, findColumns, int64(t.oid))
-	if err == nil {
-		t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {
-			return c, r.Scan(&c.name, &c.sqlType, &c.typeID, &c.modifier, &c.category, &c.notNull, &c.hasDefault,
-				&c.generated)
-		})
-	}
+	rows, _ := db.Query(ctx, findColumns, int64(t.oid)) // rows carries the error
+	t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {
+		err = r.Scan(&c.name, &c.sqlType, &c.category, &c.notNull, &c.hasDefault, &c.generated)
+		return c, err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("read the columns of table %s: %w", name, err)
 	}
-	if rows, err = db.Query(ctx, findUnique, int64(t.oid)); err != nil {
-		return nil, fmt.Errorf("read the indexes of table %s: %w", name, err)
-	}
+
+	// Only unconditional unique indexes on plain columns can serve as a key.
+	rows, _ = db.Query(ctx, findUnique, int64(t.oid))
 	var primary, logged bool
 	var index string
 	var columns []string

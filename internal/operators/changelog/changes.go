@@ -9,14 +9,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
-)
-
-// The kinds of change in the results of Changes.
-const (
-	opInsert = "insert"
-	opDelete = "delete"
 )
 
 // changes turns a changelog into an append-only log by adding an operation column. An insert and a
@@ -67,12 +62,12 @@ func opsOf(signs []int8) arrow.Array {
 	b := array.NewStringBuilder(memory.DefaultAllocator)
 	defer b.Release()
 	b.Reserve(len(signs))
-	b.ReserveData(len(signs) * len(opInsert))
+	b.ReserveData(len(signs) * len(connectors.OpInsert))
 	for _, sign := range signs {
 		if sign < 0 {
-			b.Append(opDelete)
+			b.Append(connectors.OpDelete)
 		} else {
-			b.Append(opInsert)
+			b.Append(connectors.OpInsert)
 		}
 	}
 	return b.NewArray()

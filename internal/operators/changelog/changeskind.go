@@ -16,7 +16,7 @@ type ChangesKind struct{ operator.Stateless }
 func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	op := n.Changes.Op
 	if _, taken := in[0].Columns.FieldsByName(op); taken {
-		return operator.RowType{}, fmt.Errorf("%q has a column %q already, which is the name of the column with the kind of change: "+
+		return operator.RowType{}, fmt.Errorf("%q already has a column %q, which is needed for the operation: "+
 			"rename it with Select (select in a job file)", in[0].From, op)
 	}
 	out := operator.RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}

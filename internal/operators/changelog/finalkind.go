@@ -39,7 +39,7 @@ func (FinalKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	case !n.In[0].Changelog:
 		return operator.PassThrough{}, nil
 	case lane.Store == nil:
-		return nil, errors.New("the rows of a changelog must have passed a KeyBy")
+		return nil, errors.New("the changelog must be keyed: add a KeyBy")
 	}
 	return newFinal(n, lane), nil
 }

@@ -11,14 +11,12 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
-
-// The kind of change that replaces a row, beside opInsert and opDelete.
-const opUpdate = "update"
 
 // upsertBuffer converts retractions to upserts. It buffers all changes until the barrier, and then
 // emits at most one insert, update or delete per key. It has no checkpointed state.
@@ -159,16 +157,16 @@ func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 			is, present = int(i), present+sum
 		}
 	}
-	op, row := opInsert, is
+	op, row := connectors.OpInsert, is
 	switch {
 	case present > 1:
 		return duplicateKey(c.name, c.key, c.rows, rowstore.Ref{Cols: c.buffer.Cols, At: uint32(is)})
 	case is < 0 && was < 0:
 		return nil
 	case is < 0:
-		op, row = opDelete, was
+		op, row = connectors.OpDelete, was
 	case was >= 0:
-		op = opUpdate
+		op = connectors.OpUpdate
 	}
 	c.rows.AppendTo(c.out.Builder, 0, c.buffer.Cols, []uint32{uint32(row)})
 	c.out.AppendString(len(c.rows.Fields), op)

@@ -114,7 +114,7 @@ func (x *normalize) unchanged(column int, row int32) bool {
 // patch applies an update that omits unchanged values, which it takes from the stored row.
 func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, out operator.Collector) error {
 	if *x.copies(slot) == 0 {
-		return out.Dead(b, int(row), "the update does not repeat a large value, and the previous version of the row "+
+		return out.Dead(b, int(row), "the update omits an unchanged large value, and the previous version of the row "+
 			"was a dead letter: write the value again, or take a new snapshot with --resnapshot")
 	}
 	builder := batch.NewBuilder(x.out.Schema)

@@ -55,6 +55,7 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return rowstore.ViewRows(t, normalizedRow, false)
 }
 
+// Retention implements operator.Retainer.
 func (NormalizeKind) Retention(n *operator.Node) ([]string, error) {
 	return []string{"the current rows of the table, to retract them; " + operator.SizeOfRow(n.Out.Columns.Fields())}, nil
 }

@@ -96,17 +96,21 @@ func (h host) Value(d plan.StateDecl) any {
 		p.expires = append(p.expires, ttl.compactionRule(d.Name, d.Name+"."+ttl.column()))
 	}
 	base := valueCell{p: p, col: col, ttl: ttl}
-	switch d.Value.ID() {
-	case arrow.FLOAT64:
+	switch types.LayoutOf(d.Value) {
+	case types.Int:
+		return newCell(base, func(c *objstate.Column) *[]int64 { return &c.Ints })
+	case types.Float:
 		return newCell(base, func(c *objstate.Column) *[]float64 { return &c.Floats })
-	case arrow.BOOL:
+	case types.Bool:
 		return newCell(base, func(c *objstate.Column) *[]bool { return &c.Bools })
-	case arrow.STRING:
-		return newCell(base, func(c *objstate.Column) *[]string { return &c.Strings })
-	case arrow.BINARY:
-		return bytesCell{newCell(base, func(c *objstate.Column) *[]string { return &c.Strings })}
+	case types.Bytes:
+		c := newCell(base, func(c *objstate.Column) *[]string { return &c.Strings })
+		if d.Value.ID() == arrow.BINARY {
+			return bytesCell{c}
+		}
+		return c
 	}
-	return newCell(base, func(c *objstate.Column) *[]int64 { return &c.Ints })
+	panic(fmt.Sprintf("unsupported state type %s", d.Value)) // udf.Host allows no other types
 }
 
 // newCell returns the cell for a column. Columns are allocated only after all handles are declared,
@@ -250,16 +254,13 @@ func (c *cell[T]) sweep(n int) {
 }
 
 // bytesCell stores a value of type []byte in a column of strings.
-type bytesCell struct{ c *cell[string] }
+type bytesCell struct{ *cell[string] }
 
 // Get implements udf.ValueCell.
 func (b bytesCell) Get() ([]byte, bool) {
-	s, ok := b.c.Get()
+	s, ok := b.cell.Get()
 	return []byte(s), ok
 }
 
 // Put implements udf.ValueCell.
-func (b bytesCell) Put(v []byte) { b.c.Put(string(v)) }
-
-// Clear implements udf.ValueCell.
-func (b bytesCell) Clear() { b.c.Clear() }
+func (b bytesCell) Put(v []byte) { b.cell.Put(string(v)) }

@@ -1,8 +1,8 @@
 package process
 
 import (
-	"bytes"
-	"encoding/binary"
+	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -45,30 +45,25 @@ func (h host) Map(d plan.StateDecl) any {
 // mapOf returns the map cell for values of type t.
 func mapOf[K any](e *entries, t arrow.DataType, encode func([]byte, K) []byte, decode func([]byte) K) any {
 	col := &e.Cols[0]
-	switch t.ID() {
-	case arrow.FLOAT64:
+	switch types.LayoutOf(t) {
+	case types.Int:
+		return newMapCell(e, encode, decode, &col.Ints)
+	case types.Float:
 		return newMapCell(e, encode, decode, &col.Floats)
-	case arrow.BOOL:
+	case types.Bool:
 		return newMapCell(e, encode, decode, &col.Bools)
-	case arrow.STRING:
-		return newMapCell(e, encode, decode, &col.Strings)
-	case arrow.BINARY:
-		return bytesMap[K]{newMapCell(e, encode, decode, &col.Strings)}
+	case types.Bytes:
+		c := newMapCell(e, encode, decode, &col.Strings)
+		if t.ID() == arrow.BINARY {
+			return bytesMap[K]{c}
+		}
+		return c
 	}
-	return newMapCell(e, encode, decode, &col.Ints)
+	panic(fmt.Sprintf("unsupported state type %s", t)) // udf.Host allows no other types
 }
 
-// intOfSuffix decodes an integer from its order-preserving form; see package rowkey.
-func intOfSuffix(suffix []byte) int64 { return int64(binary.BigEndian.Uint64(suffix[1:]) ^ 1<<63) }
-
-// stringOfSuffix decodes a string from its order-preserving encoding; see package rowkey.
-func stringOfSuffix(suffix []byte) string {
-	text := suffix[1 : len(suffix)-2]
-	if bytes.IndexByte(text, 0) < 0 {
-		return string(text)
-	}
-	return string(bytes.ReplaceAll(text, []byte{0, 0xff}, []byte{0}))
-}
+func intOfSuffix(suffix []byte) int64     { return rowkey.Int(string(suffix)) }
+func stringOfSuffix(suffix []byte) string { return rowkey.String(string(suffix)) }
 
 // expired reports whether an entry has expired by a time.
 func (e *entries) expired(row uint32, now base.Time) bool {
@@ -210,11 +205,7 @@ func (c *mapCell[K, V]) logUndo(suffix []byte, row uint32) {
 	}
 	// Reuse the suffix buffers of earlier records, so that logging does not allocate.
 	n := len(c.log)
-	if n < cap(c.log) {
-		c.log = c.log[:n+1]
-	} else {
-		c.log = append(c.log, mapChange[V]{})
-	}
+	c.log = slices.Grow(c.log, 1)[:n+1]
 	l := &c.log[n]
 	l.suffix, l.had = append(l.suffix[:0], suffix...), row != objstate.NoSlot
 	if l.had {
@@ -241,27 +232,18 @@ func (c *mapCell[K, V]) undo() {
 }
 
 // bytesMap stores values of type []byte in a column of strings.
-type bytesMap[K any] struct{ c *mapCell[K, string] }
+type bytesMap[K any] struct{ *mapCell[K, string] }
 
 // Get implements udf.MapCell.
 func (b bytesMap[K]) Get(k K) ([]byte, bool) {
-	s, ok := b.c.Get(k)
+	s, ok := b.mapCell.Get(k)
 	return []byte(s), ok
 }
 
 // Put implements udf.MapCell.
-func (b bytesMap[K]) Put(k K, v []byte) { b.c.Put(k, string(v)) }
-
-// Remove implements udf.MapCell.
-func (b bytesMap[K]) Remove(k K) { b.c.Remove(k) }
-
-// Clear implements udf.MapCell.
-func (b bytesMap[K]) Clear() { b.c.Clear() }
-
-// Len implements udf.MapCell.
-func (b bytesMap[K]) Len() int { return b.c.Len() }
+func (b bytesMap[K]) Put(k K, v []byte) { b.mapCell.Put(k, string(v)) }
 
 // All implements udf.MapCell.
 func (b bytesMap[K]) All(yield func(K, []byte) bool) {
-	b.c.All(func(k K, v string) bool { return yield(k, []byte(v)) })
+	b.mapCell.All(func(k K, v string) bool { return yield(k, []byte(v)) })
 }

@@ -81,11 +81,9 @@ func (p *process) lastTime() base.Time { return max(p.expiryTime, p.latest) }
 // only in time order.
 func (p *process) advanceTo(t base.Time, out operator.Collector) error {
 	p.watermark = t
-	if err := p.fireBefore(t, out); err != nil {
-		return err
-	}
+	err := p.fireBefore(t, out)
 	p.now = t
-	return nil
+	return err
 }
 
 // NextTick implements Ticker.

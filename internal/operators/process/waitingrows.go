@@ -94,7 +94,7 @@ func (b *rowBuilder) add(slot, x uint32) error {
 	row, at := []byte(w.Cols[0].Strings[x]), w.Time(x)-1
 	for range w.Cols[1].Ints[x] {
 		if err := w.content.Decode(row, b.columns, b.places); err != nil {
-			return fmt.Errorf("a row that waits for the watermark at %s: %w", at.UTC(), err)
+			return fmt.Errorf("decode the buffered row at %s: %w", at.UTC(), err)
 		}
 		b.data.Add(int64(at), w.keys.Hash(slot), w.keys.Key(slot))
 	}

@@ -20,10 +20,10 @@ func (s *suite) canceledContext(t *testing.T) {
 		cancel()
 		c, err := r.reader.Read(ctx)
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("Read of split %q by an ended context: error is %v, want %v", sp.ID, err, context.Canceled)
+			t.Errorf("Read of split %q with a canceled context: error is %v, want %v", sp.ID, err, context.Canceled)
 		}
 		if c.Rows != nil {
-			t.Errorf("Read of split %q by an ended context returned %d rows, want none", sp.ID, c.Rows.NumRows())
+			t.Errorf("Read of split %q with a canceled context returned %d rows, want none", sp.ID, c.Rows.NumRows())
 			c.Rows.Release()
 		}
 		r.close(t)

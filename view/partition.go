@@ -3,6 +3,7 @@ package view
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -54,11 +55,7 @@ func (p *readerCache) retain(s *version) {
 			found[readerKey{t.Name, m.Lo, m.Hi}] = true
 		}
 	}
-	for k := range p.of {
-		if !found[k] {
-			delete(p.of, k)
-		}
-	}
+	maps.DeleteFunc(p.of, func(k readerKey, _ *partitionReader) bool { return !found[k] })
 }
 
 // get returns the reader for a partition, creating it if necessary.
