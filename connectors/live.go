@@ -41,8 +41,8 @@ type Discoverer interface {
 // engine assumes by default that it can, so a source holds back the watermark after its last row.
 type Fixed interface {
 	Source
-	// Fixed reports whether Describe always returns the same splits, such as a single file. The source
-	// then ends with these splits. Any goroutine may call it.
+	// Fixed reports whether Describe always returns the same splits, such as a single file. The
+	// source then ends with these splits. Any goroutine may call it.
 	Fixed() bool
 }
 
@@ -57,8 +57,9 @@ type Accumulating interface {
 	DiscoverNew(ctx context.Context, env Env, known []Split, archived iter.Seq2[Split, error]) (Discovery, error)
 }
 
-// OrderedSource is a Source that lists bounded splits from oldest to newest. If its rows reach a sink
-// with a key without being aggregated, the engine reads one split at a time, so the newest row wins.
+// OrderedSource is a Source that lists bounded splits from oldest to newest. If its rows reach a
+// sink with a key without being aggregated, the engine reads one split at a time, so the newest row
+// wins.
 type OrderedSource interface {
 	Source
 	// StrictOrder reports whether the user has asked for this order. The engine then also keeps it
@@ -129,8 +130,9 @@ type Lag struct {
 	Rows   int64         // rows and bad records; for a bounded split, everything up to its end
 	Bytes  int64         // size of the data as the source stores it
 	Behind time.Duration // how long the oldest unread row has been waiting
-	// Uncommitted means that an open transaction hides further rows, which the other fields do not count.
-	// A run may end without them, but the split does not become idle, because they would then be late.
+	// Uncommitted means that an open transaction hides further rows, which the other fields do not
+	// count. A run may end without them, but the split does not become idle, because they would
+	// then be late.
 	Uncommitted bool
 }
 

@@ -24,14 +24,15 @@ type Refuser interface {
 // permanently. A sink that can tell in advance implements Refuser instead.
 type RejectingSink interface {
 	Sink
-	// PublishOrReject is called in place of Publish and PublishAll, under the same contract. It passes
-	// each refused row to reject, from its own goroutine, and returns any error that reject returns.
+	// PublishOrReject is called in place of Publish and PublishAll, under the same contract. It
+	// passes each refused row to reject, from its own goroutine, and returns any error that reject
+	// returns.
 	PublishOrReject(ctx context.Context, id OutputID, rows array.RecordReader, reject RejectFunc) error
 }
 
-// RejectFunc stores one row of a batch as a dead letter. Offset is the number of rows in the output's
-// earlier batches. If a later attempt rejects the row again, there is still one dead letter. The batch
-// is not retained.
+// RejectFunc stores one row of a batch as a dead letter. Offset is the number of rows in the
+// output's earlier batches. If a later attempt rejects the row again, there is still one dead
+// letter. The batch is not retained.
 type RejectFunc func(ctx context.Context, batch arrow.RecordBatch, offset int, r Refusal) error
 
 // Refusal identifies a row that a destination rejects permanently.

@@ -55,9 +55,9 @@ type StreamSink interface {
 	PublishAll(context.Context, OutputID, array.RecordReader) error
 }
 
-// PartSink marks a Sink that holds each output in memory, for example to build a file. If one checkpoint
-// makes an output too large for the memory limit, the engine publishes it in parts, in order, with ids
-// that differ in Part. Every retry has the same parts, even under another limit.
+// PartSink marks a Sink that holds each output in memory, for example to build a file. If one
+// checkpoint makes an output too large for the memory limit, the engine publishes it in parts, in
+// order, with ids that differ in Part. Every retry has the same parts, even under another limit.
 type PartSink interface {
 	Sink
 	TakesParts()
@@ -169,8 +169,8 @@ type Roller interface {
 	Roll() (bytes int64, age time.Duration)
 }
 
-// Checker is a sink that checks its destination and the schema of its rows before the job starts, and
-// whenever it resumes.
+// Checker is a sink that checks its destination and the schema of its rows before the job starts,
+// and whenever it resumes.
 type Checker interface {
 	// Check returns an error of kind Retry if the destination is unreachable. An existing job
 	// resumes anyway, because its outputs are durable and Publish is retried until it succeeds.
@@ -187,11 +187,11 @@ type Sweeper interface {
 	Sweep(ctx context.Context, job, sink string, runs []string) (int, error)
 }
 
-// Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather than
-// dead. After --fresh, the engine calls Fence before the new run's first Publish.
+// Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather
+// than dead. After --fresh, the engine calls Fence before the new run's first Publish.
 type Fencer interface {
-	// Fence makes all current and future calls of Publish for the given runs fail without an effect.
-	// It must be idempotent, and may be called concurrently.
+	// Fence makes all current and future calls of Publish for the given runs fail without an
+	// effect. It must be idempotent, and may be called concurrently.
 	Fence(ctx context.Context, job string, runs []string) error
 }
 

@@ -55,8 +55,8 @@ type Split struct {
 	After   []SplitID
 	Bytes   int64 // size, to estimate progress; 0 if unknown
 	Bounded bool  // the split has an end
-	// Ended means that the split has been read to its end or set aside. A source may set it on a new
-	// split to have the engine record the split without opening it.
+	// Ended means that the split has been read to its end or set aside. A source may set it on a
+	// new split to have the engine record the split without opening it.
 	Ended bool
 
 	// The remaining fields serve sources whose splits can be renamed, grow or be damaged.
@@ -64,12 +64,13 @@ type Split struct {
 	Position    Position // set by the engine: the last committed position
 	Problem     string   // why the split was set aside, see SetAside; empty if it was not
 	Interrupted bool     // set by the engine from SetAside.Interrupted
-	// Replaces names the known or archived split that this one succeeds, under the same ID or another
-	// one. One commit removes the predecessor and adds this split, which begins at Start. The
-	// predecessor must have ended, unless Env.Starting is set.
+	// Replaces names the known or archived split that this one succeeds, under the same ID or
+	// another one. One commit removes the predecessor and adds this split, which begins at Start.
+	// The predecessor must have ended, unless Env.Starting is set.
 	Replaces SplitID
-	// Warning tells the user that rows of a new split may be missing or duplicated. It must name the
-	// split. The engine stores it in the checkpoint and shows it in summaries and in the job's status.
+	// Warning tells the user that rows of a new split may be missing or duplicated. It must name
+	// the split. The engine stores it in the checkpoint and shows it in summaries and in the job's
+	// status.
 	Warning string
 }
 

@@ -100,7 +100,8 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 	}) {
 		return nil, base.WithKind(base.Invalid,
 			fmt.Errorf("checkpoint %d of job %s does not describe its tables, because an earlier version "+
-				"of sabot wrote it: run the job with this version until it has made a checkpoint", manifest.Epoch, manifest.Job))
+				"of sabot wrote it: run the job with this version until it has made a checkpoint", manifest.Epoch,
+				manifest.Job))
 	}
 	var out []*table
 	for _, t := range manifest.Tables {

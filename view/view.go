@@ -238,7 +238,8 @@ func (v *View) readError(ctx context.Context, s *version, table string, err erro
 		return manifestErr
 	case manifestErr == nil && s.pin == nil && manifest.Nonce == s.manifest.Nonce, manifestErr == nil && s.pin != nil &&
 		checkpoint.PinOf(manifest, s.pin.Id) != nil:
-		return base.WithKind(base.Corrupt, fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
+		return base.WithKind(base.Corrupt,
+			fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
 	}
 	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.manifest.Job,
 		s.manifest.Epoch, ErrStale))
@@ -278,6 +279,6 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	return out
 }
 
-// Manifest returns the checkpoint as it is stored, for tools of this module. The caller must not change
-// it.
+// Manifest returns the checkpoint as it is stored, for tools of this module. The caller must not
+// change it.
 func (v *View) Manifest() *pb.Manifest { return v.current().manifest }

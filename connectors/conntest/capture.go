@@ -35,7 +35,8 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 		}
 		key, ok := connectors.ChangeKey(schema)
 		if !ok || len(key) != 1 || len(splits) != 1 {
-			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key, len(splits))
+			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema with one of each", key,
+				len(splits))
 		}
 		table := connectors.CapturedTable{Source: source, Schema: schema, Key: key, AtomicSnapshot: true}
 		c.tables = append(c.tables, table)
@@ -85,8 +86,8 @@ type captureTrial struct {
 	snapshot  bool // or inside a snapshot
 }
 
-// step opens a reader, reads until it returns rows or completes a transaction, and reports whether it is
-// inside one then.
+// step opens a reader, reads until it returns rows or completes a transaction, and reports whether
+// it is inside one then.
 func (c *captureTrial) step() bool {
 	r, err := c.tables[0].Source.OpenLog(c.env, c.tables)
 	if err != nil {
@@ -124,6 +125,7 @@ func (c *captureTrial) step() bool {
 func (c *captureTrial) add(table int, rows arrow.RecordBatch) {
 	defer rows.Release()
 	for i := range int(rows.NumRows()) {
-		c.got.apply(TableChange{table, connectors.OpAt(rows, 2, i), rows.Column(0).ValueStr(i), rows.Column(1).ValueStr(i)})
+		c.got.apply(TableChange{table, connectors.OpAt(rows, 2, i), rows.Column(0).ValueStr(i),
+			rows.Column(1).ValueStr(i)})
 	}
 }

@@ -65,7 +65,9 @@ func (s *suite) discover(t *testing.T, source connectors.Discoverer, known []con
 // without returns the splits that are not among others.
 func without(splits, others []connectors.Split) []connectors.Split {
 	return slices.DeleteFunc(slices.Clone(splits), func(s connectors.Split) bool {
-		return slices.ContainsFunc(others, func(o connectors.Split) bool { return o.ID == s.ID && o.Version == s.Version })
+		return slices.ContainsFunc(others, func(o connectors.Split) bool {
+			return o.ID == s.ID && o.Version == s.Version
+		})
 	})
 }
 

@@ -33,8 +33,8 @@ func (s *suite) canceledContext(t *testing.T) {
 	}
 }
 
-// cancelWhileWaiting cancels the context while Read may be waiting for rows. A source that ignores it
-// hangs the test.
+// cancelWhileWaiting cancels the context while Read may be waiting for rows. A source that ignores
+// it hangs the test.
 func (s *suite) cancelWhileWaiting(t *testing.T, split int) {
 	t.Helper()
 	at := connectors.Position("")

@@ -15,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Store is the storage behind a source whose splits can change, such as a folder. The source's first
-// column is an int64. The ID of a split must contain its name.
+// Store is the storage behind a source whose splits can change, such as a folder. The source's
+// first column is an int64. The ID of a split must contain its name.
 type Store interface {
 	// Source returns a new value at each call.
 	Source() connectors.Discoverer
@@ -131,7 +131,9 @@ func (j *modelJob) list() ([]connectors.Split, error) {
 	if !ok || !j.archives {
 		return j.store.Source().Discover(j.t.Context(), env(0), j.splits)
 	}
-	known := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool { return s.Ended && s.Problem == "" })
+	known := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool {
+		return s.Ended && s.Problem == ""
+	})
 	archive := without(j.splits, known)
 	slices.SortFunc(archive, func(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) })
 	d, err := source.DiscoverNew(j.t.Context(), env(0), known, func(yield func(connectors.Split, error) bool) {
@@ -225,7 +227,9 @@ func (j *modelJob) expectWarning(name string) {
 
 func (j *modelJob) expectSetAside(n int) {
 	j.t.Helper()
-	if aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool { return s.Problem == "" }); len(aside) != n {
+	if aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool {
+		return s.Problem == ""
+	}); len(aside) != n {
 		j.t.Errorf("%d splits are set aside, want %d: %+v", len(aside), n, aside)
 	}
 }

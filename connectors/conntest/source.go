@@ -184,8 +184,9 @@ func (s *suite) readAll(t *testing.T) {
 	}
 }
 
-// checkEmpty checks the lags of an unbounded split that has been read to its present end. If a reader
-// reported too early that nothing was left, the split would count as idle, and rows would be late.
+// checkEmpty checks the lags of an unbounded split that has been read to its present end. If a
+// reader reported too early that nothing was left, the split would count as idle, and rows would be
+// late.
 func (r *readerRun) checkEmpty(t *testing.T) {
 	t.Helper()
 	l, ok := r.reader.(connectors.Lagger)
@@ -248,7 +249,8 @@ func compare(t *testing.T, what string, want, got content) {
 
 // read reads a split to its end. An unbounded split ends when it has returned as many rows as
 // expect has.
-func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int, expect *content) content {
+func (s *suite) read(t *testing.T, schema *arrow.Schema, split int, at connectors.Position, n int,
+	expect *content) content {
 	t.Helper()
 	r := s.begin(t, schema, split, at, n)
 	defer r.close(t)

@@ -43,7 +43,13 @@ type capture struct {
 
 func newCapture(table connectors.CapturedTable) *capture {
 	source := table.Source.(interface{ options() Source }).options()
-	t := &capture{CapturedTable: table, source: source, anyKey: source.InsertsOnly, op: -1, build: batch.NewBuilder(table.Schema)}
+	t := &capture{
+		CapturedTable: table,
+		source:        source,
+		anyKey:        source.InsertsOnly,
+		op:            -1,
+		build:         batch.NewBuilder(table.Schema),
+	}
 	for i, f := range table.Schema.Fields() {
 		if f.Name == connectors.OpColumn && !source.InsertsOnly {
 			t.op = i
@@ -110,7 +116,8 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 		default:
 			if t.build.Truncate(rows); op != connectors.OpDelete {
 				f.reject(t, row, t.columns[c],
-					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c])))
+					fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value,
+						types.Name(t.types[c])))
 			}
 			if op == connectors.OpUpdate {
 				f.appendRow(t, connectors.OpDelete, row)

@@ -15,16 +15,17 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// definition is the part of the system catalog on which a snapshot and the log after it depend. The log
-// has no DDL, so each position stores a definition, and the reader compares it with the current one.
+// definition is the part of the system catalog on which a snapshot and the log after it depend. The
+// log has no DDL, so each position stores a definition, and the reader compares it with the current
+// one.
 //
-// A version is the xmin of a catalog row. Versions and object ids reveal a change even if it was undone
-// while the job was down.
+// A version is the xmin of a catalog row. Versions and object ids reveal a change even if it was
+// undone while the job was down.
 type definition struct {
 	OID uint32 `json:"oid"`
 	storage
 	Key         []string        `json:"key,omitempty"`
-	Constraints []uint32        `json:"constraints,omitempty"` // that enforce the key; only for the replica identity full
+	Constraints []uint32        `json:"constraints,omitempty"` // on the key, for the replica identity full
 	Columns     []sourceColumn  `json:"columns"`
 	Partitions  []partition     `json:"partitions,omitempty"`
 	Publication publicationLink `json:"publication"`
@@ -57,7 +58,8 @@ type sourceColumn struct {
 
 func (c *sourceColumn) arrowType() arrow.DataType { return arrowType(c.Base, c.Modifier) }
 
-// hasLabels reports whether a value of an enum column, or each element of an array, is a current label.
+// hasLabels reports whether a value of an enum column, or each element of an array, is a current
+// label.
 func (c *sourceColumn) hasLabels(value []byte) bool {
 	if !c.Array {
 		return slices.Contains(c.Enum, string(value))
@@ -112,7 +114,8 @@ func (d *definition) partition(oid uint32) *partition {
 	return nil
 }
 
-// catalog is the current definition of a table, with the facts that decide whether it can be captured.
+// catalog is the current definition of a table, with the facts that decide whether it can be
+// captured.
 type catalog struct {
 	definition
 	table *table
@@ -146,17 +149,20 @@ type child struct {
 	Attached bool     // it was created as a separate table, so it may have rows that were never published
 }
 
-// catalogQuery returns a catalog as JSON, given the table, its publication and all publications of the reader.
+// catalogQuery returns a catalog as JSON, given the table, its publication and all publications of
+// the reader.
 //
-// CREATE TABLE ... PARTITION OF writes user and system columns to pg_attribute in one command, whereas
-// ATTACH PARTITION updates every user column later. The query uses this to distinguish them.
+// CREATE TABLE ... PARTITION OF writes user and system columns to pg_attribute in one command,
+// whereas ATTACH PARTITION updates every user column later. The query uses this to distinguish
+// them.
 const catalogQuery = `
 with recursive children as (
 	select inhrelid as oid, xmin::text as version from pg_inherits where inhparent = $1::bigint::oid
 	union all
 	select i.inhrelid, i.xmin::text from pg_inherits i join children c on i.inhparent = c.oid
 ), types as (
-	select attnum, atttypid as oid, atttypmod as modifier from pg_attribute where attrelid = $1::bigint::oid and attnum > 0
+	select attnum, atttypid as oid, atttypmod as modifier from pg_attribute
+		where attrelid = $1::bigint::oid and attnum > 0
 	union all
 	select attnum, t.typbasetype, t.typtypmod from types join pg_type t using (oid) where t.typtype = 'd'
 ), ancestors as (select relid::oid as oid from pg_partition_ancestors($1::bigint::oid) where relid <> $1::bigint::oid)
@@ -175,7 +181,8 @@ select json_build_object(
 				where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0)) order by a.attnum)
 		from pg_attribute a join types b using (attnum) join pg_type t on t.oid = b.oid and t.typtype <> 'd'
 		where a.attrelid = c.oid and not a.attisdropped and a.attgenerated = ''),
-	'keyids', (select json_object_agg(k.relname, coalesce(u.oid, k.oid)::bigint) from pg_index i join pg_class k on k.oid = i.indexrelid
+	'keyids', (select json_object_agg(k.relname, coalesce(u.oid, k.oid)::bigint)
+		from pg_index i join pg_class k on k.oid = i.indexrelid
 		left join pg_constraint u on u.conindid = k.oid and u.contype in ('p', 'u')
 		where i.indrelid = c.oid and i.indisunique and c.relreplident = 'f'),
 	'partitions', (select json_agg(json_build_object('oid', oid::bigint, 'file', k.relfilenode::bigint, 'v', version,
@@ -216,11 +223,13 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []st
 		return nil, err
 	}
 	if t == nil {
-		return nil, invalid("table %s does not exist in %s, or user %s cannot access its schema. If it was renamed, rename it "+
-			"back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(), db.Config().User)
+		return nil, invalid("table %s does not exist in %s, or user %s cannot access its schema. If it was renamed, "+
+			"rename it back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(),
+			db.Config().User)
 	}
 	c, encoded := &catalog{table: t}, ""
-	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(), append([]string{s.publication()}, publications...)).
+	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(),
+		append([]string{s.publication()}, publications...)).
 		Scan(&encoded)
 	if errors.Is(err, pgx.ErrNoRows) && db.PgConn().TxStatus() == 'I' { // the table was replaced between the queries
 		return s.readCatalog(ctx, db, publications)
@@ -229,7 +238,8 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []st
 		err = json.Unmarshal([]byte(encoded), c)
 	}
 	if err != nil {
-		// Concurrent DDL can fail the query with any code, so the cause is not wrapped: it is retried.
+		// Concurrent DDL can fail the query with any code, so the cause is not wrapped: it is
+		// retried.
 		return nil, sabot.WithKind(sabot.Retry, fmt.Errorf("read the definition of table %s: %v", s.Table, err))
 	}
 	c.Key = t.rowKey()

@@ -67,8 +67,8 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 // is reports whether the table follows the log and has the given id.
 func (t *capture) is(oid uint32) bool { return t.at.follows() && t.at.Table.OID == oid }
 
-// takes counts a change of a relation. It reports whether the change belongs to this table and was not
-// returned before the position.
+// takes counts a change of a relation. It reports whether the change belongs to this table and was
+// not returned before the position.
 func (t *capture) takes(oid uint32) bool {
 	if !t.is(oid) {
 		return false
@@ -107,8 +107,8 @@ func (s *logStream) verifyVisible(ctx context.Context) error {
 	return s.verifyAll(ctx)
 }
 
-// differs describes how the table as of a change differs from its definition, or returns "". The catalog
-// cannot show this if the DDL has been undone since.
+// differs describes how the table as of a change differs from its definition, or returns "". The
+// catalog cannot show this if the DDL has been undone since.
 func (t *capture) differs(r relation) string {
 	for _, c := range t.at.Table.Columns {
 		i := slices.Index(r.columns, c.Name)
@@ -153,7 +153,8 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 	return nil
 }
 
-// appendChange appends the rows of the current change. Rows that the snapshot has yet to copy are skipped.
+// appendChange appends the rows of the current change. Rows that the snapshot has yet to copy are
+// skipped.
 func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) error {
 	c := &s.change
 	switch {
@@ -192,8 +193,8 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	return err
 }
 
-// checkLabels verifies that the enum values of the new row still exist. A label that was added and renamed
-// between two verifications leaves no other trace.
+// checkLabels verifies that the enum values of the new row still exist. A label that was added and
+// renamed between two verifications leaves no other trace.
 func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
 	for _, c := range t.enums {
 		row, at := &s.change.new, t.columnAt[c]
@@ -211,8 +212,9 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture) error {
 	return nil
 }
 
-// truncate delivers the truncation of a table as a separate chunk. The engine may take checkpoints while it
-// retracts the rows, so the position before it is delivered first. Advance moves the position past it.
+// truncate delivers the truncation of a table as a separate chunk. The engine may take checkpoints
+// while it retracts the rows, so the position before it is delivered first. Advance moves the
+// position past it.
 func (f *feed) truncate(ctx context.Context, t *capture, advance func()) error {
 	if err := f.flush(ctx); err != nil {
 		return err

@@ -78,11 +78,13 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	schema := ""
 	if t == nil {
 		given, name := splitName(s.Table)
-		err := db.QueryRow(ctx, "select coalesce(nullif($1, ''), current_schema()::text, 'public')", given).Scan(&schema)
+		err := db.QueryRow(ctx, "select coalesce(nullif($1, ''), current_schema()::text, 'public')",
+			given).Scan(&schema)
 		if err != nil {
 			return fmt.Errorf("find the current schema: %w", err)
 		}
-		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key), "table %s does not exist in %s", s.Table,
+		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key), "table %s does not exist in %s",
+			s.Table,
 			s.database())
 	} else {
 		schema = t.schema
@@ -119,7 +121,8 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	// Create tables last, so that a failed check leaves the database unchanged.
 	for _, sql := range missing.sql {
 		if _, err := db.Exec(ctx, sql); err != nil {
-			return invalid("create a table in %s: %w. Run this SQL as a user with the CREATE privilege:\n\n%s;\n", s.database(), err, sql)
+			return invalid("create a table in %s: %w. Run this SQL as a user with the CREATE privilege:\n\n%s;\n",
+				s.database(), err, sql)
 		}
 	}
 	if err := s.warnMissingRows(ctx, db, env, schema, t == nil); err != nil {
@@ -171,7 +174,8 @@ func (s *Sink) checkKey(f *findings, t *table, d *destination) {
 	}
 }
 
-func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination, deletes bool) error {
+func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination,
+	deletes bool) error {
 	privileges := []string{"insert"}
 	if len(s.Key) > 0 {
 		privileges = append(privileges, "select", "update")
@@ -180,7 +184,8 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 		}
 	}
 	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
-		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(cmp.Or(db.Config().Database, user)), quoteIfNeeded(user)),
+		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(cmp.Or(db.Config().Database, user)),
+			quoteIfNeeded(user)),
 			"user %s lacks permission to create temporary tables", user)
 	}
 	return requirePrivileges(ctx, db, f, t, privileges...)

@@ -36,8 +36,9 @@ type copyEncoder struct {
 	stopped bool
 }
 
-// stop waits for a Read in progress and fails all later calls. If its connection breaks, pgx returns
-// from a COPY while its goroutine may still be reading rows that the caller is about to release.
+// stop waits for a Read in progress and fails all later calls. If its connection breaks, pgx
+// returns from a COPY while its goroutine may still be reading rows that the caller is about to
+// release.
 func (c *copyEncoder) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

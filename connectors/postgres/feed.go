@@ -33,7 +33,8 @@ const (
 	queueDepth    = 4 // deliveries that may wait for the lane
 )
 
-// feed reads the tables of one replication slot. Other goroutines use only out and the atomic fields.
+// feed reads the tables of one replication slot. Other goroutines use only out and the atomic
+// fields.
 type feed struct {
 	db      database
 	job     string
@@ -84,7 +85,8 @@ func newFeed(env connectors.Env, tables []connectors.CapturedTable) *feed {
 	return f
 }
 
-// run reads until ctx ends or an error is permanent. After any other error, it reconnects with backoff.
+// run reads until ctx ends or an error is permanent. After any other error, it reconnects with
+// backoff.
 func (f *feed) run(ctx context.Context) {
 	defer f.wake()
 	defer close(f.out)
@@ -169,8 +171,9 @@ func (f *feed) inTransaction() bool {
 	})
 }
 
-// publications returns the publications of all tables, or only of the tables that follow the log. The
-// others may be newer than the position, and the server fails on changes that predate a publication.
+// publications returns the publications of all tables, or only of the tables that follow the log.
+// The others may be newer than the position, and the server fails on changes that predate a
+// publication.
 func (f *feed) publications(following bool) (names []string) {
 	for _, t := range f.tables {
 		if name := t.source.publication(); (!following || t.at.follows()) && !slices.Contains(names, name) {

@@ -16,8 +16,9 @@ import (
 // outputsTable stores the number of the last published output of each range.
 //
 // A row with an empty range is a fence: it rejects lower numbers in all ranges of its sink, even in
-// ranges that have no row yet. If the sink is empty too, the fence rejects the whole run. An advisory
-// lock guards each row. Publishers lock their range exclusively, and both fences in shared mode.
+// ranges that have no row yet. If the sink is empty too, the fence rejects the whole run. An
+// advisory lock guards each row. Publishers lock their range exclusively, and both fences in shared
+// mode.
 const outputsTable = "sabot_outputs"
 
 func createOutputs(schema string) string {
@@ -46,8 +47,8 @@ func lockName(job, run, sink, keyRange string) string {
 func (w *writer) outputs() string { return identifier(w.table.schema, outputsTable) }
 
 // writeOptions overrides two defaults that a server may have. Reads must see everything that was
-// committed before a lock was granted. Commits must be durable, because the engine discards an output
-// once it is acknowledged.
+// committed before a lock was granted. Commits must be durable, because the engine discards an
+// output once it is acknowledged.
 var writeOptions = pgx.TxOptions{BeginQuery: `begin isolation level read committed; set constraints all deferred;
 	select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'`}
 

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// keyOrder is the order in which a table is copied. The server and this package must agree on it in any
-// collation and encoding. Integers and UUIDs have their natural order, so that the copy can use the
-// index. Other values are ordered by the UTF-8 bytes of their text.
+// keyOrder is the order in which a table is copied. The server and this package must agree on it in
+// any collation and encoding. Integers and UUIDs have their natural order, so that the copy can use
+// the index. Other values are ordered by the UTF-8 bytes of their text.
 type keyOrder []*sourceColumn
 
 func orderOf(d *definition) (order keyOrder) {

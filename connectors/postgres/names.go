@@ -12,7 +12,8 @@ const longestName = 63
 
 func (s Source) publication() string { return cmp.Or(s.Publication, slotName("sabot_"+s.Table)) }
 
-// slot returns the name of the replication slot. Slots of all databases of a server share one namespace.
+// slot returns the name of the replication slot. Slots of all databases of a server share one
+// namespace.
 func (s Source) slot(job string) string {
 	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
 }

@@ -16,7 +16,8 @@ import (
 
 // warnMissingRows warns if the run has published rows, but the table has just been created or the
 // database has no record of them.
-func (s *Sink) warnMissingRows(ctx context.Context, db *pgx.Conn, env connectors.Env, schema string, created bool) error {
+func (s *Sink) warnMissingRows(ctx context.Context, db *pgx.Conn, env connectors.Env, schema string,
+	created bool) error {
 	if !env.Published || env.Notice == nil {
 		return nil
 	}
@@ -104,7 +105,7 @@ func rounds(from arrow.DataType, sqlType string) bool {
 	return arrow.IsFloating(from.ID()) || isDecimal && dec.Scale > scale || bits > 0 && scale < 0
 }
 
-// roundsStrings matches the types, other than numeric, whose input functions silently drop digits, a
-// time of day or a UTC offset.
+// roundsStrings matches the types, other than numeric, whose input functions silently drop digits,
+// a time of day or a UTC offset.
 var roundsStrings = regexp.MustCompile(
 	`^(real$|double precision$|date$|timestamp.* without|interval |(time|timestamp|interval)\([0-5]\))`)

@@ -34,8 +34,8 @@ func (l *lsn) UnmarshalText(text []byte) error {
 // table.
 const positionVersion = 2
 
-// position is the decoded connectors.Position of one table. The rows returned up to it are the table as
-// of LSN or, while it is being copied, the part of it up to the key After.
+// position is the decoded connectors.Position of one table. The rows returned up to it are the
+// table as of LSN or, while it is being copied, the part of it up to the key After.
 type position struct {
 	Version int `json:"v"`
 

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// reader implements connectors.LogReader. Its feed reads and decodes on another goroutine, because a lane
-// must not wait for the server.
+// reader implements connectors.LogReader. Its feed reads and decodes on another goroutine, because
+// a lane must not wait for the server.
 type reader struct {
 	feed          *feed
 	stop          context.CancelFunc // nil until the first Read starts the feed
@@ -102,7 +102,8 @@ func (r *reader) Outage() (time.Time, error) {
 	return time.Time{}, nil
 }
 
-// Committed implements connectors.CommitListener. The server may remove its log up to this position.
+// Committed implements connectors.CommitListener. The server may remove its log up to this
+// position.
 func (r *reader) Committed(at connectors.Position) {
 	if p, err := decodePosition(at); err == nil && p.follows() {
 		r.feed.confirmed.Store(uint64(p.LSN))

@@ -45,11 +45,13 @@ func (s Source) checkIdentity(f *findings, t *table) {
 	switch {
 	case len(t.rowKey()) > 0:
 	case t.replica == fullIdentity && s.InsertsOnly && !s.ChangesOnly:
-		f.add("", "table %s has neither a primary key nor a unique index on columns without nulls, so it cannot be copied "+
-			"in parts: add one, or read only its changes (changes_only: true in a job file, ChangesOnly in Go)", s.Table)
+		f.add("", "table %s has neither a primary key nor a unique index on columns without nulls, so it cannot be "+
+			"copied in parts: add one, or read only its changes (changes_only: true in a job file, ChangesOnly in "+
+			"Go)", s.Table)
 	case t.replica == fullIdentity:
 	case len(t.primary) > 0:
-		f.add("alter table "+name+" replica identity default", "the log does not identify the changed rows of table %s", s.Table)
+		f.add("alter table "+name+" replica identity default",
+			"the log does not identify the changed rows of table %s", s.Table)
 	case index != "":
 		f.add("alter table "+name+" replica identity using index "+quoteIfNeeded(index),
 			"table %s has no primary key, so the log does not identify changed rows", s.Table)

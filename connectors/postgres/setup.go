@@ -21,7 +21,8 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 		(select rolreplication or rolsuper from pg_roles where rolname = current_user)
 			or exists (select from pg_roles where rolname = 'rds_replication' and pg_has_role(oid, 'member')),
 		exists (select from pg_replication_slots where slot_name = $1),
-		exists (select from pg_replication_slots where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
+		exists (select from pg_replication_slots
+			where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
 		slot).Scan(&level, &replicates, &exists, &usable)
 	if err != nil {
 		return fmt.Errorf("read the settings for replication: %w", err)
@@ -51,7 +52,8 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 	return f.err(hint)
 }
 
-// publishTable returns the statement that adds the table to its publication, or "" if none is needed.
+// publishTable returns the statement that adds the table to its publication, or "" if none is
+// needed.
 func (s Source) publishTable(c *catalog) string {
 	name := c.table.display()
 	switch {
@@ -64,8 +66,8 @@ func (s Source) publishTable(c *catalog) string {
 	return ""
 }
 
-// checkTable adds the reasons for which a snapshot and the log would cover different rows, or for which
-// publishing the table would make the application's own updates fail.
+// checkTable adds the reasons for which a snapshot and the log would cover different rows, or for
+// which publishing the table would make the application's own updates fail.
 func (s Source) checkTable(f *findings, c *catalog, user string) {
 	if !c.Logged {
 		f.add("", "%s is a view, a foreign table or an unlogged table, so the log does not have its changes", s.Table)
@@ -85,19 +87,20 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 	for _, child := range c.Children {
 		switch {
 		case !c.Partitioned:
-			f.add("", "table %s inherits from table %s, and inheritance is not supported: use declarative partitioning, "+
-				"or capture the child tables and combine them with a union", child.Name, s.Table)
+			f.add("", "table %s inherits from table %s, and inheritance is not supported: use declarative "+
+				"partitioning, or capture the child tables and combine them with a union", child.Name, s.Table)
 		case !child.Leaf:
 		case !child.Logged:
-			f.add("", "partition %s of table %s is foreign or unlogged, so the log does not have its changes", child.Name, s.Table)
+			f.add("", "partition %s of table %s is foreign or unlogged, so the log does not have its changes",
+				child.Name, s.Table)
 		case !child.Full && (len(c.Key) == 0 || !containsAll(child.Identity, c.Key)):
 			f.add("alter table "+child.Name+" replica identity full",
 				"the log does not identify the changed rows of partition %s of table %s", child.Name, s.Table)
 		}
 	}
 	if c.Shadowed != "" {
-		f.add("", "publication %s reports the changes of partition %s under its parent table: capture the parent, or give "+
-			"this source its own publication and slot", c.Shadowed, s.Table)
+		f.add("", "publication %s reports the changes of partition %s under its parent table: capture the parent, or "+
+			"give this source its own publication and slot", c.Shadowed, s.Table)
 	}
 	// A missing publication is created with the right options. An existing one must not filter
 	// changes.

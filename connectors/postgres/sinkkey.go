@@ -15,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A changing result is only right in the table if distinct keys of the job stay distinct there. A key
-// column can break this in two ways:
+// A changing result is only right in the table if distinct keys of the job stay distinct there. A
+// key column can break this in two ways:
 //
 //   - It normalizes or rounds values, as uuid and numeric(10, 2) do. The original is lost, so a
 //     collision cannot be detected later. Only keys that survive a round trip are accepted.
@@ -35,7 +35,8 @@ func (c *boundColumn) convertsKey(from arrow.DataType) bool {
 // roundTrip returns an expression for the string v as the column returns it, and a type in which to
 // compare the two.
 func (c *boundColumn) roundTrip(from arrow.DataType) (stored, comparedAs string) {
-	// concat formats values as the source does. A cast to text also strips the padding of character(n).
+	// concat formats values as the source does. A cast to text also strips the padding of
+	// character(n).
 	stored = "concat(v::" + c.baseType + ")"
 	switch {
 	case c.isString():
@@ -58,8 +59,8 @@ func replacesCharacters(values arrow.Array, row int) bool {
 	return ok && (strings.IndexByte(s.Value(row), 0) >= 0 || !utf8.ValidString(s.Value(row)))
 }
 
-// refuseAlteredKeys adds a refusal for each row whose key the table would not store exactly. Refused
-// must already have the rows whose values cannot be converted at all.
+// refuseAlteredKeys adds a refusal for each row whose key the table would not store exactly.
+// Refused must already have the rows whose values cannot be converted at all.
 func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []boundColumn, rec arrow.RecordBatch,
 	refused map[int]connectors.Refusal) error {
 	refuse := func(row int, stored string) {
@@ -68,7 +69,8 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 			Column: c.name,
 			Reason: fmt.Sprintf("key column %q of table %s (%s) would store the value as %.60q, "+
 				"so it could overwrite another key", c.name, w.table.name, c.sqlType, stored),
-			Remedy: "normalize the key before grouping by it, for example with lower or cast, or change the column's type",
+			Remedy: "normalize the key before grouping by it, for example with lower or cast, or change the column's " +
+				"type",
 		}
 	}
 	column := rec.Column(c.index)

@@ -22,7 +22,8 @@ type slotState struct {
 func (f *feed) readSlot(ctx context.Context, name string) (s slotState, err error) {
 	var confirmed *int64
 	err = f.queries.QueryRow(ctx, `select (confirmed_flush_lsn - '0/0')::bigint, wal_status is not distinct from 'lost'
-		from pg_replication_slots where slot_name = $1 and database = current_database()`, name).Scan(&confirmed, &s.invalidated)
+		from pg_replication_slots where slot_name = $1 and database = current_database()`, name).Scan(&confirmed,
+		&s.invalidated)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return s, nil
@@ -94,7 +95,8 @@ func (f *feed) checkSlot(ctx context.Context) error {
 	return errRestart
 }
 
-// slotTimeout bounds how long a new owner of a slot waits for the previous owner's connection to end.
+// slotTimeout bounds how long a new owner of a slot waits for the previous owner's connection to
+// end.
 const slotTimeout = 30 * time.Second
 
 // acquireSlot starts to stream the log from the position.
@@ -121,8 +123,8 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 			from pg_replication_slots s join pg_stat_activity a on a.pid = s.active_pid where s.slot_name = $1`,
 			f.slot, f.process).Scan(&own)
 		if err == nil && own && wall.Now().Sub(began) > slotTimeout/3 {
-			return nil, invalid("another source of this job reads replication slot %s: give both the same url and slot "+
-				"to share it, or give each its own slot", f.slot)
+			return nil, invalid("another source of this job reads replication slot %s: give both the same url and "+
+				"slot to share it, or give each its own slot", f.slot)
 		}
 		if err == nil && !own {
 			_, err = f.queries.Exec(ctx, `select pg_terminate_backend(active_pid) from pg_replication_slots

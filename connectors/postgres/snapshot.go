@@ -12,11 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's LSN.
+// snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's
+// LSN.
 //
-// A snapshot does not survive its connection, so an interrupted copy continues under a newer one. The rows
-// that were copied before are first brought up to that snapshot from the log. The job therefore always
-// holds a subset of one state of the database, which satisfies the same unique constraints.
+// A snapshot does not survive its connection, so an interrupted copy continues under a newer one.
+// The rows that were copied before are first brought up to that snapshot from the log. The job
+// therefore always holds a subset of one state of the database, which satisfies the same unique
+// constraints.
 func (f *feed) snapshot(ctx context.Context) error {
 	slot, err := f.prepare(ctx)
 	if err != nil {
@@ -28,7 +30,9 @@ func (f *feed) snapshot(ctx context.Context) error {
 	}
 	defer closeNow(db)
 	at := slot.confirmed // without a copy, a slot created by the user marks the start
-	if at == 0 || slices.ContainsFunc(f.tables, func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }) {
+	if at == 0 || slices.ContainsFunc(f.tables, func(t *capture) bool {
+		return t.Position != "" || !t.source.ChangesOnly
+	}) {
 		if at, err = f.beginSnapshot(ctx, db, slot.exists); err != nil {
 			return err
 		}
@@ -50,7 +54,8 @@ func (f *feed) snapshot(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-// prepare checks the tables that have not been read yet and publishes them. It returns the state of the slot.
+// prepare checks the tables that have not been read yet and publishes them. It returns the state of
+// the slot.
 func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	slot, err := f.readSlot(ctx, f.slot)
 	if err != nil {
@@ -80,7 +85,8 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, fmt.Errorf("source %q: %w", t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
-			if _, err := f.queries.Exec(ctx, sql); sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
+			if _, err := f.queries.Exec(ctx, sql); sqlState(err) == uniqueViolation ||
+				sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
 			} else if err != nil {
 				return slot, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)
@@ -96,8 +102,9 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	return slot, nil
 }
 
-// beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the returned
-// LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used if the job has its own.
+// beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the
+// returned LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used
+// if the job has its own.
 func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (at lsn, err error) {
 	conn, err := f.replication(ctx)
 	if err != nil {
@@ -115,7 +122,8 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	slow.Stop()
 	switch {
 	case sqlState(err) == limitExceeded:
-		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise max_replication_slots")
+		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise " +
+			"max_replication_slots")
 	case sqlState(err) == duplicateObject:
 		return 0, errRestart
 	case err != nil:
@@ -162,14 +170,16 @@ func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture) error {
 	return nil
 }
 
-// lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that was
-// rewritten or replaced between the snapshot and the lock looks empty, and the copy must start over.
+// lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that
+// was rewritten or replaced between the snapshot and the lock looks empty, and the copy must start
+// over.
 func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
 	sql := quoteTable(table)
 	var stale bool
 	_, err := db.Exec(ctx, "lock table "+sql+" in access share mode")
 	if err == nil {
-		err = db.QueryRow(ctx, `select bool_or(c.relfilenode is distinct from coalesce(pg_relation_filenode(t.relid), 0))
+		err = db.QueryRow(ctx, `select bool_or(c.relfilenode is distinct
+			from coalesce(pg_relation_filenode(t.relid), 0))
 			from (select relid from pg_partition_tree($1::regclass) union select $1::regclass) t
 			left join pg_class c on c.oid = t.relid`, sql).Scan(&stale)
 	}
@@ -195,7 +205,8 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if len(t.order) > 0 {
 		query += " order by " + t.order.columns()
 	}
-	// On an error, closing the connection ends the query. Closing the result would read all its rows.
+	// On an error, closing the connection ends the query. Closing the result would read all its
+	// rows.
 	rows := db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)
 	var row tuple
 	for rows.NextRow() {

@@ -9,26 +9,27 @@ import (
 )
 
 // Source captures a table: it reads a snapshot of the rows, and then each committed change. To the
-// job, the table is a changelog with the table's columns, except generated ones. Updates, deletes and
-// TRUNCATE retract rows, so every result equals the same query over the table's current rows.
+// job, the table is a changelog with the table's columns, except generated ones. Updates, deletes
+// and TRUNCATE retract rows, so every result equals the same query over the table's current rows.
 //
-// The sources of a job that read one database share a replication slot, and checkpoints fall between
-// the database's transactions. The server retains its write-ahead log until the job has read it. Drop
-// the slot when you retire the job, or the log fills the server's disk.
+// The sources of a job that read one database share a replication slot, and checkpoints fall
+// between the database's transactions. The server retains its write-ahead log until the job has
+// read it. Drop the slot when you retire the job, or the log fills the server's disk.
 type Source struct {
 	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
 	URL, PasswordFile string
-	// Table is the name of the table, with or without its schema. It needs a primary key, a unique index
-	// as its replica identity, or the replica identity full.
+	// Table is the name of the table, with or without its schema. It needs a primary key, a unique
+	// index as its replica identity, or the replica identity full.
 	Table string
 	// ChangesOnly skips the snapshot. Unless InsertsOnly is set too, the job can then only copy the
 	// changes or write them as a log.
 	ChangesOnly bool
-	// InsertsOnly reads the table as an append-only stream of events, and ignores updates, deletes and
-	// TRUNCATE. Windows and process functions need such a stream.
+	// InsertsOnly reads the table as an append-only stream of events, and ignores updates, deletes
+	// and TRUNCATE. Windows and process functions need such a stream.
 	InsertsOnly bool
-	// Publication and Slot name the objects through which the server provides the changes. They default
-	// to "sabot_TABLE" and "sabot_JOB_DATABASE". Sources with different slots are read independently.
+	// Publication and Slot name the objects through which the server provides the changes. They
+	// default to "sabot_TABLE" and "sabot_JOB_DATABASE". Sources with different slots are read
+	// independently.
 	Publication, Slot string
 	// Create creates the publication and the slot if they do not exist.
 	Create bool
@@ -52,7 +53,11 @@ func (s Source) options() Source { return s }
 
 // Capture implements connectors.CaptureSource.
 func (s Source) Capture() connectors.Capture {
-	return connectors.Capture{Log: s.database().String() + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
+	return connectors.Capture{
+		Log:         s.database().String() + " " + s.Slot,
+		ChangesOnly: s.ChangesOnly,
+		InsertsOnly: s.InsertsOnly,
+	}
 }
 
 // mirrors reports whether the job tracks the whole table, so that a new snapshot can replace it.
@@ -92,7 +97,8 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		return connectors.WithTextualColumns(arrow.NewSchema(fields, nil), textual), splits, nil
 	}
 	if c.column(connectors.OpColumn) != nil {
-		return nil, nil, invalid("table %s has a column %s, which is a reserved name: rename it", s.Table, connectors.OpColumn)
+		return nil, nil, invalid("table %s has a column %s, which is a reserved name: rename it", s.Table,
+			connectors.OpColumn)
 	}
 	return connectors.WithTextualColumns(connectors.ChangeSchema(fields, c.Key), textual), splits, nil
 }
@@ -118,7 +124,8 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 // Open implements connectors.Source, for a table that is read by itself.
 func (s Source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
-	r, err := newReader(env, []connectors.CapturedTable{{Name: string(split.ID), Source: s, Schema: schema, Position: at}})
+	r, err := newReader(env, []connectors.CapturedTable{{Name: string(split.ID), Source: s, Schema: schema,
+		Position: at}})
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,8 @@ func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
 		f.stream = nil
 		_ = conn.Close(ctx) // nothing is pending
 	}()
-	// A context for each message would cost more than decoding it, so deadlines and a close take its place.
+	// A context for each message would cost more than decoding it, so deadlines and a close take
+	// its place.
 	defer context.AfterFunc(ctx, func() { _ = conn.Conn().Close() })()
 	f.stream = conn
 	if err := f.checkSlot(ctx); err != nil { // again, now that nobody else can move it
@@ -71,13 +72,14 @@ func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
 		if err := s.verifyAll(ctx); err != nil { // it explains most refusals
 			return err
 		}
-		return f.tables[0].diverged("the server cannot decode its log: %v. Fix the cause, and drop replication slot %s", err, f.slot)
+		return f.tables[0].diverged("the server cannot decode its log: %v. Fix the cause, and drop replication slot "+
+			"%s", err, f.slot)
 	}
 	return err
 }
 
-// receive decodes messages until an error. A read deadline interrupts it for periodic work: soon after a
-// message, and otherwise for the next status.
+// receive decodes messages until an error. A read deadline interrupts it for periodic work: soon
+// after a message, and otherwise for the next status.
 func (s *logStream) receive(ctx context.Context) error {
 	for silent := time.Duration(0); silent < serverTimeout; silent += statusInterval {
 		if err := s.tick(ctx); err != nil {
@@ -85,7 +87,8 @@ func (s *logStream) receive(ctx context.Context) error {
 		}
 		for n := 0; ; n++ {
 			if n < 2 {
-				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add([]time.Duration{statusInterval, linger}[n])); err != nil {
+				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add([]time.Duration{statusInterval,
+					linger}[n])); err != nil {
 					return err
 				}
 			}
@@ -125,15 +128,16 @@ func (s *logStream) tick(ctx context.Context) error {
 		return nil
 	}
 	s.announced = s.lsn
-	// The first position is sent only at the end of the log, so that a short run releases all of it.
+	// The first position is sent only at the end of the log, so that a short run releases all of
+	// it.
 	if s.rows > 0 || now.Sub(s.flushed) >= quietInterval && (s.lsn >= s.verified || !s.flushed.IsZero()) {
 		return s.flush(ctx)
 	}
 	return s.deliver(ctx, nil)
 }
 
-// verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so that
-// a job which has caught up has also noticed all DDL before that point.
+// verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so
+// that a job which has caught up has also noticed all DDL before that point.
 func (s *logStream) verifyAll(ctx context.Context) error {
 	end, err := s.endOfLog(ctx)
 	if err != nil {

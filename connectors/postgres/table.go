@@ -81,7 +81,8 @@ select i.indisprimary, i.indisreplident, (select relname::text from pg_class whe
 	select a.attname::text from generate_series(0, i.indnkeyatts - 1) k
 	join pg_attribute a on a.attrelid = i.indrelid and a.attnum = i.indkey[k] order by k)
 from pg_index i
-where i.indrelid = $1::bigint::oid and i.indisunique and i.indisvalid and i.indimmediate and i.indpred is null and i.indexprs is null
+where i.indrelid = $1::bigint::oid and i.indisunique and i.indisvalid and i.indimmediate and i.indpred is null
+	and i.indexprs is null
 order by i.indexrelid`
 
 // describe reads a table's definition. It returns nil if the table does not exist.

@@ -20,7 +20,8 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	logged := &s.change.new
 	var missing []int
 	for c, at := range t.columnAt {
-		if logged.kinds[at] == unchangedValue && (op != connectors.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
+		if logged.kinds[at] == unchangedValue &&
+			(op != connectors.OpUpdate || !slices.Contains(t.Stored, t.columns[c])) {
 			missing = append(missing, at)
 		}
 	}
@@ -59,8 +60,8 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	return row, nil
 }
 
-// readCurrent returns the xmin and some columns of the row with the key of the current change, or nil if
-// there is no such row any more.
+// readCurrent returns the xmin and some columns of the row with the key of the current change, or
+// nil if there is no such row any more.
 func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) ([][]byte, error) {
 	if err := s.awaitVisible(ctx); err != nil {
 		return nil, err
@@ -83,14 +84,15 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) 
 	return result.Rows[0], nil
 }
 
-// awaitVisible waits until queries see the current transaction. The server streams a commit as soon as
-// it is flushed, which is earlier, especially with synchronous replication. A transaction holds the
-// lock on its own id until it is visible.
+// awaitVisible waits until queries see the current transaction. The server streams a commit as soon
+// as it is flushed, which is earlier, especially with synchronous replication. A transaction holds
+// the lock on its own id until it is visible.
 func (s *logStream) awaitVisible(ctx context.Context) error {
 	for s.visible != s.lsn {
 		var running bool
 		err := s.queries.QueryRow(ctx, `select exists (select from pg_locks
-			where transactionid = $1::text::xid and mode = 'ExclusiveLock')`, strconv.FormatUint(uint64(s.xid), 10)).Scan(&running)
+			where transactionid = $1::text::xid and mode = 'ExclusiveLock')`,
+			strconv.FormatUint(uint64(s.xid), 10)).Scan(&running)
 		if err == nil && running {
 			err = wall.Sleep(ctx, time.Millisecond)
 		}

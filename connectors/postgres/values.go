@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
-// arrowType returns the type of a column's values. Types without a counterpart, arrays among them, are
-// strings as psql shows them.
+// arrowType returns the type of a column's values. Types without a counterpart, arrays among them,
+// are strings as psql shows them.
 func arrowType(oid uint32, modifier int32) arrow.DataType {
 	switch oid {
 	case pgtype.BoolOID:

@@ -23,8 +23,8 @@ func (t *capture) diverged(format string, args ...any) error {
 		t.Name, effect)
 }
 
-// verify compares the catalog with the definition in the table's position, and adopts harmless changes.
-// If the position has no definition yet, it records one.
+// verify compares the catalog with the definition in the table's position, and adopts harmless
+// changes. If the position has no definition yet, it records one.
 func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 	c, err := t.source.readCatalog(ctx, db, f.publications(false))
 	if err != nil {
@@ -39,16 +39,19 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if err := t.checkPlan(c, db.Config().User); err != nil {
 		return err
 	}
-	// A source that cannot take a new snapshot continues with the log, which needs the table published.
+	// A source that cannot take a new snapshot continues with the log, which needs the table
+	// published.
 	switch {
 	case c.Published != nil:
 	case !t.at.follows():
 		return fmt.Errorf("publication %s no longer includes table %s", t.source.publication(), t.source.Table)
 	case c.Publication.Version == "":
-		return invalid("source %q: publication %s was dropped, so the server cannot decode the log. To continue without the "+
-			"unread changes, run this SQL and start the job again:\n\n%s;\n", t.Name, t.source.publication(), dropSlot(f.slot))
+		return invalid("source %q: publication %s was dropped, so the server cannot decode the log. To continue "+
+			"without the unread changes, run this SQL and start the job again:\n\n%s;\n", t.Name,
+			t.source.publication(), dropSlot(f.slot))
 	default:
-		return invalid("source %q: publication %s does not include table %s. Run this SQL and start the job again:\n\n%s;\n",
+		return invalid("source %q: publication %s does not include table %s. Run this SQL and start the job "+
+			"again:\n\n%s;\n",
 			t.Name, t.source.publication(), t.source.Table, t.source.publishTable(c))
 	}
 	if was != nil {
@@ -75,7 +78,8 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	switch {
 	case c.OID != was.OID:
 		return t.diverged("table %s was replaced by another table of that name", table)
-	case c.Published == nil || c.Publication.Version != was.Publication.Version || noneLeft(members, c.Publication.Members):
+	case c.Published == nil || c.Publication.Version != was.Publication.Version ||
+		noneLeft(members, c.Publication.Members):
 		return t.diverged("publication %s was altered or dropped, so changes of table %s may be missing",
 			t.source.publication(), table)
 	}
@@ -85,11 +89,14 @@ func (t *capture) compare(was *definition, c *catalog) error {
 		switch {
 		case !slices.Contains(t.columns, old.Name) && !slices.Contains(was.Key, old.Name):
 		case now == nil || now.Number != old.Number:
-			return t.diverged("column %s of table %s was renamed or dropped; update the job if it names the column", old.Name, table)
-		case !arrow.TypeEqual(now.arrowType(), old.arrowType()) || now.Base != old.Base && !(isText(now.Base) && isText(old.Base)):
+			return t.diverged("column %s of table %s was renamed or dropped; update the job if it names the column",
+				old.Name, table)
+		case !arrow.TypeEqual(now.arrowType(), old.arrowType()) ||
+			now.Base != old.Base && !(isText(now.Base) && isText(old.Base)):
 			return t.diverged("the type of column %s of table %s has changed", old.Name, table)
 		case rewritten && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
-			return t.diverged("column %s was altered and table %s rewritten, which may have changed its values", old.Name, table)
+			return t.diverged("column %s was altered and table %s rewritten, which may have changed its values",
+				old.Name, table)
 		case !containsAll(now.Labels, old.Labels):
 			return t.diverged("the enum or composite type of column %s of table %s was altered", old.Name, table)
 		}
@@ -101,9 +108,9 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	return nil
 }
 
-// unpublishedSince describes how the table may have left its publication temporarily, or returns "".
-// That is impossible while the publication names the table: the entry follows the table to another
-// schema, and the server refuses SET UNLOGGED.
+// unpublishedSince describes how the table may have left its publication temporarily, or returns
+// "". That is impossible while the publication names the table: the entry follows the table to
+// another schema, and the server refuses SET UNLOGGED.
 func (c *catalog) unpublishedSince(was *definition) string {
 	const remedy = " (a publication that names the table avoids this)"
 	switch {
@@ -121,7 +128,8 @@ func noneLeft(was, now []uint32) bool {
 	return len(was) > 0 && !slices.ContainsFunc(was, func(id uint32) bool { return slices.Contains(now, id) })
 }
 
-// checkPlan returns an error if the table cannot provide the columns and the key that the job was planned with.
+// checkPlan returns an error if the table cannot provide the columns and the key that the job was
+// planned with.
 func (t *capture) checkPlan(c *catalog, user string) error {
 	var f findings
 	t.source.checkTable(&f, c, user)
@@ -133,8 +141,8 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.columns, c.Key)))) {
 		if p := c.Published; p != nil && p.Attnames != nil && !slices.Contains(p.Attnames, name) {
-			f.add("", "publication %s omits column %s of table %s: publish the column, or select only published columns "+
-				"in the job", t.source.publication(), name, t.source.Table)
+			f.add("", "publication %s omits column %s of table %s: publish the column, or select only published "+
+				"columns in the job", t.source.publication(), name, t.source.Table)
 		}
 	}
 	if err := f.err(""); err != nil {
@@ -146,8 +154,8 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 	return nil
 }
 
-// repartitioned describes a change to the table's partitions that added or removed rows without the log,
-// or returns "" if there is none.
+// repartitioned describes a change to the table's partitions that added or removed rows without the
+// log, or returns "" if there is none.
 func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definition, c *catalog) (string, error) {
 	for _, old := range was.Partitions {
 		switch now := c.partition(old.OID); {
@@ -164,8 +172,9 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	attached := ""
 	for _, child := range c.Children {
 		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
+			// A table's first relfilenode equals its OID.
 			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID {
-				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil // a table's first file has its id
+				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil
 			}
 			if added = append(added, int64(child.OID)); child.Attached {
 				attached = child.Name
@@ -176,7 +185,8 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 		return "", nil
 	}
 	var filled bool
-	err := db.QueryRow(ctx, "select coalesce(bool_or(pg_relation_size(p::oid) > 0), false) from unnest($1::bigint[]) p", added).
+	err := db.QueryRow(ctx, "select coalesce(bool_or(pg_relation_size(p::oid) > 0), false) from unnest($1::bigint[]) "+
+		"p", added).
 		Scan(&filled)
 	if err != nil || !filled {
 		return "", err

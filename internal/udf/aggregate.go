@@ -2,11 +2,11 @@ package udf
 
 import "github.com/apache/arrow-go/v18/arrow"
 
-// AggregateFunc is a user-defined aggregate function of one column, with its types erased. sabot.Custom
-// creates it.
+// AggregateFunc is a user-defined aggregate function of one column, with its types erased.
+// sabot.Custom creates it.
 type AggregateFunc interface {
-	// Result returns the type of the results. It returns an error if the function does not take values
-	// of type in.
+	// Result returns the type of the results. It returns an error if the function does not take
+	// values of type in.
 	Result(in arrow.DataType) (arrow.DataType, error)
 	Merges() bool  // reports whether accumulators can be merged, as sessions require
 	Removes() bool // reports whether values can be retracted, as changelogs require

@@ -27,7 +27,8 @@ func (h *History) Create() string {
 			"whole": "create table whole (%s, primary key (id)); alter table whole replica identity full",
 			"bag":   "create table bag (%s); alter table bag replica identity full",
 			"parted": `create table parted (%s, primary key (id)) partition by range (id);
-				create table low partition of parted for values from (0) to (8); create table high partition of parted default`,
+				create table low partition of parted for values from (0) to (8);
+					create table high partition of parted default`,
 		}[t], columns), "alter table "+t+" alter s set storage external")
 		for range h.Rand.IntN(12) {
 			sql = append(sql, h.insert(t))
@@ -44,7 +45,8 @@ func (h *History) text() string {
 }
 
 func (h *History) insert(table string) string {
-	return fmt.Sprintf("insert into %s (id, k, v, s) select %d, %s, %s, %s from generate_series(1, %d) on conflict do nothing",
+	return fmt.Sprintf("insert into %s (id, k, v, s) select %d, %s, %s, %s from generate_series(1, %d) on conflict do "+
+		"nothing",
 		table, h.Rand.IntN(16), h.number(), h.number(), h.text(), 1+h.Rand.IntN(2))
 }
 
@@ -59,7 +61,8 @@ func (h *History) Transaction() string {
 			"update "+t+" set k = v, v = k, at = clock_timestamp()"+where,
 			"update "+t+" set s = "+h.text()+where,
 			"update "+t+" set unread = "+h.number(),
-			fmt.Sprintf("update %s set id = %d where id = (select min(id) from %[1]s) and %[2]d not in (select id from %[1]s)", t, row),
+			fmt.Sprintf("update %s set id = %d where id = (select min(id) from %[1]s) and %[2]d not in (select id "+
+				"from %[1]s)", t, row),
 			"delete from "+t+where)
 		switch h.Rand.IntN(40) {
 		case 0:
@@ -74,8 +77,8 @@ func (h *History) Transaction() string {
 	return "begin; " + strings.Join(sql, "; ") + "; commit"
 }
 
-// Migration returns a change of the schema or of the replication setup, and whether it may stop the job
-// until a resnapshot. Retype allows changes to the types of columns.
+// Migration returns a change of the schema or of the replication setup, and whether it may stop the
+// job until a resnapshot. Retype allows changes to the types of columns.
 func (h *History) Migration(retype bool) (sql string, stops bool) {
 	t := pick(h.Rand, h.Tables...)
 	h.names++
@@ -93,12 +96,13 @@ func (h *History) Migration(retype bool) (sql string, stops bool) {
 		"alter table T rename v to w; update T set w = 2 where id > 6; alter table T rename w to v",
 		"alter publication sabot_T set (publish = 'insert'); delete from T where id < 4; " +
 			"alter publication sabot_T set (publish = 'insert, update, delete, truncate')",
-		"alter publication sabot_T drop table T; update T set k = 1 where id > 9; alter publication sabot_T add table T",
+		"alter publication sabot_T drop table T; update T set k = 1 where id > 9; alter publication sabot_T add table " +
+			"T",
 		"drop publication sabot_T; delete from T where id = 3",
 	}
 	if t == "plain" {
-		breaking = append(breaking, "create table next (like T including all); insert into next select * from T where id > 2; "+
-			"drop table T; alter table next rename to T")
+		breaking = append(breaking, "create table next (like T including all); insert into next select * from T where "+
+			"id > 2; drop table T; alter table next rename to T")
 	}
 	if retype {
 		breaking = append(breaking, "alter table T alter v type bigint; delete from T where id < 3",

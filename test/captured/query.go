@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/postgres"
 )
 
-// Query is a random job. It maintains the table result, and may append the changes of that result to the
-// table result_log.
+// Query is a random job. It maintains the table result, and may append the changes of that result
+// to the table result_log.
 type Query struct {
 	Job     *sabot.Job
 	SQL     string   // computes the rows of result
@@ -25,7 +25,8 @@ type Query struct {
 	Folder  bool // the job also reads a folder, whose rows the table folder repeats for the oracle
 }
 
-// relation is a stream and its SQL. Each has the integer columns id, k and v, and the string column s.
+// relation is a stream and its SQL. Each has the integer columns id, k and v, and the string column
+// s.
 type relation struct {
 	stream *sabot.Stream
 	sql    string
@@ -47,15 +48,23 @@ var id, k, v, s = sabot.Col("id"), sabot.Col("k"), sabot.Col("v"), sabot.Col("s"
 
 // NewQuery returns the job of a seed. Folder is a source with the columns of a relation.
 func NewQuery(seed uint64, job, url, slot string, folder connectors.Source) Query {
-	b := &builder{r: rand.New(rand.NewPCG(seed, 0)), url: url, slot: slot, folder: folder, sources: map[string]relation{}}
+	b := &builder{
+		r:       rand.New(rand.NewPCG(seed, 0)),
+		url:     url,
+		slot:    slot,
+		folder:  folder,
+		sources: map[string]relation{},
+	}
 	b.Job, b.Columns = sabot.NewJob(job), "id, k, v, s"
 	b.timed = b.r.IntN(4) == 0
 	x, key := b.relation(b.r.IntN(4)), []string{"id"}
 	if !x.keyed { // count equal rows, so that the sink has a key
 		key, b.Columns = []string{"id", "k", "v", "s"}, "id, k, v, s, n"
-		x.stream = x.stream.Select(sabot.Coalesce(id, -9).As("id"), sabot.Coalesce(k, -9).As("k"), sabot.Coalesce(v, -9).As("v"),
+		x.stream = x.stream.Select(sabot.Coalesce(id, -9).As("id"), sabot.Coalesce(k, -9).As("k"),
+			sabot.Coalesce(v, -9).As("v"),
 			sabot.Coalesce(s, "null").As("s")).KeyBy(key...).Aggregate("copies", sabot.Count().As("n"))
-		x.sql = "select coalesce(id, -9) id, coalesce(k, -9) k, coalesce(v, -9) v, coalesce(s, 'null') s, count(*) n from (" +
+		x.sql = "select coalesce(id, -9) id, coalesce(k, -9) k, coalesce(v, -9) v, coalesce(s, 'null') s, count(*) n " +
+			"from (" +
 			x.sql + ") x group by 1, 2, 3, 4"
 	}
 	x.stream.Sink("result", &postgres.Sink{URL: url, Table: "result", Key: key, Create: true})
@@ -92,7 +101,8 @@ func (b *builder) table() relation {
 		rows = b.Job.Source(name, postgres.Source{URL: b.url, Table: name, Slot: b.slot, Create: true}, options...)
 		b.Tables = append(b.Tables, name)
 	}
-	b.sources[name] = relation{rows.Select(id, k, v, s), "select id, k, v, s from " + name, name != "bag" && name != "folder"}
+	b.sources[name] = relation{rows.Select(id, k, v, s), "select id, k, v, s from " + name,
+		name != "bag" && name != "folder"}
 	return b.sources[name]
 }
 
@@ -105,15 +115,19 @@ func (b *builder) relation(depth int) relation {
 	const order = " order by v desc nulls last, id nulls last, s nulls last"
 	switch n := b.r.Int64N(6); b.r.IntN(11) {
 	case 0:
-		return relation{x.stream.Filter(v.Gt(n).Or(s.IsNull())), fmt.Sprintf("select *%s where v > %d or s is null", from, n), x.keyed}
+		return relation{x.stream.Filter(v.Gt(n).Or(s.IsNull())),
+			fmt.Sprintf("select *%s where v > %d or s is null", from, n), x.keyed}
 	case 1:
-		return relation{x.stream.Select(id, v.Mod(3).As("k"), k.Add(v).As("v"), s), "select id, v % 3 k, k + v v, s" + from, x.keyed}
+		return relation{x.stream.Select(id, v.Mod(3).As("k"), k.Add(v).As("v"), s),
+			"select id, v % 3 k, k + v v, s" + from, x.keyed}
 	case 2, 3:
 		agg := pick(b.r, 0, 1, 2)
 		return relation{
 			x.stream.Select(sabot.Coalesce(k, -1).As("id"), v, s).KeyBy("id").Aggregate(b.name(), sabot.Count().As("k"),
-				[]sabot.Agg{sabot.Sum("v"), sabot.Min("v"), sabot.CountDistinct("v")}[agg].As("v"), sabot.Max("s").As("s")),
-			"select coalesce(k, -1) id, count(*) k, " + []string{"sum(v)", "min(v)", "count(distinct v)"}[agg] + " v, max(s) s" +
+				[]sabot.Agg{sabot.Sum("v"), sabot.Min("v"), sabot.CountDistinct("v")}[agg].As("v"),
+				sabot.Max("s").As("s")),
+			"select coalesce(k, -1) id, count(*) k, " + []string{"sum(v)", "min(v)", "count(distinct v)"}[agg] +
+				" v, max(s) s" +
 				from + " group by 1", true}
 	case 4:
 		return relation{
@@ -122,10 +136,12 @@ func (b *builder) relation(depth int) relation {
 			"select 1 id, count(*) k, sum(v) v, min(s) s" + from, true}
 	case 5:
 		return relation{x.stream.KeyBy("k").Top(b.name(), 2, sabot.Desc("v"), sabot.Asc("id"), sabot.Asc("s")),
-			"select id, k, v, s from (select *, row_number() over (partition by k" + order + ") r" + from + ") x where r <= 2", x.keyed}
+			"select id, k, v, s from (select *, row_number() over (partition by k" + order + ") r" + from +
+				") x where r <= 2", x.keyed}
 	case 6:
 		frame := sabot.RowsBefore(2).By(sabot.Desc("v"), sabot.Asc("id"), sabot.Asc("s"))
-		return relation{x.stream.KeyBy("k").Over(b.name(), frame, sabot.Sum("v").As("w")).Select(id, k, sabot.Col("w").As("v"), s),
+		return relation{x.stream.KeyBy("k").Over(b.name(), frame, sabot.Sum("v").As("w")).Select(id, k,
+			sabot.Col("w").As("v"), s),
 			"select id, k, sum(v) over (partition by k" + order + " rows 2 preceding) v, s" + from, x.keyed}
 	case 7:
 		if b.timed { // a union refuses to mix rows with and without event time
@@ -164,6 +180,7 @@ func (b *builder) join(x, y relation) relation {
 		selected = append(selected, sabot.Col(c).As(c[2:]))
 	}
 	return relation{
-		joins[how](x.stream.KeyBy(left), b.name(), y.stream.KeyBy(right), sabot.Names("x", "y"), sabot.Columns(selected...)),
+		joins[how](x.stream.KeyBy(left), b.name(), y.stream.KeyBy(right), sabot.Names("x", "y"),
+			sabot.Columns(selected...)),
 		"select " + strings.Join(columns, ", ") + " from " + from, keyed}
 }

@@ -16,7 +16,13 @@ type FinalKind struct{}
 
 // Bind implements Kind. An append-only input passes through unchanged.
 func (FinalKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	out := operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{nil}, Passes: true}
+	out := operator.RowType{
+		Columns: in[0].Columns,
+		Timed:   in[0].Timed,
+		Traits:  in[0].Traits,
+		Reads:   [][]string{nil},
+		Passes:  true,
+	}
 	if in[0].Changelog {
 		out.Changelog, out.Timed, out.TimeKeys = false, false, nil
 	}
@@ -29,7 +35,8 @@ func (FinalKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return nil, nil
 	}
 	t := operator.TableOf(n, "final", "", "rows")
-	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}), rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}),
+		rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
 	return []*pb.Table{t}, nil
 }
 

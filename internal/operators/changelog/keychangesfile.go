@@ -65,7 +65,8 @@ func (c *upsertBuffer) spill() error {
 		}
 		n, err := buf.WriteTo(f.file)
 		if err != nil {
-			return fmt.Errorf("buffer the changes of %q: %w; set TMPDIR to another folder, or raise --memory", c.name, err)
+			return fmt.Errorf("buffer the changes of %q: %w; set TMPDIR to another folder, or raise --memory",
+				c.name, err)
 		}
 		f.blocks[p], f.size = append(f.blocks[p], io.NewSectionReader(f.file, f.size, n)), f.size+n
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// normalize is changelog normalization, as Flink calls it. A change log identifies the old row of an
-// update or delete only by its key, so the operator stores the last row of each key, and retracts
-// it with its original values and event time. A table without a key is keyed by the whole row, and
-// its duplicates are counted.
+// normalize is changelog normalization, as Flink calls it. A change log identifies the old row of
+// an update or delete only by its key, so the operator stores the last row of each key, and
+// retracts it with its original values and event time. A table without a key is keyed by the whole
+// row, and its duplicates are counted.
 type normalize struct {
 	operator.Forward
 	duplicates bool
@@ -72,7 +72,8 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			if !x.duplicates {
 				err = x.retract(slot, out)
 			}
-		case op == connectors.OpUpdate && slices.ContainsFunc(x.rows.TextIn, func(c int) bool { return x.unchanged(c, row) }):
+		case op == connectors.OpUpdate &&
+			slices.ContainsFunc(x.rows.TextIn, func(c int) bool { return x.unchanged(c, row) }):
 			err = x.patch(slot, b, row, time, out)
 		default:
 			err = x.upsert(slot, row, time, out)

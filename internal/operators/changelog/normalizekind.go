@@ -18,7 +18,8 @@ import (
 // NormalizeKind turns the upserts of a captured table into a changelog with retractions.
 type NormalizeKind struct{}
 
-// Bind implements Kind. The last column of the input is connectors.OpColumn, which the output lacks.
+// Bind implements Kind. The last column of the input is connectors.OpColumn, which the output
+// lacks.
 func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	fields := in[0].Columns.Fields()
 	out := operator.RowType{
@@ -57,7 +58,8 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 
 // Retention implements operator.Retainer.
 func (NormalizeKind) Retention(n *operator.Node) ([]string, error) {
-	return []string{"the current rows of the table, to retract them; " + operator.SizeOfRow(n.Out.Columns.Fields())}, nil
+	return []string{"the current rows of the table, to retract them; " + operator.SizeOfRow(n.Out.Columns.Fields())},
+		nil
 }
 
 // InsertsKind lets a captured table feed an append-only sink for as long as rows are only inserted.

@@ -20,14 +20,14 @@ func (SinkKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, err
 	out := operator.RowType{Reads: [][]string{in[0].Names()}}
 	if in[0].Changelog {
 		return out, fmt.Errorf("the result %q changes while rows arrive, and this sink can only add rows: write its "+
-			"changes with Changes (changes: true), or the rows at the end of the input with Final (final: true), or use a "+
-			"table or a compacted topic with a key", in[0].From)
+			"changes with Changes (changes: true), or the rows at the end of the input with Final (final: true), or "+
+			"use a table or a compacted topic with a key", in[0].From)
 	}
 	return out, nil
 }
 
-// Tables implements Kind. A sink that gets the upserts of a changing result materializes it, so that
-// the destination can be reconciled with any checkpoint.
+// Tables implements Kind. A sink that gets the upserts of a changing result materializes it, so
+// that the destination can be reconciled with any checkpoint.
 func (SinkKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if !n.In[0].Upserts {
 		return nil, nil

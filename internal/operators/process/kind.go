@@ -137,7 +137,8 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 		var fields []arrow.Field
 		cfg.TiesEqual = true
 		for _, c := range n.Spec.Process.Waiting {
-			cfg.TiesEqual = cfg.TiesEqual && (slices.Contains(n.In[0].Key, c.Name) || slices.Contains(n.In[0].Time, c.Name))
+			cfg.TiesEqual = cfg.TiesEqual &&
+				(slices.Contains(n.In[0].Key, c.Name) || slices.Contains(n.In[0].Time, c.Name))
 			fields = append(fields, cfg.In.Field(cfg.In.FieldIndices(c.Name)[0]))
 		}
 		cfg.Buffered = arrow.NewSchema(fields, nil)

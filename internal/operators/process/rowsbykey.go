@@ -97,8 +97,8 @@ func (p *process) byKey(b *batch.Batch, sel []int32, out operator.Collector) err
 	return nil
 }
 
-// byTime calls the handler once for all rows of a key that have the same event time. The rows are sorted
-// by time and key.
+// byTime calls the handler once for all rows of a key that have the same event time. The rows are
+// sorted by time and key.
 func (p *process) byTime(b *batch.Batch, rows []int32, out operator.Collector) error {
 	for start := 0; start < len(rows); {
 		slot, t := p.slots[start], base.Time(b.Times[rows[start]])

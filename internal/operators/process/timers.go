@@ -15,8 +15,8 @@ func (p *process) fireBefore(w base.Time, out operator.Collector) error {
 	return p.fireAll(p.eventTimers, w, false, out)
 }
 
-// fireOverdue fires timers that a call has set in the past. This happens before the next call, so that
-// results do not depend on how rows are divided into batches.
+// fireOverdue fires timers that a call has set in the past. This happens before the next call, so
+// that results do not depend on how rows are divided into batches.
 func (p *process) fireOverdue(out operator.Collector) error {
 	if !p.hasOverdue {
 		return nil

@@ -74,8 +74,8 @@ func (t ttl) expired(used int64, now base.Time) bool {
 	return now != base.NoTime && now != base.EndOfTime && now-base.Time(used) >= t.length
 }
 
-// compactionRule returns the rule by which compaction drops expired values; used is the column with their times
-// of last use.
+// compactionRule returns the rule by which compaction drops expired values; used is the column with
+// their times of last use.
 func (t ttl) compactionRule(value, used string) objstate.TTL {
 	return objstate.TTL{Value: value, LastUsed: used, Length: t.length, Wall: t.wall}
 }

@@ -34,8 +34,8 @@ const waitingTable = "waiting"
 // waitingSchema describes an entry: the encoded row and its count.
 var waitingSchema = segment.Schema{{Name: "row", Type: arrow.BinaryTypes.Binary}, {Name: "copies", Type: types.Int64}}
 
-// waitingWidth is the width of the narrowest periods of waiting rows, in microseconds. Most rows wait
-// for less than a minute.
+// waitingWidth is the width of the narrowest periods of waiting rows, in microseconds. Most rows
+// wait for less than a minute.
 const waitingWidth = 60_000_000
 
 func newWaitingRows(keys *objstate.Keys, operator string, columns []arrow.Field) (*waitingRows, error) {

@@ -69,7 +69,8 @@ func (k waitingView) Suffix(more any) []byte {
 }
 
 // Show implements RowView.
-func (k waitingView) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+func (k waitingView) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int,
+	_ operator.Instant) error {
 	b.AppendInt(col, int64(objstate.SuffixTime(suffix)-1))
 	at := make([]int, len(k.places))
 	for c, place := range k.places {
