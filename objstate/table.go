@@ -111,8 +111,8 @@ func (c *Column) reset() {
 	c.Ints, c.Floats, c.Bools, c.Strings, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Strings[:0], c.Valid[:0]
 }
 
-// load sets a slot's value from row i of a segment's column.
-func (c *Column) load(slot uint32, from *segment.Column, i int) {
+// Load sets a slot's value from row i of a segment's column.
+func (c *Column) Load(slot uint32, from *segment.Column, i int) {
 	switch {
 	case c.Floats != nil:
 		c.Floats[slot] = from.Floats[i]
@@ -425,7 +425,7 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 			t.Cols[c].SetRow(slot, row)
 			break
 		}
-		t.Cols[c].load(slot, &rows.Cols[c], i)
+		t.Cols[c].Load(slot, &rows.Cols[c], i)
 	}
 	return slot
 }

@@ -4,63 +4,162 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// Aggregate is one aggregate function over one column. Its accumulators are consecutive columns of a
-// table, indexed by slot; the methods receive them as acc.
-type Aggregate interface {
-	// accumulators returns the columns that the aggregate needs. Their names are unique within it.
-	accumulators() []arrow.Field
-	// Bind sets the batch that the next updates read.
+// aggregate is one lane's instance of an aggregate function. Its accumulators are consecutive state
+// columns, indexed by slot, which the methods receive as acc.
+type aggregate interface {
+	emitter
+	// Bind sets the input batch for the following updates. It does not retain b.
 	Bind(b *batch.Batch)
-	// Update adds rows[k] of the batch to slots[k], for each k. Retractions
-	// are subtracted, in operators that accept them.
-	Update(acc []objstate.Column, rows []int32, slots []uint32)
-	// Merge adds the accumulators of slot j of another table, or of the same one, to those of slot i. It
-	// returns false if that overflows.
-	Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool
-	// Emit appends a slot's result to column col of the output.
-	Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int)
+	// update adds rows[k] to slots[k] for each k. Over a changelog, it subtracts retractions.
+	update(acc []objstate.Column, rows []int32, slots []uint32)
+	// merge adds slot j of from to slot i of acc, which may be the same table. It returns false on
+	// overflow.
+	merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool
 }
 
-// Invertible is an aggregate whose accumulators can be subtracted from one another.
-type Invertible interface {
-	Aggregate
-	// split undoes merge, given the same slots.
-	split(acc []objstate.Column, i uint32, from []objstate.Column, j uint32)
+// emitter is the part of an aggregate that a Reader needs.
+type emitter interface {
+	// accumulators returns the state columns that the aggregate needs.
+	accumulators() []arrow.Field
+	// emit appends a slot's result to column col. It must not depend on a bound batch.
+	emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int)
 }
 
-// Checked is an aggregate that can overflow. update wraps around instead of failing, so
-// that revert can undo it exactly.
-type Checked interface {
-	Invertible
-	// inRange reports whether the last update overflowed nowhere.
+// batchEmitter is implemented by aggregates with a vectorized form of emit.
+type batchEmitter interface {
+	emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int)
+}
+
+func emitAll(a emitter, acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
+	if a, ok := a.(batchEmitter); ok {
+		a.emitAll(acc, slots, out, col)
+		return
+	}
+	for _, slot := range slots {
+		a.emit(acc, slot, out, col)
+	}
+}
+
+// invertible is an aggregate whose merge has an exact inverse.
+type invertible interface {
+	aggregate
+	// subtract undoes a merge with the same arguments.
+	subtract(acc []objstate.Column, i uint32, from []objstate.Column, j uint32)
+}
+
+// checked is an aggregate that can overflow. Its arithmetic wraps around, so that an overflowing
+// update can be undone exactly.
+type checked interface {
+	invertible
+	// inRange reports whether the last update was free of overflow.
 	inRange() bool
-	// Revert undoes the last update, given the same rows and slots.
-	Revert(acc []objstate.Column, rows []int32, slots []uint32)
-	// fits reports whether a slot can take a row without overflow.
+	// revert undoes an update with the same arguments.
+	revert(acc []objstate.Column, rows []int32, slots []uint32)
+	// fits reports whether row can be added to slot without overflow.
 	fits(acc []objstate.Column, row int32, slot uint32) bool
 }
 
-// Commutative is an aggregate whose result does not depend on the order of rows, so that rows can be
-// added up apart from a slot and be merged into it later. Sums of floats are not: they depend on rounding.
-type Commutative interface {
-	Aggregate
-	// Small reports that the values of the batch are so small that their sums cannot overflow.
-	Small() bool
+// commutative is an aggregate whose result is independent of row order, so it can be computed from
+// partial aggregates. Float sums do not qualify, because of rounding.
+type commutative interface {
+	aggregate
+	// small reports whether the bound batch's values are too small to cause an overflow in
+	// practice.
+	small() bool
 }
 
-// smallBits limits the values whose sums cannot overflow. It would take a key with 2^36 rows in one window.
+// smallBits is the width of a small integer. It takes 2^36 small values to overflow an int64.
 const smallBits = 27
 
-// Context describes the rows that aggregates are for.
+// Context describes the input of an aggregation, which determines the implementations and their
+// state layout.
 type Context struct {
-	InWindow  bool // the rows of a window, which are never retracted; otherwise all rows of a key
+	InWindow  bool // slots are append-only windows, rather than groups
 	Changelog bool // rows may be retracted
 	Timed     bool // the rows have an event time
-	InFrames  bool // with InWindow: the rows of a frame, which are added together
+	InFrames  bool // the windows are OVER frames, each aggregated in a single update
 }
 
-// InWindows is the rows of windows.
+// InWindows is the Context of event-time windows.
 var InWindows = Context{InWindow: true, Timed: true}
+
+// function describes an aggregate function.
+type function struct {
+	// result returns the result type for an argument type, or nil if the argument is unsupported.
+	result func(arg arrow.DataType) arrow.DataType
+	// build returns the implementation of a call that has passed type checking.
+	build func(call) (aggregate, error)
+
+	distinct   bool // DISTINCT can change the result; otherwise it is ignored
+	appendOnly bool // cannot process retractions
+	byTime     bool // orders rows by event time, and therefore requires one
+	greatest   bool // selects the last row in its order rather than the first
+	list       bool // the result grows with the input, so emitting it must reserve memory
+}
+
+// call is one use of a function, with its argument resolved against the input schema.
+type call struct {
+	plan.Agg
+	Context
+	function
+	in  *arrow.Schema
+	col int // index of Column
+}
+
+func (c call) argType() arrow.DataType { return c.in.Field(c.col).Type }
+
+// unsigned64 reports whether the argument can exceed the range of int64.
+func (c call) unsigned64() bool {
+	d := types.Describe(c.argType())
+	return d.Layout == types.Uint && d.Width == 8
+}
+
+// argument is an aggregate's view of its input column in the bound batch.
+type argument struct {
+	vector.Vector
+	col   int
+	signs []int8 // nil without retractions
+}
+
+func (a *argument) Bind(b *batch.Batch) {
+	a.Reset(b.Cols[a.col])
+	a.signs = b.Signs
+}
+
+// floatArgument is an argument of any numeric type, converted to Floats.
+type floatArgument struct{ argument }
+
+func (a *floatArgument) Bind(b *batch.Batch) {
+	a.argument.Bind(b)
+	a.Floats = a.AsFloats()
+}
+
+// SingleGroup reports whether slots is non-empty and all its elements are equal.
+func SingleGroup(slots []uint32) bool {
+	for _, s := range slots {
+		if s != slots[0] {
+			return false
+		}
+	}
+	return len(slots) > 0
+}
+
+// appendStored appends one slot of an accumulator.
+func appendStored(b *batch.Builder, col int, c *objstate.Column, slot uint32) {
+	switch {
+	case c.Valid != nil && !c.Valid[slot]:
+		b.AppendNull(col)
+	case c.Ints != nil:
+		b.AppendInt(col, c.Ints[slot])
+	case c.Floats != nil:
+		b.AppendFloat(col, c.Floats[slot])
+	default:
+		b.AppendString(col, c.Strings[slot])
+	}
+}

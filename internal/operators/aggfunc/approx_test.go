@@ -21,7 +21,7 @@ func floatResult(t *testing.T, a plan.Agg, of Context, values, gone []float64) f
 	t.Helper()
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: types.Float64, Nullable: true}}, nil)
 	a.Column, a.Name = "v", "v"
-	agg, err := NewAggregate(a, schema, of)
+	agg, err := newAggregate(a, schema, of)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,15 +43,15 @@ func floatResult(t *testing.T, a plan.Agg, of Context, values, gone []float64) f
 		x, y = append(x, objstate.OneSlot(f)), append(y, objstate.OneSlot(f))
 	}
 	half := len(values) / 2
-	agg.Update(x, rows[:half], make([]uint32, half))
-	agg.Update(y, rows[half:], make([]uint32, len(rows)-half))
+	agg.update(x, rows[:half], make([]uint32, half))
+	agg.update(y, rows[half:], make([]uint32, len(rows)-half))
 	two := make([]objstate.Column, len(x)) // merge works on the slots of one table
 	for i, f := range agg.accumulators() {
 		two[i] = twoSlots(f, x[i], y[i])
 	}
-	agg.Merge(two, 0, two, 1)
+	agg.merge(two, 0, two, 1)
 	out := batch.NewBuilder(schema)
-	agg.Emit(two, 0, out, 0)
+	agg.emit(two, 0, out, 0)
 	return out.Build()[0].(interface{ Value(int) float64 }).Value(0)
 }
 
@@ -143,15 +143,15 @@ func TestSketches(t *testing.T) {
 		in.AppendFloat(0, v)
 	}
 	f.Bind(batch.New(schema, in.Build(), len(values), nil))
-	s := f.Decode("")
+	s := f.decode("")
 	for i := range values {
-		f.Add(s, int32(i), 1)
+		f.add(s, int32(i), 1)
 		if i%1000 == 0 {
-			s = f.Decode(string(s.Append(nil)))
+			s = f.decode(string(s.Append(nil)))
 		}
 	}
 	out := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Name: "n", Type: types.Int64}}, nil))
-	f.Result(s, out, 0)
+	f.result(s, out, 0)
 	if n := batch.Int64s(out.Build()[0])[0]; n < 97_500 || n > 102_500 {
 		t.Errorf("%d different values, want about 100,000", n)
 	}

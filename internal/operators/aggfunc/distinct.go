@@ -1,225 +1,145 @@
 package aggfunc
 
 import (
-	"fmt"
 	"math/bits"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// distinctValues is the different values of a column for each key. It passes only those rows on to
-// aggregates with distinct that add a value, or remove the last row with one. All of these aggregates
-// over the column share the values: each has a bit for every condition under which it has been seen,
-// or over a changelog the number of its rows.
-type distinctValues struct {
+// newDistinct returns the implementation of a call with DISTINCT. In every context this is a
+// decorator: an aggregate that deduplicates the input of the plain function. It exposes none of the
+// function's algebraic properties, because deduplicated partial results cannot be combined.
+func newDistinct(c call) (aggregate, error) {
+	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
+	if err != nil {
+		return nil, err
+	}
+	c.Timed = false // a distinct value has no single event time
+	if c.InWindow && !c.InFrames {
+		c.in, c.col = arrow.NewSchema(keys.Fields, nil), 0
+	}
+	inner, err := c.build(c)
+	switch {
+	case c.InFrames:
+		_, counts := inner.(*count)
+		return &distinctInFrames{aggregate: inner, keys: keys, ordered: !counts}, err
+	case c.InWindow:
+		return &objectAgg{f: &distinctInWindow{KeyEncoder: keys, inner: inner, schema: c.in}}, err
+	}
+	return &distinctInGroup{aggregate: inner}, err
+}
+
+// distinctInGroup implements DISTINCT in group aggregation. The inner aggregate sees only the rows
+// that add a new value to a group, or retract the last occurrence of a value.
+type distinctInGroup struct {
+	aggregate
+	dedup *deduplicator // nil in a Reader
+	bit   int           // index of the aggregate's filter in dedup
+	first bool          // the first aggregate that uses dedup runs it for all others
+}
+
+func (a *distinctInGroup) Bind(b *batch.Batch) {
+	if a.first {
+		a.dedup.bind(b)
+	}
+	a.aggregate.Bind(b)
+}
+
+func (a *distinctInGroup) update(acc []objstate.Column, rows []int32, slots []uint32) {
+	if a.first {
+		a.dedup.update(rows, slots)
+	}
+	out := a.dedup.output[a.bit]
+	a.aggregate.update(acc, out.rows, out.slots)
+	if c, ok := a.aggregate.(checked); ok && !c.inRange() {
+		a.dedup.overflowed = true
+	}
+}
+
+func (a *distinctInGroup) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
+	emitAll(a.aggregate, acc, slots, out, col)
+}
+
+// maxFilters is the number of filters that can share a deduplicator. A run needs the 64th bit.
+const maxFilters = 63
+
+// deduplicator tracks the distinct values of one column for all aggregates over that column. As in
+// Flink, each value is stored once, with a bit or a count for each of the aggregates' filters.
+type deduplicator struct {
 	col        int
 	column     string
-	changelog  bool
-	conditions []*condition // at most 63
-	of         [][]int      // by condition: the aggregates
+	set        valueSet
+	filters    []*filter
+	users      []int         // index of the first aggregate with each filter
+	prev       *deduplicator // is bound just before this one; may be nil
+	overflowed bool          // a sum of the distinct values has overflowed
 
-	encoder *rowkey.Encoder
-	codes   rowkey.Column
-	null    arrow.Array
-	signs   []int8
-	under   []uint64 // by row: the conditions that hold
-	always  bool     // one holds for all rows
-	values  *objstate.Entries
-	counts  []int32    // result of counted
-	in      []uint32   // result of counted
-	at      []uint32   // by row of the update: its value
-	Sets    *intSets   // of integers that are never retracted, instead of an entry for each value
-	ints    []int64    // by row: its value for sets
-	fresh   []newFlags // the conditions under which values are new
-	rows    [][]int32  // by condition: rows of the current update that change the set of values
-	slots   [][]uint32
+	values  arrow.Array // the bound column
+	masks   []uint64    // see filterMasks
+	input   selection   // scratch for update
+	changes []setChange
+	output  []selection // for each filter, the rows that changed the set in the last update
 }
 
-// seenColumn has the bits of the conditions.
-const seenColumn = "seen"
-
-// changesColumn has the changes of a set of integers. Such a row has no bits of its own.
-const changesColumn = "changes"
-
-var changesField = arrow.Field{Name: changesColumn, Type: arrow.BinaryTypes.Binary, Nullable: true}
-
-// maxConditions is the number of conditions that share a table of values.
-const maxConditions = 63
-
-// distinct adds aggregate k, which is over column col, to the values that it can share.
-func (g *List) distinct(k, col int, in *arrow.Schema, changelog bool) error {
-	c := g.under[k]
-	i := slices.IndexFunc(g.Values, func(d *distinctValues) bool {
-		return d.col == col && (len(d.conditions) < maxConditions || slices.Contains(d.conditions, c))
-	})
-	if i < 0 {
-		e, err := rowkey.NewEncoder([]arrow.Field{in.Field(col)})
-		if err != nil {
-			return err
-		}
-		i = len(g.Values)
-		d := &distinctValues{col: col, column: in.Field(col).Name, changelog: changelog, encoder: e}
-		if code := integerCode(in.Field(col).Type); code != nil && !changelog {
-			d.Sets = &intSets{code: code, barrier: 1}
-		}
-		g.Values = append(g.Values, d)
-	}
-	d := g.Values[i]
-	at := slices.Index(d.conditions, c)
-	if at < 0 {
-		at = len(d.conditions)
-		d.conditions, d.of = append(d.conditions, c), append(d.of, nil)
-		d.rows, d.slots = append(d.rows, nil), append(d.slots, nil)
-	}
-	d.of[at] = append(d.of[at], k)
-	if d.Sets != nil {
-		d.Sets.all = 1<<len(d.conditions) - 1
-	}
-	return nil
+// selection is a list of rows with their slots.
+type selection struct {
+	rows  []int32
+	slots []uint32
 }
 
-// schema returns the columns of a value.
-func (d *distinctValues) schema() segment.Schema {
-	if d.Sets != nil {
-		return segment.Schema{{Name: seenColumn, Type: types.Int64}, changesField}
-	}
-	if !d.changelog {
-		return segment.Schema{{Name: seenColumn, Type: types.Int64}}
-	}
-	out := make(segment.Schema, len(d.conditions))
-	for i := range out {
-		out[i] = arrow.Field{Name: fmt.Sprintf("%d.rows", i), Type: types.Int64}
-	}
-	return out
+func (s *selection) reset() { s.rows, s.slots = s.rows[:0], s.slots[:0] }
+
+func (s *selection) add(row int32, slot uint32) {
+	s.rows = append(s.rows, row)
+	s.slots = append(s.slots, slot)
 }
 
-// open sets the table of values.
-func (d *distinctValues) open(e *objstate.Entries) {
-	if d.values = e; d.Sets != nil {
-		d.Sets.runs = e
-	} else {
-		e.Sparse()
+// attach makes d the deduplicator of a, which is aggregate k of its List and has the filter f.
+func (d *deduplicator) attach(a *distinctInGroup, k int, f *filter) {
+	a.dedup, a.first = d, len(d.filters) == 0
+	if !slices.Contains(d.filters, f) {
+		d.filters, d.users, d.output = append(d.filters, f), append(d.users, k), append(d.output, selection{})
 	}
+	a.bit = slices.Index(d.filters, f)
 }
 
-// Bind sets the batch that the next updates read. Before is other values that have been bound, or nil.
-func (d *distinctValues) Bind(b *batch.Batch, before *distinctValues) {
-	if d.Sets != nil {
-		d.ints, _ = operator.Integers(b.Cols[d.col])
-	} else {
-		d.encoder.Encode(b.Cols[d.col:d.col+1], b.N, &d.codes)
-	}
-	d.signs, d.null = b.Signs, nil
-	if b.Cols[d.col].NullN() > 0 {
-		d.null = b.Cols[d.col]
-	}
-	if before != nil && slices.Equal(d.conditions, before.conditions) {
-		d.under, d.always = before.under, before.always
+func (d *deduplicator) bind(b *batch.Batch) {
+	d.set.Bind(b)
+	d.values = b.Cols[d.col]
+	if d.prev != nil && slices.Equal(d.filters, d.prev.filters) {
+		d.masks = d.prev.masks
 		return
 	}
-	d.under = bitsOf(d.conditions, b.N, d.under)
-	d.always = slices.Contains(d.conditions, nil)
+	d.masks = filterMasks(d.filters, b.N, d.masks)
 }
 
-// Update updates the sets of values, and then the aggregates with the rows that have changed them.
-func (d *distinctValues) Update(g *List, cols []objstate.Column, rows []int32, slots []uint32) error {
-	for i := range d.rows {
-		d.rows[i], d.slots[i] = d.rows[i][:0], d.slots[i][:0]
+// update applies rows to the value sets of their groups, and fills d.output.
+func (d *deduplicator) update(rows []int32, slots []uint32) {
+	for i := range d.output {
+		d.output[i].reset()
 	}
-	if rows, slots = d.counted(rows, slots); len(rows) == 0 {
-		return nil
-	}
-	switch {
-	case d.Sets != nil:
-		d.fresh = d.Sets.see(slots, rows, d.ints, d.under, d.fresh)
-		for _, f := range d.fresh {
-			d.change(slots[f.k], rows[f.k], f.flags)
-		}
-	case d.changelog:
-		if d.values.Paged() { // all together, instead of one by one
-			d.at = d.values.EnsureAll(slots, d.codes, rows, d.at)
-		}
-		for k, slot := range slots {
-			d.change(slot, rows[k], d.count(slot, rows[k]))
-		}
-	default:
-		d.see(rows, slots)
-	}
-	for i, all := range d.of {
-		for _, k := range all {
-			g.All[k].Update(g.of(k, cols), d.rows[i], d.slots[i])
-			if c := g.Checked[k]; c != nil && !c.inRange() {
-				return base.WithKind(base.Invalid, fmt.Errorf(
-					"the sum of the distinct values of column %q overflows: convert it to a decimal or a float", d.column))
+	// Nulls, and rows that pass no filter, must not enter the set.
+	if nulls := d.values.NullN() > 0; nulls || !slices.Contains(d.filters, nil) {
+		d.input.reset()
+		for k, row := range rows {
+			if d.masks[row] != 0 && (!nulls || d.values.IsValid(int(row))) {
+				d.input.add(row, slots[k])
 			}
 		}
+		rows, slots = d.input.rows, d.input.slots
 	}
-	return nil
-}
-
-// counted returns the rows that have a value and fulfil a condition, with their slots.
-func (d *distinctValues) counted(rows []int32, slots []uint32) ([]int32, []uint32) {
-	if d.always && d.null == nil {
-		return rows, slots
+	if len(rows) == 0 {
+		return
 	}
-	d.counts, d.in = d.counts[:0], d.in[:0]
-	for k, slot := range slots {
-		if row := rows[k]; d.under[row] != 0 && (d.null == nil || d.null.IsValid(int(row))) {
-			d.counts = append(d.counts, row)
-			d.in = append(d.in, slot)
+	d.changes = d.set.apply(rows, slots, d.masks, d.changes[:0])
+	for _, c := range d.changes {
+		for flags := c.flags; flags != 0; flags &= flags - 1 {
+			d.output[bits.TrailingZeros64(flags)].add(rows[c.k], slots[c.k])
 		}
 	}
-	return d.counts, d.in
-}
-
-// change passes a row on to the aggregates whose sets of values it has changed, given their conditions.
-func (d *distinctValues) change(slot uint32, row int32, changed uint64) {
-	for ; changed != 0; changed &= changed - 1 {
-		i := bits.TrailingZeros64(changed)
-		d.rows[i] = append(d.rows[i], row)
-		d.slots[i] = append(d.slots[i], slot)
-	}
-}
-
-// see adds the values of rows that are never retracted.
-func (d *distinctValues) see(rows []int32, slots []uint32) {
-	d.at = d.values.EnsureAll(slots, d.codes, rows, d.at) // a new value has been seen under no condition
-	all := d.values.Cols[0].Ints
-	for k, x := range d.at {
-		row, slot := rows[k], slots[k]
-		if changed := d.under[row] &^ uint64(all[x]); changed != 0 {
-			all[x] |= int64(changed)
-			d.values.TouchOf(slot, x)
-			d.change(slot, row, changed)
-		}
-	}
-}
-
-// count adds or removes a row with a value, and returns the conditions under which it is the first or
-// was the last one.
-func (d *distinctValues) count(slot uint32, row int32) (changed uint64) {
-	x := d.values.Put(slot, d.codes.At(int(row)))
-	sign, none := operator.SignAt(d.signs, row), true
-	for i := range d.conditions {
-		n := &d.values.Cols[i].Ints[x]
-		if d.under[row]>>i&1 != 0 {
-			if *n += sign; *n == (1+sign)/2 {
-				changed |= 1 << i
-			}
-		}
-		none = none && *n == 0
-	}
-	if none {
-		d.values.Delete(x)
-	}
-	return changed
 }

@@ -1,2 +1,31 @@
-// Package aggfunc implements the aggregate functions.
+// Package aggfunc implements the aggregate functions for group, window and OVER aggregation.
+//
+// The table in functions.go has one entry per function. Operators type-check their aggregates with
+// ResultFields and evaluate them through a List. State views use a Reader, which runs the same code
+// on stored accumulators.
+//
+// # Algorithm
+//
+// Evaluation is vectorized, as in Boncz et al., "MonetDB/X100" (CIDR 2005). The operator maps each
+// row of a batch to the slot of its group, and each aggregate then runs one loop over these pairs.
+// Implementations are chosen by physical layout, never by logical type. Optional interfaces declare
+// the algebraic properties that optimizations need: commutative, invertible, checked and sortable.
+//
+// # State
+//
+// Accumulators are the leading columns of the operator's table, named after the aggregate's
+// position, as in "0.sum" and "0.n". Sets, lists and sketches are Go values that are serialized
+// into a binary column at each snapshot. Group aggregations may also have value tables:
+//
+//	distinct values   key, value     ->  filter bits, or one row count per filter
+//	                  key, sequence  ->  a run of changes to an integer set
+//	ranked values     key, value     ->  row count, for min, max and similar over a changelog
+//
+// # Invariants
+//
+//   - A slot of zeros and nulls is an empty accumulator.
+//   - A row counts in all aggregates of a List or in none. Checked aggregates therefore run first,
+//     and are reverted on overflow.
+//   - Accumulator names, types and encodings are a storage format. Changing them keeps existing
+//     jobs from resuming.
 package aggfunc

@@ -7,65 +7,49 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// exactAgg makes a floatSum or a deviation safe for retractions. In floating point, a large value
-// absorbs the small ones, and subtracting it does not bring them back. So exactAgg also keeps exact
-// sums, and after each update overwrites the inner aggregate's floats with their rounded values.
+// exactAgg makes a floatSum or a stddev safe for retractions. In floating point, a large value
+// absorbs small values, and subtracting it does not restore them. exactAgg therefore also keeps
+// arbitrary-precision sums, and overwrites the inner aggregate's floats with the rounded sums after
+// each update.
 type exactAgg struct {
-	Aggregate
-	values    *operator.Numbers
-	deviation bool
-	count     int // index of the inner accumulator that counts values
-	exact     int // index of the accumulator with the exactSums
-	signs     []int8
-	x, y, z   big.Float // scratch
+	aggregate
+	arg     *argument // the inner aggregate's input
+	stddev  bool
+	count   int       // index of the inner accumulator that counts values
+	exact   int       // index of the accumulator with the exactSums
+	x, y, z big.Float // scratch
 }
 
 const (
 	// exactColumn is null in state from earlier versions, which kept only the rounded sums.
 	exactColumn = "exact"
-	// exactBits is enough for any sum of squared floats. A big.Float allocates only what it uses.
+	// exactBits is enough precision for any sum of squared floats. big.Float allocates on demand.
 	exactBits = 1 << 13
 )
 
-func newExactSum(inner *floatSum, t arrow.DataType) *exactAgg {
-	return &exactAgg{Aggregate: inner, values: &operator.Numbers{Col: inner.col, Typ: t}, count: 1, exact: len(inner.accumulators())}
-}
-
-func newExactDeviation(inner *deviation) *exactAgg {
-	return &exactAgg{Aggregate: inner, values: &inner.Numbers, deviation: true, count: 2, exact: len(inner.accumulators())}
-}
-
 func (a *exactAgg) accumulators() []arrow.Field {
 	exact := arrow.Field{Name: exactColumn, Type: arrow.BinaryTypes.Binary, Nullable: true}
-	return append(a.Aggregate.accumulators(), exact)
+	return append(a.aggregate.accumulators(), exact)
 }
 
-func (a *exactAgg) Bind(b *batch.Batch) {
-	a.Aggregate.Bind(b)
-	if a.signs = b.Signs; !a.deviation {
-		a.values.Bind(b)
-	}
-}
-
-func (a *exactAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *exactAgg) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, slot := range slots {
 		sums, row := a.at(acc, slot), rows[k]
-		v, null := a.values.V[row], a.values.Null
-		if sums == nil || v-v != 0 || null != nil && null.IsNull(int(row)) {
+		v := a.arg.Floats[row]
+		if sums == nil || v-v != 0 || a.arg.IsNull(int(row)) {
 			continue
 		}
 		sums.stale = true
-		a.Add(&sums.sum, unrounded(&a.x).SetFloat64(float64(operator.SignAt(a.signs, row))*v))
-		if a.deviation {
-			a.Add(&sums.squares, unrounded(&a.y).Mul(&a.x, unrounded(&a.z).SetFloat64(v)))
+		a.add(&sums.sum, unrounded(&a.x).SetFloat64(float64(operator.SignAt(a.arg.signs, row))*v))
+		if a.stddev {
+			a.add(&sums.squares, unrounded(&a.y).Mul(&a.x, unrounded(&a.z).SetFloat64(v)))
 		}
 	}
-	a.Aggregate.Update(acc, rows, slots)
+	a.aggregate.update(acc, rows, slots)
 	for _, slot := range slots {
 		if sums, _ := acc[a.exact].Object(slot).(*exactSums); sums != nil && sums.stale {
 			a.round(acc, slot, sums)
@@ -73,13 +57,13 @@ func (a *exactAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
 	}
 }
 
-func (a *exactAgg) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *exactAgg) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	sums, more := a.at(acc, i), a.at(from, j)
-	if sums == nil || more == nil || !a.Aggregate.Merge(acc, i, from, j) {
+	if sums == nil || more == nil || !a.aggregate.merge(acc, i, from, j) {
 		return false
 	}
-	a.Add(&sums.sum, &more.sum)
-	a.Add(&sums.squares, &more.squares)
+	a.add(&sums.sum, &more.sum)
+	a.add(&sums.squares, &more.squares)
 	a.round(acc, i, sums)
 	return true
 }
@@ -87,14 +71,14 @@ func (a *exactAgg) Merge(acc []objstate.Column, i uint32, from []objstate.Column
 // unrounded prepares f to receive an exact result.
 func unrounded(f *big.Float) *big.Float { return f.SetPrec(exactBits) }
 
-// Add adds v to sum, and drops the trailing zeros of the result.
-func (a *exactAgg) Add(sum, v *big.Float) {
+// add adds v to sum, and trims trailing zeros from the mantissa.
+func (a *exactAgg) add(sum, v *big.Float) {
 	z := unrounded(&a.z).Add(sum, v)
 	sum.Copy(z.SetPrec(z.MinPrec()))
 }
 
-// at returns the exact sums of a slot. If it has none yet, they start from its rounded sums. The
-// result is nil if those overflowed under an earlier version.
+// at returns the exact sums of a slot. State from earlier versions has none, so they are seeded
+// from the rounded sums. If the rounded sums have overflowed, at returns nil.
 func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 	c := &acc[a.exact]
 	if o := c.Object(slot); o != nil {
@@ -103,11 +87,11 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 	sums := &exactSums{}
 	switch first, n := acc[0].Floats[slot], acc[a.count].Ints[slot]; {
 	case c.Strings[slot] != "":
-		sums.Decode([]byte(c.Strings[slot]))
+		sums.decode([]byte(c.Strings[slot]))
 	case n == 0:
 	case first-first != 0:
 		return nil
-	case !a.deviation:
+	case !a.stddev:
 		sums.sum.SetFloat64(first)
 	default:
 		mean, squares := big.NewFloat(first), acc[1].Floats[slot]
@@ -115,7 +99,7 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 			return nil
 		}
 		unrounded(&sums.sum).Mul(mean, unrounded(&a.x).SetInt64(n))
-		a.Add(unrounded(&sums.squares).Mul(mean, &sums.sum), big.NewFloat(squares))
+		a.add(unrounded(&sums.squares).Mul(mean, &sums.sum), big.NewFloat(squares))
 	}
 	c.SetObject(slot, sums)
 	c.Valid[slot] = true
@@ -130,17 +114,17 @@ func (a *exactAgg) round(acc []objstate.Column, slot uint32, sums *exactSums) {
 		*sums = exactSums{} // drops any rounding error inherited from an earlier version
 		return
 	}
-	if acc[0].Floats[slot], _ = sums.sum.Float64(); !a.deviation {
+	if acc[0].Floats[slot], _ = sums.sum.Float64(); !a.stddev {
 		return
 	}
 	acc[0].Floats[slot] /= float64(n)
-	// The squared distances from the mean add up to (n*squares - sum*sum) / n.
+	// The sum of squared deviations is (n*squares - sum*sum) / n.
 	unrounded(&a.x).Mul(&sums.squares, unrounded(&a.z).SetInt64(n))
 	unrounded(&a.z).Sub(&a.x, unrounded(&a.y).Mul(&sums.sum, &sums.sum))
 	acc[1].Floats[slot], _ = a.x.SetPrec(53).Quo(&a.z, a.y.SetInt64(n)).Float64()
 }
 
-// exactSums holds the sum of a group's finite values and, for a deviation, of their squares.
+// exactSums holds the sum of a group's finite values and, for stddev, the sum of their squares.
 type exactSums struct {
 	sum, squares big.Float
 	stale        bool // the rounded values are out of date
@@ -155,7 +139,7 @@ func (s *exactSums) Append(dst []byte) []byte {
 	return dst
 }
 
-func (s *exactSums) Decode(b []byte) {
+func (s *exactSums) decode(b []byte) {
 	for _, f := range []*big.Float{&s.sum, &s.squares} {
 		size, n := binary.Uvarint(b)
 		if err := f.GobDecode(b[n:][:size]); err != nil { // impossible in a segment with a valid checksum

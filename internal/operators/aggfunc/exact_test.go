@@ -17,23 +17,23 @@ import (
 func TestRetractionIsExact(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "v", Type: types.Float64, Nullable: true}}, nil)
 	for fn, want := range map[plan.AggFunc]float64{plan.SumAgg: 6, plan.AvgAgg: 2, plan.StdDevAgg: 1} {
-		agg, err := NewAggregate(plan.Agg{Func: fn, Column: "v"}, schema, Context{Changelog: true})
+		agg, err := newAggregate(plan.Agg{Func: fn, Column: "v"}, schema, Context{Changelog: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, first := range []Aggregate{agg, agg.(*exactAgg).Aggregate} {
+		for _, first := range []aggregate{agg, agg.(*exactAgg).aggregate} {
 			var acc []objstate.Column
 			for _, f := range agg.accumulators() {
 				acc = append(acc, objstate.OneSlot(f))
 			}
-			apply := func(a Aggregate, sign int8, values ...float64) {
+			apply := func(a aggregate, sign int8, values ...float64) {
 				for _, v := range values {
 					in := batch.NewBuilder(schema)
 					in.AppendFloat(0, v)
 					b := batch.New(schema, in.Build(), 1, nil)
 					b.Signs = []int8{sign}
 					a.Bind(b)
-					a.Update(acc, []int32{0}, []uint32{0})
+					a.update(acc, []int32{0}, []uint32{0})
 					b.Release()
 				}
 				if c := &acc[len(acc)-1]; c.Object(0) != nil {
@@ -47,7 +47,7 @@ func TestRetractionIsExact(t *testing.T) {
 			apply(agg, 1, 3)
 			apply(agg, -1, gone...)
 			out := batch.NewBuilder(schema)
-			agg.Emit(acc, 0, out, 0)
+			agg.emit(acc, 0, out, 0)
 			if got := out.Build()[0].(*array.Float64).Value(0); got != want {
 				t.Errorf("%s begun by %T = %g, want %g", fn, first, got, want)
 			}

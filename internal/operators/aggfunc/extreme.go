@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -13,26 +12,55 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// extreme is the common part of min, max, first and last: each keeps one value and replaces it by a
-// better one. First and last compare event times, and values only if the times are equal, so that
-// the result does not depend on the order of rows.
+// extreme is the common part of min, max, first and last over append-only input. Each keeps a
+// single value. First and last compare event times and break ties by value, which makes them
+// independent of arrival order.
 type extreme struct {
-	col      int
-	typ      arrow.DataType
+	argument
 	timed    bool // first and last
 	greatest bool // max and last
 	times    []int64
-	null     arrow.Array
+}
+
+// newExtreme returns the implementation of min, max, first or last. Changelogs, and layouts without
+// a fast path, use ranked.
+func newExtreme(c call) (aggregate, error) {
+	if c.Changelog {
+		return newRanked(c)
+	}
+	e := extreme{argument: argument{col: c.col}, timed: c.byTime, greatest: c.greatest}
+	switch layout := types.LayoutOf(c.argType()); layout {
+	case types.Int, types.Uint, types.Bool:
+		return &intExtreme{extreme: e, unsigned: c.unsigned64(), boolean: layout == types.Bool}, nil
+	case types.Float:
+		return &floatExtreme{e}, nil
+	case types.Decimal:
+		return &decimalExtreme{e}, nil
+	case types.Bytes:
+		if types.IsString(c.argType()) { // the accumulator has the argument's type, which state must support
+			return &bytesExtreme{extreme: e, typ: c.argType()}, nil
+		}
+	}
+	return newRanked(c)
+}
+
+func (e *extreme) Bind(b *batch.Batch) {
+	e.argument.Bind(b)
+	e.Ints, e.times = e.AsInts(), b.Times
+}
+
+func (e *extreme) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	appendStored(out, col, &acc[0], slot)
 }
 
 func (e *extreme) fields(t arrow.DataType) []arrow.Field {
 	return []arrow.Field{{Name: "value", Type: t, Nullable: true}, {Name: "at", Type: types.Int64}}
 }
 
-func (e *extreme) Small() bool { return true }
+func (e *extreme) small() bool { return true }
 
-// better reports whether a value at time t replaces a slot's value at time old. order compares the
-// new value with the old one.
+// better reports whether a new value at time t replaces the current value at time old. order is the
+// result of comparing the new value with the current value.
 func (e *extreme) better(t int64, old int64, order int) bool {
 	if e.timed && t != old {
 		return t > old == e.greatest
@@ -47,31 +75,28 @@ func (e *extreme) time(row int32) int64 {
 	return 0
 }
 
-func (e *extreme) bindTimes(b *batch.Batch) {
-	if e.timed {
-		e.times = b.Times
-	}
-}
-
-// intExtreme handles integers, timestamps, dates and bools.
+// intExtreme is the extreme for the layouts Int, Uint and Bool.
 type intExtreme struct {
 	extreme
-	v []int64
+	unsigned, boolean bool
 }
 
 func (a *intExtreme) accumulators() []arrow.Field { return a.fields(types.Int64) }
 
-func (a *intExtreme) Bind(b *batch.Batch) {
-	a.v, a.null = operator.Integers(b.Cols[a.col])
-	a.bindTimes(b)
+func (a *intExtreme) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	if a.boolean && acc[0].Valid[slot] {
+		out.AppendBool(col, acc[0].Ints[slot] != 0)
+		return
+	}
+	appendStored(out, col, &acc[0], slot)
 }
 
-func (a *intExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *intExtreme) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	values, valid, times := acc[0].Ints, acc[0].Valid, acc[1].Ints
-	if a.null == nil && !a.timed && a.typ.ID() != arrow.UINT64 { // the most common case: min or max without nulls
-		// Whether a value is better is often hard to predict, so no branch depends on it.
+	if a.Nulls == nil && !a.timed && !a.unsigned { // fast path: min or max without nulls
+		// Comparisons are unpredictable, so this loop is written to compile to conditional moves.
 		for k, s := range slots {
-			v, best := a.v[rows[k]], values[s]
+			v, best := a.Ints[rows[k]], values[s]
 			if !valid[s] {
 				best = v
 			}
@@ -86,10 +111,10 @@ func (a *intExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32)
 	}
 	for k, s := range slots {
 		r := rows[k]
-		if a.null != nil && a.null.IsNull(int(r)) {
+		if a.IsNull(int(r)) {
 			continue
 		}
-		v, now := a.v[r], a.time(r)
+		v, now := a.Ints[r], a.time(r)
 		if !valid[s] || a.better(now, times[s], a.compare(v, values[s])) {
 			values[s], valid[s], times[s] = v, true, now
 		}
@@ -97,13 +122,13 @@ func (a *intExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32)
 }
 
 func (a *intExtreme) compare(x, y int64) int {
-	if a.typ.ID() == arrow.UINT64 {
+	if a.unsigned {
 		return cmp.Compare(uint64(x), uint64(y))
 	}
 	return cmp.Compare(x, y)
 }
 
-func (a *intExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *intExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old, at := from[0].Ints[j], acc[0].Ints[i], from[1].Ints[j]
 	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], a.compare(v, old))) {
 		acc[0].Ints[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
@@ -111,45 +136,26 @@ func (a *intExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Colu
 	return true
 }
 
-func (a *intExtreme) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	switch {
-	case !acc[0].Valid[slot]:
-		out.AppendNull(col)
-	case a.typ.ID() == arrow.BOOL:
-		out.AppendBool(col, acc[0].Ints[slot] != 0)
-	default:
-		out.AppendInt(col, acc[0].Ints[slot])
-	}
-}
-
-// floatExtreme handles floats. NaN is greater than any other value.
-type floatExtreme struct {
-	extreme
-	v []float64
-}
+// floatExtreme is the extreme for the layout Float. NaN is greater than any other value.
+type floatExtreme struct{ extreme }
 
 func (a *floatExtreme) accumulators() []arrow.Field { return a.fields(types.Float64) }
 
-func (a *floatExtreme) Bind(b *batch.Batch) {
-	a.v, a.null = operator.FloatsOf(b.Cols[a.col])
-	a.bindTimes(b)
-}
-
-func (a *floatExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *floatExtreme) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	values, valid, times := acc[0].Floats, acc[0].Valid, acc[1].Ints
 	for k, s := range slots {
 		r := rows[k]
-		if a.null != nil && a.null.IsNull(int(r)) {
+		if a.IsNull(int(r)) {
 			continue
 		}
-		v, now := a.v[r], a.time(r)
+		v, now := a.Floats[r], a.time(r)
 		if !valid[s] || a.better(now, times[s], operator.CompareFloats(v, values[s])) {
 			values[s], valid[s], times[s] = v, true, now
 		}
 	}
 }
 
-func (a *floatExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *floatExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old, at := from[0].Floats[j], acc[0].Floats[i], from[1].Ints[j]
 	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], operator.CompareFloats(v, old))) {
 		acc[0].Floats[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
@@ -157,67 +163,36 @@ func (a *floatExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Co
 	return true
 }
 
-func (a *floatExtreme) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	if !acc[0].Valid[slot] {
-		out.AppendNull(col)
-		return
-	}
-	out.AppendFloat(col, acc[0].Floats[slot])
-}
-
-// textExtreme handles strings and binary values.
-type textExtreme struct {
+// bytesExtreme is the extreme for the layout Bytes.
+type bytesExtreme struct {
 	extreme
-	text func(i int) string
-	last string // the text that a slot has got last
+	typ  arrow.DataType
+	last string // the most recently stored value
 }
 
-func (a *textExtreme) accumulators() []arrow.Field { return a.fields(a.typ) }
+func (a *bytesExtreme) accumulators() []arrow.Field { return a.fields(a.typ) }
 
-func (a *textExtreme) Bind(b *batch.Batch) {
-	c := b.Cols[a.col]
-	a.null = nil
-	if c.NullN() > 0 {
-		a.null = c
-	}
-	switch c := c.(type) {
-	case *array.String:
-		a.text = c.Value
-	case *array.Binary:
-		a.text = func(i int) string { return string(c.Value(i)) }
-	}
-	a.bindTimes(b)
-}
-
-func (a *textExtreme) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *bytesExtreme) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	values, valid, times := acc[0].Strings, acc[0].Valid, acc[1].Ints
 	for k, s := range slots {
 		r := rows[k]
-		if a.null != nil && a.null.IsNull(int(r)) {
+		if a.IsNull(int(r)) {
 			continue
 		}
-		v, now := a.text(int(r)), a.time(r)
+		v, now := a.String(int(r)), a.time(r)
 		if !valid[s] || a.better(now, times[s], strings.Compare(v, values[s])) {
 			if v != a.last {
-				a.last = strings.Clone(v) // many slots share it if rows come in order
+				a.last = strings.Clone(v) // with sorted input, many slots share this copy
 			}
 			values[s], valid[s], times[s] = a.last, true, now
 		}
 	}
 }
 
-func (a *textExtreme) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *bytesExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old, at := from[0].Strings[j], acc[0].Strings[i], from[1].Ints[j]
 	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[1].Ints[i], strings.Compare(v, old))) {
 		acc[0].Strings[i], acc[0].Valid[i], acc[1].Ints[i] = v, true, at
 	}
 	return true
-}
-
-func (a *textExtreme) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	if !acc[0].Valid[slot] {
-		out.AppendNull(col)
-		return
-	}
-	out.AppendString(col, acc[0].Strings[slot])
 }

@@ -11,18 +11,15 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// floatSum is the sum or mean of a column of floats. NaN and the infinities cannot be subtracted, so
-// over a changelog they are counted instead of added.
+// floatSum is sum or avg over floats. NaN and infinities cannot be subtracted, so over a changelog
+// they are counted instead of added.
 type floatSum struct {
-	col       int
+	argument
 	mean      bool
 	changelog bool
-	v         []float64
-	null      arrow.Array
-	signs     []int8
 }
 
-// specialFloats are the names of the columns that count NaN and the infinities.
+// specialFloats names the accumulators that count NaN, +Inf and -Inf.
 var specialFloats = []string{"nan", "above", "below"}
 
 func (a *floatSum) accumulators() []arrow.Field {
@@ -35,20 +32,15 @@ func (a *floatSum) accumulators() []arrow.Field {
 	return out
 }
 
-func (a *floatSum) Bind(b *batch.Batch) {
-	a.v, a.null = operator.FloatsOf(b.Cols[a.col])
-	a.signs = b.Signs
-}
-
-func (a *floatSum) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *floatSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	if a.changelog {
 		a.updateSigned(acc, rows, slots)
 		return
 	}
 	sums, n := acc[0].Floats, acc[1].Ints
 	for k, s := range slots {
-		if a.null == nil || a.null.IsValid(int(rows[k])) {
-			sums[s] += a.v[rows[k]]
+		if !a.IsNull(int(rows[k])) {
+			sums[s] += a.Floats[rows[k]]
 			n[s]++
 		}
 	}
@@ -57,10 +49,10 @@ func (a *floatSum) Update(acc []objstate.Column, rows []int32, slots []uint32) {
 func (a *floatSum) updateSigned(acc []objstate.Column, rows []int32, slots []uint32) {
 	sums, n := acc[0].Floats, acc[1].Ints
 	for k, s := range slots {
-		if a.null != nil && a.null.IsNull(int(rows[k])) {
+		if a.IsNull(int(rows[k])) {
 			continue
 		}
-		v, sign := a.v[rows[k]], operator.SignAt(a.signs, rows[k])
+		v, sign := a.Floats[rows[k]], operator.SignAt(a.signs, rows[k])
 		n[s] += sign
 		switch {
 		case v != v:
@@ -73,18 +65,18 @@ func (a *floatSum) updateSigned(acc []objstate.Column, rows []int32, slots []uin
 			sums[s] += float64(sign) * v
 		}
 		if n[s] == 0 {
-			sums[s] = 0 // without the rounding errors of the values that are gone
+			sums[s] = 0 // discard accumulated rounding errors
 		}
 	}
 }
 
-func (a *floatSum) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *floatSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	acc[0].Floats[i] += from[0].Floats[j]
 	acc[1].Ints[i] += from[1].Ints[j]
 	return true
 }
 
-func (a *floatSum) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+func (a *floatSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	sum, n := acc[0].Floats[slot], acc[1].Ints[slot]
 	if a.changelog {
 		sum = withSpecials(sum, acc[2].Ints[slot], acc[3].Ints[slot], acc[4].Ints[slot])
@@ -99,7 +91,7 @@ func (a *floatSum) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, 
 	}
 }
 
-// withSpecials adds numbers of NaN and of both infinities to a sum.
+// withSpecials returns the IEEE 754 sum, given the finite sum and the counts of special values.
 func withSpecials(sum float64, nan, above, below int64) float64 {
 	switch {
 	case nan > 0 || above > 0 && below > 0:

@@ -5,51 +5,34 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/plan"
 )
 
-// distinctInFrames is an aggregate with distinct over frames of rows. It passes the first row with each value of a frame
-// on to the same aggregate without distinct, in the order of the values. A batch has one update, in which the rows of a
-// frame are together.
+// distinctInFrames implements DISTINCT over OVER frames, without state. It ranks the batch's values
+// once, and passes the first row of each rank in each frame to the inner aggregate. A batch must
+// have a single update, in which the rows of each frame are contiguous.
 type distinctInFrames struct {
-	Aggregate
-	col     int
-	ordered bool // the order of rows matters, for rounding or because a sum may overflow on the way
-	encoder *rowkey.Encoder
-	codes   rowkey.Column
-	byValue []int32  // rows of the batch in the order of their values
-	ranks   []uint32 // by row: the place of its value among those of the batch
-	last    []uint32 // by value: the last frame with it, plus one
-	rows    []int32  // of the update
+	aggregate
+	ordered bool // sort by value, so that rounding and overflow match distinctInWindow
+	keys    rowstore.KeyEncoder
+	encoded [][]byte // each row's key; nil for null
+	byValue []int32  // the batch's rows, sorted by value
+	ranks   []uint32 // dense rank of each row's value
+	last    []uint32 // for each rank, the last frame that contained it, plus one
+	rows    []int32  // the deduplicated update
 	slots   []uint32
 }
 
-func newDistinctInFrames(a plan.Agg, in *arrow.Schema) (Aggregate, error) {
-	d := &distinctInFrames{col: in.FieldIndices(a.Column)[0]}
-	var err error
-	if d.encoder, err = rowkey.NewEncoder([]arrow.Field{in.Field(d.col)}); err != nil {
-		return nil, err
-	}
-	a.Distinct = false
-	d.Aggregate, err = NewAggregate(a, in, Context{InWindow: true})
-	_, counts := d.Aggregate.(*CountAgg)
-	d.ordered = !counts
-	return d, err
-}
-
 func (d *distinctInFrames) Bind(b *batch.Batch) {
-	d.Aggregate.Bind(b)
-	d.encoder.Encode(b.Cols[d.col:d.col+1], b.N, &d.codes)
-	d.byValue = d.byValue[:0]
+	d.aggregate.Bind(b)
+	d.keys.Bind(b)
+	d.byValue, d.encoded = d.byValue[:0], d.encoded[:0]
 	for row := range int32(b.N) {
-		d.byValue = append(d.byValue, row)
+		d.byValue, d.encoded = append(d.byValue, row), append(d.encoded, d.keys.Of(row))
 	}
-	compare := func(x, y int32) int { return bytes.Compare(d.codes.At(int(x)), d.codes.At(int(y))) }
+	compare := func(x, y int32) int { return bytes.Compare(d.encoded[x], d.encoded[y]) }
 	slices.SortFunc(d.byValue, compare)
 	d.ranks, d.last = slices.Grow(d.ranks[:0], b.N)[:b.N], d.last[:0]
 	for k, row := range d.byValue {
@@ -60,7 +43,7 @@ func (d *distinctInFrames) Bind(b *batch.Batch) {
 	}
 }
 
-func (d *distinctInFrames) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (d *distinctInFrames) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	d.rows, d.slots = d.rows[:0], d.slots[:0]
 	for k, row := range rows {
 		if last := &d.last[d.ranks[row]]; *last != slots[k]+1 {
@@ -73,15 +56,16 @@ func (d *distinctInFrames) Update(acc []objstate.Column, rows []int32, slots []u
 			slices.SortFunc(rows, func(x, y int32) int { return cmp.Compare(d.ranks[x], d.ranks[y]) })
 		})
 	}
-	d.Aggregate.Update(acc, d.rows, d.slots)
-	c, ok := d.Aggregate.(Checked)
+	d.aggregate.update(acc, d.rows, d.slots)
+	c, ok := d.aggregate.(checked)
 	if !ok || c.inRange() {
 		return
 	}
-	c.Revert(acc, d.rows, d.slots)
+	// A sum has overflowed. Retry frame by frame to isolate it.
+	c.revert(acc, d.rows, d.slots)
 	d.eachFrame(func(rows []int32, slots []uint32) {
-		if c.Update(acc, rows, slots); !c.inRange() { // the result is null
-			c.Revert(acc, rows, slots)
+		if c.update(acc, rows, slots); !c.inRange() { // leave the frame empty, so its result is null
+			c.revert(acc, rows, slots)
 		}
 	})
 }

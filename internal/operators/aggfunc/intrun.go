@@ -2,12 +2,16 @@ package aggfunc
 
 import "encoding/binary"
 
-// run is a list of changes of an intSet. A change is the flags that a value has got, shifted by one bit that is set
-// if the value had others before, and its difference to the value before it. Both are varints. A change without flags, of
-// one byte, begins anew with a difference to 0. Runs can therefore be concatenated.
+// run is a delta-encoded log of changes to an intSet. Each change is
+//
+//	uvarint   new flags << 1 | 1 if the value was already in the set
+//	varint    the value minus the previous value
+//
+// A zero byte resets the previous value to 0. Every run starts with one, so runs can be
+// concatenated.
 type run []byte
 
-// append appends a change. Last is the value of the change before.
+// append appends a change. last is the value of the previous change.
 func (r run) append(v, last int64, flags uint64, known bool) run {
 	flags <<= 1
 	if known {

@@ -2,16 +2,16 @@ package aggfunc
 
 import "math/bits"
 
-// intSet is a set of integers with some flags for each, of which at least one is set. It is a hash table with
-// linear probing, at most three quarters full. Most sets need one word for a place:
+// intSet maps integers to non-zero flags. It is an open-addressing hash table with linear probing
+// and a maximum load factor of 3/4. A cell has one of two formats:
 //
-//	value << 8 | flags    narrow: values of up to 56 bits, with up to 8 flags
-//	value, flags          wide: large values are mostly random, so neighbours need not be together
+//	value << 8 | flags    narrow: values of up to 56 bits, up to 8 flags
+//	value, flags          wide: two words
 //
-// Flags of 0 mark an empty place. A set whose values are near each other is dense instead; see addDense.
+// Zero flags mark an empty cell. A set with a small value range is dense instead; see intdense.go.
 type intSet struct {
 	table []uint64
-	first int64 // of a dense table: the least value that has a place, divided by 8
+	first int64 // if dense, the start of the range divided by 8
 	n     int32 // number of values
 	wide  bool
 	dense bool
@@ -19,64 +19,62 @@ type intSet struct {
 
 const (
 	narrowFlags = 8
-	firstPlaces = 4
+	minCells    = 4
 )
 
-// nearPlaces is the size from which eight neighbouring values share a cache line. Ids that are near in time are mostly
-// near in value, so a few lines of a large table take most rows. Smaller tables are scattered, because ids are seldom
-// neighbours there, and the next place is in the same line.
-const nearPlaces = 1 << 10
+// localityCells is the capacity from which hashing keeps eight consecutive values in one cache
+// line. IDs that arrive together tend to be close in value, so most rows then hit a few hot lines.
+const localityCells = 1 << 10
 
-// home returns the first place to look for a value in a table, and the distance to the next ones. The number of places
-// is a power of two.
-func home(v uint64, places int) (at, step int) {
-	if places < nearPlaces {
-		return scattered(v, places), 1
+// home returns the first cell and the stride of v's probe sequence. cells must be a power of two.
+func home(v uint64, cells int) (at, step int) {
+	if cells < localityCells {
+		return scattered(v, cells), 1
 	}
 	hi, lo := bits.Mul64(v>>3, mixer)
-	return int((hi^lo)<<3|v&7) & (places - 1), 9
+	return int((hi^lo)<<3|v&7) & (cells - 1), 9
 }
 
-// scattered returns a place that depends on all bits of a value. The next one to look at is its neighbour.
-func scattered(v uint64, places int) (at int) {
+// scattered hashes all bits of v to a cell.
+func scattered(v uint64, cells int) (at int) {
 	hi, lo := bits.Mul64(v, mixer)
-	return int(hi^lo) & (places - 1)
+	return int(hi^lo) & (cells - 1)
 }
 
 const mixer = 0x9e3779b97f4a7c15
 
-// place returns the first place to look for a value in a narrow table, the word with its flags in a dense one, and an
-// empty place for others.
-func (s *intSet) place(v int64) *uint64 {
+// homeCell returns v's home cell in a narrow table, or its flag word in a dense table. In all other
+// cases it returns an empty cell.
+func (s *intSet) homeCell(v int64) *uint64 {
 	if s.dense {
 		if at := uint64(v>>3 - s.first); at < uint64(len(s.table)) {
 			return &s.table[at]
 		}
-		return &noPlace
+		return &emptyCell
 	}
 	if len(s.table) == 0 || s.wide {
-		return &noPlace
+		return &emptyCell
 	}
 	i, _ := home(uint64(v), len(s.table))
 	return &s.table[i&(len(s.table)-1)]
 }
 
-var noPlace uint64 // is never written
+var emptyCell uint64 // read-only
 
-// touch reads the first place for a value in a wide table.
-func (s *intSet) touch(v int64) uint64 {
+// prefetch loads v's home cell in a wide table into the CPU cache.
+func (s *intSet) prefetch(v int64) uint64 {
 	return s.table[2*scattered(uint64(v), len(s.table)/2)]
 }
 
-// Add adds a value with some flags, and returns the flags that the value had before.
-func (s *intSet) Add(v int64, flags uint64) (was uint64) {
+// add sets flags on v, and returns its previous flags.
+func (s *intSet) add(v int64, flags uint64) (was uint64) {
 	if s.dense {
 		at := uint64(v>>3 - s.first)
 		if at < uint64(len(s.table)) && flags>>narrowFlags == 0 {
 			return s.addDense(at, v, flags)
 		}
-		s.reach(v, flags)
-		return s.Add(v, flags)
+		s.growDense(v, flags)
+		return s.add(v, flags)
 	}
 	if s.wide {
 		return s.addWide(uint64(v), flags)
@@ -85,12 +83,13 @@ func (s *intSet) Add(v int64, flags uint64) (was uint64) {
 		s.widen()
 		return s.addWide(uint64(v), flags)
 	}
+	// Growing rehashes all values anyway, so it is the cheapest time to switch to the dense format.
 	if int(s.n)*4 >= len(s.table)*3 {
-		places := more(len(s.table))
-		if places >= leastDense && s.condense(places) {
-			return s.Add(v, flags)
+		cells := nextCapacity(len(s.table))
+		if cells >= minDense && s.tryDense(cells) {
+			return s.add(v, flags)
 		}
-		s.resize(places)
+		s.resize(cells)
 	}
 	t, key := s.table, uint64(v)<<narrowFlags
 	for i, step := home(uint64(v), len(t)); ; i = (i + step) & (len(t) - 1) {
@@ -109,10 +108,10 @@ func (s *intSet) Add(v int64, flags uint64) (was uint64) {
 
 func (s *intSet) addWide(v, flags uint64) (was uint64) {
 	if int(s.n)*8 >= len(s.table)*3 {
-		s.resize(more(len(s.table) / 2))
+		s.resize(nextCapacity(len(s.table) / 2))
 	}
-	t, places := s.table, len(s.table)/2
-	for i := scattered(v, places); ; i = (i + 1) & (places - 1) {
+	t, cells := s.table, len(s.table)/2
+	for i := scattered(v, cells); ; i = (i + 1) & (cells - 1) {
 		e := t[2*i : 2*i+2]
 		if e[1] == 0 {
 			e[0], e[1] = v, flags
@@ -126,27 +125,27 @@ func (s *intSet) addWide(v, flags uint64) (was uint64) {
 	}
 }
 
-// more returns the next larger number of places. Small tables grow faster, because moving their values costs more
-// than the memory.
-func more(places int) int {
-	if places < 64 {
-		return max(firstPlaces, 4*places)
+// nextCapacity returns the capacity after growth. Small tables grow faster, because rehashing costs
+// more than their memory.
+func nextCapacity(cells int) int {
+	if cells < 64 {
+		return max(minCells, 4*cells)
 	}
-	return 2 * places
+	return 2 * cells
 }
 
-// resize moves all values to a table with the given number of places, which must be a power of two.
-func (s *intSet) resize(places int) {
+// resize rehashes the set into the given number of cells, which must be a power of two.
+func (s *intSet) resize(cells int) {
 	was := *s
 	if s.wide {
-		s.n, s.table = 0, make([]uint64, 2*places)
+		s.n, s.table = 0, make([]uint64, 2*cells)
 		was.each(func(v int64, flags uint64) { s.addWide(uint64(v), flags) })
 		return
 	}
-	t := make([]uint64, places)
+	t := make([]uint64, cells)
 	for _, e := range s.table {
 		if e != 0 {
-			i, step := home(uint64(int64(e)>>narrowFlags), places)
+			i, step := home(uint64(int64(e)>>narrowFlags), cells)
 			for t[i&(len(t)-1)] != 0 {
 				i += step
 			}
@@ -156,10 +155,10 @@ func (s *intSet) resize(places int) {
 	s.table = t
 }
 
-// widen gives each place two words.
+// widen converts a narrow table to a wide table.
 func (s *intSet) widen() {
 	was := *s
-	*s = intSet{wide: true, table: make([]uint64, 2*max(firstPlaces, len(was.table)))}
+	*s = intSet{wide: true, table: make([]uint64, 2*max(minCells, len(was.table)))}
 	was.each(func(v int64, flags uint64) { s.addWide(uint64(v), flags) })
 }
 

@@ -3,60 +3,70 @@ package aggfunc
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// intSets has a set of integers for each key, with a flag for each condition under which a value has been seen.
-// Values are never removed.
+// intSets is the valueSet for integers over append-only input.
 //
-// State has the changes of each set in runs: one row of the key for each checkpoint in which it has changed. A
-// checkpoint thus costs as much as the changes, however they are spread over large sets. The sets themselves are
-// only in memory, and are computed from the runs when a key is read.
+// Its state is log-structured: each checkpoint appends one run per changed key, so its cost is
+// proportional to the changes rather than to the size of the sets. The sets themselves exist only
+// in memory, and are rebuilt from the runs when a key is loaded.
 type intSets struct {
-	runs    *objstate.Entries
-	code    func(suffix []byte) int64 // the value of a row that earlier versions wrote for a single one
-	all     uint64                    // the flags of the conditions
-	of      []keyInts                 // by slot
-	changes []intChange               // since the last save
-	sorted  []intChange               // scratch: the same, one key after the other
-	changed []uint32                  // the slots of their keys
-	barrier uint32                    // number of the next barrier
-	held    int64                     // bytes of all tables
-	warmed  uint64                    // result of reads that warm the cache
+	argument
+	runs       *objstate.Entries
+	decodeKey  func(suffix []byte) int64 // decodes the one-row-per-value format of earlier versions
+	all        uint64                    // mask of the filters in use
+	sets       []keyInts                 // indexed by slot
+	changes    []intChange               // not yet appended to runs
+	sorted     []intChange               // scratch: changes grouped by key
+	changed    []uint32                  // slots that occur in changes
+	barrier    uint32                    // number of the next barrier
+	bytes      int64                     // total size of the sets
+	prefetched uint64                    // keeps the compiler from eliminating prefetch loads
 }
 
 // keyInts is the set of one key.
 type keyInts struct {
 	intSet
-	changes uint32 // number of its changes since the last save; see sort
-	barrier uint32 // the run ends before this barrier
-	run     *run   // the object of a row
+	changes uint32 // number of buffered changes; see sort
+	barrier uint32 // the barrier that seals run
+	run     *run   // the latest run, which a state row references
 }
 
-// intChange is new flags of a value.
+// intChange records that a value has gained flags.
 type intChange struct {
 	v     int64
 	flags uint64
 	slot  uint32
-	known bool // the value had others before
+	known bool // the value was already in the set
 }
 
-// maxChanges is the number of changes that are collected before they are added to runs. Together they fit into the
-// processor's cache, and each key is looked at once for all of its changes.
+// maxChanges is the size of the change buffer. Buffering amortizes the access to each key's run,
+// and this many changes still fit in the CPU cache.
 const maxChanges = 1 << 15
 
-// newFlags is flags that a value has got for the first time.
-type newFlags struct {
-	k     int // the row's place in the update
-	flags uint64
+func (*intSets) schema(int) segment.Schema {
+	return segment.Schema{{Name: seenColumn, Type: types.Int64}, changesField}
 }
 
-// see adds values[row] to the set of slots[k], for each row rows[k], with the flags under[row]. It returns the flags that
-// are new, in the memory of fresh.
-func (x *intSets) see(slots []uint32, rows []int32, values []int64, under []uint64, fresh []newFlags) []newFlags {
+func (x *intSets) open(keys *objstate.Keys, table *objstate.Entries, filters int) {
+	x.runs, x.all, x.barrier = table, 1<<filters-1, 1
+	keys.AddSidecar(x)
+}
+
+func (x *intSets) apply(rows []int32, slots []uint32, masks []uint64, dst []setChange) []setChange {
+	return x.insert(slots, rows, x.Ints, masks, dst)
+}
+
+// insert adds values[rows[k]] with the flags masks[rows[k]] to the set of slots[k], for each k. It
+// returns the changes, reusing fresh.
+func (x *intSets) insert(slots []uint32, rows []int32, values []int64, masks []uint64, fresh []setChange) []setChange {
 	one := SingleGroup(slots)
 	if one {
 		x.extend(slots[:1])
@@ -64,20 +74,22 @@ func (x *intSets) see(slots []uint32, rows []int32, values []int64, under []uint
 		x.extend(slots)
 	}
 	fresh = fresh[:0]
-	for from := 0; from < len(slots); from += seenTogether {
-		to := min(from+seenTogether, len(slots))
-		var unseen [seenTogether]uint8
+	// Most rows are duplicates. A cheap probe discards them, and only the rest take the full
+	// insert.
+	for from := 0; from < len(slots); from += probeBatch {
+		to := min(from+probeBatch, len(slots))
+		var unseen [probeBatch]uint8
 		n := 0
-		if s := &x.of[slots[from]]; one && s.dense {
-			n = s.unseenDense(rows[from:to], values, under, &unseen)
+		if s := &x.sets[slots[from]]; one && s.dense {
+			n = s.probeDense(rows[from:to], values, masks, &unseen)
 		} else {
-			n = x.unseen(slots[from:to], rows[from:to], values, under, &unseen)
+			n = x.probe(slots[from:to], rows[from:to], values, masks, &unseen)
 		}
 		for _, i := range unseen[:n] {
 			k := from + int(i)
 			row := rows[k]
-			if flags := x.Add(slots[k], values[row], under[row]); flags != 0 {
-				fresh = append(fresh, newFlags{k, flags})
+			if flags := x.add(slots[k], values[row], masks[row]); flags != 0 {
+				fresh = append(fresh, setChange{k, flags})
 			}
 		}
 		if len(x.changes) >= maxChanges {
@@ -87,54 +99,50 @@ func (x *intSets) see(slots []uint32, rows []int32, values []int64, under []uint
 	return fresh
 }
 
-// extend makes room for the sets of slots.
+// extend grows x.sets to cover slots.
 func (x *intSets) extend(slots []uint32) {
-	most := uint32(0)
-	for _, slot := range slots {
-		most = max(most, slot)
-	}
-	if n := int(most) + 1; n > len(x.of) {
-		x.of = append(x.of, make([]keyInts, n+n/2-len(x.of))...)
+	if n := int(slices.Max(slots)) + 1; n > len(x.sets) {
+		x.sets = append(x.sets, make([]keyInts, n+n/2-len(x.sets))...)
 	}
 }
 
-// seenTogether is the number of values that are looked for together.
-const seenTogether = 64
+// probeBatch is the number of lookups whose cache misses are overlapped.
+const probeBatch = 64
 
-// unseen sets out to those of some rows whose value may have new flags, and returns their number. A value that has all
-// flags is mostly at its first place. The loops have no branch that depends on the place's content, so that the cache
-// misses of many rows overlap. For the other values, add finds the places in the cache.
-func (x *intSets) unseen(slots []uint32, rows []int32, values []int64, under []uint64, out *[seenTogether]uint8) (n int) {
-	var places [seenTogether]*uint64
+// probe checks each value's home cell only. It writes the positions of the rows that may be new to
+// out, and returns their count. No branch depends on a cell's content, so the cache misses overlap,
+// and the subsequent inserts find their cells in the cache.
+func (x *intSets) probe(slots []uint32, rows []int32, values []int64, masks []uint64, out *[probeBatch]uint8) (n int) {
+	var cells [probeBatch]*uint64
 	touched := uint64(0)
 	for k, slot := range slots {
-		s, v := &x.of[slot], values[rows[k]]
-		if places[k&(seenTogether-1)] = s.place(v); s.wide {
-			touched |= s.touch(v)
+		s, v := &x.sets[slot], values[rows[k]]
+		if cells[k&(probeBatch-1)] = s.homeCell(v); s.wide {
+			touched |= s.prefetch(v)
 		}
 	}
-	x.warmed = touched
+	x.prefetched = touched
 	for k, row := range rows {
-		e, v := *places[k&(seenTogether-1)], values[row]
-		if x.of[slots[k]].dense {
+		e, v := *cells[k&(probeBatch-1)], values[row]
+		if x.sets[slots[k]].dense {
 			e = uint64(v)<<narrowFlags | flagsAt(e, v)
 		}
-		missing := uint64(int64(e)>>narrowFlags^v) | under[row]&^(e&(1<<narrowFlags-1))
-		out[n&(seenTogether-1)] = uint8(k)
+		missing := uint64(int64(e)>>narrowFlags^v) | masks[row]&^(e&(1<<narrowFlags-1))
+		out[n&(probeBatch-1)] = uint8(k)
 		n += int((missing | -missing) >> 63)
 	}
 	return n
 }
 
-// Add adds a value to the set of a key, and returns those flags that are new.
-func (x *intSets) Add(slot uint32, v int64, flags uint64) uint64 {
-	s := &x.of[slot]
+// add adds a value to a key's set, and returns the flags that it gained.
+func (x *intSets) add(slot uint32, v int64, flags uint64) uint64 {
+	s := &x.sets[slot]
 	if s.table == nil {
 		x.load(slot)
 	}
 	held := len(s.table)
-	was := s.Add(v, flags)
-	x.held += 8 * int64(len(s.table)-held)
+	was := s.add(v, flags)
+	x.bytes += 8 * int64(len(s.table)-held)
 	if flags &^= was; flags == 0 {
 		return 0
 	}
@@ -146,15 +154,15 @@ func (x *intSets) Add(slot uint32, v int64, flags uint64) uint64 {
 	return flags
 }
 
-// save adds the changes to the runs of their keys.
+// save appends the buffered changes to the runs of their keys.
 func (x *intSets) save() {
 	x.sort()
 	from := uint32(0)
 	for k, slot := range x.changed {
-		if k%seenTogether == 0 {
-			x.warmRuns(x.changed[k:min(k+seenTogether, len(x.changed))])
+		if k%probeBatch == 0 {
+			x.prefetchRuns(x.changed[k:min(k+probeBatch, len(x.changed))])
 		}
-		s := &x.of[slot]
+		s := &x.sets[slot]
 		if s.barrier != x.barrier {
 			x.begin(slot)
 		}
@@ -168,42 +176,42 @@ func (x *intSets) save() {
 	x.changes, x.changed = x.changes[:0], x.changed[:0]
 }
 
-// sort copies the changes in the order of the keys in x.changed. It replaces each key's number of changes by the end of
-// its part.
+// sort groups the changes by key with a counting sort. Afterwards, each key's changes field holds
+// the end offset of its group in x.sorted.
 func (x *intSets) sort() {
 	if len(x.sorted) < len(x.changes) {
 		x.sorted = make([]intChange, len(x.changes)+len(x.changes)/4)
 	}
 	at := uint32(0)
 	for _, slot := range x.changed {
-		s := &x.of[slot]
+		s := &x.sets[slot]
 		at, s.changes = at+s.changes, at
 	}
 	for _, c := range x.changes {
-		s := &x.of[c.slot]
+		s := &x.sets[c.slot]
 		x.sorted[s.changes] = c
 		s.changes++
 	}
 }
 
-// warmRuns reads the ends of runs, so that their cache misses overlap.
-func (x *intSets) warmRuns(slots []uint32) {
+// prefetchRuns loads the tails of several runs, so that their cache misses overlap.
+func (x *intSets) prefetchRuns(slots []uint32) {
 	sum := byte(0)
 	for _, slot := range slots {
-		if r := x.of[slot].run; r != nil {
+		if r := x.sets[slot].run; r != nil {
 			sum |= (*r)[len(*r)-1]
 		}
 	}
-	x.warmed = uint64(sum)
+	x.prefetched = uint64(sum)
 }
 
-// begin adds a run for the changes of a key until the next barrier.
+// begin starts a key's run for the current checkpoint interval.
 func (x *intSets) begin(slot uint32) {
 	if x.runs.Count(slot)%mergedRuns == mergedRuns-1 {
-		x.Merge(slot)
+		x.compact(slot)
 	}
-	s, size := &x.of[slot], 16
-	if s.run != nil { // the next run is probably as long
+	s, size := &x.sets[slot], 16
+	if s.run != nil { // expect a similar length
 		size += len(*s.run) * 9 / 8
 	}
 	r := make(run, 0, size)
@@ -213,49 +221,49 @@ func (x *intSets) begin(slot uint32) {
 
 func (x *intSets) put(slot uint32, r *run) (row uint32) {
 	row = x.runs.Add(slot)
-	text := &x.runs.Cols[1]
-	text.SetObject(row, r)
-	text.Valid[row] = true
+	column := &x.runs.Cols[1]
+	column.SetObject(row, r)
+	column.Valid[row] = true
 	return row
 }
 
-// load computes the set of a key from its state.
+// load rebuilds a key's set from its runs.
 func (x *intSets) load(slot uint32) {
-	s := &x.of[slot]
+	s := &x.sets[slot]
 	for row := x.runs.First(slot); row != objstate.NoSlot; row = x.runs.Next(row) {
 		x.run(row).each(func(v int64, flags uint64, _ bool) {
 			if flags &= x.all; flags != 0 {
-				s.Add(v, flags)
+				s.add(v, flags)
 			}
 		})
 	}
-	x.held += 8 * int64(len(s.table))
+	x.bytes += 8 * int64(len(s.table))
 }
 
-// run returns the run in a row. Earlier versions had a row for each value.
+// run returns the run in a state row. It converts the single-value rows of earlier versions.
 func (x *intSets) run(row uint32) run {
-	text := &x.runs.Cols[1]
-	if r, ok := text.Object(row).(*run); ok {
+	column := &x.runs.Cols[1]
+	if r, ok := column.Object(row).(*run); ok {
 		return *r
 	}
-	if text.Valid[row] {
-		return run(text.Strings[row])
+	if column.Valid[row] {
+		return run(column.Strings[row])
 	}
-	return run{0}.append(x.code(x.runs.Suffix(row)), 0, uint64(x.runs.Cols[0].Ints[row]), false)
+	return run{0}.append(x.decodeKey(x.runs.Suffix(row)), 0, uint64(x.runs.Cols[0].Ints[row]), false)
 }
 
 const (
-	// mergedRuns is the number of runs of similar size that become one.
+	// mergedRuns is the number of runs in a size class that triggers a compaction.
 	mergedRuns = 8
-	// runClasses is the number of sizes that are told apart, each eight times the one before. Runs of the last one
-	// stay as they are.
+	// runClasses is the number of size classes, which grow by a factor of eight. The largest class
+	// is never compacted.
 	runClasses = 6
 	largeRun   = 1 << (3 * (runClasses - 1))
 )
 
-// Merge joins small runs, so that a key that changes in each checkpoint has few of them. Each value is written
-// again at most once for each class of sizes.
-func (x *intSets) Merge(slot uint32) {
+// compact concatenates a key's small runs, by size-tiered compaction. Each value is rewritten at
+// most once per size class.
+func (x *intSets) compact(slot uint32) {
 	var by [runClasses][]uint32
 	add := func(row uint32, bytes int) {
 		c := min((bits.Len(uint(bytes))-1)/3, runClasses-1)
@@ -283,30 +291,32 @@ func (x *intSets) Merge(slot uint32) {
 	}
 }
 
-// flush ends the runs of all keys. It is called before a barrier.
-func (x *intSets) flush() {
+// flush implements valueSet. A barrier seals all runs.
+func (x *intSets) flush(barrier bool) {
 	x.save()
-	x.barrier++
-}
-
-// Bytes implements objstate.Beside.
-func (x *intSets) Bytes() int64 { return x.held }
-
-// Forget implements objstate.Beside.
-func (x *intSets) Forget(slot uint32) {
-	if int(slot) < len(x.of) {
-		x.held -= 8 * int64(len(x.of[slot].table))
-		x.of[slot] = keyInts{}
+	if barrier {
+		x.barrier++
 	}
 }
 
-// integerCode returns the function that decodes a value of type t from a key with it alone, or nil if t is not an
-// integer or a time.
-func integerCode(t arrow.DataType) func(key []byte) int64 {
-	switch {
-	case arrow.IsUnsignedInteger(t.ID()):
+// Bytes implements objstate.Sidecar.
+func (x *intSets) Bytes() int64 { return x.bytes }
+
+// Forget implements objstate.Sidecar.
+func (x *intSets) Forget(slot uint32) {
+	if int(slot) < len(x.sets) {
+		x.bytes -= 8 * int64(len(x.sets[slot].table))
+		x.sets[slot] = keyInts{}
+	}
+}
+
+// intDecoder returns a decoder for single-column keys of type t, or nil if t does not have an
+// integer layout.
+func intDecoder(t arrow.DataType) func(key []byte) int64 {
+	switch types.LayoutOf(t) {
+	case types.Uint:
 		return func(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[1:])) }
-	case arrow.IsInteger(t.ID()) || t.ID() == arrow.DATE32 || t.ID() == arrow.TIMESTAMP:
+	case types.Int:
 		return func(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[1:]) ^ 1<<63) }
 	}
 	return nil

@@ -26,8 +26,8 @@ func BenchmarkIntSets(b *testing.B) {
 			for range b.N {
 				k := optest.NewDisk(b, nil).Resume().Keys()
 				k.Values(objstate.Spec{Name: "a", Schema: segment.Schema{{Name: "n", Type: types.Int64}}})
-				d := &distinctValues{Sets: &intSets{all: 15, barrier: 1}, of: make([][]int, 1)}
-				d.open(k.Entries(objstate.Spec{Name: "b", Schema: d.schema()}))
+				sets := &intSets{}
+				sets.open(k, k.Entries(objstate.Spec{Name: "b", Schema: sets.schema(4)}), 4)
 				var keys rowkey.Column
 				keys.Offsets = append(keys.Offsets, 0)
 				var hashes []uint64
@@ -37,9 +37,9 @@ func BenchmarkIntSets(b *testing.B) {
 					hashes = append(hashes, rowkey.HashOf(keys.At(i)))
 				}
 				k.Slots(hashes, keys, nil, nil)
-				var changed []newFlags
+				var changed []setChange
 				for i := 0; i < n; i += 8192 {
-					changed = d.Sets.see(slots[i:i+8192], rows[i:i+8192], values, under, changed)
+					changed = sets.insert(slots[i:i+8192], rows[i:i+8192], values, under, changed)
 				}
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/row")

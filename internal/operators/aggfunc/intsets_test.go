@@ -47,7 +47,7 @@ func TestIntSet(t *testing.T) {
 				want := map[int64]uint64{}
 				for i := range 10_000 {
 					v, f := id(i), uint64(1)<<r.IntN(flags)
-					if was := s.Add(v, f); was != want[v] {
+					if was := s.add(v, f); was != want[v] {
 						t.Fatalf("the value %d had the flags %b, want %b", v, was, want[v])
 					}
 					want[v] |= f
@@ -84,23 +84,21 @@ func newIntSetsRig(t *testing.T, keys int) *intSetsRig {
 func (r *intSetsRig) Open() {
 	r.keys = r.disk.Resume().Keys()
 	r.keys.Values(objstate.Spec{Name: "groups", Schema: segment.Schema{{Name: "n", Type: types.Int64}}})
-	r.sets = &intSets{code: integerCode(types.Int64), all: 1<<5 - 1, barrier: 1}
-	d := &distinctValues{Sets: r.sets, of: make([][]int, 1)}
-	d.open(r.keys.Entries(objstate.Spec{Name: "values", Schema: d.schema()}))
-	r.keys.AddSidecar(r.sets)
+	r.sets = &intSets{decodeKey: intDecoder(types.Int64)}
+	r.sets.open(r.keys, r.keys.Entries(objstate.Spec{Name: "values", Schema: r.sets.schema(5)}), 5)
 }
 
 // slots returns the slots of all keys, whose state has changed.
 func (r *intSetsRig) slots() []uint32 {
-	var codes rowkey.Column
+	var keys rowkey.Column
 	var hashes []uint64
-	codes.Offsets = append(codes.Offsets, 0)
+	keys.Offsets = append(keys.Offsets, 0)
 	for k := range r.want {
-		codes.Bytes = rowkey.AppendInt64(codes.Bytes, int64(k))
-		codes.Offsets = append(codes.Offsets, int32(len(codes.Bytes)))
-		hashes = append(hashes, rowkey.HashOf(codes.At(k)))
+		keys.Bytes = rowkey.AppendInt64(keys.Bytes, int64(k))
+		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
+		hashes = append(hashes, rowkey.HashOf(keys.At(k)))
 	}
-	slots := r.keys.Slots(hashes, codes, nil, nil)
+	slots := r.keys.Slots(hashes, keys, nil, nil)
 	r.keys.Touch(slots...)
 	return slots
 }
@@ -113,7 +111,7 @@ func (r *intSetsRig) see(keys []int, values []int64, flags []uint64) {
 		in, rows = append(in, all[k]), append(rows, int32(i))
 	}
 	fresh := make([]uint64, len(keys))
-	for _, f := range r.sets.see(in, rows, values, flags, nil) {
+	for _, f := range r.sets.insert(in, rows, values, flags, nil) {
 		fresh[f.k] = f.flags
 	}
 	for i, fresh := range fresh {
@@ -127,7 +125,7 @@ func (r *intSetsRig) see(keys []int, values []int64, flags []uint64) {
 
 // commit takes a snapshot.
 func (r *intSetsRig) commit() {
-	r.sets.flush()
+	r.sets.flush(true)
 	r.disk.Freeze(base.NoTime)()
 }
 
@@ -137,11 +135,11 @@ func TestIntSetsResume(t *testing.T) {
 	for name, id := range idsOf(r) {
 		t.Run(name, func(t *testing.T) {
 			rig := newIntSetsRig(t, 5)
-			for cut := range 150 {
+			for snapshot := range 150 {
 				n := 1 + r.IntN(100)
 				keys, values, flags := make([]int, n), make([]int64, n), make([]uint64, n)
 				for i := range n {
-					keys[i], values[i], flags[i] = r.IntN(5), id(50*cut+i), uint64(1+r.IntN(31))
+					keys[i], values[i], flags[i] = r.IntN(5), id(50*snapshot+i), uint64(1+r.IntN(31))
 				}
 				if rig.see(keys, values, flags); r.IntN(4) > 0 {
 					rig.commit()
@@ -157,9 +155,9 @@ func TestIntSetsResume(t *testing.T) {
 			rig.commit()
 			rig.Open()
 			for k, slot := range rig.slots() {
-				rig.sets.see([]uint32{slot}, []int32{0}, []int64{1 << 40}, []uint64{1}, nil)
+				rig.sets.insert([]uint32{slot}, []int32{0}, []int64{1 << 40}, []uint64{1}, nil)
 				got := map[int64]uint64{}
-				rig.sets.of[slot].each(func(v int64, flags uint64) { got[v] = flags })
+				rig.sets.sets[slot].each(func(v int64, flags uint64) { got[v] = flags })
 				if rig.want[k][1<<40] |= 1; !maps.Equal(got, rig.want[k]) {
 					t.Errorf("key %d has %d values, want %d", k, len(got), len(rig.want[k]))
 				}

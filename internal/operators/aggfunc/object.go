@@ -8,41 +8,40 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// accumulator is the accumulator of one aggregate in one slot, as a Go value.
+// accumulator is the state of an objectFunc for one slot.
 type accumulator interface {
 	objstate.Object
-	// Merge adds the rows of another accumulator of the same aggregate, which stays as it is.
-	Merge(other accumulator)
+	// merge adds another accumulator of the same function, without modifying it.
+	merge(other accumulator)
 }
 
-// objectFunc is an aggregate function whose accumulators are Go values: sets, lists, sketches, and those
-// of user-defined functions.
+// objectFunc is an aggregate function whose accumulators are Go values, such as sets or sketches.
 type objectFunc interface {
-	// Decode returns the accumulator that Append has encoded, or an empty one for "".
-	Decode(text string) accumulator
-	// Bind sets the batch whose rows add reads.
+	// decode is the inverse of the accumulator's Append. For "", it returns an empty accumulator.
+	decode(encoded string) accumulator
+	// Bind sets the input batch for add.
 	Bind(b *batch.Batch)
-	// Add adds a row, or takes it back if sign is negative.
-	Add(to accumulator, row int32, sign int64)
-	// Result appends the result to a column.
-	Result(of accumulator, out *batch.Builder, col int)
+	// add adds a row, or retracts it if sign is negative.
+	add(to accumulator, row int32, sign int64)
+	// result appends the result to column col.
+	result(of accumulator, out *batch.Builder, col int)
 }
 
-// manyResults is an objectFunc that appends many results faster than one at a time.
-type manyResults interface {
+// batchResults is implemented by an objectFunc with a vectorized form of result.
+type batchResults interface {
 	results(of []accumulator, out *batch.Builder, col int)
 }
 
-// objectAgg keeps the accumulators of a function in a column of state, which encodes them when a snapshot
-// writes it.
+// objectAgg adapts an objectFunc to the aggregate interface. Accumulators are decoded on first use,
+// and encoded only when a snapshot writes them.
 type objectAgg struct {
 	f     objectFunc
 	timed bool // the accumulators contain event times
 	signs []int8
-	many  []accumulator // scratch of emitAll
+	many  []accumulator // scratch for emitAll
 }
 
-// The name of the column with accumulators.
+// The column name depends on the encoding, so that a change of encoding is detected on resume.
 const (
 	objectColumn      = "object"
 	timedObjectColumn = "timed object"
@@ -61,37 +60,36 @@ func (a *objectAgg) Bind(b *batch.Batch) {
 	a.signs = b.Signs
 }
 
-// at returns the accumulator of a slot.
+// at returns the accumulator of a slot, decoding it if necessary.
 func (a *objectAgg) at(acc []objstate.Column, slot uint32) accumulator {
 	if o := acc[0].Object(slot); o != nil {
 		return o.(accumulator)
 	}
-	o := a.f.Decode(acc[0].Strings[slot])
+	o := a.f.decode(acc[0].Strings[slot])
 	acc[0].SetObject(slot, o)
 	return o
 }
 
-func (a *objectAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *objectAgg) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, s := range slots {
-		a.f.Add(a.at(acc, s), rows[k], operator.SignAt(a.signs, rows[k]))
+		a.f.add(a.at(acc, s), rows[k], operator.SignAt(a.signs, rows[k]))
 	}
 }
 
-func (a *objectAgg) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	a.at(acc, i).Merge(a.at(from, j))
+func (a *objectAgg) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+	a.at(acc, i).merge(a.at(from, j))
 	return true
 }
 
-func (a *objectAgg) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	a.f.Result(a.at(acc, slot), out, col)
+func (a *objectAgg) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+	a.f.result(a.at(acc, slot), out, col)
 }
 
-// emitAll is emit for many slots.
 func (a *objectAgg) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
-	f, ok := a.f.(manyResults)
+	f, ok := a.f.(batchResults)
 	if !ok {
 		for _, slot := range slots {
-			a.Emit(acc, slot, out, col)
+			a.emit(acc, slot, out, col)
 		}
 		return
 	}

@@ -2,23 +2,24 @@ package aggfunc
 
 import (
 	"fmt"
-	"strings"
 
-	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// MergePartials adds sums to the slots of their keys, and returns the rows that fit. A sum that overflows is left out.
-func (g *List) MergePartials(b *batch.Batch, cols []objstate.Column, slots []uint32, from []objstate.Column, rows []int32,
-	out operator.Collector) (fit []int32, in []uint32, err error) {
+// MergePartials is like Update for a batch of partial aggregates, whose PartialColumns are from.
+func (g *List) MergePartials(b *batch.Batch, cols []objstate.Column, slots []uint32, from []objstate.Column,
+	rows []int32, out operator.Collector) (fit []int32, in []uint32, err error) {
 	fit, in = rows[:0:0], slots[:0:0]
 	for j, row := range rows {
 		if column := g.MergeChecked(cols, slots[j], from, uint32(row)); column != "" {
-			if err := DeadSum(b, from, row, column, out); err != nil {
+			if err := RejectPartial(b, from, row, column, out); err != nil {
 				return nil, nil, err
 			}
 			continue
@@ -29,88 +30,133 @@ func (g *List) MergePartials(b *batch.Batch, cols []objstate.Column, slots []uin
 	return fit, in, nil
 }
 
-// MergeChecked adds a row of sums in the aggregates that can overflow. If one does, MergeChecked changes nothing and returns
-// its column.
-func (g *List) MergeChecked(cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) (overflowing string) {
-	for k, a := range g.Checked {
-		if a != nil && !a.Merge(g.of(k, cols), slot, g.of(k, from), row) {
-			g.SubtractChecked(k+1, cols, slot, from, row)
-			return g.Specs[k].Column
+// MergeChecked merges one row of from into the aggregates that can overflow. On overflow, it
+// changes nothing and returns the name of the input column.
+func (g *List) MergeChecked(cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) string {
+	for k, a := range g.checked {
+		if a != nil && !a.merge(g.acc(k, cols), slot, g.acc(k, from), row) {
+			g.subtract(k+1, cols, slot, from, row)
+			return g.specs[k].Column
 		}
 	}
 	return ""
 }
 
-// SubtractChecked undoes MergeChecked for those of the first n aggregates that can overflow.
-func (g *List) SubtractChecked(n int, cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) {
-	for k, a := range g.Checked[:n] {
+// SubtractChecked undoes MergeChecked.
+func (g *List) SubtractChecked(cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) {
+	g.subtract(len(g.aggs), cols, slot, from, row)
+}
+
+// subtract undoes a merge in the checked aggregates among the first n.
+func (g *List) subtract(n int, cols []objstate.Column, slot uint32, from []objstate.Column, row uint32) {
+	for k, a := range g.checked[:n] {
 		if a != nil {
-			a.split(g.of(k, cols), slot, g.of(k, from), row)
+			a.subtract(g.acc(k, cols), slot, g.acc(k, from), row)
 		}
 	}
 }
 
-// MergeUnchecked adds rows of sums to slots in the aggregates that cannot overflow.
+// MergeUnchecked merges rows[k] of from into slots[k], in the aggregates that cannot overflow.
 func (g *List) MergeUnchecked(cols []objstate.Column, slots []uint32, from []objstate.Column, rows []int32) {
-	for k, a := range g.All {
-		if g.Checked[k] != nil {
+	for k, a := range g.aggs {
+		if g.checked[k] != nil {
 			continue
 		}
-		to, from := g.of(k, cols), g.of(k, from)
+		to, from := g.acc(k, cols), g.acc(k, from)
 		for j, slot := range slots {
-			a.Merge(to, slot, from, uint32(rows[j]))
+			a.merge(to, slot, from, uint32(rows[j]))
 		}
 	}
 }
 
-// IsPartial reports whether a batch comes from a PreAggregator.
-func IsPartial(b *batch.Batch) bool {
-	return b.Schema.HasMetadata() && b.Schema.Metadata().FindKey(SumsKey) >= 0
+// MergeAll merges row j of from into slots[j], for each j. It does not check for overflow, so from
+// must have been built from SmallValues.
+func (g *List) MergeAll(cols []objstate.Column, slots []uint32, from []objstate.Column) {
+	for k, a := range g.aggs {
+		to, from := g.acc(k, cols), g.acc(k, from)
+		for j, i := range slots {
+			a.merge(to, i, from, uint32(j))
+		}
+	}
 }
 
-// PartialColumns returns the accumulators in a batch of sums, by row. The last column is the number of rows.
+// SubtractAll undoes MergeAll. The list must be Invertible.
+func (g *List) SubtractAll(cols []objstate.Column, slots []uint32, from []objstate.Column) {
+	for k, a := range g.aggs {
+		to, from, a := g.acc(k, cols), g.acc(k, from), a.(invertible)
+		for j, i := range slots {
+			a.subtract(to, i, from, uint32(j))
+		}
+	}
+}
+
+// MergeSlots merges slot j into slot i, provided that row can then be added without overflow.
+// Otherwise it changes nothing and returns the name of the overflowing input column.
+func (g *List) MergeSlots(cols []objstate.Column, i, j uint32, row int32) string {
+	if column := g.MergeChecked(cols, i, cols, j); column != "" {
+		return column
+	}
+	if column := g.Overflowing(cols, row, i); column != "" {
+		g.SubtractChecked(cols, i, cols, j)
+		return column
+	}
+	g.MergeUnchecked(cols, []uint32{i}, cols, []int32{int32(j)})
+	return ""
+}
+
+// PartialSchema returns the schema of batches that carry the list's accumulators.
+func (g *List) PartialSchema() *arrow.Schema {
+	mark := arrow.NewMetadata([]string{partialKey}, []string{""})
+	return arrow.NewSchema(g.Schema, &mark)
+}
+
+// PartialBatch copies the first n slots of cols to a batch with a PartialSchema. The caller must
+// release it.
+func PartialBatch(schema *arrow.Schema, cols []objstate.Column, n int) *batch.Batch {
+	b := batch.NewBuilder(schema)
+	for i := range cols {
+		for slot := range uint32(n) {
+			appendStored(b, i, &cols[i], slot)
+		}
+	}
+	return batch.New(schema, b.Build(), n, nil)
+}
+
+// IsPartial reports whether b holds partial aggregates rather than input rows.
+func IsPartial(b *batch.Batch) bool {
+	return b.Schema.HasMetadata() && b.Schema.Metadata().FindKey(partialKey) >= 0
+}
+
+// PartialColumns returns a batch of partial aggregates as accumulators, indexed by row. The last
+// column is the input row count. The result is valid until b is released.
 func PartialColumns(b *batch.Batch) []objstate.Column {
 	out := make([]objstate.Column, len(b.Cols))
 	for i, f := range b.Schema.Fields() {
-		c := &out[i]
-		c.Field = f
+		c, v := &out[i], vector.Of(b.Cols[i])
+		c.Field, c.Ints, c.Floats = f, v.Ints, v.Floats
 		if f.Nullable {
 			c.Valid = make([]bool, b.N)
 			for row := range c.Valid {
-				c.Valid[row] = b.Cols[i].IsValid(row)
+				c.Valid[row] = !v.IsNull(row)
 			}
 		}
-		switch a := b.Cols[i].(type) {
-		case *array.Int64:
-			c.Ints = a.Int64Values()
-		case *array.Float64:
-			c.Floats = a.Float64Values()
-		case *array.Boolean:
-			c.Bools = make([]bool, b.N)
-			for row := range c.Bools {
-				c.Bools[row] = a.Value(row)
-			}
-		case interface{ Value(int) string }:
+		if v.Layout == types.Bytes {
 			c.Strings = make([]string, b.N)
 			for row := range c.Strings {
-				c.Strings[row] = strings.Clone(a.Value(row)) // state keeps it
-			}
-		case interface{ Value(int) []byte }:
-			c.Strings = make([]string, b.N)
-			for row := range c.Strings {
-				c.Strings[row] = string(a.Value(row))
+				c.Strings[row] = string(v.Bytes(row)) // a copy, because state may keep it
 			}
 		}
 	}
 	return out
 }
 
-// DeadSum makes a sum that overflows a dead letter of its key, because its original rows are not known here.
-func DeadSum(b *batch.Batch, from []objstate.Column, row int32, column string, out operator.Collector) error {
+// RejectPartial reports an overflowing partial aggregate as a dead letter. Only its key is
+// reported, because the original rows are gone.
+func RejectPartial(b *batch.Batch, from []objstate.Column, row int32, column string, out operator.Collector) error {
 	return out.DeadKey(b.Keys.At(int(row)), base.Time(b.Times[row]), fmt.Sprintf(
-		"the sum of column %q overflows with %d rows that were added up: convert it to a decimal or a float", column,
+		"the sum of column %q overflows with %d pre-aggregated rows: convert it to a decimal or a float", column,
 		from[len(from)-1].Ints[row]))
 }
 
-// SumsKey marks the schema of sums. Operators that can merge them look for it.
-const SumsKey = "sabot.sums"
+// partialKey is the schema metadata key that marks partial aggregates.
+const partialKey = "sabot.sums"

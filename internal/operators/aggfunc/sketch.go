@@ -9,14 +9,18 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 )
 
-// approxDistinct counts the different values of a column with an error of about 0.8 %, in at most 16 KiB.
+// approxDistinct estimates the number of distinct values with HyperLogLog (Flajolet et al., 2007).
+// The standard error is about 0.8 %, and a sketch takes at most 16 KiB.
 type approxDistinct struct{ rowstore.KeyEncoder }
 
-// distinctSketch estimates the number of different hashes that were inserted.
+func newApproxDistinct(c call) (aggregate, error) {
+	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
+	return &objectAgg{f: &approxDistinct{keys}}, err
+}
+
 type distinctSketch struct{ *hyperloglog.Sketch }
 
 // Append implements objstate.Object.
@@ -31,43 +35,46 @@ func (s distinctSketch) Append(dst []byte) []byte {
 // Size implements objstate.Object.
 func (s distinctSketch) Size() int { return 1 << 13 }
 
-func (s distinctSketch) Merge(other accumulator) {
-	if err := s.Sketch.Merge(other.(distinctSketch).Sketch); err != nil { // only for other precisions
+func (s distinctSketch) merge(other accumulator) {
+	if err := s.Sketch.Merge(other.(distinctSketch).Sketch); err != nil { // only if the precisions differ
 		panic(err)
 	}
 }
 
-func (approxDistinct) Decode(text string) accumulator {
+func (approxDistinct) decode(encoded string) accumulator {
 	s := hyperloglog.New14()
-	if text != "" {
-		if err := s.UnmarshalBinary([]byte(text)); err != nil { // impossible in a segment with a valid checksum
+	if encoded != "" {
+		if err := s.UnmarshalBinary([]byte(encoded)); err != nil { // impossible in a segment with a valid checksum
 			panic(err)
 		}
 	}
 	return distinctSketch{s}
 }
 
-func (a *approxDistinct) Add(to accumulator, row int32, _ int64) {
+func (a *approxDistinct) add(to accumulator, row int32, _ int64) {
 	if v := a.Of(row); v != nil {
 		to.(distinctSketch).InsertHash(rowkey.HashOf(v))
 	}
 }
 
-func (a *approxDistinct) Result(of accumulator, out *batch.Builder, col int) {
+func (a *approxDistinct) result(of accumulator, out *batch.Builder, col int) {
 	out.AppendInt(col, int64(of.(distinctSketch).Estimate()))
 }
 
-// quantile is a quantile of a column of numbers with a relative error of 1 %. It ignores NaN, and takes
-// an infinity for the largest number.
+// quantile estimates a quantile with DDSketch (Masson et al., VLDB 2019). It ignores NaN, and
+// clamps infinities to the sketch's range.
 type quantile struct {
-	operator.Numbers
+	floatArgument
 	q float64
+}
+
+func newQuantile(c call) (aggregate, error) {
+	return &objectAgg{f: &quantile{floatArgument{argument{col: c.col}}, c.Quantile}}, nil
 }
 
 // quantileAccuracy is the largest relative error.
 const quantileAccuracy = 0.01
 
-// quantileSketch is a DDSketch.
 type quantileSketch struct{ *ddsketch.DDSketch }
 
 // Append implements objstate.Object.
@@ -79,16 +86,16 @@ func (s quantileSketch) Append(dst []byte) []byte {
 // Size implements objstate.Object.
 func (s quantileSketch) Size() int { return 2 << 10 }
 
-func (s quantileSketch) Merge(other accumulator) {
-	if err := s.MergeWith(other.(quantileSketch).DDSketch); err != nil { // only for another accuracy
+func (s quantileSketch) merge(other accumulator) {
+	if err := s.MergeWith(other.(quantileSketch).DDSketch); err != nil { // only if the accuracies differ
 		panic(err)
 	}
 }
 
-func (q *quantile) Decode(text string) accumulator {
+func (q *quantile) decode(encoded string) accumulator {
 	s, err := ddsketch.NewDefaultDDSketch(quantileAccuracy)
-	if text != "" {
-		s, err = ddsketch.DecodeDDSketch([]byte(text), store.DefaultProvider, nil)
+	if encoded != "" {
+		s, err = ddsketch.DecodeDDSketch([]byte(encoded), store.DefaultProvider, nil)
 	}
 	if err != nil { // impossible in a segment with a valid checksum
 		panic(err)
@@ -96,32 +103,32 @@ func (q *quantile) Decode(text string) accumulator {
 	return quantileSketch{s}
 }
 
-func (q *quantile) Add(to accumulator, row int32, _ int64) {
-	v := q.V[row]
-	if v != v || q.Null != nil && q.Null.IsNull(int(row)) {
+func (q *quantile) add(to accumulator, row int32, _ int64) {
+	v := q.Floats[row]
+	if v != v || q.IsNull(int(row)) {
 		return
 	}
 	s := to.(quantileSketch)
 	most := s.MaxIndexableValue()
-	if err := s.Add(math.Copysign(min(math.Abs(v), most), v)); err != nil { // only for NaN and larger values
+	if err := s.Add(math.Copysign(min(math.Abs(v), most), v)); err != nil { // only for NaN and out-of-range values
 		panic(err)
 	}
 }
 
-func (q *quantile) Result(of accumulator, out *batch.Builder, col int) {
+func (q *quantile) result(of accumulator, out *batch.Builder, col int) {
 	s := of.(quantileSketch)
 	n := s.GetCount()
 	if n == 0 {
 		out.AppendNull(col)
 		return
 	}
-	// The value is the first one, in order, that the share q of all values does not exceed. The sketch's own
-	// function rounds differently on both sides of zero, and down: it takes 1 for the 99 % quantile of 1 and 5.
-	const rounding = 1e-12 // 0.07 * 100 is more than 7
+	// Use the nearest-rank definition. The library's own function rounds down, so its 99th
+	// percentile of {1, 5} is 1, and it rounds differently for negative values.
+	const rounding = 1e-12 // in floating point, 0.07 * 100 > 7
 	out.AppendFloat(col, s.at(max(math.Ceil(q.q*n*(1-rounding))-1, 0)))
 }
 
-// at returns the value with a rank from 0 to the number of values less one.
+// at returns the value with the given zero-based rank.
 func (s quantileSketch) at(rank float64) float64 {
 	below := s.GetNegativeValueStore().TotalCount()
 	switch zero := s.GetZeroCount(); {

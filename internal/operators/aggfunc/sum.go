@@ -7,27 +7,30 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-// CountAgg counts rows, or the values of a column that are not null.
-type CountAgg struct {
-	col   int         // -1: count rows
+// count counts rows, or the non-null values of a column.
+type count struct {
+	col   int         // -1 to count rows
 	nulls arrow.Array // the column, or nil if it has no nulls
 	signs []int8
 }
 
-func (a *CountAgg) accumulators() []arrow.Field { return []arrow.Field{{Name: "n", Type: types.Int64}} }
+func newCount(c call) (aggregate, error) { return &count{col: c.col}, nil }
 
-func (a *CountAgg) Bind(b *batch.Batch) {
+func (a *count) accumulators() []arrow.Field { return []arrow.Field{{Name: "n", Type: types.Int64}} }
+
+func (a *count) Bind(b *batch.Batch) {
 	a.nulls, a.signs = nil, b.Signs
 	if a.col >= 0 && b.Cols[a.col].NullN() > 0 {
 		a.nulls = b.Cols[a.col]
 	}
 }
 
-func (a *CountAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *count) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	n := acc[0].Ints
-	if a.countsAll() { // the most common case
+	if a.countsAll() {
 		for _, s := range slots {
 			n[s]++
 		}
@@ -40,40 +43,52 @@ func (a *CountAgg) Update(acc []objstate.Column, rows []int32, slots []uint32) {
 	}
 }
 
-// countsAll reports whether each row of the batch adds one.
-func (a *CountAgg) countsAll() bool { return a.nulls == nil && a.signs == nil }
+// countsAll reports whether the batch has neither nulls nor retractions.
+func (a *count) countsAll() bool { return a.nulls == nil && a.signs == nil }
 
-func (a *CountAgg) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *count) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	acc[0].Ints[i] += from[0].Ints[j]
 	return true
 }
 
-func (a *CountAgg) split(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) {
+func (a *count) subtract(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) {
 	acc[0].Ints[i] -= from[0].Ints[j]
 }
 
-func (a *CountAgg) Small() bool { return true }
+func (a *count) small() bool { return true }
 
-func (a *CountAgg) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+func (a *count) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	out.AppendInt(col, acc[0].Ints[slot])
 }
 
-// emitAll is emit for many slots.
-func (a *CountAgg) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
+func (a *count) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
 	n := acc[0].Ints
 	for k, dst := 0, out.AppendInts(col, len(slots)); k < len(dst); k++ {
 		dst[k] = n[slots[k]]
 	}
 }
 
-// intSum is the sum or mean of a column of integers.
+// newSum returns the implementation of sum or avg.
+func newSum(c call) (aggregate, error) {
+	arg, mean := argument{col: c.col}, c.Func == plan.AvgAgg
+	switch types.LayoutOf(c.argType()) {
+	case types.Int, types.Uint:
+		return &intSum{argument: arg, mean: mean, unsigned: c.unsigned64()}, nil
+	case types.Decimal:
+		return &decimalSum{argument: arg, mean: mean, scale: types.Scale(c.argType())}, nil
+	}
+	a := &floatSum{argument: arg, mean: mean, changelog: c.Changelog}
+	if c.Changelog {
+		return &exactAgg{aggregate: a, arg: &a.argument, count: 1, exact: len(a.accumulators())}, nil
+	}
+	return a, nil
+}
+
+// intSum is sum or avg over integers.
 type intSum struct {
-	col      int
+	argument
 	mean     bool
-	unsigned bool // the column is uint64: values above the range of int64 do not fit
-	v        []int64
-	null     arrow.Array // the column, or nil if it has no nulls
-	signs    []int8
+	unsigned bool  // values may exceed the range of int64, which counts as overflow
 	over     int64 // negative if the last update overflowed
 }
 
@@ -81,19 +96,14 @@ func (a *intSum) accumulators() []arrow.Field {
 	return []arrow.Field{{Name: "sum", Type: types.Int64}, {Name: "n", Type: types.Int64}}
 }
 
-func (a *intSum) Bind(b *batch.Batch) {
-	a.v, a.null = operator.Integers(b.Cols[a.col])
-	a.signs = b.Signs
-}
-
-func (a *intSum) Update(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *intSum) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	sums, n := acc[0].Ints, acc[1].Ints
 	over, large := int64(0), int64(0)
 	for k, s := range slots {
-		if a.null != nil && a.null.IsNull(int(rows[k])) {
+		if a.IsNull(int(rows[k])) {
 			continue
 		}
-		v, old := a.v[rows[k]], sums[s]
+		v, old := a.Ints[rows[k]], sums[s]
 		large |= v
 		if a.signs != nil && a.signs[rows[k]] < 0 {
 			diff := old - v
@@ -117,21 +127,21 @@ func (a *intSum) Update(acc []objstate.Column, rows []int32, slots []uint32) {
 
 func (a *intSum) inRange() bool { return a.over >= 0 }
 
-func (a *intSum) Revert(acc []objstate.Column, rows []int32, slots []uint32) {
+func (a *intSum) revert(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, s := range slots {
-		if a.null == nil || a.null.IsValid(int(rows[k])) {
+		if !a.IsNull(int(rows[k])) {
 			sign := operator.SignAt(a.signs, rows[k])
-			acc[0].Ints[s] -= sign * a.v[rows[k]]
+			acc[0].Ints[s] -= sign * a.Ints[rows[k]]
 			acc[1].Ints[s] -= sign
 		}
 	}
 }
 
 func (a *intSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
-	if a.null != nil && a.null.IsNull(int(row)) {
+	if a.IsNull(int(row)) {
 		return true
 	}
-	v, old := a.v[row], acc[0].Ints[slot]
+	v, old := a.Ints[row], acc[0].Ints[slot]
 	if a.unsigned && v < 0 {
 		return false
 	}
@@ -141,7 +151,7 @@ func (a *intSum) fits(acc []objstate.Column, row int32, slot uint32) bool {
 	return (old+v^old)&(old+v^v) >= 0
 }
 
-func (a *intSum) Merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
+func (a *intSum) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
 	v, old := from[0].Ints[j], acc[0].Ints[i]
 	sum := old + v
 	acc[0].Ints[i] = sum
@@ -149,20 +159,20 @@ func (a *intSum) Merge(acc []objstate.Column, i uint32, from []objstate.Column, 
 	return (sum^old)&(sum^v) >= 0
 }
 
-func (a *intSum) Small() bool {
+func (a *intSum) small() bool {
 	all := int64(0)
-	for _, v := range a.v {
-		all |= v ^ v>>63 // negative numbers have few bits too
+	for _, v := range a.Ints {
+		all |= v ^ v>>63 // magnitude of v
 	}
 	return all>>smallBits == 0 && !a.unsigned
 }
 
-func (a *intSum) split(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) {
+func (a *intSum) subtract(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) {
 	acc[0].Ints[i] -= from[0].Ints[j]
 	acc[1].Ints[i] -= from[1].Ints[j]
 }
 
-func (a *intSum) Emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
+func (a *intSum) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
 	sum, n := acc[0].Ints[slot], acc[1].Ints[slot]
 	switch {
 	case n == 0:

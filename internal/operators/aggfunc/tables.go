@@ -3,7 +3,6 @@ package aggfunc
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -15,45 +14,43 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// The kinds of table that an aggregation without windows has.
+// The table kinds of a group aggregation, as stored in the manifest.
 const (
-	GroupsTable   = "groups"          // one row for each key, with the accumulators
-	RankedTable   = "ranked values"   // the values among which one aggregate selects
-	DistinctTable = "distinct values" // the values of a column, for aggregates with distinct
+	GroupsTable   = "groups"          // the accumulators of each group
+	RankedTable   = "ranked values"   // the multiset of a ranked aggregate
+	DistinctTable = "distinct values" // the valueSet of one column
 )
 
-// RowsColumn is the column of state with the number of a key's rows.
+// RowsColumn names the state column that counts a group's rows.
 const RowsColumn = "rows"
 
-// AccumulatorColumns describes the accumulators of aggregates, which lie side by side in a table.
+// AccumulatorColumns returns the manifest description of the accumulators of aggs.
 func AccumulatorColumns(aggs []plan.Agg, in *arrow.Schema, of Context) ([]*pb.Column, error) {
 	g, err := NewList(aggs, in, of)
 	if err != nil {
 		return nil, err
 	}
-	return g.Describe(in), nil
+	return g.Columns(), nil
 }
 
-// Describe returns the descriptions of all accumulators.
-func (g *List) Describe(in *arrow.Schema) []*pb.Column {
-	out, col := operator.ColumnsOf(g.Schema), 0
-	for k, a := range g.All {
-		of := g.Description(k, in)
-		for _, f := range a.accumulators() {
-			if f.Name != exactColumn { // state is compatible with or without it
-				out[col].Aggregate, out[col].Shape = of, g.Specs[k].Shape
+// Columns returns the manifest description of Schema.
+func (g *List) Columns() []*pb.Column {
+	out := operator.ColumnsOf(g.Schema)
+	for k, a := range g.aggs {
+		for i, f := range a.accumulators() {
+			if c := out[g.offsets[k]+i]; f.Name != exactColumn { // state is compatible with or without it
+				c.Aggregate, c.Shape = g.describe(k), g.specs[k].Shape
 			}
-			col++
 		}
 	}
 	return out
 }
 
-// Description describes aggregate k. State is only kept if it is the same.
-func (g *List) Description(k int, in *arrow.Schema) *pb.Aggregate {
-	a := g.Specs[k]
+// describe returns the identity of aggregate k. A changed job keeps its state only if this matches.
+func (g *List) describe(k int) *pb.Aggregate {
+	a := g.specs[k]
 	typeOf := func(column string) string {
-		if f, ok := in.FieldsByName(column); ok {
+		if f, ok := g.in.FieldsByName(column); ok {
 			return f[0].Type.String()
 		}
 		return ""
@@ -76,75 +73,58 @@ func (g *List) Description(k int, in *arrow.Schema) *pb.Aggregate {
 	return d
 }
 
-// valueTable is a table with values of each key that some running aggregates need besides their
-// accumulators.
-type valueTable struct {
-	Kind, Part, Label string
+// ValueTable is a table of per-group values that a group aggregation must create for its List.
+type ValueTable struct {
+	Kind, Part, Label string // see operator.TableOf
 	Schema            segment.Schema
-	Of                []int // by column: an aggregate that describes it
-	Open              func(*objstate.Entries)
+	Aggregates        []*pb.Aggregate // identifies each of the leading columns
+	// Open passes the table to the aggregates. It must be called before the first update.
+	Open func(*objstate.Keys, *objstate.Entries)
 }
 
-// ValueTables returns the tables with values. Aggregates that are dropped from the end of the list leave
-// those of the others as they were.
-func (g *List) ValueTables() (out []valueTable) {
-	for k, a := range g.All {
-		if r, ok := a.(*ranked); ok && r.keepAll {
-			out = append(out, valueTable{
-				Kind:   RankedTable,
-				Part:   fmt.Sprintf("%d.values", k),
-				Label:  fmt.Sprintf("values of %s", g.Specs[k].Name),
-				Schema: segment.Schema{{Name: RowsColumn, Type: types.Int64}},
-				Of:     []int{k},
-				Open:   func(e *objstate.Entries) { r.values = e },
+// ValueTables returns the value tables. Dropping aggregates from the end of the list does not
+// rename the remaining tables.
+func (g *List) ValueTables() (out []ValueTable) {
+	for k, a := range g.aggs {
+		if r, ok := a.(*ranked); ok && r.changelog {
+			out = append(out, ValueTable{
+				Kind:       RankedTable,
+				Part:       fmt.Sprintf("%d.values", k),
+				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
+				Schema:     segment.Schema{{Name: RowsColumn, Type: types.Int64}},
+				Aggregates: []*pb.Aggregate{g.describe(k)},
+				Open:       func(_ *objstate.Keys, e *objstate.Entries) { r.values = e },
 			})
 		}
 	}
-	for i, d := range g.Values {
-		t := valueTable{
+	perColumn := map[string]int{}
+	for _, d := range g.distinct {
+		t := ValueTable{
 			Kind:   DistinctTable,
 			Part:   "distinct." + d.column,
 			Label:  "distinct values of " + d.column,
-			Schema: d.schema(),
-			Open:   d.open,
+			Schema: d.set.schema(len(d.filters)),
+			Open:   func(k *objstate.Keys, e *objstate.Entries) { d.set.open(k, e, len(d.filters)) },
 		}
 		for k, c := range t.Schema {
 			if c.Name != changesColumn {
-				t.Of = append(t.Of, d.of[k][0])
+				t.Aggregates = append(t.Aggregates, g.describe(d.users[k]))
 			}
 		}
-		if n := len(slices.DeleteFunc(slices.Clone(g.Values[:i]), func(o *distinctValues) bool { return o.col != d.col })); n > 0 {
-			t.Part, t.Label = fmt.Sprintf("%s.%d", t.Part, n+1), fmt.Sprintf("%s (%d)", t.Label, n+1)
+		// A column with more than maxFilters filters has several tables.
+		perColumn[d.column]++
+		if n := perColumn[d.column]; n > 1 {
+			t.Part, t.Label = fmt.Sprintf("%s.%d", t.Part, n), fmt.Sprintf("%s (%d)", t.Label, n)
 		}
 		out = append(out, t)
 	}
 	return out
 }
 
-// updateDistinct updates the aggregates with distinct.
-func (g *List) updateDistinct(cols []objstate.Column, rows []int32, slots []uint32) error {
-	for _, d := range g.Values {
-		if err := d.Update(g, cols, rows, slots); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// FlushSome is called when a barrier is about to come, so that flush has less to do.
-func (g *List) FlushSome() {
-	for _, d := range g.Values {
-		if d.Sets != nil {
-			d.Sets.save()
-		}
-	}
-}
-
-// Flush is called before a barrier.
-func (g *List) Flush() {
-	for _, d := range g.Values {
-		if d.Sets != nil {
-			d.Sets.flush()
-		}
+// Flush writes buffered changes to the value tables. It must be called with barrier set before each
+// snapshot or spill. An earlier call without barrier shortens the checkpoint stall.
+func (g *List) Flush(barrier bool) {
+	for _, d := range g.distinct {
+		d.set.flush(barrier)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -16,34 +15,34 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// seenValues shows the values of each key that aggregates need besides their accumulators.
-type seenValues struct {
-	decoder *rowkey.Decoder // of suffixes
-	fields  int             // that a suffix has
-	counted bool            // the first stored column is the number of rows
-	changes int             // the column with runs of integers; 0: there is none
+// valueRows is the state view of a value table.
+type valueRows struct {
+	decoder *rowkey.Decoder // decodes entry suffixes
+	fields  int             // number of fields in a suffix
+	counted bool            // column 0 is a row count
+	changes int             // column index of the integer runs; 0 if there is none
 }
 
-// ViewValues returns the view of a table that aggregates.ValueTables describes.
+// ViewValues returns the state view of a RankedTable or a DistinctTable.
 func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	of := t.Columns[0].Aggregate
-	fields, err := rankedBy(of)
-	if t.Kind == DistinctTable {
-		fields, err = aggregatedFields(of.GetColumn(), of.GetType())
-	}
+	fields, err := storedArguments(of)
 	if err != nil {
 		return nil, err
 	}
+	fields = rowstore.KeyFields(functions[plan.AggFunc(of.GetFunction())].byTime, fields...)
 	d, err := rowkey.NewDecoder(fields)
 	if err != nil {
 		return nil, err
 	}
 	v := &operator.View{Values: fields}
-	if t.Schema[0].Name == seenColumn && integerCode(fields[0].Type) != nil && t.ColumnIndex(changesColumn) < 0 {
+	// A table created by an earlier version is described without the runs column, although its
+	// newer segments have it.
+	if t.Schema[0].Name == seenColumn && intDecoder(fields[0].Type) != nil && t.ColumnIndex(changesColumn) < 0 {
 		t.Schema = append(slices.Clone(t.Schema), changesField)
 		v.Stored = t.Schema
 	}
-	k := seenValues{
+	k := valueRows{
 		decoder: d,
 		fields:  len(fields),
 		counted: t.Schema[0].Name != seenColumn,
@@ -56,40 +55,17 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	return v, nil
 }
 
-// rankedBy returns the fields of the keys that encode the values of an aggregate.
-func rankedBy(of *pb.Aggregate) ([]arrow.Field, error) {
-	columns := []string{of.GetColumn(), of.GetType()}
-	if of.GetBy() != "" {
-		columns = []string{of.GetBy(), of.GetByType(), of.GetColumn(), of.GetType()}
-	}
-	fields, err := aggregatedFields(columns...)
-	f := plan.AggFunc(of.GetFunction())
-	return rowstore.KeyFields(f == plan.FirstAgg || f == plan.LastAgg, fields...), err
-}
-
-// aggregatedFields returns columns, given their names and types in turn.
-func aggregatedFields(columns ...string) (out []arrow.Field, err error) {
-	for i := 0; i < len(columns); i += 2 {
-		t, err := types.FromArrowName(columns[i+1])
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, arrow.Field{Name: columns[i], Type: t, Nullable: true})
-	}
-	return out, nil
-}
-
 // ExpiredBefore implements RowView.
-func (k seenValues) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
+func (k valueRows) ExpiredBefore(operator.Instant) base.Time { return base.NoTime }
 
 // Suffix implements RowView.
-func (k seenValues) Suffix(any) []byte { return nil }
+func (k valueRows) Suffix(any) []byte { return nil }
 
 // Live implements RowView.
-func (k seenValues) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
+func (k valueRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
 
 // run returns the run in a row, or nil if the row has a single value.
-func (k seenValues) run(rows *segment.Rows, i int) run {
+func (k valueRows) run(rows *segment.Rows, i int) run {
 	if k.changes == 0 || operator.IsNull(&rows.Cols[k.changes], i) {
 		return nil
 	}
@@ -98,7 +74,7 @@ func (k seenValues) run(rows *segment.Rows, i int) run {
 }
 
 // Len implements ListView.
-func (k seenValues) Len(rows *segment.Rows, i int) int {
+func (k valueRows) Len(rows *segment.Rows, i int) int {
 	r := k.run(rows, i)
 	if r == nil {
 		return 1
@@ -112,8 +88,9 @@ func (k seenValues) Len(rows *segment.Rows, i int) int {
 	return n
 }
 
-// Show implements RowView. A value of a run is shown if it had not been seen before.
-func (k seenValues) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+// Show implements RowView. A value can occur in several runs, but only its first occurrence is
+// shown.
+func (k valueRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, _ operator.Instant) error {
 	if r := k.run(rows, i); r != nil {
 		r.each(func(v int64, _ uint64, known bool) {
 			if !known {

@@ -34,13 +34,8 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})
 	for _, v := range aggs.ValueTables() {
 		e := r.keys.Entries(objstate.Spec{Name: n.Spec.Name + "." + v.Part, Schema: v.Schema})
-		v.Open(e)
+		v.Open(r.keys, e)
 		r.values = append(r.values, e)
-	}
-	for _, d := range aggs.Values {
-		if d.Sets != nil {
-			r.keys.AddSidecar(d.Sets)
-		}
 	}
 	r.changed, err = newChangeBuffer(n, r)
 	if err == nil && n.Spec.Aggregate.Global {
@@ -116,20 +111,17 @@ func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) er
 }
 
 // FlushEarly implements EarlyFlusher.
-func (r *hashAggregate) FlushEarly(out operator.Collector) error {
-	r.aggs.Flush()
-	return r.changed.flush(out)
-}
+func (r *hashAggregate) FlushEarly(out operator.Collector) error { return r.Flush(out) }
 
 // FlushSome implements Flusher.
 func (r *hashAggregate) FlushSome(out operator.Collector) (more bool, err error) {
-	r.aggs.FlushSome()
+	r.aggs.Flush(false)
 	return r.changed.prepare(out)
 }
 
 // Flush implements Flusher.
 func (r *hashAggregate) Flush(out operator.Collector) error {
-	r.aggs.Flush()
+	r.aggs.Flush(true)
 	return r.changed.flush(out)
 }
 

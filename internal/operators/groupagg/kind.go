@@ -5,7 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -36,19 +35,22 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	t := operator.TableOf(n, aggfunc.GroupsTable, "", "groups")
 	t.Evolution = pb.Evolution_TRUNCATED
-	t.Columns = append(g.Describe(n.In[0].Columns), operator.ColumnOf(arrow.Field{Name: aggfunc.RowsColumn, Type: types.Int64}))
+	t.Columns = append(g.Columns(), operator.ColumnsOf(groupColumns())...)
 	all := []*pb.Table{t}
 	for _, v := range g.ValueTables() {
 		x := operator.TableOf(n, v.Kind, v.Part, v.Label)
 		x.Evolution, x.Needs = pb.Evolution_TRUNCATED, t.Name
 		x.Columns = operator.ColumnsOf(v.Schema)
-		for i, k := range v.Of {
-			x.Columns[i].Aggregate = g.Description(k, n.In[0].Columns)
+		for i, a := range v.Aggregates {
+			x.Columns[i].Aggregate = a
 		}
 		all = append(all, x)
 	}
 	if len(all) > 1 { // the value tables depend on the kind of input, even if the accumulators do not
-		t.Terms = []*pb.Term{{Name: "input", Value: map[bool]string{true: "changelog", false: "append-only"}[n.In[0].Changelog]}}
+		t.Terms = []*pb.Term{{Name: "input", Value: "append-only"}}
+		if n.In[0].Changelog {
+			t.Terms[0].Value = "changelog"
+		}
 	}
 	return all, nil
 }
@@ -72,7 +74,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	switch {
 	case n.Aggregate == nil:
 	case t.Kind == aggfunc.GroupsTable:
-		return aggfunc.ViewGroups(s, n.Aggregate.Aggs)
+		return viewGroups(s, n.Aggregate.Aggs)
 	case t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.DistinctTable:
 		return aggfunc.ViewValues(s)
 	}

@@ -226,7 +226,7 @@ func (w *window) updateChecked(b *batch.Batch, out operator.Collector) (all bool
 	for i, x := range w.targets {
 		if !w.aggs.UpdateChecked(x.t.Cols, x.rows, x.slots) {
 			for _, x := range w.targets[:i] {
-				w.aggs.Revert(len(w.aggs.All), x.t.Cols, x.rows, x.slots)
+				w.aggs.Revert(x.t.Cols, x.rows, x.slots)
 			}
 			return false, w.updateRowByRow(b, out)
 		}

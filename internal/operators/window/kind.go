@@ -32,7 +32,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	results, reads, err := aggfunc.ResultFields(n.Window.Aggs, rows)
 	for _, a := range n.Window.Aggs {
 		if f, ok := a.Impl.(udf.AggregateFunc); ok && n.Window.Kind == plan.SessionWindow && !f.Merges() {
-			err = errors.Join(err, fmt.Errorf("aggregate %q: sessions may merge: give the aggregator the function Merge", a.Name))
+			err = errors.Join(err, fmt.Errorf("aggregate %q: sessions can merge: set Aggregator.Merge", a.Name))
 		}
 	}
 	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))

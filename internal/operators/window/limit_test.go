@@ -27,9 +27,9 @@ func TestWindowsReturnTheirBestResults(t *testing.T) {
 			Kind: plan.HoppingWindow, Slide: 20 * time.Microsecond, Size: time.Duration(20*(1+r.IntN(3))) * time.Microsecond}}
 		limit := &operator.Limit{N: 1 + r.IntN(4), Descending: r.IntN(2) == 0}
 		for _, a := range optest.EveryAgg(in) {
-			if agg, err := aggfunc.NewAggregate(a, in, aggfunc.InWindows); err != nil {
+			if agg, err := aggfunc.NewList([]plan.Agg{a}, in, aggfunc.InWindows); err != nil {
 				t.Fatal(err)
-			} else if _, ok := agg.(aggfunc.Comparable); ok {
+			} else if agg.Sortable(a.Name) {
 				w.spec.Aggs = append(w.spec.Aggs, a)
 			}
 		}

@@ -40,12 +40,7 @@ const maxPaneRows = 4 << 20
 
 // canSlice reports whether windows overlap, and their aggregates allow rows to be combined in any order.
 func canSlice(w plan.WindowSpec, aggs *aggfunc.List) bool {
-	for _, a := range aggs.All {
-		if _, ok := a.(aggfunc.Commutative); !ok {
-			return false
-		}
-	}
-	return w.Slide.Microseconds() > 1 && w.Slide < w.Size
+	return w.Slide.Microseconds() > 1 && w.Slide < w.Size && aggs.Commutative()
 }
 
 func newPanes(w *window, store *objstate.Store) *panes {
@@ -66,7 +61,7 @@ func (p *panes) begin() {
 		return
 	}
 	p.beginPartials()
-	p.buffering = !slices.ContainsFunc(p.w.aggs.All, func(a aggfunc.Aggregate) bool { return !a.(aggfunc.Commutative).Small() })
+	p.buffering = p.w.aggs.SmallValues()
 	if !p.buffering {
 		p.flush()
 	}
@@ -79,7 +74,7 @@ func (p *panes) beginPartials() {
 	}
 	p.begun = true
 	// Nothing is known about the magnitude of sums restored from a checkpoint.
-	if slices.ContainsFunc(p.w.aggs.Checked, func(a aggfunc.Checked) bool { return a != nil }) {
+	if p.w.aggs.CanOverflow() {
 		p.directUntil = p.w.state.StoredUntil()
 	}
 }

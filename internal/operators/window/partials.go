@@ -49,9 +49,9 @@ func (w *window) mergeChecked(b *batch.Batch, from []objstate.Column, out operat
 			}
 			for _, i := range in[:n] {
 				x := &w.targets[i]
-				w.aggs.SubtractChecked(len(w.aggs.All), x.t.Cols, x.slots[x.cursor], from, uint32(r))
+				w.aggs.SubtractChecked(x.t.Cols, x.slots[x.cursor], from, uint32(r))
 			}
-			if err := aggfunc.DeadSum(b, from, r, overflowing, out); err != nil {
+			if err := aggfunc.RejectPartial(b, from, r, overflowing, out); err != nil {
 				return err
 			}
 			break

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
@@ -52,19 +53,14 @@ func NewPreAggregator(n *operator.Node) *PreAggregator {
 	if w := n.Spec.Window; w != nil {
 		of, p.slide = aggfunc.InWindows, w.Slide.Microseconds()
 	}
+	specs = append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn})
 	var err error
-	p.aggs, err = aggfunc.NewList(append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn}), n.In[0].Columns, of)
-	if err != nil || len(p.aggs.Values) > 0 {
+	p.aggs, err = aggfunc.NewList(specs, n.In[0].Columns, of)
+	if err != nil || !p.aggs.Commutative() {
 		return nil
 	}
-	for _, a := range p.aggs.All {
-		if _, ok := a.(aggfunc.Commutative); !ok {
-			return nil
-		}
-	}
-	p.varWidth = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return operator.IsBytes(f.Type) })
-	mark := arrow.NewMetadata([]string{aggfunc.SumsKey}, []string{""})
-	p.schema = arrow.NewSchema(p.aggs.Schema, &mark)
+	p.varWidth = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return types.IsString(f.Type) })
+	p.schema = p.aggs.PartialSchema()
 	return p
 }
 
@@ -88,13 +84,8 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 	if p.pause > 0 || len(p.panes) >= maxPanes || b.Signs != nil {
 		return false
 	}
-	if _, err := p.aggs.Bind(b, noDeadLetters{}); err != nil {
+	if _, err := p.aggs.Bind(b, noDeadLetters{}); err != nil || !p.aggs.SmallValues() {
 		return false
-	}
-	for _, a := range p.aggs.All {
-		if !a.(aggfunc.Commutative).Small() {
-			return false
-		}
 	}
 	p.assign(b)
 	kept := p.rowsOut
@@ -129,7 +120,9 @@ const maxPanes = 1024
 type noDeadLetters struct{ operator.Collector }
 
 // Dead implements Collector.
-func (noDeadLetters) Dead(*batch.Batch, int, string) error { return errors.New("a condition fails") }
+func (noDeadLetters) Dead(*batch.Batch, int, string) error {
+	return errors.New("filter evaluation failed")
+}
 
 // assign distributes the rows of b to panes.
 func (p *PreAggregator) assign(b *batch.Batch) {
@@ -196,30 +189,9 @@ const maxPause = 63
 
 // build converts a pane to a batch.
 func (p *PreAggregator) build(s *partialPane) *batch.Batch {
-	n, b := s.t.Size(), batch.NewBuilder(p.schema)
-	for i, c := range s.t.Cols {
-		for slot := range n {
-			appendStored(b, i, c, slot)
-		}
-	}
-	out := batch.New(p.schema, b.Build(), n, nil)
+	n := s.t.Size()
+	out := aggfunc.PartialBatch(p.schema, s.t.Cols, n)
 	out.Hashes, out.Keys = s.t.AppendKeys(nil, out.Keys)
 	out.Times = slices.Repeat([]int64{s.from}, n)
 	return out
-}
-
-// appendStored appends one slot of a state column.
-func appendStored(b *batch.Builder, col int, c objstate.Column, slot int) {
-	switch {
-	case c.Valid != nil && !c.Valid[slot]:
-		b.AppendNull(col)
-	case c.Ints != nil:
-		b.AppendInt(col, c.Ints[slot])
-	case c.Floats != nil:
-		b.AppendFloat(col, c.Floats[slot])
-	case c.Bools != nil:
-		b.AppendBool(col, c.Bools[slot])
-	default:
-		b.AppendString(col, c.Strings[slot])
-	}
 }

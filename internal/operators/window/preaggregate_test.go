@@ -132,7 +132,7 @@ func TestSumsThatOverflow(t *testing.T) {
 	if err := op.(operator.Flusher).Flush(got); err != nil {
 		t.Fatal(err)
 	}
-	if len(got.DeadKeys) != 1 || !strings.Contains(got.DeadKeys[0], `column "i" overflows with 2 rows`) {
+	if len(got.DeadKeys) != 1 || !strings.Contains(got.DeadKeys[0], `column "i" overflows with 2 pre-aggregated rows`) {
 		t.Errorf("dead letters %q, want one of 2 rows", got.DeadKeys)
 	}
 	if want := []any{int64(7), int64(1), int64(1), int64(math.MaxInt64 - 5)}; len(got.Rows) != 1 || !slices.Equal(got.Rows[0].Vals, want) {
@@ -210,11 +210,11 @@ func TestSizeOfSums(t *testing.T) {
 // commutativeAggs returns aggregates whose rows can be added up in advance, some with a condition.
 func commutativeAggs(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
 	for _, a := range optest.EveryAgg(n.In[0].Columns) {
-		agg, err := aggfunc.NewAggregate(a, n.In[0].Columns, aggfunc.Context{Timed: true})
-		if err != nil || aggfunc.CountsOnce(a) {
+		agg, err := aggfunc.NewList([]plan.Agg{a}, n.In[0].Columns, aggfunc.Context{Timed: true})
+		if err != nil {
 			continue
 		}
-		if _, ok := agg.(aggfunc.Commutative); ok {
+		if agg.Commutative() {
 			a.Filter = optest.TestFilters()[r.IntN(4)].Expr
 			aggs = append(aggs, a)
 		}

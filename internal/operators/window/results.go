@@ -89,7 +89,7 @@ func (r *resultBuilder) addValues(w windowBounds, cols []objstate.Column, slots 
 	}
 	r.aggs.Emit(cols, slots, r.out, r.bounds+2)
 	if r.firings {
-		copy(r.out.AppendInts(r.bounds+2+len(r.aggs.All), len(slots)), firings)
+		copy(r.out.AppendInts(r.schema.NumFields()-1, len(slots)), firings)
 	}
 }
 

@@ -82,7 +82,7 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		last:        len(aggs.Schema) + 1,
 		firing:      -1,
 		refired:     map[uint32]uint32{},
-		canOverflow: slices.ContainsFunc(aggs.Checked, func(a aggfunc.Checked) bool { return a != nil }),
+		canOverflow: aggs.CanOverflow(),
 	}
 	if lane.Closed != nil {
 		s.closed = *lane.Closed

@@ -86,7 +86,7 @@ func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Row
 		if end < at.Watermark { // the stored firing has already been emitted
 			next++
 		}
-		b.AppendInt(col+2+len(k.aggs), next)
+		b.AppendInt(col+2+len(k.aggs.Fields), next)
 	}
 	return nil
 }

@@ -68,14 +68,14 @@ func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 			return nil, err
 		}
 		bounds := []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
-		return &operator.View{Values: append(bounds, k.aggs.Fields()...), Rows: k}, nil
+		return &operator.View{Values: append(bounds, k.aggs.Fields...), Rows: k}, nil
 	}
 	return nil, operator.UnknownTable(n, t)
 }
 
 // singleWindowRows is the state view of each key's open window.
 type singleWindowRows struct {
-	aggs        aggfunc.Reader
+	aggs        *aggfunc.Reader
 	first, last int // column indexes
 }
 

@@ -17,10 +17,8 @@ type slidingWindow struct {
 
 // newSlidingWindow returns nil unless all aggregates are invertible.
 func newSlidingWindow(aggs *aggfunc.List) *slidingWindow {
-	for _, a := range aggs.All {
-		if _, ok := a.(aggfunc.Invertible); !ok {
-			return nil
-		}
+	if !aggs.Invertible() {
+		return nil
 	}
 	return &slidingWindow{aggs: aggs}
 }

@@ -17,7 +17,7 @@ import (
 type windowRows struct {
 	size, lateness base.Time
 	cumulating     bool
-	aggs           aggfunc.Reader
+	aggs           *aggfunc.Reader
 	firing         int // column index of the firing number; -1 without lateness
 }
 
@@ -36,7 +36,7 @@ func viewWindows(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, e
 	if k.aggs, err = aggfunc.NewReader(t, w.Aggs); err != nil {
 		return nil, err
 	}
-	v.Values = append(v.Values, k.aggs.Fields()...)
+	v.Values = append(v.Values, k.aggs.Fields...)
 	if k.firing >= 0 {
 		v.Values = append(v.Values, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})
 	}
@@ -67,7 +67,7 @@ func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment
 	b.AppendInt(col+1, int64(start))
 	k.aggs.Show(b, col+2, rows, i)
 	if k.firing >= 0 {
-		b.AppendInt(col+2+len(k.aggs), k.nextFiring(&rows.Cols[k.firing], i, end, at))
+		b.AppendInt(col+2+len(k.aggs.Fields), k.nextFiring(&rows.Cols[k.firing], i, end, at))
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		return nil, err
 	}
 	if cfg.Limit != nil {
-		w.top = newTopFilter(cfg.Limit, aggs)
+		w.top = &topFilter{limit: cfg.Limit, aggs: aggs}
 	}
 	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(w.slide),
 		base.Time(cfg.Spec.Lateness.Microseconds()))

@@ -8,22 +8,22 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// valueList is the encoded values of some rows: of all for collect, and of different ones for aggregates
-// with distinct in windows. Its first values are sorted. Others are added behind them, and sorted in
-// when the list is read.
+// valueList is a lazily sorted multiset of order-preserving keys, or a set if distinct is true.
 type valueList struct {
 	distinct bool
 	values   []string
-	sorted   int
-	size     int
-	seen     map[string]struct{} // of a distinct list
+	// length of the sorted prefix of values
+	sorted int
+	size   int
+	seen   map[string]struct{} // only if distinct
 }
 
-func (l *valueList) Add(v string) {
+func (l *valueList) add(v string) {
 	if l.distinct {
 		if _, ok := l.seen[v]; ok {
 			return
@@ -72,48 +72,53 @@ func (l *valueList) Size() int {
 	return l.size + each*len(l.values)
 }
 
-func (l *valueList) Merge(other accumulator) {
+func (l *valueList) merge(other accumulator) {
 	for _, v := range other.(*valueList).values {
-		l.Add(v)
+		l.add(v)
 	}
 }
 
-func decodeList(text string, distinct bool) *valueList {
+func decodeList(encoded string, distinct bool) *valueList {
 	l := &valueList{distinct: distinct}
-	for len(text) > 0 {
-		n, k := binary.Uvarint([]byte(text[:min(len(text), binary.MaxVarintLen64)]))
-		l.Add(text[k : k+int(n)])
-		text = text[k+int(n):]
+	for len(encoded) > 0 {
+		n, k := binary.Uvarint([]byte(encoded[:min(len(encoded), binary.MaxVarintLen64)]))
+		l.add(encoded[k : k+int(n)])
+		encoded = encoded[k+int(n):]
 	}
 	l.sorted = len(l.values)
 	return l
 }
 
-// collect returns the values of a column as a JSON list, in order of event time and then of value, or
-// without an event time in order of value.
+// collect returns a column's values as a JSON array, ordered by event time (if any) and then by
+// value.
 type collect struct {
 	rowstore.KeyEncoder
-	all  []string // scratch of results: codes
-	text []byte
+	all  []string // scratch for results
+	json []byte
 }
 
-func (c *collect) Decode(text string) accumulator { return decodeList(text, false) }
+func newCollect(c call) (aggregate, error) {
+	keys, err := rowstore.NewKeyEncoder(c.in, c.Timed, c.col)
+	return &objectAgg{f: &collect{KeyEncoder: keys}, timed: c.Timed}, err
+}
 
-func (c *collect) Add(to accumulator, row int32, sign int64) {
+func (c *collect) decode(encoded string) accumulator { return decodeList(encoded, false) }
+
+func (c *collect) add(to accumulator, row int32, sign int64) {
 	switch v := c.Of(row); {
 	case v == nil:
 	case sign > 0:
-		to.(*valueList).Add(string(v))
+		to.(*valueList).add(string(v))
 	default:
 		to.(*valueList).remove(string(v))
 	}
 }
 
-func (c *collect) Result(of accumulator, out *batch.Builder, col int) {
+func (c *collect) result(of accumulator, out *batch.Builder, col int) {
 	c.results([]accumulator{of}, out, col)
 }
 
-// results implements manyResults. The values of all lists are decoded together.
+// results implements batchResults. It decodes all lists into a single Arrow array.
 func (c *collect) results(of []accumulator, out *batch.Builder, col int) {
 	c.all = c.all[:0]
 	for _, l := range of {
@@ -129,60 +134,56 @@ func (c *collect) results(of []accumulator, out *batch.Builder, col int) {
 			out.AppendNull(col)
 			continue
 		}
-		c.text = append(c.text[:0], '[')
+		c.json = append(c.json[:0], '[')
 		for end := i + n; i < end; i++ {
 			var err error
-			if c.text, err = next(c.text, i); err != nil { // impossible for the types of columns
+			if c.json, err = next(c.json, i); err != nil { // every column type has a JSON form
 				panic(err)
 			}
-			c.text = append(c.text, ',')
+			c.json = append(c.json, ',')
 		}
-		c.text[len(c.text)-1] = ']'
-		out.AppendBytes(col, c.text)
+		c.json[len(c.json)-1] = ']'
+		out.AppendBytes(col, c.json)
 	}
 }
 
-// distinctInWindow is an aggregate with distinct in a window. The window keeps the values, and the
-// function is applied to them when the result is due.
+// distinctInWindow implements DISTINCT in windows. Sessions can merge, so the accumulator is the
+// value set itself, and the inner aggregate runs over the sorted set at each firing.
 type distinctInWindow struct {
 	rowstore.KeyEncoder
-	of     Aggregate // over a single column with the different values
+	inner  aggregate // reads a single-column batch
 	schema *arrow.Schema
 }
 
-func (d *distinctInWindow) Decode(text string) accumulator { return decodeList(text, true) }
+func (d *distinctInWindow) decode(encoded string) accumulator { return decodeList(encoded, true) }
 
-func (d *distinctInWindow) Add(to accumulator, row int32, _ int64) {
+func (d *distinctInWindow) add(to accumulator, row int32, _ int64) {
 	if v := d.KeyEncoder.Of(row); v != nil {
 		l := to.(*valueList)
 		if _, ok := l.seen[string(v)]; !ok { // does not allocate
-			l.Add(string(v))
+			l.add(string(v))
 		}
 	}
 }
 
-// Result is null if a sum overflows.
-func (d *distinctInWindow) Result(of accumulator, out *batch.Builder, col int) {
-	if _, ok := d.of.(*CountAgg); ok {
+// result appends null if a sum overflows.
+func (d *distinctInWindow) result(of accumulator, out *batch.Builder, col int) {
+	if _, ok := d.inner.(*count); ok {
 		out.AppendInt(col, int64(len(of.(*valueList).values)))
 		return
 	}
 	all := of.(*valueList).all()
 	b := batch.New(d.schema, []arrow.Array{d.Last(all)}, len(all), nil)
 	defer b.Release()
-	rows := make([]int32, len(all))
-	for i := range rows {
-		rows[i] = int32(i)
-	}
 	var acc []objstate.Column
-	for _, f := range d.of.accumulators() {
+	for _, f := range d.inner.accumulators() {
 		acc = append(acc, objstate.OneSlot(f))
 	}
-	d.of.Bind(b)
-	d.of.Update(acc, rows, make([]uint32, len(all)))
-	if c, ok := d.of.(Checked); ok && !c.inRange() {
+	d.inner.Bind(b)
+	d.inner.update(acc, operator.Iota(len(all)), make([]uint32, len(all)))
+	if c, ok := d.inner.(checked); ok && !c.inRange() {
 		out.AppendNull(col)
 		return
 	}
-	d.of.Emit(acc, 0, out, col)
+	d.inner.emit(acc, 0, out, col)
 }

@@ -7,14 +7,14 @@ import (
 )
 
 // Rows have the bits of the conditions that they pass, whatever the number of rows and conditions.
-func TestBitsOfConditions(t *testing.T) {
+func TestFilterMasks(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var got []uint64
 	for range 300 {
-		n, all, want := r.IntN(40), make([]*condition, 1+r.IntN(12)), []uint64(nil)
+		n, all, want := r.IntN(40), make([]*filter, 1+r.IntN(12)), []uint64(nil)
 		for i := range all {
 			if r.IntN(4) > 0 {
-				all[i] = &condition{}
+				all[i] = &filter{}
 				for range n {
 					all[i].pass = append(all[i].pass, r.IntN(2) == 0)
 				}
@@ -29,7 +29,7 @@ func TestBitsOfConditions(t *testing.T) {
 			}
 			want = append(want, bits)
 		}
-		if got = bitsOf(all, n, got); !slices.Equal(got, want) {
+		if got = filterMasks(all, n, got); !slices.Equal(got, want) {
 			t.Fatalf("%d rows and %d conditions: got %b, want %b", n, len(all), got, want)
 		}
 	}
