@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// aggregateFuncs has the functions of one column.
+// aggregateFuncs lists the aggregates that take one column.
 var aggregateFuncs = map[string]func(string) plan.Agg{
 	"count":           sabot.CountOf,
 	"sum":             sabot.Sum,
@@ -26,13 +26,13 @@ var aggregateFuncs = map[string]func(string) plan.Agg{
 	"last":            sabot.Last,
 }
 
-// rankedFuncs has the functions of two columns.
+// rankedFuncs lists the aggregates that take a result column and an ordering column.
 var rankedFuncs = map[string]func(column, by string) plan.Agg{
 	"arg_min": sabot.ArgMin,
 	"arg_max": sabot.ArgMax,
 }
 
-// otherAggregates has functions that users may expect from SQL, with their equivalents in job files.
+// otherAggregates maps unsupported SQL aggregates to the replacement that the error suggests.
 var otherAggregates = map[string]string{
 	"any_value":             "min(a)",
 	"approx_count_distinct": "approx_distinct(a)",
@@ -66,7 +66,7 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 		c, err := parser.ParseAggregate(r.scalar(e.value, "an aggregate"))
 		if err != nil {
 			r.problem(e.value, "aggregate %q: %w", e.value.Value, err)
-			out.all = append(out.all, sabot.Count().As(e.key)) // so that no other problem follows
+			out.all = append(out.all, sabot.Count().As(e.key)) // a placeholder avoids follow-up errors
 			continue
 		}
 		a := r.aggregate(e.value, c)
@@ -83,8 +83,8 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 	return out
 }
 
-// aggregate returns an aggregate without its condition. Of an invalid one, it returns a count, so that no other
-// problem follows.
+// aggregate resolves a call, ignoring its filter. After an error it returns a placeholder, to avoid
+// follow-up errors.
 func (r *reader) aggregate(n *yaml.Node, c parser.Aggregate) plan.Agg {
 	one, two := aggregateFuncs[c.Name], rankedFuncs[c.Name]
 	switch {

@@ -7,11 +7,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// aggregates is the aggregates of an operator.
+// aggregates holds an operator's aggregates and the expressions to project before it.
 type aggregates struct {
 	all      []plan.Agg
-	computed []plan.Expr // columns that they need besides those of the rows
-	key      []plan.Expr // computed columns of the key, which the results have
+	computed []plan.Expr // computed arguments, which are hidden from the output
+	key      []plan.Expr // computed key columns, which appear in the output
 }
 
 // addTo adds the computed columns to a stream.
@@ -23,7 +23,7 @@ func (a aggregates) addTo(s *sabot.Stream) *sabot.Stream {
 	return s.Add(added...)
 }
 
-// dropFrom removes the computed columns from a stream.
+// dropFrom removes the computed arguments from a stream.
 func (a aggregates) dropFrom(s *sabot.Stream) *sabot.Stream {
 	if len(a.computed) == 0 {
 		return s
@@ -39,7 +39,7 @@ func namesOf(columns []plan.Expr) []string {
 	return names
 }
 
-// lateRows is a window whose late rows a sink can take.
+// lateRows is a window's side output of late rows.
 type lateRows struct {
 	of   *sabot.Aggregated
 	aggs aggregates

@@ -22,7 +22,7 @@ func formatOf(t *testing.T, text string) (formats.Format, error) {
 		t.Fatal(err)
 	}
 	r := reader{file: "job.yaml", job: sabot.NewJob("job")}
-	f := r.format(doc.Content[0])
+	f := r.value(doc.Content[0], "format").Format()
 	_, err := r.job.Plan()
 	return f, err
 }
@@ -50,7 +50,7 @@ func TestFormatProblems(t *testing.T) {
 		"xml":                              `unknown format "xml"; use one of avro, csv, json, protobuf, raw`,
 		"avro":                             "avro needs either a schema registry, a schema or a schema file",
 		"{json: {}, csv: {}}":              "format needs one of",
-		"{csv: {coma: x}}":                 `csv cannot have the key "coma"; possible keys are comma, null`,
+		"{csv: {coma: x}}":                 `csv cannot have the key "coma" (did you mean "comma"?); possible keys are comma, null`,
 		"{csv: {comma: ab}}":               "must be one character",
 		"{avro: {registry: {http: x}}}":    "possible keys are password, password_file, url, user",
 		"{avro: {registry: 'localhost'}}":  "needs a URL such as",

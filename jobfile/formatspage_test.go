@@ -37,14 +37,14 @@ func TestFormatsPage(t *testing.T) {
 		}
 		r := reader{file: "formats.md", job: sabot.NewJob("job")}
 		es := r.entries(doc.Content[0], "the example", "format", "columns")
-		format := r.format(find(es, "format"))
+		format := r.value(find(es, "format"), "format").Format()
 		if format == nil {
 			_, err := r.job.Plan()
 			t.Errorf("%s\n%v", b[2], err)
 			continue
 		}
 		if columns := find(es, "columns"); columns != nil {
-			topic := formats.Topic{Columns: r.columns(columns)}
+			topic := formats.Topic{Columns: r.value(columns, "columns").Columns()}
 			if got := printed(t, format, topic, blocks[i+1][2]); got != blocks[i+2][2] {
 				t.Errorf("the messages of\n%sbecome\n%s, not\n%s", b[2], got, blocks[i+2][2])
 			}

@@ -10,7 +10,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Parse returns the job defined by the content of a file. Messages refer to the file by name.
+// Parse compiles the content of a job file. Errors are reported by the job's Plan method, with the
+// given file name. The params override the defaults in the file.
 func Parse(name string, content []byte, params map[string]string) *sabot.Job {
 	r := reader{
 		file:    name,
@@ -29,33 +30,30 @@ func Parse(name string, content []byte, params map[string]string) *sabot.Job {
 		r.job.Problem(place, err)
 		return r.job
 	}
-	mendCommas(doc)
+	rejoinCalls(doc)
 	r.read(doc.Content[0], params)
 	return r.job
 }
 
-// read builds the job from a document.
 func (r *reader) read(doc *yaml.Node, params map[string]string) {
+	// The job collects all errors, so create it before validating anything.
 	name := "job"
-	if doc.Kind == yaml.MappingNode {
-		for i := 0; i+1 < len(doc.Content); i += 2 {
-			if doc.Content[i].Value == "job" {
-				name = doc.Content[i+1].Value
-			}
-		}
+	if n := find(mapped(doc), "job"); n != nil {
+		name = n.Value
 	}
 	r.job = sabot.NewJob(name)
 	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "sinks", "dead_letters", "max_bad")
 	if find(top, "job") == nil {
 		r.problem(doc, "the job has no name: add job: NAME")
 	}
-	if len(top) == len(mapped(doc)) && len(mapped(find(top, "sources"))) == 0 { // and no key is misspelt
+	if len(top) == len(mapped(doc)) && len(mapped(find(top, "sources"))) == 0 { // unless a key is misspelled
 		r.problem(doc, "the job has no source: add sources: {NAME: {file: ...}}")
 	}
-	// Parameters may occur in every value, so they are replaced before anything else is read.
-	r.fill(doc, top, params)
-	r.uses(top)
+	// Any value may contain a parameter, so substitute parameters first.
+	r.substitute(doc, top, params)
+	r.findUses(top)
 	defer r.job.At("")
+	// Sections are compiled in dependency order, whatever their order in the file.
 	for _, section := range []struct {
 		key  string
 		each func(entry)
@@ -73,9 +71,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		}
 	}
 	if n := find(top, "dead_letters"); n != nil {
-		if s := r.committed(r.entries(n, "dead_letters", sinkKeys()...), n); s != nil {
-			r.job.DeadLetters(s)
-		}
+		r.deadLetters(n)
 	}
 	if n := find(top, "max_bad"); n != nil {
 		r.job.At(r.place(n))
@@ -85,9 +81,8 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 
 var reference = regexp.MustCompile(`\$\{([^}]*)\}`)
 
-// fill replaces references to parameters by their values. A name that is no parameter refers to a
-// variable of the environment, for example one with a password.
-func (r *reader) fill(doc *yaml.Node, top []entry, given map[string]string) {
+// substitute expands ${NAME} in all values. Undeclared names are looked up in the environment.
+func (r *reader) substitute(doc *yaml.Node, top []entry, given map[string]string) {
 	values := map[string]string{}
 	if n := find(top, "params"); n != nil {
 		for _, e := range r.entries(n, "params") {

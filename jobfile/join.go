@@ -1,20 +1,18 @@
 package jobfile
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// joinMethod is the method of a keyed stream that joins it with another one.
 type joinMethod func(k *sabot.Keyed, name string, other *sabot.Keyed, opts ...sabot.JoinOption) *sabot.Stream
 
-// joins has the types of join.
 var joins = map[string]joinMethod{
 	"inner": (*sabot.Keyed).Join,
 	"left":  (*sabot.Keyed).LeftJoin,
@@ -25,12 +23,6 @@ var joins = map[string]joinMethod{
 
 	"asof":      (*sabot.Keyed).AsOfJoin,
 	"left asof": (*sabot.Keyed).LeftAsOfJoin,
-}
-
-// isJoin reports whether an operator is a join.
-func isJoin(e entry) bool {
-	return e.value.Kind == yaml.MappingNode &&
-		slices.ContainsFunc(e.value.Content, func(n *yaml.Node) bool { return n.Value == "join" })
 }
 
 // join adds a join of two streams, or of a stream with a table.
@@ -50,8 +42,8 @@ func (r *reader) join(e entry) {
 			return
 		}
 		if join = joins[how]; join == nil {
-			r.problem(n, "unknown type of join %q: use inner, left, right, full, semi, anti, asof, left asof, lookup or left lookup",
-				n.Value)
+			r.problem(n, "unknown type of join %q: use inner, left, right, full, semi, anti, asof, left asof, "+
+				"lookup or left lookup", n.Value)
 			return
 		}
 	}
@@ -67,7 +59,7 @@ func (r *reader) join(e entry) {
 	r.streams[e.key], r.keyed[s] = s, e.key
 }
 
-// lookup adds a join with a table.
+// lookup adds a lookup join, whose second input is loaded as a table.
 func (r *reader) lookup(e entry, es []entry, method lookupMethod, inputs []entry) {
 	in := r.joinInput(inputs[0])
 	if in == nil {
@@ -91,12 +83,13 @@ func (r *reader) lookup(e entry, es []entry, method lookupMethod, inputs []entry
 	r.streams[e.key], r.keyed[s] = s, r.keyed[in]
 }
 
-// joinOptions returns the options that all joins share, and the columns of both inputs that must be equal. It
-// returns no columns if they are missing.
+// joinOptions returns the options common to all joins, and the equi-join columns of each input. The
+// columns are nil after an error.
 func (r *reader) joinOptions(e entry, es []entry, names [2]string) (opts []sabot.JoinOption, first, second []string) {
-	on := find(es, "on")
-	if on == nil {
-		r.problem(e.at, "join %q needs the columns that must be equal: add on: {COLUMN: COLUMN}, first that of %s", e.key, names[0])
+	on := target(find(es, "on"))
+	if on == nil || on.Kind != yaml.ScalarNode && len(on.Content) == 0 {
+		r.problem(e.at, "join %q needs the columns that must be equal: add on: {COLUMN: COLUMN}, with %s on the left",
+			e.key, names[0])
 		return nil, nil, nil
 	}
 	first, second = r.on(on, names)
@@ -110,17 +103,16 @@ func (r *reader) joinOptions(e entry, es []entry, names [2]string) (opts []sabot
 	return opts, first, second
 }
 
-// joinInput returns the stream that is an input of a join, or nil if there is none.
 func (r *reader) joinInput(x entry) *sabot.Stream {
 	return r.stream(x.value, r.scalar(x.value, "an input"))
 }
 
-// on returns the columns of both inputs that must be equal: {a: b}, x.a = y.b or, if they have the same names, a or
-// [a, b].
+// on parses the equi-join columns: {a: b}, x.a = y.b, or a name or list that both inputs have.
 func (r *reader) on(n *yaml.Node, names [2]string) (first, second []string) {
 	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "=") {
 		if first, second = equalColumns(r.expr(n), names); first == nil {
-			r.problem(n, "on can only say which columns are equal, as in %s.a = %s.b: put other conditions into where", names[0], names[1])
+			r.problem(n, "on can only say which columns are equal, as in %s.a = %s.b: put other conditions into where",
+				names[0], names[1])
 		}
 		return first, second
 	}
@@ -135,7 +127,8 @@ func (r *reader) on(n *yaml.Node, names [2]string) (first, second []string) {
 	return first, second
 }
 
-// equalColumns returns the columns of two inputs that a condition says are equal, or nothing if it says more.
+// equalColumns splits a conjunction of column equalities by input. It returns nil for any other
+// predicate.
 func equalColumns(e plan.Expr, names [2]string) (first, second []string) {
 	switch {
 	case e.Op == plan.OpAnd:
@@ -160,13 +153,7 @@ func (r *reader) joinTimes(es []entry) (opts []sabot.JoinOption) {
 	if n := find(es, "within"); n != nil {
 		if n.Kind == yaml.MappingNode {
 			var before, after time.Duration
-			bounds := r.entries(n, "within", "before", "after")
-			if b := find(bounds, "before"); b != nil {
-				before = r.duration(b)
-			}
-			if a := find(bounds, "after"); a != nil {
-				after = r.duration(a)
-			}
+			r.value(n, "within").Decode(option.Fields{"before": &before, "after": &after})
 			opts = append(opts, sabot.Between(before, after))
 		} else {
 			opts = append(opts, sabot.Within(r.duration(n)))

@@ -14,19 +14,16 @@ import (
 )
 
 const (
-	// maxFile is the maximum size of a job file in bytes.
-	maxFile = 4 << 20
-	// patience bounds how long Load waits for a bucket.
-	patience = 30 * time.Second
+	maxFileBytes = 4 << 20
+	loadTimeout  = 30 * time.Second
 )
 
-// Load returns the job defined by a file: a path or the URL of an object, in a bucket of the built-in or
-// the given schemes. Params override the defaults in the file. The job's Plan reports all mistakes with
-// file and line, including a missing file.
+// Load reads and compiles a job file from a path, or from a bucket URL with a built-in or given
+// scheme. As with [Parse], the job's Plan method reports all errors, including a missing file.
 func Load(path string, params map[string]string, schemes ...objstore.Scheme) *sabot.Job {
 	b, err := read(path, schemes)
-	if err == nil && len(b) > maxFile {
-		err = fmt.Errorf("the file has %d bytes, but the limit is %d", len(b), maxFile)
+	if err == nil && len(b) > maxFileBytes {
+		err = fmt.Errorf("the file has %d bytes, but the limit is %d", len(b), maxFileBytes)
 	}
 	if err != nil {
 		job := sabot.NewJob("job")
@@ -40,7 +37,7 @@ func read(path string, schemes []objstore.Scheme) (content []byte, err error) {
 	if !strings.Contains(path, "://") {
 		return os.ReadFile(path)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
 	bucket, key := bucketurl.Split(path)
 	b, err := bucketurl.OpenExisting(ctx, bucket, schemes...)

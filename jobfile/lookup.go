@@ -9,18 +9,17 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// lookupMethod is the method of a stream that looks its rows up in a table.
 type lookupMethod func(s *sabot.Stream, name string, table connectors.Table, opts ...sabot.JoinOption) *sabot.Stream
 
-// lookups has the types of join whose second input is a table.
+// lookups lists the join types whose second input is a table.
 var lookups = map[string]lookupMethod{
 	"lookup":      (*sabot.Stream).Lookup,
 	"left lookup": (*sabot.Stream).LeftLookup,
 }
 
-// uses finds out which sources are tables, before any source is added to the job. A table that is not also
-// read by another operator does not become a stream of the job.
-func (r *reader) uses(top []entry) {
+// findUses records whether each source is read as a stream, a lookup table or both. It runs first,
+// because a source that only serves lookups must not become a stream.
+func (r *reader) findUses(top []entry) {
 	r.used = map[string]*sourceUse{}
 	of := func(n *yaml.Node) *sourceUse {
 		n = target(n)

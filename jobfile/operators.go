@@ -9,24 +9,23 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// from returns the input of an operator or a sink, or nil if it is invalid. Several inputs are
-// united.
+// from returns the union of a sink's inputs, or nil after an error.
 func (r *reader) from(e entry, es []entry) *sabot.Stream {
 	all := r.inputs(e, es)
 	if len(all) == 0 {
 		return nil
 	}
-	return united(all)
+	return unionOf(all)
 }
 
-func united(all []*sabot.Stream) *sabot.Stream {
+func unionOf(all []*sabot.Stream) *sabot.Stream {
 	if len(all) == 1 {
 		return all[0]
 	}
 	return all[0].Union(all[1:]...)
 }
 
-// inputs returns the inputs of an operator or a sink, or none if one is invalid.
+// inputs resolves the names in "from". It returns nil after an error.
 func (r *reader) inputs(e entry, es []entry) []*sabot.Stream {
 	n := find(es, "from")
 	if n == nil {
@@ -47,14 +46,14 @@ func (r *reader) inputs(e entry, es []entry) []*sabot.Stream {
 	return all
 }
 
-// operator adds the operators that an entry defines, in this order: filter, select, add, drop, aggregate.
+// operator adds the stateless steps of an entry, followed by at most one stateful operator.
 func (r *reader) operator(e entry) {
-	if isJoin(e) {
+	if find(mapped(e.value), "join") != nil {
 		r.join(e)
 		return
 	}
 	es := r.entries(e.value, "operator "+e.key, slices.Concat([]string{"from", "filter", "select", "add", "drop", "key_by",
-		"window", "aggregate", "map", "process"}, choices, []string{"join"})...)
+		"window", "aggregate", "map", "process"}, rankKeys, []string{"join"})...)
 	for _, key := range []string{"map", "process"} {
 		if n := find(es, key); n != nil {
 			r.problem(n, "%s needs a Go function: write the job as a Go program instead, see the README", key)
@@ -66,12 +65,12 @@ func (r *reader) operator(e entry) {
 		return
 	}
 	window, aggregate := find(es, "window"), find(es, "aggregate")
-	choice, key := r.choice(e, es)
-	// Rows that have passed different operators with key_by, or none, are in different places. They
-	// meet where the key of this operator sends them.
-	behind := r.keyed[in[0]]
-	if key == nil || !slices.ContainsFunc(in, func(s *sabot.Stream) bool { return r.keyed[s] != behind }) {
-		in = []*sabot.Stream{united(in)}
+	choice, key := r.rankEntry(e, es)
+	// Inputs from the same stage are merged at once. Inputs from different stages can only merge at
+	// this operator's shuffle, so each needs its own copy of the stateless steps.
+	stage := r.keyed[in[0]]
+	if key == nil || !slices.ContainsFunc(in, func(s *sabot.Stream) bool { return r.keyed[s] != stage }) {
+		in = []*sabot.Stream{unionOf(in)}
 	}
 	aggs := r.aggregates(aggregate)
 	var columns []string
@@ -79,25 +78,26 @@ func (r *reader) operator(e entry) {
 		columns, aggs.key = r.keyColumns(key)
 	}
 	for i, s := range in {
-		in[i] = aggs.addTo(r.rows(s, es))
+		in[i] = aggs.addTo(r.stateless(s, es))
 	}
 	s := in[0]
-	defer func() { r.streams[e.key], r.keyed[s] = s, behind }()
+	defer func() { r.streams[e.key], r.keyed[s] = s, stage }()
+	// Without a key, the stateful operator covers the whole stream.
 	switch {
 	case key == nil && choice != nil:
-		if choice.key != "dedupe" { // its mistake has been reported
-			s, behind = r.best(in[0], e.key, *choice, aggs), e.key
+		if choice.key != "dedupe" { // a dedupe without a key was already reported
+			s, stage = r.topOrOver(in[0], e.key, *choice, aggs), e.key
 		}
 		return
 	case key == nil && window == nil && aggregate == nil:
 		return
 	case choice == nil && aggregate == nil:
-		if find(es, "over") == nil { // its missing aggregates have been reported
+		if find(es, "over") == nil { // an over without aggregates was already reported
 			r.problem(e.at, "operator %q: key_by and window need an aggregate: add aggregate: {rows: count()}", e.key)
 		}
 		return
 	case key == nil:
-		s, behind = r.whole(in[0], e.key, window, aggs), e.key
+		s, stage = r.globalAggregate(in[0], e.key, window, aggs), e.key
 		return
 	}
 	k := in[0].KeyBy(columns...)
@@ -105,18 +105,18 @@ func (r *reader) operator(e entry) {
 		k = k.Union(s.KeyBy(columns...))
 	}
 	if choice != nil {
-		s, behind = r.choose(k, e.key, *choice, aggs), e.key
+		s, stage = r.keyedRank(k, e.key, *choice, aggs), e.key
 		return
 	}
 	if window == nil {
-		s, behind = k.Aggregate(e.key, aggs.all...), e.key
+		s, stage = k.Aggregate(e.key, aggs.all...), e.key
 		return
 	}
 	w := k.Window(r.window(window)).Aggregate(e.key, aggs.all...)
-	s, behind, r.late[e.key] = w.Stream, e.key, lateRows{w, aggs}
+	s, stage, r.late[e.key] = w.Stream, e.key, lateRows{w, aggs}
 }
 
-// keyColumns returns the columns of a key_by: their names, or {name: expression} for computed ones.
+// keyColumns parses key_by: a list of names, or {name: expression} for computed columns.
 func (r *reader) keyColumns(n *yaml.Node) (names []string, computed []plan.Expr) {
 	if target(n).Kind != yaml.MappingNode {
 		return r.list(n, "key_by"), nil
@@ -131,8 +131,8 @@ func (r *reader) keyColumns(n *yaml.Node) (names []string, computed []plan.Expr)
 	return names, computed
 }
 
-// whole adds aggregates over all rows of a stream.
-func (r *reader) whole(s *sabot.Stream, name string, window *yaml.Node, aggs aggregates) *sabot.Stream {
+// globalAggregate adds an aggregate without a key.
+func (r *reader) globalAggregate(s *sabot.Stream, name string, window *yaml.Node, aggs aggregates) *sabot.Stream {
 	if window == nil {
 		return s.Aggregate(name, aggs.all...)
 	}
@@ -141,7 +141,7 @@ func (r *reader) whole(s *sabot.Stream, name string, window *yaml.Node, aggs agg
 	return w.Stream
 }
 
-// added returns the columns of an add: {name: expression}.
+// added parses the {name: expression} mapping of "add".
 func (r *reader) added(n *yaml.Node) (columns []plan.Expr) {
 	for _, c := range r.entries(n, "add") {
 		columns = append(columns, r.expr(c.value).As(c.key))
@@ -149,8 +149,8 @@ func (r *reader) added(n *yaml.Node) (columns []plan.Expr) {
 	return columns
 }
 
-// selected returns the columns of a select or key_by: {name: expression}, or a list of columns that keep their names.
-// In YAML, {a, b} is a mapping without values, and means the list.
+// selected parses a projection: {name: expression}, or a list of column names. YAML reads {a, b} as
+// a mapping without values, which counts as a list.
 func (r *reader) selected(n *yaml.Node, key string) (columns []plan.Expr) {
 	switch list := target(n); {
 	case list.Kind == yaml.SequenceNode:
@@ -171,7 +171,7 @@ func (r *reader) selected(n *yaml.Node, key string) (columns []plan.Expr) {
 	return columns
 }
 
-// column returns a selected column that keeps its name.
+// column parses an unnamed projection, which must be a column reference.
 func (r *reader) column(n *yaml.Node, key string) plan.Expr {
 	e := r.expr(n)
 	if e.Op != plan.OpCol {
@@ -181,8 +181,8 @@ func (r *reader) column(n *yaml.Node, key string) plan.Expr {
 	return e
 }
 
-// rows applies the filter and the columns of an operator to a stream.
-func (r *reader) rows(s *sabot.Stream, es []entry) *sabot.Stream {
+// stateless applies filter, select, add and drop, in that order.
+func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
 	if n := find(es, "filter"); n != nil {
 		s = s.Filter(r.expr(n))
 	}

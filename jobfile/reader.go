@@ -11,20 +11,21 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// reader builds one job.
+// reader compiles one job file.
 type reader struct {
 	file    string
-	failed  map[string]bool // the names of sources and operators that have been reported as wrong
+	failed  map[string]bool // invalid sources and operators; references to them are not reported
 	job     *sabot.Job
 	streams map[string]*sabot.Stream
-	keyed   map[*sabot.Stream]string // the last operator with key_by that its rows have passed
-	late    map[string]lateRows      // windows by name, for sinks that take their late rows
-	used    map[string]*sourceUse    // by name of the source
+	keyed   map[*sabot.Stream]string // the nearest keyed operator upstream, which identifies the stage
+	late    map[string]lateRows      // by window name
+	used    map[string]*sourceUse    // by source name
 }
 
 func (r *reader) place(n *yaml.Node) string { return fmt.Sprintf("%s:%d", r.file, n.Line) }
@@ -33,35 +34,35 @@ func (r *reader) problem(n *yaml.Node, format string, args ...any) {
 	r.job.Problem(r.place(n), fmt.Errorf(format, args...))
 }
 
-// sourceUse is the way in which the operators of the file read a source.
+// sourceUse records how the operators read a source.
 type sourceUse struct {
 	stream, table bool
-	input         connectors.Source // of a table
+	input         connectors.Source // set if table is true
 }
 
-// entry is a key of a mapping with its value.
+// entry is a key-value pair of a mapping.
 type entry struct {
 	key   string
-	at    *yaml.Node // the key
+	at    *yaml.Node // the key's node, for error positions
 	value *yaml.Node
 }
 
-// synonyms has keys that users may expect from SQL, with those of job files.
+// synonyms maps SQL keywords to the job file key that the error suggests.
 var synonyms = map[string]string{
-	"where": "filter", "having": "filter in the next operator", "filter": "where", "group_by": "key_by", "distinct": "dedupe", "order_by": "top",
-	"sort": "top", "limit": "top",
+	"where": "filter", "having": "filter in the next operator", "filter": "where", "group_by": "key_by",
+	"distinct": "dedupe", "order_by": "top", "sort": "top", "limit": "top",
 }
 
-// homes has the keys that are easily written one level too high, with the mapping in which they belong.
-var homes = map[string]string{
+// parentKeys maps keys that are often indented too little to the mapping they belong in.
+var parentKeys = map[string]string{
 	"url": "file", "format": "file", "columns": "file", "partitions": "file", "watch": "file", "partition_by": "file",
 	"settle": "file", "final": "file", "changes": "file",
 	"column": "event_time", "max_delay": "event_time", "max_future": "event_time", "idle": "event_time",
 	"tumbling": "window", "hopping": "window", "session": "window", "every": "window", "lateness": "window",
 }
 
-// entries returns the entries of a mapping in the order of the file. It reports a problem if n is
-// not a mapping or has a key that is not allowed.
+// entries returns a mapping's entries in file order. It reports duplicate keys, keys outside a
+// non-empty allowed list, and a node that is not a mapping.
 func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []entry) {
 	n = target(n)
 	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" {
@@ -71,36 +72,38 @@ func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []en
 		r.problem(n, "%s must be a mapping (key: value)", what)
 		return nil
 	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		e := entry{n.Content[i].Value, n.Content[i], n.Content[i+1]}
-		if len(allowed) > 0 && !slices.Contains(allowed, e.key) {
-			hint := base.DidYouMean(e.key, allowed)
-			home := homes[e.key]
-			for _, c := range []string{"kafka", "postgres", "http", "kinesis"} {
-				if home == "file" && find(mapped(n), c) != nil {
-					home = c // some of the options exist for all connectors
-				}
-			}
-			if slices.Contains(allowed, home) {
-				hint = fmt.Sprintf(" (it belongs in %s: {%s: ...})", home, e.key)
-			}
-			own := synonyms[e.key]
-			if key, _, _ := strings.Cut(own, " "); slices.Contains(allowed, key) {
-				hint = fmt.Sprintf(" (use %s)", own)
-			}
-			r.problem(e.at, "%s cannot have the key %q%s; possible keys are %s", what, e.key, hint, strings.Join(allowed, ", "))
-			continue
-		}
-		if find(out, e.key) != nil {
+	for _, e := range mapped(n) {
+		switch {
+		case len(allowed) > 0 && !slices.Contains(allowed, e.key):
+			hint := keyHint(n, e.key, allowed)
+			r.problem(e.at, "%w", &option.UnknownKeyError{Parent: what, Key: e.key, Hint: hint, Known: allowed})
+		case find(out, e.key) != nil:
 			r.problem(e.at, "%s has the key %q twice", what, e.key)
-			continue
+		default:
+			out = append(out, e)
 		}
-		out = append(out, e)
 	}
 	return out
 }
 
-// shorthand returns the mapping for which a single value stands: {url: a.csv} for a.csv, if the key is url.
+// keyHint suggests a fix for an unknown key in mapping n.
+func keyHint(n *yaml.Node, key string, allowed []string) string {
+	if synonym, _, _ := strings.Cut(synonyms[key], " "); slices.Contains(allowed, synonym) {
+		return fmt.Sprintf(" (use %s)", synonyms[key])
+	}
+	parent := parentKeys[key]
+	for _, c := range allConnectors {
+		if parent == "file" && find(mapped(n), c.Name) != nil {
+			parent = c.Name // suggest the connector in use
+		}
+	}
+	if slices.Contains(allowed, parent) {
+		return fmt.Sprintf(" (it belongs in %s: {%s: ...})", parent, key)
+	}
+	return base.DidYouMean(key, allowed)
+}
+
+// shorthand expands a scalar v to {key: v}. Other nodes are returned unchanged.
 func shorthand(n *yaml.Node, key string) *yaml.Node {
 	if v := target(n); v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
 		return n
@@ -109,7 +112,7 @@ func shorthand(n *yaml.Node, key string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{name, n}, Line: n.Line}
 }
 
-// target returns the node for which an alias stands, and any other node itself.
+// target resolves YAML aliases.
 func target(n *yaml.Node) *yaml.Node {
 	for n != nil && n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -117,8 +120,7 @@ func target(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// mapped returns the entries of a mapping, and nothing for anything else. Mistakes are reported when the
-// entries are read.
+// mapped is like entries, but reports no errors.
 func mapped(n *yaml.Node) (out []entry) {
 	if n = target(n); n == nil || n.Kind != yaml.MappingNode {
 		return nil
@@ -129,7 +131,7 @@ func mapped(n *yaml.Node) (out []entry) {
 	return out
 }
 
-// inputsOf returns the inputs of a join by their names in it: [a, b], or {name: a, other: b}.
+// inputsOf returns a join's inputs, keyed by alias: [a, b] or {alias: a, other: b}.
 func inputsOf(n *yaml.Node) (inputs []entry) {
 	if n == nil || n.Kind != yaml.SequenceNode {
 		return mapped(n)
@@ -150,37 +152,40 @@ func find(es []entry, key string) *yaml.Node {
 	return nil
 }
 
-// scalar returns a value as text.
-func (r *reader) scalar(n *yaml.Node, what string) string {
-	n = target(n)
-	if n.Kind != yaml.ScalarNode {
-		r.problem(n, "%s must be a single value", what)
-		return ""
-	}
-	return n.Value
+// value prepares a node for typed decoding. Errors refer to it by name.
+func (r *reader) value(n *yaml.Node, name string) option.Value {
+	d := &option.Decoder{Formats: messageFormats, Report: r.job.Problem}
+	return d.Value(name, r.convert(n, map[*yaml.Node]*option.Node{}))
 }
 
-// list returns the values of a list, or a single value, as text.
-func (r *reader) list(n *yaml.Node, what string) (out []string) {
-	if n.Kind != yaml.SequenceNode {
-		return []string{r.scalar(n, what)}
+// convert translates each YAML node once, because aliases can form cycles or expand exponentially.
+func (r *reader) convert(n *yaml.Node, done map[*yaml.Node]*option.Node) *option.Node {
+	if n = target(n); done[n] != nil {
+		return done[n]
 	}
-	for _, c := range n.Content {
-		out = append(out, r.scalar(c, what))
+	out := &option.Node{Kind: option.Scalar, Pos: r.place(n), Text: n.Value}
+	done[n] = out
+	switch {
+	case n.Kind == yaml.MappingNode:
+		out.Kind = option.Mapping
+		for _, e := range mapped(n) {
+			out.Entries = append(out.Entries, option.Entry{Key: r.convert(e.at, done), Value: r.convert(e.value, done)})
+		}
+	case n.Kind == yaml.SequenceNode:
+		out.Kind = option.List
+		for _, item := range n.Content {
+			out.Items = append(out.Items, r.convert(item, done))
+		}
+	case n.Tag == "!!null":
+		out.Kind = option.Null
 	}
 	return out
 }
 
-// duration parses a duration such as 90s, 1h30m or 7d. Of an invalid one, it returns a second, so that no other
-// problem follows.
-func (r *reader) duration(n *yaml.Node) time.Duration {
-	d, err := parser.Duration(r.scalar(n, "a duration"))
-	if err != nil {
-		r.problem(n, "%w", err)
-		return time.Second
-	}
-	return d
-}
+func (r *reader) scalar(n *yaml.Node, name string) string { return r.value(n, name).Text() }
+func (r *reader) list(n *yaml.Node, name string) []string { return r.value(n, name).Strings() }
+func (r *reader) flag(n *yaml.Node, name string) bool     { return r.value(n, name).Bool() }
+func (r *reader) duration(n *yaml.Node) time.Duration     { return r.value(n, "a duration").Duration() }
 
 func (r *reader) expr(n *yaml.Node) plan.Expr {
 	e, err := parser.Parse(r.scalar(n, "an expression"))
@@ -191,7 +196,7 @@ func (r *reader) expr(n *yaml.Node) plan.Expr {
 	return e
 }
 
-// stream returns the source or operator that n names as an input, or nil if there is none or it has a mistake itself.
+// stream resolves an input name. It returns nil if the input is undefined or invalid.
 func (r *reader) stream(n *yaml.Node, name string) *sabot.Stream {
 	s := r.streams[name]
 	if s == nil && !r.failed[name] {

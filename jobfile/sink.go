@@ -3,13 +3,14 @@ package jobfile
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/connectors/kafka"
-	"github.com/sabot-stream/sabot/connectors/stdout"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// sink adds a sink.
 func (r *reader) sink(e entry) {
-	es := r.entries(e.value, "sink "+e.key, slices.Concat([]string{"from", "late", "stdout"}, sinkKeys())...)
+	es := r.entries(e.value, "sink "+e.key, append([]string{"from", "late"}, sinkKeys...)...)
 	in := r.from(e, es)
 	if in == nil {
 		return
@@ -23,31 +24,64 @@ func (r *reader) sink(e entry) {
 		}
 		in = w.stream()
 	}
-	name := r.sinkName(e.key)
-	in = r.results(in, name, es)
-	if find(es, "stdout") != nil {
-		for _, key := range sinkKeys() {
-			if find(es, key) != nil {
-				r.problem(e.at, "sink %q has both %s and stdout: use two sinks", e.key, key)
-			}
-		}
-		in.Immediate(name, stdout.Sink{})
-		return
+	// A file may name a sink after a source or an operator, but node names in a plan are unique.
+	name := e.key
+	if r.streams[name] != nil {
+		name += "-sink"
 	}
-	if n := find(es, "kafka"); n != nil && r.immediate(n) {
-		in.Immediate(name, (*kafka.Immediate)(r.kafkaTopic(n)))
-		return
-	}
-	if s := r.committed(es, e.at); s != nil {
-		in.Sink(name, s)
+	in = r.applyEmitMode(in, name, es)
+	if s := r.destination(es, e.at); s.Immediate != nil {
+		in.Immediate(name, s.Immediate)
+	} else if s.Committed != nil {
+		in.Sink(name, s.Committed)
 	}
 }
 
-// sinkName returns the name of a sink in the job. A file may give it that of a source or an operator, whose
-// names must differ from it there.
-func (r *reader) sinkName(key string) string {
-	if r.streams[key] != nil {
-		return key + "-sink"
+func (r *reader) deadLetters(n *yaml.Node) {
+	if s := r.destination(r.entries(n, "dead_letters", sinkKeys...), n); s.Committed != nil {
+		r.job.DeadLetters(s.Committed)
+	} else if s.Immediate != nil {
+		r.problem(n, "dead_letters needs a sink that stores rows, such as file: {url: ...}")
 	}
-	return key
+}
+
+// destination decodes the one connector among a sink's entries.
+func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
+	found := ""
+	for _, c := range allConnectors {
+		if n := find(es, c.Name); n != nil && found == "" {
+			s, found = c.Sink(r.value(n, c.Name)), c.Name
+		} else if n != nil {
+			r.problem(at, "the sink has both %s and %s: use two sinks", found, c.Name)
+		}
+	}
+	if found == "" {
+		r.problem(at, "the sink has no destination: add file: {url: ...} or stdout: {}")
+	}
+	return s
+}
+
+// applyEmitMode applies the options "changes" and "final", which every sink accepts. It removes them
+// from the entries, so that connectors need not declare them.
+func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot.Stream {
+	for i, e := range es {
+		if !slices.Contains(sinkKeys, e.key) || mapped(e.value) == nil {
+			continue
+		}
+		rest := *target(e.value) // other sinks may alias the node
+		rest.Content = nil
+		for _, o := range mapped(e.value) {
+			switch {
+			case o.key != "changes" && o.key != "final":
+				rest.Content = append(rest.Content, o.at, o.value)
+			case !r.flag(o.value, o.key):
+			case o.key == "changes":
+				in = in.Changes()
+			default:
+				in = in.Final(name + ".final")
+			}
+		}
+		es[i].value = &rest
+	}
+	return in
 }

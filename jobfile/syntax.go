@@ -13,8 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// parse returns the document that a file consists of. If it is not valid YAML, line is that of the mistake, or 0 if it is
-// unknown.
+// parse parses a single YAML document. On error, line is the error's line, or 0 if unknown.
 func parse(content []byte) (doc *yaml.Node, line int, err error) {
 	doc = &yaml.Node{}
 	d := yaml.NewDecoder(bytes.NewReader(content))
@@ -36,7 +35,7 @@ func parse(content []byte) (doc *yaml.Node, line int, err error) {
 
 var located = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
 
-// explain returns the line of a syntax error, and the error with a hint how to correct it.
+// explain corrects the line number of a YAML syntax error and adds a hint.
 func explain(content []byte, err error) (int, error) {
 	m := located.FindStringSubmatch(err.Error())
 	if m == nil {
@@ -46,7 +45,8 @@ func explain(content []byte, err error) (int, error) {
 	lines := bytes.SplitAfter(content, []byte("\n"))
 	switch text := m[2]; {
 	case strings.Contains(text, "did not find expected key"), strings.Contains(text, "did not find expected '-' indicator"):
-		// The parser names the beginning of the mapping. The mistake is in the first line without which there is none.
+		// The parser reports the start of the mapping. Binary-search for the shortest prefix of the
+		// file that fails in the same way.
 		line = 1 + sort.Search(len(lines)-1, func(n int) bool {
 			err := yaml.Unmarshal(bytes.Join(lines[:n+1], nil), &yaml.Node{})
 			return err != nil && strings.HasSuffix(err.Error(), text)
@@ -67,7 +67,7 @@ func explain(content []byte, err error) (int, error) {
 // quoted matches a value that continues after a closing quote.
 var quoted = regexp.MustCompile(`: *("[^"]*"|'[^']*') *[^ ,}\]#\r\n]`)
 
-// hintFor returns how to correct a syntax error in a line.
+// hintFor suggests a fix for a YAML error message, given the offending line.
 func hintFor(text, line string) string {
 	has := func(part string) bool { return strings.Contains(text, part) }
 	switch {
@@ -84,9 +84,10 @@ func hintFor(text, line string) string {
 	case has("alphabetic or numeric character"):
 		return "put a value that begins with * or & in quotes"
 	case has("mapping values are not allowed"):
-		return "indent the line like those beside it, end the name above with a colon, and put a value with a colon in quotes"
+		return "indent the line like its siblings, end the name above with a colon, " +
+			"and put a value with a colon in quotes"
 	case has("expected key"), has("expected '-' indicator"):
-		return "indent the line like those beside it, and close as many braces as you open"
+		return "indent the line like its siblings, and close as many braces as you open"
 	case has("unexpected end of stream"):
 		return "a quote is not closed"
 	}

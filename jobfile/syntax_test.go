@@ -14,7 +14,7 @@ func TestSyntaxErrorsNameTheirLine(t *testing.T) {
 		head + "operators:\n  f:\n    from: a\n   filter: x > 1\nsinks: {}": "j.yaml:7: did not find expected key: indent the line like",
 		head + "operators:\n  f:\n    from: a\n      filter: x > 1":         "j.yaml:7: mapping values are not allowed in this context: indent",
 		head + " operators: {}": "j.yaml:4: did not find expected key: indent the line like",
-		head + "operators: {}}": "j.yaml:4: did not find expected key: indent the line like those beside it, and close as many braces",
+		head + "operators: {}}": "j.yaml:4: did not find expected key: indent the line like its siblings, and close as many braces",
 		head + "operators:\n  f: {from: a, filter: x = ${limit}}\nsinks: {}": `j.yaml:5: did not find expected ',' or '}': between { and }, a value with ${...} needs quotes`,
 		head + "operators:\n  f: {from: a\nsinks: {}":                        "j.yaml:5: did not find expected ',' or '}': close each {",
 		head + "operators:\n  f: {from: a, filter: \"unit price\" > 1}":      "j.yaml:5: found character that cannot start any token: put quotes around the whole value",

@@ -11,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// windowForms lists the options that a window may have, besides its lateness.
 const windowForms = "a window must be {tumbling: SIZE}, {hopping: SIZE, every: SLIDE}, {cumulating: SIZE, every: STEP}, " +
 	"{session: GAP}, {count: ROWS} or {clock: SIZE}"
 
@@ -46,7 +45,7 @@ func (r *reader) window(n *yaml.Node) sabot.Window {
 		w = sabot.CountWindow(rows)
 	default:
 		r.problem(n, windowForms)
-		return sabot.Tumbling(time.Second) // valid, so that no other problem follows
+		return sabot.Tumbling(time.Second) // a placeholder avoids follow-up errors
 	}
 	if l := has["lateness"]; l != nil {
 		w = w.Lateness(r.duration(l))

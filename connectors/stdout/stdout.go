@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/connectors/option"
 )
 
 // Sink is an immediate sink that prints each row as a line of JSON. It prints every row at least
@@ -36,4 +37,11 @@ func (s Sink) Write(_ context.Context, rows arrow.RecordBatch) error {
 	defer printing.Unlock()
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// Connector declares the stdout connector for job files. It has no options.
+func Connector() option.Connector {
+	return option.Connector{Name: "stdout", Sink: func(option.Value) option.Sink {
+		return option.Sink{Immediate: Sink{}}
+	}}
 }

@@ -28,7 +28,7 @@ type Format struct {
 	Message     string // name of the message type, including its package; empty: the only one of the schema
 
 	// Type is the descriptor of a generated message, instead of Descriptors.
-	Type protoreflect.MessageDescriptor `yaml:"-"`
+	Type protoreflect.MessageDescriptor
 }
 
 // Validate implements formats.Format.

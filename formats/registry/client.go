@@ -27,7 +27,7 @@ type Client struct {
 	User         string       // enables basic authentication
 	Password     string       // the user's password, or a bearer token if User is empty
 	PasswordFile string       // replaces Password; read for every request
-	HTTP         *http.Client `yaml:"-"` // for custom TLS certificates; defaults to http.DefaultClient
+	HTTP         *http.Client // for custom TLS certificates; defaults to http.DefaultClient
 
 	inFlight singleflight.Group // concurrent lookups of a schema wait for one request
 	cache    sync.Map           // Schema by resource name, for immutable resources

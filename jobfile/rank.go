@@ -11,16 +11,15 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// choices are the keys of an operator that returns rows of each key.
-var choices = []string{"top", "dedupe", "over"}
+// rankKeys selects the operators that rank rows within a key. An entry may use only one.
+var rankKeys = []string{"top", "dedupe", "over"}
 
-// choice returns the entry of an operator that says which rows of each key it returns, or nil, and the
-// columns of the key.
-func (r *reader) choice(e entry, es []entry) (how *entry, key *yaml.Node) {
+// rankEntry returns the operator's top, dedupe or over entry, if any, and its key columns.
+func (r *reader) rankEntry(e entry, es []entry) (how *entry, key *yaml.Node) {
 	key = find(es, "key_by")
 	for i := range es {
 		switch x := &es[i]; {
-		case !slices.Contains(choices, x.key):
+		case !slices.Contains(rankKeys, x.key):
 		case how != nil || find(es, "window") != nil || x.key != "over" && find(es, "aggregate") != nil:
 			r.problem(x.at, "operator %q: use one operator for %s, and another one for the rest", e.key, x.key)
 		case x.key == "over" && find(es, "aggregate") == nil:
@@ -41,41 +40,32 @@ func (r *reader) choice(e entry, es []entry) (how *entry, key *yaml.Node) {
 	return how, key
 }
 
-// ordered is the rows of a key, or of a whole stream.
+// ordered is implemented by both keyed and unkeyed streams.
 type ordered interface {
 	Top(name string, n int, options ...sabot.TopOption) *sabot.Stream
 	Over(name string, f sabot.Frame, aggs ...sabot.Agg) *sabot.Stream
 }
 
-// best adds the operator of an entry with top or over.
-func (r *reader) best(rows ordered, name string, how entry, aggs aggregates) *sabot.Stream {
+func (r *reader) topOrOver(rows ordered, name string, how entry, aggs aggregates) *sabot.Stream {
 	if how.key == "top" {
 		return r.top(rows, name, how.value)
 	}
 	return aggs.dropFrom(rows.Over(name, r.frame(how.value), aggs.all...))
 }
 
-// choose adds the operator that an entry with choices defines.
-func (r *reader) choose(k *sabot.Keyed, name string, how entry, aggs aggregates) *sabot.Stream {
+// keyedRank adds a keyed top, dedupe or over operator.
+func (r *reader) keyedRank(k *sabot.Keyed, name string, how entry, aggs aggregates) *sabot.Stream {
 	if how.key != "dedupe" {
-		return r.best(k, name, how, aggs)
+		return r.topOrOver(k, name, how, aggs)
 	}
-	keep, within := "first", time.Duration(0)
-	for _, e := range r.entries(shorthand(how.value, "by"), "dedupe", "by", "keep", "within") {
-		switch e.key {
-		case "keep":
-			keep = r.scalar(e.value, "keep")
-		case "within":
-			within = r.duration(e.value)
-		}
+	es := mapped(how.value)
+	var within time.Duration
+	if n := find(es, "within"); n != nil {
+		within = r.duration(n)
 	}
-	switch keep {
-	case "first":
-		return k.KeepFirst(name, within)
-	case "last":
+	if n := find(es, "keep"); n != nil && r.value(n, "keep").OneOf("first", "last") == "last" {
 		return k.KeepLast(name, within)
 	}
-	r.problem(how.value, "unknown keep %q: use first (the default) or last", keep)
 	return k.KeepFirst(name, within)
 }
 
@@ -113,7 +103,7 @@ func (r *reader) top(of ordered, name string, n *yaml.Node) *sabot.Stream {
 	return of.Top(name, rows, opts...)
 }
 
-// frame parses the rows over which aggregates are computed.
+// frame parses the window frame of "over".
 func (r *reader) frame(n *yaml.Node) sabot.Frame {
 	f := sabot.AllBefore()
 	es := r.entries(n, "over", "rows", "range", "by")
@@ -139,7 +129,7 @@ func (r *reader) frame(n *yaml.Node) sabot.Frame {
 	return f
 }
 
-// orders parses columns by which rows are ordered, such as "amount desc".
+// orders parses sort keys such as "amount desc".
 func (r *reader) orders(n *yaml.Node) (out []sabot.Order) {
 	for _, text := range r.list(n, "by") {
 		column, direction, _ := strings.Cut(strings.TrimSpace(text), " ")

@@ -1,0 +1,17 @@
+// Package option lets a connector declare its options once, for every front end.
+//
+// A front end converts its own syntax into a tree of [Node] values, and passes the tree to a
+// [Connector]. YAML maps onto the tree directly; in a SQL WITH clause, a dotted name such as csv.comma
+// is a path in it. The connector binds each option name to a field, as with package flag:
+//
+//	func decodeSink(v option.Value) option.Sink {
+//		var s Sink
+//		v.Decode(option.Fields{"url": &s.URL, "timeout": &s.Timeout})
+//		return option.Sink{Committed: s}
+//	}
+//
+// Decoding does no I/O and continues after an error, so that the user sees all errors at once, each
+// with its position. Rules that also apply to Go jobs belong in the connector's Describe or Check
+// method. The front end supplies the message formats, so importing a connector links neither Avro
+// nor Protobuf.
+package option

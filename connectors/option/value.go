@@ -1,0 +1,176 @@
+package option
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// Value is a [Node] that is being decoded. If a conversion fails, it reports the error to the
+// [Decoder] and returns a placeholder that causes no follow-up errors.
+type Value struct {
+	Name string // the option's name
+
+	node    *Node
+	decoder *Decoder
+}
+
+// Errorf reports an error at the position of v.
+func (v Value) Errorf(format string, args ...any) {
+	v.decoder.errors++
+	v.decoder.Report(v.node.Pos, fmt.Errorf(format, args...))
+}
+
+// IsMapping reports whether v is a mapping, for options with several forms.
+func (v Value) IsMapping() bool { return v.node.Kind == Mapping }
+
+// Has reports whether v is a mapping with the given key.
+func (v Value) Has(key string) bool {
+	return slices.ContainsFunc(v.node.Entries, func(e Entry) bool { return e.Key.Text == key })
+}
+
+// Shorthand expands a scalar to {key: v}. Other values are returned unchanged.
+func (v Value) Shorthand(key string) Value {
+	if n := v.node; n.Kind == Scalar {
+		name := &Node{Kind: Scalar, Pos: n.Pos, Text: key}
+		v.node = &Node{Kind: Mapping, Pos: n.Pos, Entries: []Entry{{Key: name, Value: n}}}
+	}
+	return v
+}
+
+// Entries yields the keys and values of a mapping in source order, and reports duplicate keys.
+func (v Value) Entries() iter.Seq2[Value, Value] {
+	return func(yield func(key, value Value) bool) {
+		if v.node.Kind != Mapping && v.node.Kind != Null {
+			v.Errorf("%s must be a mapping (key: value)", v.Name)
+		}
+		seen := map[string]bool{}
+		for _, e := range v.node.Entries {
+			if key := v.decoder.Value("a key", e.Key); seen[e.Key.Text] {
+				key.Errorf("%s has the key %q twice", v.Name, e.Key.Text)
+			} else if !yield(key, v.decoder.Value(e.Key.Text, e.Value)) {
+				return
+			}
+			seen[e.Key.Text] = true
+		}
+	}
+}
+
+// Text returns a scalar.
+func (v Value) Text() string {
+	if v.node.Kind != Scalar && v.node.Kind != Null {
+		v.Errorf("%s must be a single value", v.Name)
+	}
+	return v.node.Text
+}
+
+// Strings returns a list of scalars. A single scalar counts as a list of one.
+func (v Value) Strings() (list []string) {
+	if v.node.Kind != List {
+		return []string{v.Text()}
+	}
+	for _, item := range v.node.Items {
+		list = append(list, v.decoder.Value(v.Name, item).Text())
+	}
+	return list
+}
+
+// Bool parses true or false.
+func (v Value) Bool() bool {
+	b, err := strconv.ParseBool(v.Text())
+	if err != nil {
+		v.Errorf("%s must be true or false", v.Name)
+	}
+	return b
+}
+
+// Duration parses a duration such as 90s, 1h30m or 7d.
+func (v Value) Duration() time.Duration {
+	d, err := parser.Duration(v.Text())
+	if err != nil {
+		v.Errorf("%w", err)
+		return time.Second
+	}
+	return d
+}
+
+// OneOf returns one of the given words. The first word is the option's default.
+func (v Value) OneOf(words ...string) string {
+	word := v.Text()
+	if !slices.Contains(words, word) {
+		v.Errorf("unknown %s %q: use %s (the default) or %s", v.Name, word, words[0], strings.Join(words[1:], " or "))
+		return words[0]
+	}
+	return word
+}
+
+func (v Value) positive(bits int) int64 {
+	n, err := strconv.ParseInt(v.Text(), 10, bits)
+	if err != nil || n < 1 {
+		v.Errorf("%s must be a positive number", v.Name)
+		return 1
+	}
+	return n
+}
+
+func (v Value) character() rune {
+	c, size := utf8.DecodeRuneInString(v.Text())
+	if size == 0 || size != len(v.node.Text) {
+		v.Errorf("%s %q must be one character", v.Name, v.node.Text)
+	}
+	return c
+}
+
+// Columns parses a mapping from column name to type name. All columns are nullable.
+func (v Value) Columns() *arrow.Schema {
+	var fields []arrow.Field
+	for _, c := range v.Entries() {
+		if t := types.Named(c.Text()); t != nil {
+			fields = append(fields, arrow.Field{Name: c.Name, Type: t, Nullable: true})
+			continue
+		}
+		c.Errorf("column %q: unknown type %q: use one of %s", c.Name, c.node.Text, types.AllNames())
+	}
+	return arrow.NewSchema(fields, nil)
+}
+
+// Format decodes and validates a message format, such as json or {csv: {comma: ";"}}. It returns nil
+// after an error.
+func (v Value) Format() formats.Format {
+	d := v.decoder
+	names := strings.Join(slices.Sorted(maps.Keys(d.Formats)), ", ")
+	name, options := v.node.Text, &Node{Pos: v.node.Pos}
+	if entries := v.node.Entries; len(entries) == 1 {
+		name, options = entries[0].Key.Text, entries[0].Value
+	} else if v.node.Kind != Scalar {
+		v.Errorf("%s needs one of %s", v.Name, names)
+		return nil
+	}
+	if d.Formats[name] == nil {
+		hint := base.DidYouMean(name, slices.Sorted(maps.Keys(d.Formats)))
+		v.Errorf("unknown format %q%s; use one of %s", name, hint, names)
+		return nil
+	}
+	before := d.errors
+	f := d.Formats[name](d.Value(name, options))
+	if d.errors > before {
+		return nil
+	}
+	if err := f.Validate(); err != nil {
+		v.Errorf("%w", err)
+		return nil
+	}
+	return f
+}

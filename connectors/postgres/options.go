@@ -1,0 +1,46 @@
+package postgres
+
+import (
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+)
+
+// Connector declares the options of the postgres connector for job files.
+func Connector() option.Connector {
+	return option.Connector{Name: "postgres", Source: decodeSource, Sink: decodeSink}
+}
+
+func decodeSource(v option.Value) connectors.Source {
+	var s Source
+	v.Decode(option.Fields{
+		"url":           &s.URL,
+		"password_file": &s.PasswordFile,
+		"table":         &s.Table,
+		"changes_only":  &s.ChangesOnly,
+		"inserts_only":  &s.InsertsOnly,
+		"publication":   &s.Publication,
+		"slot":          &s.Slot,
+		"create":        &s.Create,
+	})
+	requireURLAndTable(v)
+	return s
+}
+
+func decodeSink(v option.Value) option.Sink {
+	s := &Sink{}
+	v.Decode(option.Fields{
+		"url":           &s.URL,
+		"password_file": &s.PasswordFile,
+		"table":         &s.Table,
+		"key":           &s.Key,
+		"create":        &s.Create,
+	})
+	requireURLAndTable(v)
+	return option.Sink{Committed: s}
+}
+
+func requireURLAndTable(v option.Value) {
+	if !v.Has("url") || !v.Has("table") {
+		v.Errorf(`postgres needs a url and a table: {url: "${PGURL}", table: totals}`)
+	}
+}
