@@ -18,12 +18,11 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// patience is how long a server may take to start.
 const patience = 30 * time.Second
 
-// StartMinIO starts a MinIO server with an empty disk under dir, and creates a bucket in it. It
-// sets the server's credentials in the environment of this process, which child processes inherit.
-// Stop ends the server and leaves its disk in place.
+// StartMinIO starts a MinIO server with its data under dir, and returns the URL of a new bucket. It
+// exports the credentials to this process's environment, so that child processes inherit them. stop
+// kills the server but keeps its data.
 func StartMinIO(ctx context.Context, program, dir string) (bucket string, stop func(), err error) {
 	addr, err := FreeAddr()
 	if err != nil {
@@ -49,7 +48,7 @@ func StartMinIO(ctx context.Context, program, dir string) (bucket string, stop f
 		return "", nil, fmt.Errorf("start MinIO: %w", err)
 	}
 	stop = func() {
-		_ = cmd.Process.Kill() // it may have ended already
+		_ = cmd.Process.Kill() // it may have exited already
 		_ = cmd.Wait()         // reports that it was killed
 	}
 	bucket = fmt.Sprintf("s3://sabot-bench?endpoint=%s&path_style=true", url.QueryEscape("http://"+addr))
@@ -80,9 +79,9 @@ func create(ctx context.Context, url string) (err error) {
 	if !ok {
 		return nil
 	}
-	for until := clock.Real().Now().Add(patience); ; {
+	for until := time.Now().Add(patience); ; {
 		err := store.Create(ctx)
-		if err == nil || clock.Real().Now().After(until) {
+		if err == nil || time.Now().After(until) {
 			return err
 		}
 		if err := clock.Real().Sleep(ctx, 100*time.Millisecond); err != nil {
@@ -101,7 +100,7 @@ func Within(bucket, folder string) string {
 	return path
 }
 
-// SizeOf returns the bytes of all files below a folder.
+// SizeOf returns the total size in bytes of the files under dir.
 func SizeOf(dir string) (size int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

@@ -13,20 +13,22 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/buckets"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 // Options selects what is measured, and on which bucket.
 type Options struct {
-	Program  []string  // command that runs Job; the flags of run.Main are appended
-	Bucket   string    // URL of the bucket; empty: a temporary folder
-	MinIO    string    // path of a MinIO program to start for the bucket; empty: none
-	Only     []string  // names of the parts to measure; empty: all
-	Quick    bool      // short times and little state, for tests of the benchmark itself
-	Figures  io.Writer // receives the figures
-	JSON     bool      // print each figure as a line of JSON
-	Progress io.Writer // receives messages about the progress; nil: none
-	Keep     bool      // keep the logs and the temporary bucket
+	Bucket  string `help:"Empty bucket to use: a folder or URL (default: a temporary folder)." placeholder:"URL"`
+	MinIO   string `name:"minio" help:"MinIO binary to start and to use as the bucket." placeholder:"PATH"`
+	JSON    bool   `help:"Print one JSON object per result."`
+	Verbose bool   `help:"Report progress on standard error."`
+	Keep    bool   `help:"Keep the logs of all processes, and print their location."`
+
+	Program []string  `kong:"-"` // command that calls Main
+	Figures io.Writer `kong:"-"` // receives the results
+	Only    []string  `kong:"-"` // parts to measure; empty: all
+	Quick   bool      `kong:"-"` // short runs with little state
 }
 
 // parts lists the parts of the benchmark, in order.
@@ -58,7 +60,7 @@ type Bench struct {
 	failed error  // errors from writing figures
 }
 
-// Run measures the selected parts. It ends all processes that it has started.
+// Run measures the selected parts. It stops all child processes before returning.
 func Run(ctx context.Context, opt Options) error {
 	return with(ctx, opt, func(b *Bench) error {
 		for _, name := range opt.Only {
@@ -79,7 +81,7 @@ func Run(ctx context.Context, opt Options) error {
 	})
 }
 
-// with calls f with a Bench whose bucket is ready, and cleans up.
+// withBench sets up a bucket and a folder for logs, calls f, and cleans up.
 func with(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
 	dir, err := os.MkdirTemp("", "sabot-bench")
 	if err != nil {
@@ -113,8 +115,7 @@ func with(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
 	return f(b)
 }
 
-// isEmpty returns an error if a bucket contains any object. Otherwise jobs of an earlier run would
-// resume.
+// checkEmpty rejects a bucket with objects, where jobs from an earlier run would resume.
 func isEmpty(ctx context.Context, url string) error {
 	bucket, err := bucketurl.Open(ctx, url)
 	if err != nil {
@@ -130,13 +131,8 @@ func isEmpty(ctx context.Context, url string) error {
 	return nil
 }
 
-// figure prints a figure.
 func (b *Bench) figure(name, unit string, value float64, target ...float64) {
-	f := Figure{Name: name, Unit: unit, Value: value}
-	if len(target) > 0 {
-		f.Target = &target[0]
-	}
-	b.failed = errors.Join(b.failed, f.print(b.opt.Figures, b.opt.JSON))
+	b.failed = errors.Join(b.failed, report.Print(b.opt.Figures, b.opt.JSON, name, unit, value, target...))
 }
 
 // seconds prints a duration as a figure.
@@ -144,7 +140,7 @@ func (b *Bench) seconds(name string, value time.Duration, target ...float64) {
 	b.figure(name, "s", value.Seconds(), target...)
 }
 
-// pick returns quick if the quick form was selected, and full otherwise.
+// pick returns quick in a --quick run, and full otherwise.
 func pick[T any](b *Bench, quick, full T) T {
 	if b.opt.Quick {
 		return quick

@@ -1,20 +1,13 @@
-// Package cluster measures a job that runs in several processes over a real bucket: its throughput
-// and latency, its requests and their cost, and its pauses when processes die, join or leave, or
-// when the number of partitions changes.
-//
-// The processes run the program that calls this package. Job is the job that they run; Run starts
-// and kills them.
+// Package cluster benchmarks a multi-process job on a real bucket: throughput, latency, request cost,
+// and downtime during failures and rescaling.
 //
 //	Run ── starts ──> coordinators, workers (sabot-bench job ...)
-//	 │                      │ /metrics: requests     │ samples: rows given to the sinks, with times
-//	 └── watches CURRENT <──┴────────────────────────┘
+//	 │                      │ /metrics: requests     │ samples: timestamped sink output
+//	 └── polls CURRENT <────┴────────────────────────┘
 //
-// The progress of the job is read from its committed manifest alone, several times in each checkpoint
-// interval. Progress is measured for shares of the job: a split, or a place in the hash space of a
-// keyed stage. A pause is the longest time in which some share makes no committed progress. It is
-// therefore never shorter than a checkpoint interval, and is printed beside the same figure of an
-// undisturbed job.
+// Progress is observed from outside, by polling the committed manifest. A probe tracks one split or
+// one hash value of a keyed stage, and a pause is the longest time that any probe does not advance.
+// A pause is never shorter than the checkpoint interval, so the undisturbed job is reported too.
 //
-// All processes share one machine with everything else that runs there. Compare figures only within
-// one run, not between machines.
+// All processes share one machine, so compare figures only within a run.
 package cluster

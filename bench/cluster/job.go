@@ -1,26 +1,25 @@
 package cluster
 
 import (
+	"hash/crc32"
 	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/datagen"
-	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/run"
 )
 
-// Params are the parameters of the measured job. For each key, the job keeps Value bytes that
-// depend on the key's last row. It passes on every Emit-th row.
+// Params configures the benchmark job, which stores Value bytes per key and emits one in Emit rows.
 type Params struct {
-	Rows    int64   `help:"Rows; 0: without end." default:"0"`
-	Keys    int64   `help:"Keys; a multiple of 8." default:"10000"`
+	Rows    int64   `help:"Number of rows; 0: unbounded." default:"0"`
+	Keys    int64   `help:"Number of keys, a multiple of 8." default:"10000"`
 	Value   int     `help:"Bytes of state for each key." default:"100"`
-	Pace    float64 `help:"Rows per second; a run may go on with another." default:"1000"`
-	Emit    int64   `help:"Each so-many-th row goes to the sink." default:"1"`
+	Pace    float64 `help:"Rows per second; may change between restarts." default:"1000"`
+	Emit    int64   `help:"Emit one in this many rows." default:"1"`
 	Windows bool    `help:"Count the rows of each key in windows as well."`
 	Timers  bool    `help:"Set two timers for each row, one on each clock."`
 	Start   int64   `help:"Event time of the first row, in seconds since 1970." default:"1767225600"`
-	Samples string  `help:"Folder in which the sinks note what they are given." placeholder:"FOLDER"`
+	Samples string  `help:"Folder in which the sinks record their rows." placeholder:"FOLDER"`
 }
 
 const (
@@ -30,13 +29,12 @@ const (
 	delay  = 20 * time.Second // time between a row and its timers
 )
 
-// source returns the rows. Keys are a multiple of the splits, so all rows of one key are in one
-// split and arrive in order.
+// source returns the row generator. The key count is a multiple of the split count, so each key's
+// rows are in a single split and arrive in order.
 func (p Params) source() datagen.Source {
 	return datagen.Source{Rows: p.Rows, Splits: splits, Rate: p.Pace, Start: time.Unix(p.Start, 0).UTC(), Step: step}
 }
 
-// made is a row of the source.
 type made struct {
 	Row     int64
 	At      time.Time
@@ -44,7 +42,6 @@ type made struct {
 	Created time.Time
 }
 
-// visit is a row with its key.
 type visit struct {
 	Row     int64
 	At      time.Time
@@ -53,8 +50,8 @@ type visit struct {
 	Visited int64 // key
 }
 
-// seen is an output row: the number of the row within its key, and a digest of the state that the
-// key had before.
+// outputRow carries a row's sequence number within its key and a digest of the key's previous
+// state, so that lost or duplicated updates are detectable.
 type seen struct {
 	Row     int64
 	Created time.Time
@@ -62,18 +59,16 @@ type seen struct {
 	Before  int64
 }
 
-// counted holds the counts of a key in one window.
 type counted struct {
 	Visited                int64
 	WindowStart, WindowEnd time.Time
 	Visits, Value          int64
 }
 
-// Main runs the job in this process, as a whole or in one role, as the command line says. It does
-// not return.
+// Main runs Job in the role that the command line selects, and exits.
 func Main() { run.Main(Job, run.About[Params]("The job that sabot-bench measures.")) }
 
-// Job returns the job.
+// Job builds the benchmark job: a generator, one shuffle, a process function and optional windows.
 func Job(p Params) *sabot.Job {
 	job := sabot.NewJob("bench")
 	keyed := sabot.Map(job.Source("rows", p.source(), sabot.EventTime("at")), "key", func(m made) (visit, error) {
@@ -88,7 +83,7 @@ func Job(p Params) *sabot.Job {
 	return job
 }
 
-// latest keeps Value bytes for each key, which depend on the key's last row.
+// latest stores Value bytes per key, derived from the key's last row.
 func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
 	nth := sabot.NewValue[int64](proc, "nth")
 	kept := sabot.NewValue[string](proc, "kept")
@@ -101,7 +96,7 @@ func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
 	}
 	proc.OnRow(func(v visit) error {
 		if p.Timers {
-			wall.Set(clock.Real().Now().Add(delay))
+			wall.Set(time.Now().Add(delay))
 			event.Set(v.At.Add(delay))
 		}
 		n, _ := nth.Get()
@@ -116,7 +111,7 @@ func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
 	})
 }
 
-// fill fills buf with letters that depend on row and do not compress well.
+// fill fills buf with poorly compressible characters from an xorshift generator seeded by row.
 func fill(buf []byte, row int64) {
 	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_"
 	h := uint64(row)*0x9e3779b97f4a7c15 + 1
@@ -131,14 +126,5 @@ func fill(buf []byte, row int64) {
 	}
 }
 
-// digest returns the 64-bit FNV-1a hash of s, or 0 if s is empty.
-func digest(s string) int64 {
-	if s == "" {
-		return 0
-	}
-	h := uint64(14695981039346656037)
-	for i := range len(s) {
-		h = (h ^ uint64(s[i])) * 1099511628211
-	}
-	return int64(h)
-}
+// digest returns a checksum of s, which is 0 for the empty string.
+func digest(s string) int64 { return int64(crc32.ChecksumIEEE([]byte(s))) }

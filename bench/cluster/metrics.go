@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
-// scraped holds the metrics of a process by name and labels.
+// scraped maps each Prometheus series, with its labels, to its value.
 type scraped map[string]float64
 
 // scrape reads a process's metrics.
@@ -44,9 +44,9 @@ func (c *cluster) scrape(ctx context.Context, name string) (scraped, error) {
 	return m, lines.Err()
 }
 
-// answer waits until all processes serve their metrics.
+// waitForMetrics waits until all processes serve their metrics.
 func (c *cluster) answer(ctx context.Context) error {
-	until := clock.Real().Now().Add(patience)
+	until := time.Now().Add(patience)
 	for name := range c.procs {
 		for {
 			_, err := c.scrape(ctx, name)
@@ -56,7 +56,7 @@ func (c *cluster) answer(ctx context.Context) error {
 			if ended := c.alive(); ended != nil {
 				return ended
 			}
-			if clock.Real().Now().After(until) {
+			if time.Now().After(until) {
 				return err
 			}
 			if err := clock.Real().Sleep(ctx, 50*time.Millisecond); err != nil {
@@ -67,7 +67,7 @@ func (c *cluster) answer(ctx context.Context) error {
 	return nil
 }
 
-// calls counts calls to the bucket by operation, whatever their outcome.
+// calls counts bucket requests by operation, including failed requests.
 type calls map[metered.Op]float64
 
 // calls returns the number of calls to the bucket by process.

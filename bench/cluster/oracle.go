@@ -2,10 +2,10 @@ package cluster
 
 import "fmt"
 
-// check compares the rows that the sinks have received with a direct computation. Wrong describes
-// the first difference. Rows is the number of output rows; repeated outputs count once.
+// check compares the sinks' output with a brute-force computation. It returns the first mismatch
+// and the number of output rows. A republished output counts once.
 func (p Params) check(folder string) (wrong error, rows int64, err error) {
-	first := map[string]int64{} // time at which each output was first published; failures may repeat it
+	first := map[string]int64{} // first publication time by output id
 	passed := make([]bool, p.Rows)
 	counts := map[[2]int64][2]int64{}
 	buf := make([]byte, p.Value)
@@ -14,8 +14,8 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 			wrong = fmt.Errorf("wrong output: "+format, args...)
 		}
 	}
-	// First read all samples. Rows are checked at once, since their results follow from their
-	// number; windows are collected.
+	// A row's expected result follows from its number, so check rows immediately. Only collect the
+	// windows.
 	err = samples(folder, func(s sample) {
 		if at, ok := first[s.output]; ok && at != s.at {
 			return
@@ -48,7 +48,7 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 	if err != nil {
 		return nil, rows, err
 	}
-	// Then go through the input again to find missing rows and to compute the windows.
+	// Regenerate the input to find missing rows and to compute the expected windows.
 	want := map[[2]int64][2]int64{}
 	for r := range p.source().All() {
 		if r.Row%p.Emit == 0 && !passed[r.Row] {

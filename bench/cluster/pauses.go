@@ -16,13 +16,12 @@ const (
 	valueBytes    = 1000 // bytes of state for each key
 	pauseInterval = 200 * time.Millisecond
 	pauseWorkers  = 3
-	// defaultLease is the time in seconds after which a stopped coordinator loses its job, and a
-	// stopped worker its share.
+	// defaultLease is the failure detection timeout for coordinators and workers, in seconds.
 	defaultLease = 5.0
 )
 
-// pauses measures how long the job makes no progress when processes join, leave and die, and when
-// the number of partitions changes. It does so with small and with large state.
+// pauses measures downtime during membership changes, failures and repartitioning, with small and
+// large state.
 func (b *Bench) pauses(ctx context.Context) error {
 	for _, s := range []struct {
 		name string
@@ -35,7 +34,7 @@ func (b *Bench) pauses(ctx context.Context) error {
 	return nil
 }
 
-// scene is a running job whose pauses are measured.
+// scenario is a running job whose pauses are measured.
 type scene struct {
 	*Bench
 	c     *cluster
@@ -51,7 +50,7 @@ func (b *Bench) pausesAt(ctx context.Context, state string, keys int64) error {
 		return err
 	}
 	defer c.down(false)
-	pace := min(40_000, keys/2) // a slow pace, so that few keys are overwritten before all processes have stopped
+	pace := min(40_000, keys/2) // slow enough that few keys are overwritten before shutdown
 	if err := c.prepare(ctx, fmt.Sprint("--pace=", pace), 1, 2, keys); err != nil {
 		return err
 	}
@@ -82,17 +81,17 @@ func (s scene) calm(ctx context.Context) error {
 		func() error { return clock.Real().Sleep(ctx, pick(s.Bench, time.Second, 5*time.Second)) })
 }
 
-// pause calls do, and waits until the given number of workers share the job and all shares make
-// progress. It prints the longest time without progress since the call.
+// pause calls do and waits until the job is stable with the given number of workers. It reports the
+// longest stall in between.
 func (s scene) pause(ctx context.Context, name string, workers int, do func() error, target ...float64) error {
-	from := clock.Real().Now()
+	from := time.Now()
 	if err := do(); err != nil {
 		return err
 	}
 	if err := s.w.settle(ctx, workers); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	to := clock.Real().Now()
+	to := time.Now()
 	s.seconds(name+"_"+s.state, s.w.gap(from, to), target...)
 	published, err := s.publishedGap(from, to)
 	s.seconds(name+"_"+s.state+"_output", published)
@@ -106,8 +105,7 @@ func (s scene) publishedGap(from, to time.Time) (time.Duration, error) {
 	return gapOf(marksOf(at), from, to), err
 }
 
-// planned measures planned changes of ownership. They happen after a last checkpoint, so no work is
-// repeated.
+// planned measures graceful handoffs, which follow a final checkpoint and replay nothing.
 func (s scene) planned(ctx context.Context) error {
 	if err := s.pause(ctx, "pause_join", pauseWorkers+1, func() error { return s.c.workers(1) }, 1); err != nil {
 		return err
@@ -119,19 +117,19 @@ func (s scene) planned(ctx context.Context) error {
 	}, 1); err != nil {
 		return err
 	}
-	parts := 2 * len(s.w.last().Stages[0].Partitions)
+	parts := 2 * checkpoint.CountOf(s.w.last().Stages[0])
 	return s.pause(ctx, "pause_rescale", pauseWorkers, func() error {
 		if err := s.c.rescale(ctx, parts); err != nil {
 			return err
 		}
 		_, err := s.w.until(ctx, fmt.Sprint(parts, " partitions"),
-			func(manifest *pb.Manifest) bool { return len(manifest.Stages[0].Partitions) == parts })
+			func(manifest *pb.Manifest) bool { return checkpoint.CountOf(manifest.Stages[0]) == parts })
 		return err
 	}, 1)
 }
 
-// workerDies measures how long the share of a killed worker makes no progress. Snapshots that were in
-// flight when it died do not count as progress.
+// workerDies measures the time until a killed worker's splits and partitions advance again.
+// Snapshots that were in flight at the kill do not count.
 func (s scene) workerDies(ctx context.Context) error {
 	name := s.c.names("worker")[0]
 	lost := map[string]bool{}
@@ -140,9 +138,9 @@ func (s scene) workerDies(ctx context.Context) error {
 	for _, x := range progress(manifest) {
 		lost[x.name] = x.group == group
 	}
-	from := clock.Real().Now()
+	from := time.Now()
 	s.c.kill(name)
-	if _, err := s.w.until(ctx, "new owners of a lost share",
+	if _, err := s.w.until(ctx, "the reassignment",
 		func(manifest *pb.Manifest) bool { return !slices.Contains(checkpoint.Owners(manifest), group) }); err != nil {
 		return err
 	}
@@ -157,15 +155,15 @@ func (s scene) workerDies(ctx context.Context) error {
 	return s.w.settle(ctx, pauseWorkers)
 }
 
-// coordinatorDies measures how long the job makes no progress after its coordinator was killed.
+// coordinatorDies measures the failover time after the leader is killed.
 func (s scene) coordinatorDies(ctx context.Context) error {
 	i, _, err := s.c.leader(ctx)
 	if err != nil {
 		return err
 	}
-	from := clock.Real().Now()
+	from := time.Now()
 	s.c.kill(fmt.Sprint("coordinator-", i))
-	if err := clock.Real().Sleep(ctx, 2*lookEvery); err != nil { // wait until its last commit has been seen
+	if err := clock.Real().Sleep(ctx, 2*lookEvery); err != nil { // observe its last commit
 		return err
 	}
 	to, err := s.w.beyond(ctx, s.w.last(), everything)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/bench/buckets"
-	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
@@ -31,7 +30,6 @@ type cluster struct {
 	next       int // number of the next worker
 }
 
-// process is a process of a cluster.
 type process struct {
 	cmd   *exec.Cmd
 	http  string
@@ -109,7 +107,7 @@ func (c *cluster) workers(n int) error {
 	return nil
 }
 
-// begin starts coordinators and workers, and watches the job.
+// launch starts coordinators and workers, and watches the job.
 func (c *cluster) begin(ctx context.Context, coordinators, workers int) (*watch, error) {
 	for i := range coordinators {
 		if err := c.coordinator(i); err != nil {
@@ -122,7 +120,7 @@ func (c *cluster) begin(ctx context.Context, coordinators, workers int) (*watch,
 	return c.watch(ctx)
 }
 
-// up is like begin, and also waits until every worker has a share and every share makes progress.
+// up is like launch, but also waits until the job is stable.
 func (c *cluster) up(ctx context.Context, coordinators, workers int) (*watch, error) {
 	w, err := c.begin(ctx, coordinators, workers)
 	if err != nil {
@@ -135,17 +133,21 @@ func (c *cluster) up(ctx context.Context, coordinators, workers int) (*watch, er
 	return w, nil
 }
 
-// kill kills a process with SIGKILL, and waits for its end.
+// kill sends SIGKILL to a process and waits for it to exit.
 func (c *cluster) kill(name string) { c.end(name, syscall.SIGKILL) }
 
-// goodEnd is how long a process may take to end after a signal, before it is killed.
+// gracePeriod is the time between a signal and SIGKILL.
 const goodEnd = 2 * time.Minute
 
-// end sends a signal to a process and waits for its end.
+// end signals a process and waits for it to exit.
 func (c *cluster) end(name string, sig syscall.Signal) {
+	_ = c.procs[name].cmd.Process.Signal(sig) // it may have exited already
+	c.wait(name)
+}
+
+func (c *cluster) wait(name string) {
 	p := c.procs[name]
 	delete(c.procs, name)
-	_ = p.cmd.Process.Signal(sig) // it may have ended
 	select {
 	case <-p.ended:
 	case <-time.After(goodEnd):
@@ -154,7 +156,7 @@ func (c *cluster) end(name string, sig syscall.Signal) {
 	}
 }
 
-// down ends all processes, the workers first. If clean is true, the job makes a last checkpoint.
+// down stops the workers, then the coordinators. A clean stop takes a final checkpoint.
 func (c *cluster) down(clean bool) {
 	sig := syscall.SIGKILL
 	if clean {
@@ -166,7 +168,7 @@ func (c *cluster) down(clean bool) {
 			_ = c.procs[name].cmd.Process.Signal(sig) // it may have ended
 		}
 		for _, name := range names {
-			c.end(name, sig)
+			c.wait(name) // a second signal would skip the final checkpoint
 		}
 	}
 }
@@ -182,12 +184,12 @@ func (c *cluster) names(role string) (names []string) {
 	return names
 }
 
-// alive returns an error if a process has ended unexpectedly.
+// alive returns an error if a process has exited.
 func (c *cluster) alive() error {
 	for name, p := range c.procs {
 		select {
 		case <-p.ended:
-			return fmt.Errorf("%s of the measured job has ended: %s", name, c.tail(name))
+			return fmt.Errorf("%s exited unexpectedly: %s", name, c.tail(name))
 		default:
 		}
 	}
@@ -203,7 +205,7 @@ func (c *cluster) tail(name string) string {
 	return string(b[max(0, len(b)-1000):])
 }
 
-// leader returns the index and status of the coordinator that answers, which is the leader.
+// leader returns the index and status of the leading coordinator.
 func (c *cluster) leader(ctx context.Context) (i int, s *controlpb.StatusReply, err error) {
 	var errs []error
 	for i := range c.addrs {
@@ -222,7 +224,7 @@ func (c *cluster) leader(ctx context.Context) (i int, s *controlpb.StatusReply, 
 	return 0, nil, fmt.Errorf("no coordinator answers: %w", errors.Join(errs...))
 }
 
-// ask calls f with a connection to a coordinator.
+// call calls f with a client for coordinator i.
 func (c *cluster) ask(ctx context.Context, i int, f func(context.Context, *control.Client) error) error {
 	k, err := control.Dial(c.addrs[i], control.Security{})
 	if err != nil {
@@ -245,9 +247,8 @@ func (c *cluster) rescale(ctx context.Context, n int) error {
 	})
 }
 
-// logf writes a message about the progress of the benchmark.
 func (b *Bench) logf(format string, args ...any) {
-	if b.opt.Progress != nil {
-		fmt.Fprintf(b.opt.Progress, "%s "+format+"\n", append([]any{clock.Real().Now().Format("15:04:05")}, args...)...)
+	if b.opt.Verbose || b.opt.Keep {
+		fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 	}
 }

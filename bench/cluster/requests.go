@@ -8,21 +8,19 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
-// load is the work of the job while its requests are counted.
+// load is an input rate at which requests are counted.
 type load struct {
 	name         string
 	coordinators int
 	params       []string
-	target       []float64 // highest desired cost in dollars a month
+	target       []float64 // cost target in dollars per month
 }
 
-// requestWorkers is the number of workers of the job whose requests are counted.
 const requestWorkers = 2
 
 // requests measures the rate of requests to the bucket, and computes their cost.
@@ -47,47 +45,39 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 		return err
 	}
 	defer c.down(false)
-	if l.params == nil { // create some state first; after that no rows arrive for hours
+	if l.params == nil { // build up some state, then go idle
 		if err := c.prepare(ctx, "--pace=5000", 1, requestWorkers, 20_000); err != nil {
 			return err
 		}
 		c.params = append(c.params, "--pace=0.001")
 	}
-	// Count only once the cluster is steady. Starting processes read the manifest, list the bucket and
-	// run compactions, which would distort the rates.
-	for i := range l.coordinators {
-		if err := c.coordinator(i); err != nil {
-			return err
-		}
-	}
-	if err := c.workers(requestWorkers); err != nil {
+	w, err := c.begin(ctx, l.coordinators, requestWorkers)
+	if err != nil {
 		return err
 	}
+	defer w.end()
+	// Count only once the cluster is steady. Starting processes read the manifest, list the bucket and
+	// run compactions, which would distort the rates.
 	if err := c.answer(ctx); err != nil {
 		return err
 	}
 	if err := c.quiet(ctx, l.params == nil); err != nil {
 		return err
 	}
-	w, err := c.watch(ctx)
-	if err != nil {
-		return err
-	}
-	defer w.end()
 	if _, err := w.until(ctx, "a checkpoint", func(*pb.Manifest) bool { return true }); err != nil {
 		return err
 	}
-	began, first := clock.Real().Now(), w.count()
+	began, first := time.Now(), w.count()
 	n, err := c.callsDuring(ctx, pick(b, 4*time.Second, time.Minute))
 	if err != nil {
 		return err
 	}
-	took := clock.Real().Now().Sub(began).Seconds()
+	took := time.Since(began).Seconds()
 	commits := float64(w.count() - first)
 	if commits == 0 && l.params != nil {
 		return fmt.Errorf("no checkpoint was committed at a load of %s", l.name)
 	}
-	// An idle job has no commits to relate its requests to, so its figures are per hour.
+	// An idle job has no checkpoints, so its requests are reported per hour.
 	rate := requestsPerSecond{}
 	for _, op := range metered.Ops {
 		rate[op] = n[op] / took
@@ -110,8 +100,8 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 	return nil
 }
 
-// prepare runs the job at a given pace until the given number of rows is committed. It then ends
-// the job with a last checkpoint.
+// prepare builds up state: it runs the job until the given number of rows is committed, then stops
+// it cleanly.
 func (c *cluster) prepare(ctx context.Context, pace string, coordinators, workers int, rows int64) error {
 	params := c.params
 	c.params = append(params[:len(params):len(params)], pace)
@@ -128,10 +118,10 @@ func (c *cluster) prepare(ctx context.Context, pace string, coordinators, worker
 	return nil
 }
 
-// quiet waits until every worker has a share. If idle is true, it also waits until there have been
-// no requests for a while, except for those of the lease.
+// waitSteady waits until every worker has an assignment and, if idle is set, until compaction and
+// garbage collection have finished.
 func (c *cluster) quiet(ctx context.Context, idle bool) error {
-	for until := clock.Real().Now().Add(patience); ; {
+	for until := time.Now().Add(patience); ; {
 		n, err := c.callsDuring(ctx, 3*time.Second)
 		if err != nil {
 			return err
@@ -139,11 +129,11 @@ func (c *cluster) quiet(ctx context.Context, idle bool) error {
 		_, s, err := c.leader(ctx) // an error is expected until the previous leader's lease has expired
 		share := err == nil && len(s.Workers) == requestWorkers && !slices.ContainsFunc(s.Workers,
 			func(w *controlpb.WorkerStatus) bool { return !w.HasGroup })
-		if share && (!idle || n[metered.GetRange]+n[metered.Delete] == 0) { // the lease is renewed all the time
+		if share && (!idle || n[metered.GetRange]+n[metered.Delete] == 0) { // ignore lease renewals
 			return nil
 		}
-		if clock.Real().Now().After(until) {
-			return errors.Join(fmt.Errorf("the measured job is not quiet after %s: %s", patience, s), err)
+		if time.Now().After(until) {
+			return errors.Join(fmt.Errorf("the job has not reached a steady state after %s: %s", patience, s), err)
 		}
 		if err := c.alive(); err != nil {
 			return err

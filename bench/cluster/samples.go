@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,11 +14,10 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// sampler is a committed sink that writes the rows it receives to a file of this process. A line
-// has the form "<sink> <output> <time in microseconds> <row>".
+// sampler is a committed sink that appends rows to a per-process file. Each line has the form
+// "<sink> <output> <time in microseconds> <row>".
 type sampler[T any] struct {
 	folder string // empty: rows are dropped
 	line   func(T) string
@@ -35,7 +35,7 @@ func (s sampler[T]) Publish(_ context.Context, id connectors.OutputID, b arrow.R
 	if err != nil {
 		return sabot.Permanent(err)
 	}
-	now := clock.Real().Now().UnixMicro()
+	now := time.Now().UnixMicro()
 	var text strings.Builder
 	for _, r := range rows {
 		fmt.Fprintln(&text, id.Sink, id, now, s.line(r))
@@ -45,11 +45,8 @@ func (s sampler[T]) Publish(_ context.Context, id connectors.OutputID, b arrow.R
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteString(text.String()); err != nil {
-		_ = f.Close() // the first error is returned
-		return err
-	}
-	return f.Close()
+	_, err = f.WriteString(text.String())
+	return errors.Join(err, f.Close())
 }
 
 func (s seen) line() string { return fmt.Sprint(s.Row, s.Created.UnixMicro(), s.Nth, s.Before) }
@@ -73,7 +70,7 @@ func samples(folder string, f func(sample)) error {
 	}
 	for _, path := range files {
 		if err := samplesOf(path, f); err != nil {
-			return fmt.Errorf("read what the sinks noted: %w", err)
+			return fmt.Errorf("read the sink samples: %w", err)
 		}
 	}
 	return nil

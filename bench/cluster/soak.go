@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -18,27 +19,26 @@ const (
 	soakPace     = 1000 // rows per second
 	soakWorkers  = 2
 	soakLooks    = 60 // number of samples of memory and storage
-	// soakSettled is the minimum duration for checking growth. Before that, windows and timers are
-	// still filling.
+	// soakSettled is the shortest run that is checked for leaks. Until then, windows and timers
+	// still accumulate.
 	soakSettled = 2 * time.Minute
 	soakGrowth  = 1.5 // allowed growth of memory and storage between the second and the last quarter
 )
 
-// look is a sample of the job's memory and storage.
+// usage is a sample of the job's memory and storage.
 type look struct {
-	rss, heap float64 // bytes, summed over all processes; heap is the live heap after the last garbage collection
+	rss, heap float64 // bytes, summed over all processes; heap is the live heap
 	objects   float64 // number of objects in the bucket
-	bytes     float64 // bytes of packs that the manifest names
-	live      float64 // share of these bytes in all packs
+	bytes     float64 // bytes that the manifest references
+	live      float64 // referenced fraction of all pack bytes
 }
 
-// Soak runs a job with a checkpoint every 100 ms for the given time, and to the end of its input.
-// It returns an error if the output is wrong, if the bucket is damaged, or if memory or storage
-// grows.
+// Soak runs a job for about d with a checkpoint every 100 ms. It fails if the output is wrong, the
+// bucket is corrupt, or memory or storage leaks.
 //
-// The event time of a row is the time at which it is read, and rows set timers on both clocks, as
-// in a live job. With old event times, state that expires by the wrong clock would go unnoticed. No
-// checkpoint is retained, because each would keep the objects of its time.
+// As in a live job, event time follows the wall clock and rows set timers on both clocks. With
+// historical event times, state that expires by the wrong clock would go unnoticed. Checkpoint
+// retention is disabled because it would pin old objects.
 func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 	if keys <= 0 || keys%splits != 0 {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%d keys: it must be a multiple of %d", keys, splits))
@@ -51,7 +51,7 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 			Emit:    1,
 			Windows: true,
 			Timers:  true,
-			Start:   clock.Real().Now().Unix(),
+			Start:   time.Now().Unix(),
 		}
 		c, err := b.cluster("soak", soakInterval, "--rows", fmt.Sprint(p.Rows), "--keys", fmt.Sprint(p.Keys), "--value",
 			fmt.Sprint(p.Value), "--windows", "--timers",
@@ -72,33 +72,28 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		if _, err := w.until(ctx, "the end", func(manifest *pb.Manifest) bool { return manifest.FinishedUs != 0 }); err != nil {
 			return err
 		}
-		// Print the growth before any check may end the function, so that its figures are there for
-		// a failed run, too.
+		// Report usage before the checks, so that a failed run shows it too.
 		b.logf("checking the output of %d rows", p.Rows)
 		b.figure("soak_checkpoints", "1", float64(w.last().Epoch))
 		grown := b.soaked(looks)
-		if err := c.fsck(ctx); err != nil {
+		if rep, err := c.fsck(ctx); err != nil {
 			return err
+		} else if !rep.OK() {
+			return fmt.Errorf("the bucket is corrupt: %+v", rep.Bad)
 		}
 		wrong, rows, err := p.check(c.samples())
 		b.figure("soak_output_rows", "1", float64(rows))
-		if err != nil {
-			return err
+		if d < soakSettled {
+			grown = nil
 		}
-		if wrong != nil {
-			return wrong
-		}
-		if grown != nil && d >= soakSettled {
-			return grown
-		}
-		return b.failed
+		return errors.Join(err, wrong, grown, b.failed)
 	})
 }
 
-// lookAtTimes samples the job at regular intervals until its input is nearly over.
+// monitor samples the job's usage at regular intervals until its input is nearly exhausted.
 func (c *cluster) lookAtTimes(ctx context.Context, w *watch, d time.Duration) (looks []look, err error) {
-	until := clock.Real().Now().Add(d * 9 / 10)
-	for clock.Real().Now().Before(until) {
+	until := time.Now().Add(d * 9 / 10)
+	for time.Now().Before(until) {
 		if err := clock.Real().Sleep(ctx, max(500*time.Millisecond, d/soakLooks)); err != nil {
 			return nil, err
 		}
@@ -130,12 +125,7 @@ func (c *cluster) look(ctx context.Context) (l look, err error) {
 		return l, err
 	}
 	l.objects = s.objects
-	bucket, err := bucketurl.Open(ctx, c.url)
-	if err != nil {
-		return l, err
-	}
-	defer bucket.Close()
-	rep, err := checkpoint.Fsck(ctx, bucket, "bench")
+	rep, err := c.fsck(ctx)
 	if err != nil {
 		return l, err
 	}
@@ -146,8 +136,8 @@ func (c *cluster) look(ctx context.Context) (l look, err error) {
 	return l, nil
 }
 
-// soaked prints the means of the second and the last quarter of the samples. Grown names the first
-// figure that has grown too much between them.
+// reportGrowth prints the mean usage in the second and last quarters of the run. It returns an
+// error for the first metric that grew by more than soakGrowth.
 func (b *Bench) soaked(looks []look) (grown error) {
 	n := len(looks)
 	early, late := looks[n/4:max(n/2, n/4+1)], looks[min(n*3/4, n-1):]
@@ -176,23 +166,18 @@ func (b *Bench) soaked(looks []look) (grown error) {
 		b.figure("soak_"+x.name+"_early", x.unit, first)
 		b.figure("soak_"+x.name+"_late", x.unit, last)
 		if grown == nil && x.name != "live_share" && last > first*soakGrowth {
-			grown = fmt.Errorf("the job grows: %s went from %.3g to %.3g %s", x.name, first, last, x.unit)
+			grown = fmt.Errorf("possible leak: %s went from %.3g to %.3g %s", x.name, first, last, x.unit)
 		}
 	}
 	b.figure("soak_live_share_least", "1", least, 0.6)
 	return grown
 }
 
-// fsck checks that the bucket is complete and undamaged.
-func (c *cluster) fsck(ctx context.Context) error {
+func (c *cluster) fsck(ctx context.Context) (rep *checkpoint.FsckReport, err error) {
 	bucket, err := bucketurl.Open(ctx, c.url)
 	if err != nil {
-		return err
+		return rep, err
 	}
 	defer bucket.Close()
-	rep, err := checkpoint.Fsck(ctx, bucket, "bench")
-	if err == nil && !rep.OK() {
-		err = fmt.Errorf("the bucket is damaged: %+v", rep.Bad)
-	}
-	return err
+	return checkpoint.Fsck(ctx, bucket, "bench")
 }

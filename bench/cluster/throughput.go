@@ -3,19 +3,19 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// unlimited is a pace that no machine reaches, so that rows arrive as fast as they are read.
+// unlimited effectively disables the generator's rate limit.
 const unlimited = "--pace=1e9"
 
-// throughput measures the committed rows per second for several numbers of workers with one
-// processor each. A figure is the median of several runs.
+// throughput measures committed rows per second with different numbers of single-CPU workers, and
+// reports the median of several runs.
 func (b *Bench) throughput(ctx context.Context) error {
 	b.env = []string{"GOMAXPROCS=1"}
 	defer func() { b.env = nil }()
@@ -32,8 +32,7 @@ func (b *Bench) throughput(ctx context.Context) error {
 		}
 	}
 	for _, workers := range counts {
-		slices.Sort(rates[workers])
-		b.figure(fmt.Sprintf("throughput_%d_workers", workers), "rows/s", rates[workers][len(rates[workers])/2])
+		b.figure(fmt.Sprintf("throughput_%d_workers", workers), "rows/s", report.Median(rates[workers]))
 	}
 	return nil
 }
@@ -70,19 +69,19 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 	return float64(checkpoint.RowsRead(last)-checkpoint.RowsRead(first)) / took.Seconds(), nil
 }
 
-// latency measures the time between the moment when a row is due and the moment when a sink has
-// received it, after its commit.
+// latency measures end-to-end latency, from a row's scheduled creation time to its arrival at a
+// committed sink.
 func (b *Bench) latency(ctx context.Context) error {
 	for _, interval := range []time.Duration{200 * time.Millisecond, time.Second} {
 		for _, workers := range []int{1, 2} {
-			b.logf("latency at checkpoints each %s, %d workers", interval, workers)
+			b.logf("latency with a checkpoint every %s, %d workers", interval, workers)
 			all, err := b.latencies(ctx, interval, workers)
 			if err != nil {
 				return err
 			}
 			name := fmt.Sprintf("latency_%dms_%d_workers", interval.Milliseconds(), workers)
-			b.seconds(name+"_p50", quantile(all, 0.5))
-			b.seconds(name+"_p99", quantile(all, 0.99))
+			b.seconds(name+"_p50", report.Quantile(all, 0.5))
+			b.seconds(name+"_p99", report.Quantile(all, 0.99))
 		}
 	}
 	return nil
@@ -99,7 +98,7 @@ func (b *Bench) latencies(ctx context.Context, interval time.Duration, workers i
 		return nil, err
 	}
 	defer w.end()
-	from := clock.Real().Now().UnixMicro()
+	from := time.Now().UnixMicro()
 	if err := clock.Real().Sleep(ctx, pick(b, 3*time.Second, 20*time.Second)); err != nil {
 		return nil, err
 	}
@@ -112,6 +111,5 @@ func (b *Bench) latencies(ctx context.Context, interval time.Duration, workers i
 	if err == nil && len(all) == 0 {
 		err = fmt.Errorf("the sinks of %d workers received no rows in the measured time", workers)
 	}
-	slices.Sort(all)
 	return all, err
 }

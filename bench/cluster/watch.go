@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// lookEvery is the interval between reads of CURRENT. Measured times are too late by at most
-	// this much.
+	// pollInterval is the interval between reads of CURRENT, and thus the resolution of all
+	// measurements.
 	lookEvery = 20 * time.Millisecond
-	// places is the number of watched places in the hash space of a keyed stage.
+	// probesPerStage is the number of hash values that are tracked in each keyed stage.
 	places = 32
-	// patience is how long to wait for any condition of a cluster.
+	// waitTimeout bounds every wait for a cluster condition.
 	patience = 5 * time.Minute
 )
 
-// watch follows the committed manifests of a cluster.
+// watch polls a cluster's committed manifest.
 type watch struct {
 	c      *cluster
 	bucket objstore.Bucket
@@ -38,13 +38,12 @@ type watch struct {
 	shares    map[string][]mark
 }
 
-// mark is a time at which a share was seen to have made progress.
+// mark records when a probe was seen to advance.
 type mark struct {
 	at  time.Time
 	far int64
 }
 
-// watch starts to follow the cluster's manifests.
 func (c *cluster) watch(ctx context.Context) (*watch, error) {
 	bucket, err := bucketurl.Open(ctx, c.url)
 	if err != nil {
@@ -56,7 +55,6 @@ func (c *cluster) watch(ctx context.Context) (*watch, error) {
 	return w, nil
 }
 
-// end stops watching.
 func (w *watch) end() {
 	w.stop()
 	<-w.done
@@ -67,9 +65,9 @@ func (w *watch) look(ctx context.Context) {
 	defer close(w.done)
 	store := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("bench"), Clock: clock.Real()}
 	for {
-		// There is no manifest at first, and a read may fail. The next one follows soon.
+		// Ignore errors: the manifest may not exist yet, and the next poll follows soon.
 		if manifest, _, err := store.Read(ctx); err == nil {
-			w.note(manifest, clock.Real().Now())
+			w.note(manifest, time.Now())
 		}
 		if clock.Real().Sleep(ctx, lookEvery) != nil {
 			return
@@ -93,14 +91,15 @@ func (w *watch) note(manifest *pb.Manifest, now time.Time) {
 	}
 }
 
-// share is the progress of a split or of a place in a keyed stage, and the group that owns it.
+// probe is the committed progress of a split (its row count) or of one hash value in a keyed stage
+// (its watermark). Unlike partitions, hash values are stable across rescaling.
 type share struct {
 	name  string
 	group uint32
 	far   int64
 }
 
-// progress returns the progress of each split and of each watched place of the keyed stages.
+// progress returns all probes of a manifest.
 func progress(manifest *pb.Manifest) (all []share) {
 	for _, s := range checkpoint.Splits(manifest) {
 		all = append(all, share{"split " + s.Id, s.Group, s.Rows})
@@ -129,25 +128,24 @@ func (w *watch) count() int {
 	return w.manifests
 }
 
-// until waits until a condition holds for the newest manifest, and returns the time at which that manifest
-// was read.
+// until waits for the latest manifest to satisfy ok, and returns the time at which it did.
 func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bool) (time.Time, error) {
-	for began := clock.Real().Now(); ; {
-		manifest, now := w.last(), clock.Real().Now()
+	for began := time.Now(); ; {
+		manifest, now := w.last(), time.Now()
 		if manifest != nil && ok(manifest) {
 			return now, nil
 		}
-		if err := w.c.alive(); err != nil { // the job may have finished; the next check sees that
+		if err := w.c.alive(); err != nil { // processes also exit when the job finishes, so check once more
 			if err := clock.Real().Sleep(ctx, 5*lookEvery); err != nil {
 				return now, err
 			}
 			if manifest := w.last(); manifest != nil && ok(manifest) {
-				return clock.Real().Now(), nil
+				return time.Now(), nil
 			}
 			return now, err
 		}
 		if now.Sub(began) > patience {
-			return now, fmt.Errorf("waited %s for %s of the measured job", patience, what)
+			return now, fmt.Errorf("timed out after %s waiting for %s", patience, what)
 		}
 		if err := clock.Real().Sleep(ctx, lookEvery/2); err != nil {
 			return now, err
@@ -161,8 +159,8 @@ func (w *watch) rows(ctx context.Context, n int64) error {
 	return err
 }
 
-// beyond waits until every chosen share has advanced beyond the manifest was, and returns the time at
-// which that was seen.
+// beyond waits until every chosen probe has advanced past its value in the given manifest, and
+// returns the time.
 func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(share) bool) (time.Time, error) {
 	if was == nil {
 		return time.Time{}, errors.New("the measured job has no checkpoint")
@@ -173,7 +171,7 @@ func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(share)
 			from[s.name] = s.far
 		}
 	}
-	return w.until(ctx, "progress of each share", func(manifest *pb.Manifest) bool {
+	return w.until(ctx, "progress of all splits and partitions", func(manifest *pb.Manifest) bool {
 		return !slices.ContainsFunc(progress(manifest), func(s share) bool {
 			far, ok := from[s.name]
 			return ok && s.far <= far
@@ -183,10 +181,10 @@ func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(share)
 
 func everything(share) bool { return true }
 
-// settle waits until the given number of workers share the job and every share has made progress
-// twice since.
+// settle waits until the given number of workers have assignments and every probe has then advanced
+// twice.
 func (w *watch) settle(ctx context.Context, workers int) error {
-	if _, err := w.until(ctx, fmt.Sprint("shares of ", workers, " workers"), func(manifest *pb.Manifest) bool {
+	if _, err := w.until(ctx, fmt.Sprint("assignments for ", workers, " workers"), func(manifest *pb.Manifest) bool {
 		return len(checkpoint.Owners(manifest)) == workers
 	}); err != nil {
 		return err
@@ -199,7 +197,7 @@ func (w *watch) settle(ctx context.Context, workers int) error {
 	return nil
 }
 
-// gap returns the longest time between from and to in which some share made no progress.
+// gap returns the longest stall of any probe between from and to.
 func (w *watch) gap(from, to time.Time) (longest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -209,8 +207,8 @@ func (w *watch) gap(from, to time.Time) (longest time.Duration) {
 	return longest
 }
 
-// gapOf returns the longest time between from and to without a mark. If a gap has started before
-// from, all of it counts.
+// gapOf returns the longest interval without a mark between from and to. A gap that starts before
+// from counts in full.
 func gapOf(marks []mark, from, to time.Time) (longest time.Duration) {
 	last := from
 	for _, m := range marks {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -59,7 +60,7 @@ func TestQuantile(t *testing.T) {
 	for i := range 100 {
 		of = append(of, time.Duration(99-i))
 	}
-	if p50, p99, none := quantile(of, 0.5), quantile(of, 0.99), quantile(nil, 0.5); p50 != 50 || p99 != 99 ||
+	if p50, p99, none := report.Quantile(of, 0.5), report.Quantile(of, 0.99), report.Quantile[time.Duration](nil, 0.5); p50 != 50 || p99 != 99 ||
 		none != 0 {
 		t.Errorf("%d, %d, %d", p50, p99, none)
 	}

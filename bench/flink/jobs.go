@@ -18,10 +18,10 @@ import (
 type job struct {
 	name    string
 	program string   // Sabot's binary
-	flags   []string // of the program, for the input
+	flags   []string // select the input
 	input   input
-	warm    input // for Flink's first run, in which its JIT compiler does most of its work
-	few     input // its run is little more than the start and the end of a job
+	warm    input // for Flink's JIT warm-up run
+	few     input // a tiny input, to measure Flink's fixed cost per job
 }
 
 // input is a file of flights or a folder of events.
@@ -32,11 +32,11 @@ type input struct {
 
 const (
 	fewEvents = 5000
-	// Rows in the flights file, and in the small one of testdata.
+	// Row counts of the full flights file and of the sample in testdata.
 	allFlights, fewFlights = 3_000_000, 150_000
 )
 
-// names are the jobs that both systems have, in the order of the table.
+// names lists the jobs that both systems implement, in output order.
 var names = strings.Fields("flights routes q0 q1 q2 q3 q4 q5 q7 q8 q9 q10 q11 q12 q13 q14 q15 q16 q17 q18 q19 q20 q21 q22 q23")
 
 // jobs builds the programs and generates the input of the chosen jobs.
@@ -45,7 +45,7 @@ func (o options) jobs(ctx context.Context) (jobs []job, err error) {
 	if o.queries != "" {
 		chosen = strings.Split(o.queries, ",")
 	}
-	var all, warm, few input // generated only if they are needed
+	var all, warm, few input // generated on first use
 	var program string
 	for _, name := range chosen {
 		if !slices.Contains(names, name) {
@@ -60,7 +60,7 @@ func (o options) jobs(ctx context.Context) (jobs []job, err error) {
 			continue
 		}
 		if !slices.Contains(queries.Names(), name) {
-			fmt.Fprintf(os.Stderr, "%s is left out, because examples/nexmark does not have it\n", name)
+			fmt.Fprintf(os.Stderr, "skipping %s: examples/nexmark does not implement it\n", name)
 			continue
 		}
 		if all.path == "" {
@@ -94,7 +94,7 @@ func (o options) flightsJob(ctx context.Context, name string) (job, error) {
 	}
 	all := input{o.flights, allFlights}
 	if o.flights == "" {
-		return job{}, fmt.Errorf("%s needs the whole file of flights: name it with --flights; testdata/README.md says where it comes from",
+		return job{}, fmt.Errorf("%s needs the full flights file: set --flights (see testdata/README.md)",
 			name)
 	}
 	return job{name, program, []string{"--input", all.path}, all, all, input{few, fewFlights}}, nil

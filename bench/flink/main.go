@@ -1,11 +1,11 @@
-// Command flink runs jobs on Sabot and on Apache Flink in turn, on the same files, and prints the ratio of
-// the processor time that they take:
+// Command flink runs the same jobs alternately on Sabot and Apache Flink, and compares their CPU
+// time:
 //
 //	make bench-flink QUERIES=flights,q4,q5 EVENTS=5M
 //
-// Both checkpoint every second and publish Parquet files exactly once. Sabot's time is that of a whole
-// process. Flink's is that of a run in a JVM that has run the same job before, without the JIT compiler and
-// without the cost of starting and ending a job, which a run with few rows shows.
+// Both checkpoint every second and publish Parquet files exactly once. Sabot is timed from process
+// start to exit. Flink is timed in a warm JVM, excluding JIT compilation and the fixed cost of
+// starting and stopping a job.
 package main
 
 import (
@@ -21,7 +21,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
-// options are the flags.
 type options struct {
 	queries string
 	events  amount.Count
@@ -35,12 +34,12 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.queries, "queries", "", "jobs to run: flights, routes, q0 to q23 (default: all)")
-	flag.TextVar(&o.events, "events", amount.Count(2e6), "events of Nexmark, such as 500k or 5M")
-	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"), "Parquet file of flights (default: $SABOT_FLIGHTS_3M, or that in testdata)")
-	flag.StringVar(&o.dir, "dir", "out/bench-flink", "folder for input, which later calls use again, and for results")
-	flag.IntVar(&o.core, "core", runtime.NumCPU()-1, "processor on which everything runs, if there is taskset; -1: any")
-	flag.IntVar(&o.runs, "runs", 3, "measured runs of each job and system, of which the median counts")
-	flag.StringVar(&o.heap, "heap", "4g", "heap of Flink's JVM")
+	flag.TextVar(&o.events, "events", amount.Count(2e6), "number of Nexmark events, such as 500k or 5M")
+	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"), "Parquet file of flights (default: $SABOT_FLIGHTS_3M)")
+	flag.StringVar(&o.dir, "dir", "out/bench-flink", "folder for cached input and results")
+	flag.IntVar(&o.core, "core", runtime.NumCPU()-1, "CPU to pin both systems to, using taskset; -1: any")
+	flag.IntVar(&o.runs, "runs", 3, "runs per job and system; the median is reported")
+	flag.StringVar(&o.heap, "heap", "4g", "heap size of Flink's JVM")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -50,7 +49,7 @@ func main() {
 	}
 }
 
-// run measures the jobs one after the other, and prints a line of the table for each.
+// run measures each job and prints a Markdown table.
 func (o options) run(ctx context.Context) (err error) {
 	jobs, err := o.jobs(ctx)
 	if err != nil {

@@ -5,20 +5,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/bench/buckets"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle/nexmark"
 )
 
-// result has processor times in seconds.
+// result holds CPU times in seconds.
 type result struct {
-	sabot float64 // a whole process
-	flink float64 // a warm run, without the JIT compiler and without starting the job
-	start float64 // starting and ending a job on Flink, without the JIT compiler
-	jit   float64 // of the compiler in Flink's first run of the job
+	sabot float64 // from process start to exit
+	flink float64 // a warm run, excluding JIT compilation and start
+	start float64 // Flink's fixed cost per job
+	jit   float64 // JIT compilation during the warm-up run
 	same  string  // whether the results are equal
 }
 
@@ -29,7 +29,7 @@ func (r result) line(j job) string {
 	return fmt.Sprintf("| %s | %.2f | %.2f | **%.1f** | %.2f | %.1f | %s |", j.name, r.sabot, r.flink, r.flink/r.sabot, r.start, r.jit, r.same)
 }
 
-// measure runs a job on both systems in turn.
+// measure alternates between the systems, so that background load affects both equally.
 func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r result, err error) {
 	defer os.RemoveAll(work)
 	at := func(system string, run int) string {
@@ -56,27 +56,22 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 			return r, err
 		}
 		starts = append(starts, f.CPU-f.JIT)
-		if i > 1 { // the first results are compared
+		if i > 1 { // only the first run's output is compared
 			_ = os.RemoveAll(at("sabot", i)) // only to save space
 			_ = os.RemoveAll(at("flink", i))
 		}
 	}
-	r.sabot = median(ours)
-	// Both runs cost a start, and their difference is that of their rows.
-	whole, few := median(theirs), median(starts)
+	r.sabot = report.Median(ours)
+	// Fit a line through the two input sizes to separate the per-row cost from the fixed cost.
+	whole, few := report.Median(theirs), report.Median(starts)
 	r.flink = (whole - few) / float64(j.input.rows-j.few.rows) * float64(j.input.rows)
 	r.start = whole - r.flink
 	r.same, err = compare(j, filepath.Join(at("sabot", 1), "out"), filepath.Join(at("flink", 1), "out"))
 	return r, err
 }
 
-func median(of []float64) float64 {
-	slices.Sort(of)
-	return of[len(of)/2]
-}
-
-// mostCompared is the size of a result, in bytes of Parquet, above which a comparison would take gigabytes of
-// memory.
+// maxCompared is the largest result to compare, in bytes of Parquet. Comparing more would take
+// gigabytes of memory.
 const mostCompared = 100 << 20
 
 // compare describes whether both systems have published the same rows.
@@ -116,14 +111,14 @@ func compareLines(name, ours, theirs string) (string, error) {
 		return "", fmt.Errorf("read Flink's result: %w", err)
 	}
 	for i := range b {
-		b[i] = strings.TrimSuffix(b[i], " insert") // the column op
+		b[i] = strings.TrimSuffix(b[i], " insert") // strip the op column
 	}
 	return verdict(name, len(a), oracle.Diff(a, b)), nil
 }
 
 func verdict(name string, rows int, difference string) string {
 	if difference != "" {
-		fmt.Fprintf(os.Stderr, "%s: the results differ; missing are rows that only Sabot has:\n%s\n", name, difference)
+		fmt.Fprintf(os.Stderr, "%s: the results differ; \"missing\" rows are only in Sabot's output:\n%s\n", name, difference)
 		return "differ"
 	}
 	return fmt.Sprintf("%d rows, equal", rows)

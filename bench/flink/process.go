@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// figures are those of one run, in seconds.
+// timings is the JVM's report for one run, in seconds.
 type figures struct {
 	CPU    float64 `json:"cpu"`
 	JIT    float64 `json:"jit"` // part of CPU
@@ -22,7 +22,7 @@ type figures struct {
 	Failed bool    `json:"failed"`
 }
 
-// command returns a command that runs on the chosen processor.
+// command returns a command that is pinned to the chosen CPU, if taskset is available.
 func (o options) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	if taskset, err := exec.LookPath("taskset"); err == nil && o.core >= 0 {
 		return exec.CommandContext(ctx, taskset, append([]string{"-c", strconv.Itoa(o.core), program}, args...)...)
@@ -30,7 +30,7 @@ func (o options) command(ctx context.Context, program string, args ...string) *e
 	return exec.CommandContext(ctx, program, args...)
 }
 
-// sabot runs a job in a process of its own, and returns its processor time.
+// sabot runs a job in a child process and returns its CPU time in seconds.
 func (o options) sabot(ctx context.Context, j job, work string) (float64, error) {
 	args := append([]string{"--bucket", filepath.Join(work, "bucket"), "--output", filepath.Join(work, "out"), "--checkpoint", "1s"}, j.flags...)
 	cmd := o.command(ctx, j.program, args...)
@@ -41,7 +41,7 @@ func (o options) sabot(ctx context.Context, j job, work string) (float64, error)
 	return (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), nil
 }
 
-// jvm is a process that runs one job of Flink's after the other.
+// jvm is a long-lived process that runs Flink jobs on request.
 type jvm struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
@@ -49,7 +49,7 @@ type jvm struct {
 	log string
 }
 
-// opened are the packages of Java that Flink looks into.
+// addOpens lists the Java packages that Flink accesses by reflection.
 const opened = "java.lang java.lang.invoke java.nio java.time java.util java.util.concurrent sun.nio.ch"
 
 func (o options) startFlink(ctx context.Context) (*jvm, error) {
@@ -80,17 +80,17 @@ func (o options) startFlink(ctx context.Context) (*jvm, error) {
 	return &jvm{cmd, in, bufio.NewReader(out), log.Name()}, nil
 }
 
-// run runs a job on Flink. Work is a folder that does not exist yet.
+// run runs a job on Flink. work must be a new folder.
 func (v *jvm) run(name, input, work string) (f figures, err error) {
 	if err := os.MkdirAll(work, 0o777); err != nil {
 		return f, err
 	}
 	if _, err := fmt.Fprintf(v.in, "%s\t%s\t%s\n", name, input, work); err != nil {
-		return f, fmt.Errorf("the server of Flink has ended, see %s: %w", v.log, err)
+		return f, fmt.Errorf("the JVM has exited, see %s: %w", v.log, err)
 	}
 	line, err := v.out.ReadBytes('\n')
 	if err != nil {
-		return f, fmt.Errorf("the server of Flink has ended, see %s: %w", v.log, err)
+		return f, fmt.Errorf("the JVM has exited, see %s: %w", v.log, err)
 	}
 	if err := json.Unmarshal(line, &f); err != nil {
 		return f, fmt.Errorf("read Flink's answer %q: %w", line, err)

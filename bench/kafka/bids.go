@@ -30,7 +30,7 @@ const (
 	chunk      = 5000
 )
 
-// rows returns the bids from one number on, 100,000 of them in a second of event time.
+// rows generates n bids starting at index from, at 100,000 bids per second of event time.
 func rows(from, n int) arrow.RecordBatch {
 	b := array.NewRecordBuilder(memory.DefaultAllocator, bids)
 	defer b.Release()
@@ -47,8 +47,8 @@ func rows(from, n int) arrow.RecordBatch {
 	return b.NewRecordBatch()
 }
 
-// fill creates a topic with n bids, and one more in each partition that is an hour later and closes
-// all windows.
+// fill creates a topic with n bids. Each partition ends with an extra bid an hour later, which
+// closes all windows.
 func fill(ctx context.Context, brokers []string, topic string, format formats.Format, n int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic(topic),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))

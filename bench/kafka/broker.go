@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// Serve runs an in-memory broker, writes its address to w, and returns when r ends.
+// Serve runs an in-memory broker, writes its address to w, and returns when r reaches EOF.
 func Serve(r io.Reader, w io.Writer) error {
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
@@ -26,8 +26,7 @@ func Serve(r io.Reader, w io.Writer) error {
 	return err
 }
 
-// startBroker starts a process that calls Serve, and returns its address and a function that ends
-// it.
+// startBroker runs Serve in a child process.
 func startBroker(program []string) (addr string, stop func() error, err error) {
 	cmd := exec.Command(program[0], program[1:]...)
 	cmd.Stderr = os.Stderr

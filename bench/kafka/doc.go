@@ -1,7 +1,7 @@
-// Package kafka measures how fast jobs read topics, and how long records take from topic to topic,
-// each beside franz-go alone in the same run.
+// Package kafka measures Kafka read throughput and topic-to-topic latency, with a bare franz-go
+// client as the baseline.
 //
-// The broker is another process. Figures in Mrows/s count the CPU time of this one, with everything
-// that a client needs: sockets, checksums, garbage collection. They are therefore the rate of one
-// processor that does nothing else. Figures in ms are elapsed time.
+// The broker runs in another process. Throughput is in rows per second of this process's CPU time,
+// including socket I/O, checksums and garbage collection, so it is the rate of one dedicated core.
+// Latency is wall-clock time.
 package kafka

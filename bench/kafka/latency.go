@@ -2,10 +2,7 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,22 +10,22 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/micro"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/connectors/kafka"
-	"github.com/sabot-stream/sabot/run"
 )
 
 const (
 	checkpoint = 200 * time.Millisecond
-	samples    = 1000                 // records of a round that count
-	warmUp     = 500                  // records before them
-	pace       = 2 * time.Millisecond // between two records
+	samples    = 1000                 // measured records per round
+	warmUp     = 500                  // records discarded first
+	pace       = 2 * time.Millisecond // time between records
 )
 
 // stamp is a record with the time at which it was written.
 type stamp struct{ At int64 }
 
-// latency returns a work that measures the time from writing a record until a consumer has its copy.
-// A job copies it in one case, and nothing in the other: the consumer then reads the first topic.
+// latency measures the time from producer to consumer through a job that copies a topic. The
+// baseline consumes the input topic directly.
 func (b *bench) latency(name string, copies func(*sabot.Stream, string)) micro.Work {
 	return micro.Work{
 		Name:  name,
@@ -46,14 +43,9 @@ func (b *bench) latency(name string, copies func(*sabot.Stream, string)) micro.W
 
 // copy runs a job that copies a topic until the context ends.
 func (b *bench) copy(ctx context.Context, in, out string, copies func(*sabot.Stream, string)) (err error) {
-	dir, err := os.MkdirTemp("", "sabot-bench")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	job := sabot.NewJob("bench")
 	copies(job.Source("in", kafka.Source{Brokers: b.brokers, Topic: in, Like: stamp{}}), out)
-	_, err = run.Run(ctx, job, run.Options{Bucket: dir, Checkpoint: checkpoint})
+	_, err = micro.RunJob(ctx, job, checkpoint)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -65,13 +57,13 @@ func (b *bench) committed(in *sabot.Stream, out string) {
 	in.Sink("out", &kafka.Sink{Brokers: b.brokers, Topic: out})
 }
 
-// immediate copies as soon as possible.
+// immediate copies at least once, without waiting for a checkpoint.
 func (b *bench) immediate(in *sabot.Stream, out string) {
 	in.Immediate("out", &kafka.Immediate{Brokers: b.brokers, Topic: out})
 }
 
-// wait writes records to a new topic and returns the median and the 99th percentile of the
-// milliseconds until they can be read, from another topic if job copies them there.
+// roundTrip produces to a new topic and returns the p50 and p99 latency in milliseconds. If job is
+// not nil, the records pass through it and a second topic.
 func (b *bench) wait(ctx context.Context, job func(ctx context.Context, in, out string) error) ([]float64, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -114,12 +106,10 @@ func (b *bench) wait(ctx context.Context, job func(ctx context.Context, in, out 
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(times)
-	return []float64{times[len(times)/2], times[len(times)*99/100]}, nil
+	return []float64{report.Median(times), report.Quantile(times, 0.99)}, nil
 }
 
-// consume returns how many milliseconds ago the records of a topic had been written when they
-// arrived.
+// consume returns the age of each record on arrival, in milliseconds.
 func (b *bench) consume(ctx context.Context, topic string) (times []float64, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.ConsumeTopics(topic),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,14 +19,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/avro"
-	"github.com/sabot-stream/sabot/run"
 )
 
 // Options selects the measurements and the broker.
 type Options struct {
-	micro.Options
-	Brokers []string // of a running Kafka, whose topics bench-* are replaced; empty: Program is one
-	Program []string // command that calls Serve
+	micro.Options `embed:""`
+	Brokers       []string `help:"Kafka brokers on which to create bench-* topics (default: an in-memory broker)." placeholder:"HOST:PORT"`
+	Program       []string `kong:"-"` // command that calls Serve
 }
 
 const (
@@ -35,7 +33,6 @@ const (
 	quickBids  = 4 * chunk
 )
 
-// bench has the topics while works run.
 type bench struct {
 	brokers []string
 	n       int
@@ -46,16 +43,16 @@ const avroBid = `{"type": "record", "name": "bid", "fields": [
 	{"name": "channel", "type": "string"}, {"name": "url", "type": "string"},
 	{"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}}, {"name": "extra", "type": "string"}]}`
 
-// Run measures the selected works.
+// Run runs the selected benchmarks.
 func Run(ctx context.Context, o Options) (err error) {
 	b := &bench{brokers: o.Brokers, n: bidsNumber}
 	if o.Quick {
 		b.n = quickBids
 	}
 	if len(b.brokers) == 0 {
-		addr, stop, err := startBroker(o.Program)
-		if err != nil {
-			return err
+		addr, stop, startErr := startBroker(o.Program)
+		if startErr != nil {
+			return startErr
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 		b.brokers = []string{addr}
@@ -68,6 +65,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		{"json", formats.JSON{}},
 		{"avro", avro.Format{Schema: avroBid}},
 	} {
+		// Filling a topic is slow, so skip the formats that are not selected.
 		names := "kafka." + f.name
 		if len(o.Only) > 0 && !slices.ContainsFunc(o.Only, func(only string) bool {
 			return strings.HasPrefix(names, only) || strings.HasPrefix(only, names)
@@ -86,7 +84,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	return micro.Measure(ctx, works, o.Options)
 }
 
-// work returns a work that passes a topic through a job, and through franz-go alone.
+// throughput compares a job that reads a topic with a bare franz-go consumer.
 func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) micro.Work {
 	return micro.Work{
 		Name:  name,
@@ -100,7 +98,7 @@ func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream,
 	}
 }
 
-// rate returns a side that measures how many million of n rows f handles in a second of CPU time.
+// rate measures f, which handles n rows, in millions of rows per CPU second.
 func rate(n int, f func(context.Context) error) micro.Side {
 	return func(ctx context.Context) ([]float64, error) {
 		ns, err := micro.SpentEach(n, func() error { return f(ctx) })(ctx)
@@ -108,16 +106,16 @@ func rate(n int, f func(context.Context) error) micro.Side {
 	}
 }
 
-// read passes all columns of the bids on.
+// read decodes and forwards all columns.
 func read(bids *sabot.Stream, to connectors.ImmediateSink) { bids.Immediate("out", to) }
 
-// window adds up the bids of each auction in every second of event time.
+// window aggregates the bids of each auction in one-second tumbling windows.
 func window(bids *sabot.Stream, to connectors.ImmediateSink) {
 	bids.KeyBy("auction").Window(sabot.Tumbling(time.Second)).
 		Aggregate("sums", sabot.Count().As("n"), sabot.Sum("price")).Immediate("out", to)
 }
 
-// job runs a job until it has read the whole topic. A job of live data never ends, so it is stopped.
+// job runs a job and cancels it once it has processed the whole topic.
 func (b *bench) job(ctx context.Context, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) (
 	err error) {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -125,22 +123,17 @@ func (b *bench) job(ctx context.Context, source kafka.Source, build func(*sabot.
 	counter := &counter{want: int64(b.n), done: func() { stop(errRead) }}
 	job := sabot.NewJob("bench")
 	build(job.Source("bids", source, sabot.EventTime("at")), counter)
-	dir, err := os.MkdirTemp("", "sabot-bench")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	_, err = run.Run(ctx, job, run.Options{Bucket: dir})
+	_, err = micro.RunJob(ctx, job, time.Second)
 	if errors.Is(context.Cause(ctx), errRead) {
 		return nil
 	}
 	return err
 }
 
-// errRead is the reason for which a job is stopped that has read everything.
+// errRead is the cancellation cause after the whole topic has been read.
 var errRead = errors.New("the topic has been read")
 
-// counter drops rows. It calls done once it has seen enough of them, or results for as many.
+// counter is a sink that calls done once its rows or window counts account for all bids.
 type counter struct {
 	want, seen int64
 	done       func()
@@ -161,7 +154,7 @@ func (c *counter) Write(_ context.Context, rows arrow.RecordBatch) error {
 	return nil
 }
 
-// client reads the topic with franz-go, and looks at every value.
+// client consumes the topic with franz-go and touches every value.
 func (b *bench) client(ctx context.Context, topic string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.ConsumeTopics(topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxPartitionBytes(2<<20))

@@ -2,47 +2,41 @@ package merges
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/bench/report"
 )
 
 // Options configures the simulation.
 type Options struct {
-	Snapshots  int   // number of snapshots, one a second
-	Rows       int   // rows written in each second
-	Keys       int64 // number of keys of workloads that update rows
+	Snapshots  int   // one per simulated second
+	Rows       int   // rows written per second
+	Keys       int64 // key count of the update workloads
 	Partitions int
 	Lanes      int
-	Throughput int64 // bytes a second that a worker's compactions read and write
+	Throughput int64 // compaction I/O in bytes per second
 	Seed       uint64
 	Only       []string // names of the workloads; none: all
 	Figures    io.Writer
 	JSON       bool
 }
 
-// Figure is one measurement.
-type Figure struct {
-	Name  string  `json:"name"`
-	Unit  string  `json:"unit"`
-	Value float64 `json:"value"`
-}
-
 // Result holds the figures of one workload. The first quarter of the simulation is a warm-up and
 // not included, unless a field says otherwise.
 type Result struct {
-	// Space and SpaceMean are bytes in the bucket for each byte of live rows, encoded once:
-	// maximum, and mean over time
+	// Space and SpaceMean are the maximum and mean space amplification: stored bytes per byte of
+	// fully compacted live rows.
 	Space, SpaceMean float64
-	FanIn            int     // highest number of references that cover one place of the hash space
-	FanInMean        float64 // references that a lookup consults, mean over places and time
-	Written          float64 // bytes written for each byte that snapshots wrote
+	FanIn            int     // maximum read amplification, in segments per lookup
+	FanInMean        float64 // mean read amplification over hashes and time
+	Written          float64 // write amplification, relative to the bytes that snapshots wrote
 	ExpiredRead      int64   // bytes read from segments of expired periods, including the warm-up
-	Live             int64   // bytes of live rows, encoded once, at the end
+	Live             int64   // final size of the live rows if fully compacted
 	Snapshot         int64   // mean size of a snapshot in bytes
 	Tasks            int     // number of compactions, including the warm-up
 }
@@ -56,11 +50,13 @@ func Bench(ctx context.Context, o Options) error {
 		if len(o.Only) > 0 && !slices.Contains(o.Only, w.name) {
 			continue
 		}
-		r, err := simulate(ctx, o, w.make(rand.New(rand.NewPCG(o.Seed, 2))))
+		r, err := Run(ctx, o, w.name)
 		if err != nil {
 			return fmt.Errorf("workload %s: %w", w.name, err)
 		}
-		o.print(w.name, r)
+		if err := o.print(w.name, r); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -78,10 +74,8 @@ func Run(ctx context.Context, o Options, name string) (Result, error) {
 func (o Options) validate() error {
 	var errs []error
 	if o.Snapshots < 20 || o.Rows < 1 || o.Keys < 1 || o.Throughput < 1 {
-		errs = append(errs,
-			fmt.Errorf("%d cuts, %d rows, %d keys, %d bytes a second: there must be at least 20 cuts, and all must "+
-				"be positive", o.Snapshots,
-				o.Rows, o.Keys, o.Throughput))
+		errs = append(errs, fmt.Errorf("%d snapshots, %d rows, %d keys, %d bytes per second: all must be positive, "+
+			"with at least 20 snapshots", o.Snapshots, o.Rows, o.Keys, o.Throughput))
 	}
 	if o.Lanes < 1 || o.Partitions < o.Lanes {
 		errs = append(errs, fmt.Errorf("%d partitions in %d lanes: each lane needs at least one", o.Partitions,
@@ -124,24 +118,18 @@ func simulate(ctx context.Context, o Options, w workload) (Result, error) {
 	}, nil
 }
 
-func (o Options) print(name string, r Result) {
-	for _, f := range []Figure{
-		{"space amplification, worst", "ratio", r.Space},
-		{"space amplification, mean", "ratio", r.SpaceMean},
-		{"read fan-in, most", "segments", float64(r.FanIn)},
-		{"read fan-in, mean", "segments", r.FanInMean},
-		{"write amplification", "ratio", r.Written},
-		{"read of expired periods", "bytes", float64(r.ExpiredRead)},
-		{"live state", "bytes", float64(r.Live)},
-		{"written by a cut", "bytes", float64(r.Snapshot)},
-		{"compactions", "tasks", float64(r.Tasks)},
-	} {
-		f.Name = name + ": " + f.Name
-		if o.JSON {
-			b, _ := json.Marshal(f) // a struct of strings and a number can always be encoded
-			fmt.Fprintf(o.Figures, "%s\n", b)
-			continue
-		}
-		fmt.Fprintf(o.Figures, "%-45s %14.6g %s\n", f.Name, f.Value, f.Unit)
+func (o Options) print(workload string, r Result) (err error) {
+	figure := func(name, unit string, value float64) {
+		err = errors.Join(err, report.Print(o.Figures, o.JSON, workload+": "+name, unit, value))
 	}
+	figure("space amplification, worst", "ratio", r.Space)
+	figure("space amplification, mean", "ratio", r.SpaceMean)
+	figure("read fan-in, worst", "segments", float64(r.FanIn))
+	figure("read fan-in, mean", "segments", r.FanInMean)
+	figure("write amplification", "ratio", r.Written)
+	figure("read of expired periods", "bytes", float64(r.ExpiredRead))
+	figure("live state", "bytes", float64(r.Live))
+	figure("snapshot size", "bytes", float64(r.Snapshot))
+	figure("compactions", "tasks", float64(r.Tasks))
+	return err
 }

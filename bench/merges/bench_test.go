@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/sabot-stream/sabot/bench/report"
 )
 
 // short returns options for a simulation of a second or two.
@@ -57,7 +59,7 @@ func TestFiguresAsJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(b.String()) {
-		var f Figure
+		var f report.Figure
 		if err := json.Unmarshal([]byte(line), &f); err != nil || f.Name == "" || f.Unit == "" {
 			t.Errorf("%q: %v", line, err)
 		}
@@ -68,7 +70,7 @@ func TestOptionsAreChecked(t *testing.T) {
 	o := short()
 	o.Snapshots, o.Lanes, o.Only = 3, 9, []string{"other"}
 	err := Bench(t.Context(), o)
-	for _, want := range []string{"3 cuts", "9 lanes", `"other"`} {
+	for _, want := range []string{"3 snapshots", "9 lanes", `"other"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want it to name %s", err, want)
 		}

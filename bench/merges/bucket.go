@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// bucket is a bucket in memory that counts its traffic.
+// bucket is an in-memory object store that counts its traffic.
 type bucket struct {
 	objects       map[string][]byte
 	stored        int64 // bytes

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// job is a job with one worker and its coordinator.
+// job simulates one worker and its coordinator.
 type job struct {
 	o        Options
 	w        workload
@@ -33,7 +33,7 @@ type job struct {
 	runner   compaction.Runner
 	failed   error
 
-	compactors [2]compactor // one for short tasks, and one for long ones
+	compactors [2]compactor // for short and long tasks
 	done       []*compaction.Result
 
 	tally tally
@@ -121,7 +121,7 @@ func (j *job) step(ctx context.Context) error {
 		Pending:    len(j.done) > 0,
 	}}})
 	if j.failed == nil && j.manifest.Epoch == epoch {
-		return errors.New("the coordinator requested no cut")
+		return errors.New("the coordinator requested no snapshot")
 	}
 	return j.failed
 }
@@ -138,7 +138,7 @@ func (j *job) put(x row) {
 	}
 }
 
-// send passes a message to the Machine, and carries out its decisions until there are none left.
+// send steps the coordinator's state machine and executes its actions until it is quiescent.
 func (j *job) send(m *pb.FromWorker) {
 	j.machine.Step(worker, m, j.now)
 	for {
@@ -151,7 +151,7 @@ func (j *job) send(m *pb.FromWorker) {
 		}
 		switch {
 		case r.End != nil:
-			j.failed = fmt.Errorf("the coordinator ends: %w", r.End.Err)
+			j.failed = fmt.Errorf("the coordinator stopped: %w", r.End.Err)
 			return
 		case r.Commit != nil:
 			j.commit(r.Commit)
@@ -161,7 +161,7 @@ func (j *job) send(m *pb.FromWorker) {
 	}
 }
 
-// commit replaces the committed manifest, and deletes the objects that become garbage.
+// commit stores a manifest and notifies the worker and the coordinator.
 func (j *job) commit(manifest *pb.Manifest) {
 	b, err := checkpoint.EncodeManifest(manifest)
 	if err != nil {
@@ -174,7 +174,7 @@ func (j *job) commit(manifest *pb.Manifest) {
 	j.machine.CommitDone(j.now)
 }
 
-// heard handles a message from the coordinator.
+// receive handles a message from the coordinator.
 func (j *job) heard(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Snapshot:
@@ -193,7 +193,7 @@ func (j *job) heard(m *pb.ToWorker) {
 		}
 		j.compactors[i].waiting = append(j.compactors[i].waiting, m.Compaction)
 	case *pb.ToWorker_Refused:
-		j.failed = fmt.Errorf("cut %d was refused: %s", m.Refused.Snapshot, m.Refused.Reason)
+		j.failed = fmt.Errorf("snapshot %d was rejected: %s", m.Refused.Snapshot, m.Refused.Reason)
 	}
 }
 
@@ -232,20 +232,21 @@ func (j *job) snapshot(n uint64) (*pb.Report, error) {
 	r.Objects = []*pb.Object{o}
 	j.bucket.put(o.Key, body)
 	j.tally.first += o.Size
+	// Finished compactions are committed through the same report.
 	compaction.AddTo(r, 0, j.done)
 	j.done = nil
 	j.ledger.Submit(r, nil)
 	return r, nil
 }
 
-// compactor runs tasks of one kind, one batch after the other.
+// compactor runs batches of tasks sequentially.
 type compactor struct {
 	waiting []*pb.CompactionTask
 	running []*compaction.Result
-	until   time.Time // time at which they are done
+	until   time.Time // when the running batch completes
 }
 
-// compact runs the compactors until the present time. Each has half of the throughput.
+// compact advances the compactors to the current time. Each gets half of the throughput.
 func (j *job) compact(ctx context.Context) {
 	for i := range j.compactors {
 		c := &j.compactors[i]
@@ -266,7 +267,7 @@ func (j *job) compact(ctx context.Context) {
 	}
 }
 
-// batch removes the tasks from the queue that run together next.
+// batch dequeues the next group of tasks that were scheduled together.
 func (j *job) batch(c *compactor) (tasks []*pb.CompactionTask) {
 	dead := int64(math.MinInt64)
 	if j.spec.ExpiredBefore != nil {

@@ -13,8 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// lane holds the state of one lane. Its only part contains the rows that were written since the
-// last barrier, each once.
+// lane buffers the latest version of each row written since the last barrier.
 type lane struct {
 	ranges []rowkey.Range
 	store  *objstate.Store
@@ -72,7 +71,7 @@ func (x row) suffix(dst []byte) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(x.at))
 }
 
-// rowsOf converts rows to the representation of segments.
+// rowsOf converts rows to their columnar segment form.
 func rowsOf(schema segment.Schema, all []row) *segment.Rows {
 	r := segment.New(schema)
 	for _, x := range all {
@@ -110,7 +109,7 @@ func (l *lane) pack(f *objstate.Frozen, body []byte, snapshot uint64) ([]byte, m
 		return nil
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("encode cut %d: %w", snapshot, err)
+		return nil, nil, fmt.Errorf("encode snapshot %d: %w", snapshot, err)
 	}
 	return body, refs, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// tally holds the counts so far. Except for the bytes, they start after the warm-up.
+// stats accumulates the measurements. The amplification fields exclude the warm-up.
 type tally struct {
 	first       int64 // bytes written by snapshots
 	expiredRead int64 // bytes read from segments whose period had expired
@@ -20,15 +20,15 @@ type tally struct {
 
 	rowBytes        float64 // size of a live row in the last sample
 	snapshots       int
-	space, spaceSum float64 // stored bytes for each live byte: maximum, and sum over snapshots
-	fanIn           int     // highest number of references that cover one place
-	fanInSum        float64 // mean over places, sum over snapshots
+	space, spaceSum float64 // space amplification: maximum, and sum over snapshots
+	fanIn           int     // maximum read amplification
+	fanInSum        float64 // sum over snapshots of the mean read amplification
 	warmed          int64   // bytes that snapshots had written at the end of the warm-up
 	warmedAll       int64   // all bytes written by then
 	live            int64   // bytes of live rows in the last sample
 }
 
-// samples is how often the live rows are encoded to find out the size of one.
+// samples is how many times the live rows are encoded to estimate their size.
 const samples = 12
 
 // measure updates the figures after a simulated second.
@@ -73,8 +73,7 @@ func (j *job) byPartition() [][]row {
 	return out
 }
 
-// encoded returns the number of live rows and their size when they are encoded once, as by a
-// compaction.
+// encoded returns the fully compacted size and the number of the live rows.
 func (j *job) encoded() (size int64, rows int, err error) {
 	for _, all := range j.byPartition() {
 		if len(all) == 0 {
@@ -111,7 +110,7 @@ func fanIn(manifest *pb.Manifest) (most int, mean float64) {
 	for at, all := range refs {
 		width := uint64(0)
 		for _, r := range all {
-			deep := 0 // references that cover the start of r; the maximum is always at some start
+			deep := 0 // overlap depth; its maximum is always at the start of some reference
 			for _, other := range all {
 				if other.Lo <= r.Lo && r.Lo < other.Hi {
 					deep++
@@ -154,7 +153,7 @@ func (j *job) check() error {
 	return nil
 }
 
-// shown yields the rows that the references of a partition cover, by period.
+// scan merges a partition's segments by period and yields the resulting rows.
 func (j *job) shown(p *pb.Partition, yield func(key []byte, x row) error) error {
 	in := map[periodOf][]objstate.Ref{}
 	for _, r := range p.Refs {

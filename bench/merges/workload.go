@@ -12,8 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// row is a row of state: a key, values, and the time that selects the period in tables with
-// several.
+// row is a row of state. In a time-partitioned table, at selects its period.
 type row struct {
 	key    int64
 	at     base.Time
@@ -30,28 +29,26 @@ type id struct {
 	at  base.Time
 }
 
-// workload is a table together with the changes to it.
+// workload defines a table and generates its writes.
 type workload interface {
 	spec() objstate.Spec
-	// second writes the rows of the second that ends at now.
+	// second generates the writes of the second that ends at now.
 	second(now base.Time, put func(row))
 	// live yields all rows that are live at now; count returns their number.
 	live(now base.Time, yield func(row))
 	count(now base.Time) int
 }
 
-// workloads returns all workloads by name.
-func workloads(o Options) []struct {
+type namedWorkload struct {
 	name string
 	make func(r *rand.Rand) workload
-} {
+}
+
+func workloads(o Options) []namedWorkload {
 	updated := func(draw func(r *rand.Rand) int64) func(r *rand.Rand) workload {
 		return func(r *rand.Rand) workload { return &updates{r: r, o: o, draw: draw, versions: make([]int64, o.Keys)} }
 	}
-	return []struct {
-		name string
-		make func(r *rand.Rand) workload
-	}{
+	return []namedWorkload{
 		{"uniform", updated(func(r *rand.Rand) int64 { return r.Int64N(o.Keys) })},
 		{"zipf", updated(func(r *rand.Rand) int64 { // the frequency of the key of rank k is proportional to 1/k
 			rank := int64(math.Exp(r.Float64()*math.Log(float64(o.Keys+1)))) - 1
@@ -161,13 +158,12 @@ func (a *appends) live(_ base.Time, yield func(row)) {
 
 func (a *appends) count(base.Time) int { return a.rows }
 
-// sessions uses each key for a while and then never again. Its rows expire by a TTL, without any
-// further access to them.
+// sessions writes each key briefly and then abandons it, so only compaction can enforce its TTL.
 type sessions struct {
 	r     *rand.Rand
 	o     Options
 	first int64         // first key in use
-	rows  map[int64]row // live rows, and some that have expired
+	rows  map[int64]row // may include expired rows
 	used  map[base.Time]int
 	alive int
 }
@@ -182,8 +178,7 @@ func (s *sessions) spec() objstate.Spec {
 	return spec
 }
 
-// second updates random keys out of a window that moves on at a constant rate. A key stays in the
-// window for a tenth of the TTL.
+// second updates random keys in a sliding key range. A key stays in range for a tenth of the TTL.
 func (s *sessions) second(now base.Time, put func(row)) {
 	s.alive -= s.used[now-s.ttl()]
 	delete(s.used, now-s.ttl())
@@ -223,6 +218,7 @@ func (s *sessions) live(now base.Time, yield func(row)) {
 
 func (s *sessions) count(base.Time) int { return s.alive }
 
+// mix is the splitmix64 finalizer.
 func mix(x uint64) uint64 {
 	x ^= x >> 30
 	x *= 0xbf58476d1ce4e5b9

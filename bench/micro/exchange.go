@@ -19,8 +19,7 @@ func exchangeWorks() []Work {
 	}
 }
 
-// scatters distributes batches of seven columns, with times, hashes and keys, to lanes. The
-// baseline appends each row to the slices of its lane.
+// benchScatter hash-partitions seven-column batches across lanes. The baseline appends row by row.
 func scatters(lanes int) (*Race, error) {
 	in, err := newInput(int64Type, 100_000, 5)
 	if err != nil {
@@ -62,7 +61,7 @@ func scatters(lanes int) (*Race, error) {
 	}, nil
 }
 
-// pieces holds the rows of one lane as slices.
+// plainBatch holds a batch as Go slices.
 type pieces struct {
 	cols    [7][]int64
 	times   []int64

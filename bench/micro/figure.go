@@ -4,7 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
+
+	"github.com/sabot-stream/sabot/bench/report"
 )
 
 // Figure is one measurement.
@@ -34,15 +35,7 @@ func (p *printer) print(f Figure) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(p.w, "%-30s %-10s %12s %12s %8.2f\n", f.Name, f.Unit, short(f.Value), short(f.Baseline),
+	_, err := fmt.Fprintf(p.w, "%-30s %-10s %12s %12s %8.2f\n", f.Name, f.Unit, report.Format(f.Value), report.Format(f.Baseline),
 		f.Ratio)
 	return err
-}
-
-// short formats a value with three significant digits, or with all digits before the decimal point.
-func short(v float64) string {
-	if v >= 1000 {
-		return strconv.FormatFloat(v, 'f', 0, 64)
-	}
-	return strconv.FormatFloat(v, 'g', 3, 64)
 }

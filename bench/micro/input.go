@@ -33,9 +33,9 @@ type input struct {
 	times   []int64
 }
 
-const inputSpan = 10_000_000 // event time of all rows together, in microseconds
+const inputSpan = 10_000_000 // event time range in microseconds
 
-// newInput creates rows with random keys. More is the number of columns besides key and value.
+// newInput generates rows with random keys. more is the number of columns besides key and value.
 func newInput(keyType arrow.DataType, keys, more int) (*input, error) {
 	in := &input{schema: inputSchema(keyType, more)}
 	encoder, err := rowkey.NewEncoder(in.keyFields())
@@ -81,30 +81,25 @@ func (in *input) keyFields() []arrow.Field { return in.schema.Fields()[:1] }
 
 func textOf(key int64) string { return fmt.Sprintf("key-%08d", key) }
 
-// collector is an operators.Collector that counts rows.
+// collector is an operator.Collector that counts rows and fails on dead letters.
 type collector struct{ rows int }
 
-// Emit implements operators.Collector.
 func (c *collector) Emit(b *batch.Batch) error {
 	c.rows += b.Len()
 	b.Release()
 	return nil
 }
 
-// Late implements operators.Collector.
 func (c *collector) Late(b *batch.Batch) error { return c.Emit(b) }
 
-// Dead implements operators.Collector.
 func (c *collector) Dead(_ *batch.Batch, i int, reason string) error {
 	return fmt.Errorf("row %d became a dead letter: %s", i, reason)
 }
 
-// DeadKey implements operators.Collector.
 func (c *collector) DeadKey(key []byte, _ base.Time, reason string) error {
 	return fmt.Errorf("a timer of key %x became a dead letter: %s", key, reason)
 }
 
-// Dropped implements operators.Collector.
 func (c *collector) Dropped(int) {}
 
 func (c *collector) CountLate(int64) {}

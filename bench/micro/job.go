@@ -10,9 +10,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
-	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -39,10 +39,9 @@ const (
 	never      = 24 * time.Hour
 )
 
-// windows runs a job that counts and sums by key in tumbling windows, with a checkpoint every
-// second. The baseline is the same job without checkpoints. Rows are generated, and dropped by an
-// immediate sink. The second figure is the CPU time of all processors, on which other programs have
-// less influence.
+// benchWindows measures checkpoint overhead on a tumbling-window aggregation. It compares one
+// checkpoint per second with none, by throughput and by CPU time, which is less sensitive to
+// background load.
 func windows(quick bool) (*Race, error) {
 	n := int64(windowRows)
 	if quick {
@@ -58,7 +57,7 @@ func windows(quick bool) (*Race, error) {
 				immediate{dropped})
 			var d time.Duration
 			cpu, err := spent(func() (err error) {
-				d, err = runJob(ctx, job, checkpoint)
+				d, err = RunJob(ctx, job, checkpoint)
 				return err
 			})
 			return []float64{float64(n) / 1e3 / d.Seconds(), float64(cpu.Nanoseconds()) / float64(n)},
@@ -68,8 +67,8 @@ func windows(quick bool) (*Race, error) {
 	return &Race{Sabot: rate(time.Second), Baseline: rate(never)}, nil
 }
 
-// runJob runs a bounded job to its end, with a new bucket in a temporary folder.
-func runJob(ctx context.Context, job *sabot.Job, checkpoint time.Duration) (d time.Duration, err error) {
+// RunJob runs a job on a temporary bucket and returns the elapsed time.
+func RunJob(ctx context.Context, job *sabot.Job, checkpoint time.Duration) (d time.Duration, err error) {
 	dir, err := os.MkdirTemp("", "sabot-bench")
 	if err != nil {
 		return 0, err
@@ -110,12 +109,12 @@ func (c committed) Publish(_ context.Context, _ connectors.OutputID, b arrow.Rec
 	return nil
 }
 
-// sampled is the number of rows for each one whose latency is recorded.
+// One in sampleStride rows has its latency recorded.
 const sampled = 16
 
-// note records the latency of rows: the time since they were due.
+// record samples the time since each row's scheduled creation.
 func (s *samples) note(b arrow.RecordBatch) {
-	now := clock.Real().Now().UnixMicro()
+	now := time.Now().UnixMicro()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rows += int(b.NumRows())
@@ -135,7 +134,7 @@ func (s *samples) note(b arrow.RecordBatch) {
 func (s *samples) quantiles() []float64 {
 	var out []float64
 	for _, q := range []float64{0.5, 0.99, 0.999} {
-		out = append(out, quantile(s.ages, q).Seconds()*1e3)
+		out = append(out, report.Quantile(s.ages, q).Seconds()*1e3)
 	}
 	return out
 }

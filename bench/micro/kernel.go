@@ -16,7 +16,7 @@ func kernelWorks() []Work {
 
 const threshold = 670_000 // keeps 67 % of the rows
 
-// selects selects rows by a comparison of one column.
+// benchSelect builds a selection vector from a comparison.
 func selects(bool) (*Race, error) {
 	in, err := newInput(int64Type, 100_000, 0)
 	if err != nil {
@@ -27,7 +27,7 @@ func selects(bool) (*Race, error) {
 		return nil, err
 	}
 	sel := make([]int32, 0, batchRows)
-	want := kept(in)
+	want := len(selectByHand(in.values, nil))
 	return &Race{
 		Sabot: WorkedEach(inputRows, func() error {
 			rows := 0
@@ -60,16 +60,7 @@ func selectByHand(values []int64, sel []int32) []int32 {
 	return sel
 }
 
-func kept(in *input) (n int) {
-	for _, v := range in.values {
-		if v < threshold {
-			n++
-		}
-	}
-	return n
-}
-
-// filters filters batches of seven columns, with times, hashes and keys, by one column.
+// benchFilter filters and compacts seven-column batches.
 func filters(bool) (*Race, error) {
 	in, err := newInput(int64Type, 100_000, 5)
 	if err != nil {
@@ -79,7 +70,7 @@ func filters(bool) (*Race, error) {
 	if err != nil {
 		return nil, err
 	}
-	want := kept(in)
+	want := len(selectByHand(in.values, nil))
 	return &Race{
 		Sabot: WorkedEach(inputRows, func() error {
 			rows := 0
@@ -143,7 +134,7 @@ func products(bool) (*Race, error) {
 				if err != nil {
 					return err
 				}
-				if err := same("is a product", batch.Int64s(out)[0], batch.Int64s(b.Cols[1])[0]*908); err != nil {
+				if err := same("product", batch.Int64s(out)[0], batch.Int64s(b.Cols[1])[0]*908); err != nil {
 					return err
 				}
 				out.Release()
@@ -157,7 +148,7 @@ func products(bool) (*Race, error) {
 				for i, v := range values {
 					out[i] = v * 908
 				}
-				if err := same("is a product", out[0], values[0]*908); err != nil {
+				if err := same("product", out[0], values[0]*908); err != nil {
 					return err
 				}
 			}

@@ -14,8 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// Lane holds the state of one lane: a table with keys of two integers (16 bytes) and values of four
-// (32 bytes). Its segments are in a bucket.
+// Lane is a state table backed by a bucket, with 16-byte keys and 32-byte values.
 type Lane struct {
 	*objstate.Keys
 	Found int   // number of rows found by Find
@@ -41,8 +40,7 @@ func NewLane(ctx context.Context, bucket objstore.Bucket) (*Lane, error) {
 	return newLane(ctx, bucket, fetch.New(bucket, fetch.Options{}), nil)
 }
 
-// Resume returns a lane that starts from the segments of l, with nothing in memory. It shares l's
-// connection to the bucket.
+// Resume returns a cold lane over l's segments. It shares l's fetcher, so close it with CloseStore.
 func (l *Lane) Resume() (*Lane, error) { return newLane(l.ctx, l.bucket, l.fetcher, l.refs) }
 
 func newLane(ctx context.Context, bucket objstore.Bucket, fetcher *fetch.Fetcher, refs []objstate.Ref) (*Lane, error) {
@@ -60,7 +58,7 @@ func newLane(ctx context.Context, bucket objstore.Bucket, fetcher *fetch.Fetcher
 			return objstate.Version{ID: len(l.refs), Of: func(string) []objstate.Ref { return l.refs }}
 		},
 	}
-	if opener := objstore.OpenerOf(bucket); opener != nil { // like a worker with a bucket in a folder
+	if opener := objstore.OpenerOf(bucket); opener != nil { // as a worker does for a local bucket
 		o.Open = func(object string) (objstore.ObjectReader, error) { return opener.OpenObject(ctx, object) }
 	}
 	var err error
@@ -170,13 +168,13 @@ func (l *Lane) Compact() (bytes int64, err error) {
 	return bytes, l.put(seg, info)
 }
 
-// Close closes the lane and its connection to the bucket. The bucket stays open.
+// Close closes the lane and its fetcher, but not the bucket.
 func (l *Lane) Close() {
 	l.Leave()
 	l.fetcher.Close()
 }
 
-// Leave closes the lane, but not the connection that it shares with other lanes.
+// CloseStore closes the lane but not its shared fetcher.
 func (l *Lane) Leave() { l.store.Close() }
 
 // Fill writes n rows to the table, in batches of the given size.

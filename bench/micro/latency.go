@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -15,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// dueRow is a row of the source, and counted is the output row for it.
 type dueRow struct {
 	Value   int64
 	Created time.Time
@@ -28,23 +26,22 @@ type counted struct {
 
 const (
 	peakRows   = 4_000_000
-	loaded     = 4 * time.Second // duration of the run at half of the peak rate; the first quarter is ignored
+	loaded     = 4 * time.Second // length of a round; the first quarter is warm-up
 	quickLoad  = 600 * time.Millisecond
 	checkpoint = time.Second
 )
 
-// waits measures the latency of rows, from the time when they are due until the sink receives them,
-// with a checkpoint every second. Rows arrive at half of the job's peak rate. A process function
-// sums the values of each key, and passes on each row with its sum. The baseline is a loop that
-// reads the same source and keeps the sums in a map.
+// benchLatency measures the source-to-sink latency of a running sum, at half of the job's peak rate
+// and with one checkpoint per second. The baseline reads the same source into a Go map.
 func waits(quick bool, sink func(*sabot.Stream, *samples)) (*Race, error) {
 	rows, long := int64(peakRows), loaded
 	if quick {
 		rows, long = quickRows, quickLoad
 	}
+	// Calibrate with an unthrottled run.
 	full := &samples{}
 	source := datagen.Source{Rows: rows, Splits: 2, Keys: jobKeys, Rate: 1e9}
-	d, err := runJob(context.Background(), sumJob(source, sink, full), checkpoint)
+	d, err := RunJob(context.Background(), sumJob(source, sink, full), checkpoint)
 	if err := errors.Join(err, same("rows", full.rows, int(rows))); err != nil {
 		return nil, err
 	}
@@ -52,12 +49,12 @@ func waits(quick bool, sink func(*sabot.Stream, *samples)) (*Race, error) {
 	source.Rows = int64(source.Rate * long.Seconds())
 	return &Race{
 		Sabot: func(ctx context.Context) ([]float64, error) {
-			s := &samples{from: clock.Real().Now().Add(long / 4).UnixMicro()}
-			_, err := runJob(ctx, sumJob(source, sink, s), checkpoint)
+			s := &samples{from: time.Now().Add(long / 4).UnixMicro()}
+			_, err := RunJob(ctx, sumJob(source, sink, s), checkpoint)
 			return s.quantiles(), errors.Join(err, same("rows", s.rows, int(source.Rows)))
 		},
 		Baseline: func(ctx context.Context) ([]float64, error) {
-			s := &samples{from: clock.Real().Now().Add(long / 4).UnixMicro()}
+			s := &samples{from: time.Now().Add(long / 4).UnixMicro()}
 			err := sumByHand(ctx, source, s)
 			return s.quantiles(), errors.Join(err, same("rows", s.rows, int(source.Rows)))
 		},
@@ -78,7 +75,7 @@ func sumJob(source datagen.Source, sink func(*sabot.Stream, *samples), to *sampl
 	return job
 }
 
-// sumByHand reads the splits of a source in turn, and sums the values of each key.
+// sumByHand reads the splits round-robin and sums the values of each key.
 func sumByHand(ctx context.Context, source datagen.Source, s *samples) error {
 	env := connectors.Env{Now: clock.Real().Now}
 	schema, splits, err := source.Describe(ctx, env)
@@ -122,17 +119,7 @@ func sumByHand(ctx context.Context, source datagen.Source, s *samples) error {
 	return nil
 }
 
-// ints returns the values of an integer or time column.
+// ints returns the values of an integer or timestamp column.
 func ints(b arrow.RecordBatch, col int) []int64 {
-	d := b.Column(col).Data()
-	return arrow.Int64Traits.CastFromBytes(d.Buffers()[1].Bytes())[d.Offset() : d.Offset()+d.Len()]
-}
-
-// quantile returns the q-quantile of some durations, or 0 if there are none. It sorts them.
-func quantile(of []time.Duration, q float64) time.Duration {
-	if len(of) == 0 {
-		return 0
-	}
-	slices.Sort(of)
-	return of[min(len(of)-1, int(q*float64(len(of))))]
+	return arrow.GetValues[int64](b.Column(col).Data(), 1)
 }

@@ -19,9 +19,8 @@ const (
 	wantRows        = 4096
 )
 
-// lookupWorks measures lookups of a whole batch of keys in segments. The baseline looks up one key
-// at a time. The segments come from a compaction, and are in memory or in a folder that the
-// system's page cache holds.
+// lookupBenchmarks compares batched segment lookups with single-key lookups. The segments are
+// compacted, and are in memory or in the page cache.
 func lookupWorks() []Work {
 	return []Work{
 		each("state.multiget.memory", "key", func(quick bool) (*Race, error) {
@@ -75,7 +74,7 @@ func multigets(quick bool, bucket objstore.Bucket, remove func() error) (*Race, 
 	}}, nil
 }
 
-// Wants returns the keys of random rows below n.
+// randomKeys returns the keys of count random rows below n.
 func Wants(r *rand.Rand, n int64, count int) []objstate.LookupKey {
 	wants := make([]objstate.LookupKey, count)
 	for i := range wants {

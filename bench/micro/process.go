@@ -73,7 +73,7 @@ func sumsByEntry(in *input) func() error {
 	}
 }
 
-// some returns an error if n is 0, because a round without results has done no work.
+// nonZero fails if a round produced nothing. It also keeps the compiler from eliminating the work.
 func some(n int) error {
 	if n == 0 {
 		return fmt.Errorf("the round had no output")

@@ -11,45 +11,45 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
 // Options selects what is measured.
 type Options struct {
-	Only    []string  // prefixes of the names of figures to measure; empty: all
-	Quick   bool      // fewer rounds, small state and short jobs, for tests of the benchmark itself
-	Figures io.Writer // receives the figures
-	JSON    bool      // print each figure as a line of JSON
+	JSON  bool     `help:"Print one JSON object per result."`
+	Quick bool     `help:"Use fewer rounds, less state and short jobs, as a smoke test."`
+	Only  []string `help:"Run only measurements whose names start with one of these prefixes (default: all)." placeholder:"PREFIX"`
+
+	Figures io.Writer `kong:"-"` // receives the results
 }
 
-// Work is a task that Sabot and a baseline perform. A round yields one value for each of its units.
+// Benchmark is a task that both Sabot and a baseline perform. Each round yields one value per unit.
 type Work struct {
 	Name  string
 	Units []Unit
-	Large bool                                // omitted in the quick form
-	Open  func(quick bool) (r *Race, e error) // called just before the work is measured
+	Large bool                                // skipped in a --quick run
+	Open  func(quick bool) (r *Race, e error) // called just before the first round
 }
 
-// Unit describes one figure of a Work. The name of the figure is that of the work followed by the
-// suffix.
+// Unit describes one figure of a Benchmark. The figure's name is the benchmark's name plus Suffix.
 type Unit struct {
 	Suffix string
 	Name   string
 	More   bool // higher values are better
 }
 
-// Race is a Work that is ready to run. Close removes its files and may be nil.
+// Comparison is a Benchmark that has been set up. Close releases its resources and may be nil.
 type Race struct {
 	Sabot, Baseline Side
 	Close           func() error
 }
 
-// Side performs one round of a work, and returns its measurements in the order of the work's units.
+// Side runs one round and returns its measurements in the order of Benchmark.Units.
 type Side func(context.Context) ([]float64, error)
 
-// Limits on the number of rounds: at least a few, and then more for as long as patience lasts. With
-// many short rounds, other programs hardly influence the median.
+// After minRounds, a benchmark continues until it reaches maxRounds or timeBudget. Many short
+// rounds make the median robust against background load.
 const (
 	rounds      = 7
 	quickRounds = 3
@@ -57,10 +57,10 @@ const (
 	patience    = 2 * time.Second
 )
 
-// Run measures the selected works of this package.
+// Run runs this package's benchmarks that opt selects.
 func Run(ctx context.Context, opt Options) error { return Measure(ctx, Works(), opt) }
 
-// Measure measures those of the given works that are selected.
+// Measure runs the benchmarks that opt selects and prints their figures.
 func Measure(ctx context.Context, works []Work, opt Options) error {
 	if err := opt.check(works); err != nil {
 		return err
@@ -86,7 +86,7 @@ func Measure(ctx context.Context, works []Work, opt Options) error {
 	return nil
 }
 
-// check returns an error if no figure's name starts with a given prefix.
+// check rejects prefixes that match no figure.
 func (o Options) check(works []Work) error {
 	var names []string
 	for _, w := range works {
@@ -106,7 +106,6 @@ func (o Options) wants(name string) bool {
 		func(only string) bool { return strings.HasPrefix(name, only) })
 }
 
-// names returns the names of the work's figures.
 func (w Work) names() (names []string) {
 	for _, u := range w.Units {
 		names = append(names, w.Name+u.Suffix)
@@ -114,7 +113,7 @@ func (w Work) names() (names []string) {
 	return names
 }
 
-// measure runs the two sides in turn, after a round of each that does not count.
+// measure alternates between the two sides. The first round is a warm-up.
 func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err error) {
 	r, err := w.Open(quick)
 	if err != nil {
@@ -123,12 +122,12 @@ func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err er
 	if r.Close != nil {
 		defer func() { err = errors.Join(err, r.Close()) }()
 	}
-	begun := clock.Real().Now()
+	begun := time.Now()
 	more := func(i int) bool {
 		if quick {
 			return i <= quickRounds
 		}
-		return i <= rounds || i <= mostRounds && clock.Real().Now().Sub(begun) < patience
+		return i <= rounds || i <= mostRounds && time.Since(begun) < patience
 	}
 	ours, theirs := make([][]float64, len(w.Units)), make([][]float64, len(w.Units))
 	for i := 0; more(i); i++ {
@@ -148,7 +147,7 @@ func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err er
 		}
 	}
 	for u, name := range w.names() {
-		f := Figure{Name: name, Unit: w.Units[u].Name, Value: median(ours[u]), Baseline: median(theirs[u])}
+		f := Figure{Name: name, Unit: w.Units[u].Name, Value: report.Median(ours[u]), Baseline: report.Median(theirs[u])}
 		if f.Ratio = f.Baseline / f.Value; w.Units[u].More {
 			f.Ratio = f.Value / f.Baseline
 		}
@@ -157,9 +156,8 @@ func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err er
 	return figures, nil
 }
 
-// round runs one round after a garbage collection, so that it does not pay for the garbage of
-// earlier rounds. It returns an error if state cannot be read, which a lane would handle in the
-// same way.
+// round runs one round. It collects garbage first, so that earlier rounds do not add to its cost.
+// Like a lane, it recovers storage panics as errors.
 func (s Side) round(ctx context.Context) (values []float64, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -177,28 +175,21 @@ func (s Side) round(ctx context.Context) (values []float64, err error) {
 	return s(ctx)
 }
 
-func median(of []float64) float64 {
-	slices.Sort(of)
-	return of[len(of)/2]
-}
-
-// took returns the elapsed time of f.
+// wallTime returns the elapsed time of f.
 func took(f func() error) (time.Duration, error) {
-	begun := clock.Real().Now()
+	begun := time.Now()
 	err := f()
-	return clock.Real().Now().Sub(begun), err
+	return time.Since(begun), err
 }
 
-// worked returns the CPU time of f, which must do all its work in this goroutine. Other load on the
-// machine only matters through the caches.
+// threadCPU returns the CPU time of f, which must do all its work on the calling goroutine.
 func worked(f func() error) (time.Duration, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	return between(threadTime, f)
 }
 
-// spent returns the CPU time of the process during f, for work in several goroutines. It includes
-// all other goroutines.
+// processCPU returns the CPU time of the whole process while f runs.
 func spent(f func() error) (time.Duration, error) { return between(processTime, f) }
 
 func between(now func() (time.Duration, error), f func() error) (time.Duration, error) {
@@ -210,16 +201,14 @@ func between(now func() (time.Duration, error), f func() error) (time.Duration, 
 	return ended - begun, errors.Join(err, err2)
 }
 
-// WorkedEach returns a side that calls f, which handles n items in the calling goroutine. It
-// measures nanoseconds of CPU time for each item.
+// ThreadTime measures f, which handles n items on the calling goroutine, in CPU nanoseconds per
+// item.
 func WorkedEach(n int, f func() error) Side { return perThing(worked, n, f) }
 
-// SpentEach returns a side that calls f, which handles n items in any number of goroutines. It
-// measures nanoseconds of the process's CPU time for each item.
+// ProcessTime is like ThreadTime, but includes the CPU time of all goroutines.
 func SpentEach(n int, f func() error) Side { return perThing(spent, n, f) }
 
-// TookEach returns a side that calls f, which handles n items. It measures nanoseconds of elapsed
-// time for each item.
+// WallTime is like ThreadTime, but measures elapsed time.
 func TookEach(n int, f func() error) Side { return perThing(took, n, f) }
 
 func perThing(measure func(func() error) (time.Duration, error), n int, f func() error) Side {
@@ -237,7 +226,7 @@ func Milliseconds(f func() error) Side {
 	}
 }
 
-// each returns a Work with one figure, in nanoseconds for each item.
+// nsPer returns a Benchmark with a single figure in nanoseconds per item.
 func each(name, thing string, open func(quick bool) (*Race, error)) Work {
 	return Work{Name: name, Units: []Unit{{Name: "ns/" + thing}}, Open: open}
 }

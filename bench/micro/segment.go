@@ -91,10 +91,7 @@ func decodes(codec segment.Codec) (*Race, error) {
 		return nil, err
 	}
 	flat := gather(nil, r, order.Rows)
-	want := int64(0)
-	for _, v := range r.Cols[0].Ints {
-		want += v
-	}
+	want := sumOf(r.Cols[0].Ints)
 	return &Race{
 		Sabot: WorkedEach(segmentRows, func() error {
 			rd, err := segment.OpenBytes(seg)
@@ -108,9 +105,9 @@ func decodes(codec segment.Codec) (*Race, error) {
 			}); err != nil {
 				return err
 			}
-			return same("is the sum", sum, want)
+			return same("sum", sum, want)
 		}),
-		Baseline: WorkedEach(segmentRows, func() error { return same("is the sum", sumOf(scatterOut(flat)), want) }),
+		Baseline: WorkedEach(segmentRows, func() error { return same("sum", sumOf(scatterOut(flat)), want) }),
 	}, nil
 }
 

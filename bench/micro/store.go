@@ -28,9 +28,8 @@ type pair struct{ a, b int64 }
 
 const dirtyKeys = 1_000_000
 
-// snapshots measures a snapshot in which a million keys of 16 bytes have changed, with 32 bytes of values
-// each. Stall is the time for which the lane stands still; total includes sorting and encoding. The
-// baseline clones a Go map, sorts it by key, and writes it to a buffer.
+// benchSnapshot snapshots a million dirty rows. The stall is the synchronous phase; the total adds
+// sorting and encoding. The baseline clones, sorts and serializes a Go map.
 func snapshots(bool) (*Race, error) {
 	l, err := NewLane(context.Background(), mem.New())
 	if err != nil {
@@ -96,8 +95,8 @@ const (
 	merged          = 4
 )
 
-// compactions merges four segments, of which neighbours share half of their keys. MB are those of
-// the rows read, before encoding. The baseline reads them into a Go map, which it sorts and writes.
+// benchCompaction merges four segments, each sharing half its keys with the next. Throughput counts
+// unencoded input bytes. The baseline merges through a Go map.
 func compactions(quick bool) (*Race, error) {
 	n := int64(mergedRows)
 	if quick {
@@ -158,8 +157,8 @@ const (
 	resumedQuickRows = 200_000
 )
 
-// resumes starts a lane from state in a folder, with 48 bytes for each row, and looks up the 4096
-// keys of its first batch. The baseline first reads the whole state.
+// benchResume measures the first batch of lookups after a cold start from a local bucket. The
+// baseline loads the whole state first.
 func resumes(quick bool) (*Race, error) {
 	n := int64(resumedRows)
 	if quick {

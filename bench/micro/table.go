@@ -30,14 +30,13 @@ func tableWorks() []Work {
 	return works
 }
 
-// tally is the state of a key.
 type tally struct{ n, sum int64 }
 
 var tallySchema = segment.Schema{{Name: "n", Type: int64Type}, {Name: "sum", Type: int64Type}}
 
 const (
 	upsertRows = 1 << 20 // number of rows with random keys
-	roundRows  = 1 << 16 // rows of a round; rounds take them in turn
+	roundRows  = 1 << 16 // rounds cycle through the rows
 )
 
 func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K) []byte) (*Race, error) {
@@ -48,6 +47,7 @@ func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K)
 	}
 	table := store.Keys()
 	table.Values(objstate.Spec{Name: "t", Schema: tallySchema})
+	// Insert all keys and encode the batches up front, so that rounds measure only updates.
 	all := rowkey.Column{Offsets: []int32{0}}
 	for k := range int64(keys) {
 		all.Bytes = encode(all.Bytes, keyOf(k))
@@ -100,10 +100,10 @@ func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K)
 	}, nil
 }
 
-// same returns an error if the two sides have different results.
+// expect returns an error unless got equals want.
 func same[T comparable](what string, got, want T) error {
 	if got != want {
-		return fmt.Errorf("%v %s, want %v", got, what, want)
+		return fmt.Errorf("%s: got %v, want %v", what, got, want)
 	}
 	return nil
 }

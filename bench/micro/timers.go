@@ -30,8 +30,8 @@ const (
 	timerStep  = 1_000_000   // a second between watermarks
 )
 
-// fires sets a million timers of as many keys, at random times within ten minutes, and fires them
-// as the watermark advances by seconds.
+// benchTimers sets a million timers at random times within ten minutes, and fires them in
+// one-second watermark steps. The baseline is container/heap.
 func fires(bool) (*Race, error) {
 	r := rand.New(rand.NewPCG(1, 1))
 	in := make([]timers.Timer, timerCount)
@@ -75,21 +75,17 @@ func fireAll(pop func(base.Time) bool) error {
 	return same("timers fired", n, timerCount)
 }
 
+// timerHeap implements heap.Interface.
 type timerHeap []timers.Timer
 
-// Len implements heap.Interface.
 func (h timerHeap) Len() int { return len(h) }
 
-// Less implements heap.Interface.
 func (h timerHeap) Less(i, j int) bool { return h[i].At < h[j].At }
 
-// Swap implements heap.Interface.
 func (h timerHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
-// Push implements heap.Interface.
 func (h *timerHeap) Push(x any) { *h = append(*h, x.(timers.Timer)) }
 
-// Pop implements heap.Interface.
 func (h *timerHeap) Pop() any {
 	last := len(*h) - 1
 	t := (*h)[last]
@@ -102,8 +98,8 @@ const (
 	advanced = 1 << 20
 )
 
-// combines combines the watermarks of eight inputs, which rise in turn. The baseline is a loop that
-// searches for the lowest one.
+// benchMinWatermark tracks the minimum of eight watermarks that advance round-robin. The baseline
+// is a linear scan.
 func combines(bool) (*Race, error) {
 	tracker := timers.NewTracker(inputs)
 	var plain [inputs]base.Time
@@ -115,7 +111,7 @@ func combines(bool) (*Race, error) {
 				tracker.Set(i%inputs, ours)
 			}
 			low, _ := tracker.Set(0, 0)
-			return same("is the watermark", low, ours-inputs+1)
+			return same("watermark", low, ours-inputs+1)
 		}),
 		Baseline: WorkedEach(advanced, func() error {
 			low := base.Time(0)
@@ -127,13 +123,13 @@ func combines(bool) (*Race, error) {
 					low = min(low, w)
 				}
 			}
-			return same("is the watermark", low, theirs-inputs+1)
+			return same("watermark", low, theirs-inputs+1)
 		}),
 	}, nil
 }
 
-// advances raises the watermark of an operator with open windows of a thousand keys, of which none
-// fires. The baseline compares the watermark with the end of the first window.
+// benchWindowWatermark measures a watermark that fires none of a thousand open windows. The
+// baseline is a single comparison.
 func advances(bool) (*Race, error) {
 	in, err := newInput(int64Type, 1000, 0)
 	if err != nil {
@@ -180,7 +176,7 @@ func advances(bool) (*Race, error) {
 					return err
 				}
 			}
-			return same("rows are due", fired.rows, 0)
+			return same("rows fired", fired.rows, 0)
 		}),
 		Baseline: WorkedEach(advanced, func() error {
 			due := 0
@@ -190,7 +186,7 @@ func advances(bool) (*Race, error) {
 					end = math.MaxInt64
 				}
 			}
-			return same("rows are due", due, 0)
+			return same("rows fired", due, 0)
 		}),
 	}, nil
 }

@@ -2,7 +2,7 @@ package micro
 
 import "slices"
 
-// Works returns all works, in order.
+// Benchmarks returns this package's benchmarks in output order.
 func Works() []Work {
 	return slices.Concat(tableWorks(), lookupWorks(), handleWorks(), timerWorks(), exchangeWorks(), kernelWorks(),
 		segmentWorks(), storeWorks(), jobWorks())

@@ -2,6 +2,7 @@
 package nexmark
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,31 +24,32 @@ import (
 
 // Options select the queries and how they run.
 type Options struct {
-	Program    []string // command that calls RunMeasured with its last argument
-	Queries    []string // empty: all
-	Events     amount.Count
-	Cores      int
-	Checkpoint time.Duration
-	Dir        string // folder for events, which later calls use again; empty: a temporary one
-	Profile    string // folder for CPU profiles, one for each query; empty: none
-	Unchecked  bool   // do not compare the results with those of the oracle
-	JSON       bool
-	Figures    io.Writer
+	Queries    []string      `help:"Queries to run, such as q0,q5 (default: all)." placeholder:"QUERY"`
+	Events     amount.Count  `help:"Number of events, such as 500k or 10M (default ${default})." default:"1M" placeholder:"N"`
+	Cores      int           `help:"Number of CPUs per query (default ${default})." default:"1" placeholder:"N"`
+	Checkpoint time.Duration `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Dir        string        `help:"Folder for the generated events, reused by later runs of the same size (default: a temporary folder)." placeholder:"DIR"`
+	Check      bool          `help:"Check the results against a reference implementation, which needs several GB of memory for 10M events (default: true)." default:"true" negatable:""`
+	Profile    string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each query." placeholder:"FOLDER"`
+	JSON       bool          `help:"Print one JSON object per query."`
+
+	Program []string  `kong:"-"` // command that calls RunMeasured with its last argument
+	Figures io.Writer `kong:"-"` // receives the results
 }
 
-// line has the figures of a query.
+// queryResult is one line of output.
 type line struct {
 	Query   string  `json:"query"`
 	Events  int64   `json:"events"` // of all kinds, whether or not the query reads them
 	Rate    float64 `json:"events_per_second"`
 	CPU     float64 `json:"cpu_seconds"`       // of the whole process
-	Reading float64 `json:"reading_seconds"`   // of a process that only reads the same columns
-	Correct *bool   `json:"correct,omitempty"` // none if the result was not checked
+	Reading float64 `json:"reading_seconds"`   // CPU time to read the query's columns alone
+	Correct *bool   `json:"correct,omitempty"` // nil if the result was not checked
 	figures
 }
 
-// Bench runs each query in a process of its own, compares its result with that of the oracle, and prints its
-// figures. It returns an error if a result is wrong.
+// Bench runs each query in a child process, checks its result against the oracle, and prints its
+// figures. It returns an error if any result is wrong.
 func Bench(ctx context.Context, o Options) (err error) {
 	if err := o.check(); err != nil {
 		return err
@@ -57,10 +59,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	if o.Dir == "" {
-		o.Dir = work
-	}
-	events, err := Input(ctx, o.Dir, o.Events)
+	events, err := Input(ctx, cmp.Or(o.Dir, work), o.Events)
 	if err != nil {
 		return err
 	}
@@ -68,9 +67,9 @@ func Bench(ctx context.Context, o Options) (err error) {
 		fmt.Fprintf(o.Figures, "%-5s %11s %8s %10s %8s %12s %10s %10s %10s %9s\n", "query", "events/s", "CPU s", "reading s", "result", "checkpoints",
 			"stall ms", "state MB", "memory MB", "requests")
 	}
-	// The oracle needs much memory, and its speed does not matter.
+	// The oracle needs a lot of memory, and its speed does not matter.
 	defer debug.SetGCPercent(debug.SetGCPercent(25))
-	var expected *nexmark.Events // read for the first result
+	var expected *nexmark.Events // loaded on first use
 	var wrong []error            // the other queries still run
 	for _, q := range o.Queries {
 		m := o.measured(q, events, filepath.Join(work, q))
@@ -78,7 +77,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 		if err != nil {
 			return err
 		}
-		if expected == nil && !o.Unchecked {
+		if expected == nil && o.Check {
 			if expected, err = nexmark.Read(events); err != nil {
 				return err
 			}
@@ -97,7 +96,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 	return errors.Join(wrong...)
 }
 
-// check reports all invalid options, and replaces an empty list of queries by all.
+// check reports all invalid options. Queries defaults to all queries.
 func (o *Options) check() error {
 	var bad []error
 	all := queries.Names()
@@ -115,7 +114,7 @@ func (o *Options) check() error {
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
-// measured returns a query whose files lie in the folder work.
+// request returns the child's arguments for a query whose files go under work.
 func (o Options) measured(query, events, work string) measured {
 	m := measured{
 		Params:     queries.Params{Query: query, EventsDir: events, Output: filepath.Join(work, "out")},
@@ -129,20 +128,20 @@ func (o Options) measured(query, events, work string) measured {
 	return m
 }
 
-// measure runs a query in a process of its own, and reads its input in another one.
+// measure runs a query in one child process, then scans its input in another.
 func (o Options) measure(ctx context.Context, m measured) (l line, err error) {
 	l = line{Query: m.Query, Events: int64(o.Events)}
-	if l.CPU, err = process.Spawn(ctx, o.Program, func() any { return m }, &l.figures); err != nil {
+	if l.CPU, err = process.Spawn(ctx, o.Program, m, &l.figures); err != nil {
 		return l, err
 	}
 	l.Rate = float64(o.Events) / l.Seconds
 	m.Reading, m.Profile = true, ""
-	l.Reading, err = process.Spawn(ctx, o.Program, func() any { return m }, &figures{})
+	l.Reading, err = process.Spawn(ctx, o.Program, m, &figures{})
 	return l, err
 }
 
-// check compares the result with that of the oracle, and describes how they differ. Without events it does
-// nothing.
+// check describes how the output differs from the oracle's result. It does nothing if events is
+// nil.
 func (l *line) check(events *nexmark.Events, output string) (difference string, err error) {
 	if events == nil {
 		return "", nil
@@ -151,8 +150,7 @@ func (l *line) check(events *nexmark.Events, output string) (difference string, 
 		return "", err
 	}
 	debug.FreeOSMemory() // the next query may need it
-	correct := difference == ""
-	l.Correct = &correct
+	l.Correct = new(difference == "")
 	return difference, nil
 }
 

@@ -39,6 +39,7 @@ func TestBench(t *testing.T) {
 		Checkpoint: 10 * time.Millisecond,
 		Dir:        t.TempDir(),
 		JSON:       true,
+		Check:      true,
 		Figures:    &out,
 	}
 	if err := Bench(t.Context(), o); err != nil {
@@ -63,7 +64,7 @@ func TestBench(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Queries, o.Unchecked = []string{"q2"}, true
+	o.Queries, o.Check = []string{"q2"}, false
 	if err := Bench(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/nexmarkgen"
 )
 
-// rate is the number of events per second of event time. It makes event times whole milliseconds, since
-// other systems have no finer ones.
+// rate is the number of events per second of event time. It keeps timestamps at whole milliseconds,
+// which is Flink's resolution.
 const rate = 1000
 
-// Input returns a folder below dir with so many events as Parquet files. It generates them unless an earlier
-// call has done so.
+// Input returns a folder under dir with the given number of events as Parquet files. It reuses the
+// folder if it exists.
 func Input(ctx context.Context, dir string, events amount.Count) (string, error) {
 	size, err := events.MarshalText()
 	if err != nil {
@@ -32,7 +32,7 @@ func Input(ctx context.Context, dir string, events amount.Count) (string, error)
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
 		return folder, err
 	}
-	// The folder gets its name once it is complete.
+	// Rename at the end, so that an interrupted run is never reused.
 	part := folder + ".part"
 	if err := nexmarkgen.Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part, file.Parquet); err != nil {
 		return "", fmt.Errorf("generate events in %s: %w", part, err)

@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// measured is a query that runs in a process of its own.
+// request tells a child process which query to run.
 type measured struct {
 	queries.Params
 	Bucket     string
@@ -36,13 +36,14 @@ type measured struct {
 type figures struct {
 	Seconds     float64              `json:"seconds"`
 	Checkpoints uint64               `json:"checkpoints"`
-	Stall       float64              `json:"longest_stall_ms"`  // the longest time that a lane stood still for a checkpoint
-	State       int64                `json:"state_bytes"`       // the most that a checkpoint has used in the bucket
+	Stall       float64              `json:"longest_stall_ms"`  // longest synchronous snapshot phase
+	State       int64                `json:"state_bytes"`       // size of the largest checkpoint
 	Memory      int64                `json:"peak_memory_bytes"` // of the process
-	Requests    map[metered.Op]int64 `json:"requests"`          // to the bucket, without the input and the result
+	Requests    map[metered.Op]int64 `json:"requests"`          // excludes sources and sinks
 }
 
-// RunMeasured runs the query that the last argument of Options.Program describes, and writes its figures to w.
+// RunMeasured is the entry point of the child process. It runs the JSON request in arg and writes
+// the figures to w as JSON.
 func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	var m measured
 	if err := json.Unmarshal([]byte(arg), &m); err != nil {
@@ -69,7 +70,7 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 		return f, err
 	}
 	defer func() { err = errors.Join(err, plain.Close()) }()
-	began := clock.Real().Now()
+	began := time.Now()
 	seen := &observed{requests: map[metered.Op]int64{}}
 	res, err := run.Run(ctx, queries.Job(m.Params), run.Options{
 		Memory:          memlimit.Default(),
@@ -85,7 +86,7 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	return figures{
-		Seconds:     clock.Real().Now().Sub(began).Seconds(),
+		Seconds:     time.Since(began).Seconds(),
 		Checkpoints: res.Epoch,
 		Stall:       float64(seen.stall) / float64(time.Millisecond),
 		State:       seen.state,
@@ -108,7 +109,7 @@ func (o *observed) request(c metered.Call) {
 	o.requests[c.Op]++
 }
 
-// phase gets the phases of checkpoints.
+// phase is the run.Options.OnSnapshot callback.
 func (o *observed) phase(name string, took time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -117,13 +118,13 @@ func (o *observed) phase(name string, took time.Duration) {
 	}
 }
 
-// manifests is a bucket that notes the size of the state whenever a checkpoint is committed.
+// commitObserver wraps a bucket to record the state size at each commit.
 type manifests struct {
 	objstore.Bucket
 	seen *observed
 }
 
-// Unwrap returns the bucket below.
+// Unwrap returns the underlying bucket.
 func (r manifests) Unwrap() objstore.Bucket { return r.Bucket }
 
 // PutPieces implements objstore.PieceWriter.
@@ -131,7 +132,7 @@ func (r manifests) PutPieces(ctx context.Context, key string, body objstore.Piec
 	return objstore.PutPieces(ctx, r.Bucket, key, body)
 }
 
-// PutPiecesIf implements objstore.PieceWriter. Manifests are never in pieces.
+// PutPiecesIf implements objstore.PieceWriter. Manifests never take this path.
 func (r manifests) PutPiecesIf(
 	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// read reads the columns of the events that the query uses, and does nothing with them.
+// read scans and discards the columns that the query uses.
 func (m measured) read(ctx context.Context) error {
 	p, err := queries.Job(m.Params).Plan()
 	if err != nil {
@@ -36,6 +36,7 @@ func (m measured) read(ctx context.Context) error {
 			return fmt.Errorf("describe %q: %w", n.Name, err)
 		}
 	}
+	// Binding prunes each source's unused columns.
 	graph, err := planner.Bind(p, schemas)
 	if err != nil {
 		return err

@@ -1,12 +1,10 @@
-// Command pebble runs the same state work on Sabot's state and on Pebble, in turn and in one
-// process. It prints the figures of both, with Pebble as the baseline. It is a module of its own,
-// so that Sabot does not depend on Pebble.
+// Command pebble compares Sabot's state store with Pebble on the same workloads. It is a separate
+// module, so that Sabot does not depend on Pebble.
 //
-// The state has 2,000,000 rows with keys of 16 bytes and values of 32 bytes. Sabot keeps it as a
-// lane does, in a table whose changes are written to a folder as segments at each barrier. Pebble
-// uses its newest format and its default compression, but no write-ahead log, because Sabot has
-// none either. Encoding the keys is part of the work on both sides, and so is Sabot's hashing of
-// them.
+// The state has 2,000,000 rows with 16-byte keys and 32-byte values. Sabot writes changes to a
+// local bucket at each barrier. Pebble uses its newest format and default compression, but no
+// write-ahead log, because Sabot has none either. Both sides include key encoding, and Sabot also
+// includes hashing.
 package main
 
 import (
@@ -24,9 +22,9 @@ import (
 )
 
 func main() {
-	asJSON := flag.Bool("json", false, "print JSON, one figure a line")
-	quick := flag.Bool("quick", false, "little state and few rounds: to see that it works")
-	only := flag.String("only", "", "beginnings of the names of figures to measure, with commas between them")
+	asJSON := flag.Bool("json", false, "print one JSON object per result")
+	quick := flag.Bool("quick", false, "use less state and fewer rounds, as a smoke test")
+	only := flag.String("only", "", "comma-separated name prefixes of the benchmarks to run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

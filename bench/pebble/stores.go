@@ -17,7 +17,7 @@ import (
 // batchRows is the number of rows in a batch.
 const batchRows = 8192
 
-// folder is a temporary folder with a lane and a Pebble database, as far as they have been opened.
+// folder is a temporary folder with a lane and a Pebble database. Each is nil until opened.
 type folder struct {
 	dir    string
 	bucket *file.Bucket
@@ -80,8 +80,7 @@ func options(cache int64) *pebble.Options {
 	}
 }
 
-// openDB creates an empty database. Cache is the size of its block cache in bytes, for uncompressed
-// blocks.
+// openDB creates an empty database with a block cache of the given size in bytes.
 func (f *folder) openDB(cache int64) (err error) {
 	f.db, err = pebble.Open(filepath.Join(f.dir, "pebble"), options(cache))
 	return err
@@ -130,8 +129,7 @@ func inBatches(n int64, put func(rows []int64) error) error {
 	return nil
 }
 
-// load writes n rows to both stores. The lane then has one segment, and the database compacted
-// tables.
+// load writes n rows to both stores and fully compacts them.
 func (f *folder) load(ctx context.Context, n, cache int64) error {
 	if err := errors.Join(f.openLane(ctx), f.openDB(cache)); err != nil {
 		return err

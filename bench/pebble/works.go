@@ -19,7 +19,7 @@ const (
 	stateRows = 2_000_000
 	updated   = 16 // batches in a round
 	readRows  = 4096
-	// sizes of Pebble's block cache in bytes: for all of the state, or for almost nothing of it
+	// Pebble block cache sizes that hold all of the state, and almost none of it.
 	wide, narrow = 1 << 30, 8 << 20
 )
 
@@ -31,8 +31,8 @@ func count(quick bool) int64 {
 	return stateRows
 }
 
-// stores holds filled stores by the size of Pebble's cache. Works share them, so those that write
-// must come after those that read.
+// stores holds populated stores by Pebble cache size. Benchmarks share them, so reads must run
+// before writes.
 type stores map[int64]*full
 
 func (s stores) works() []micro.Work {
@@ -97,8 +97,7 @@ type full struct {
 	r *rand.Rand
 }
 
-// on returns a function that opens a race on the filled stores with the given size of Pebble's
-// cache.
+// on adapts a benchmark to the stores with the given cache size, populating them on first use.
 func (s stores) on(cache int64, race func(*full) (*micro.Race, error)) func(bool) (*micro.Race, error) {
 	return func(quick bool) (*micro.Race, error) {
 		if s[cache] == nil {
@@ -124,8 +123,8 @@ func (f *full) random(n int) []int64 {
 	return rows
 }
 
-// updates gives new values to random rows, in batches. Each store decides itself when it writes to
-// the folder. The CPU time includes Pebble's flushes and compactions in other goroutines.
+// updates overwrites random rows in batches. Pebble's CPU time includes its background flushes and
+// compactions.
 func updates(f *full) (*micro.Race, error) {
 	side := func(each func(int, func() error) micro.Side, put func(rows []int64) error) micro.Side {
 		return func(ctx context.Context) ([]float64, error) {
@@ -162,8 +161,8 @@ func all(found int, err error) error {
 	return err
 }
 
-// memoryReads reads rows from the lane's table and from Pebble's cache: one by one, or a batch
-// together, which Pebble reads in the order of keys.
+// memoryReads reads from the lane's table and from Pebble's block cache. If sorted is set, Pebble
+// uses one iterator per batch instead of point lookups.
 func memoryReads(sorted bool) func(*full) (*micro.Race, error) {
 	return func(f *full) (*micro.Race, error) {
 		return &micro.Race{Sabot: f.reads(func(rows []int64) (found int, err error) {
@@ -181,8 +180,7 @@ func memoryReads(sorted bool) func(*full) (*micro.Race, error) {
 	}
 }
 
-// folderReads reads rows from the lane's segments and from Pebble's tables, which the system's page
-// cache holds.
+// folderReads reads from segments and sstables in the page cache.
 func folderReads(sorted bool) func(*full) (*micro.Race, error) {
 	return func(f *full) (*micro.Race, error) {
 		l, err := f.lane.Resume()
@@ -221,8 +219,7 @@ func wants(rows []int64) []objstate.LookupKey {
 	return out
 }
 
-// read reads rows from a database: one by one in the given order, or with one iterator in the order
-// of keys.
+// read looks up rows with Get or, if sorted is set, with one iterator in key order.
 func read(db *pebble.DB, rows []int64, sorted bool) (found int, err error) {
 	keys := make([][]byte, len(rows))
 	for i, n := range rows {
@@ -280,8 +277,7 @@ func checkpoints(f *full) (*micro.Race, error) {
 	}, nil
 }
 
-// restores opens a store with the state that another one has written, and looks up the rows of a
-// batch in the order of keys.
+// restores measures opening a checkpoint and looking up the first batch of keys.
 func restores(f *full) (*micro.Race, error) {
 	dir, err := f.checkpoint()
 	if err != nil {

@@ -1,5 +1,4 @@
-// Package process runs measurements in processes of their own, so that their memory and processor time are
-// those of the measurement alone.
+// Package process runs a measurement in a child process, to isolate its memory use and CPU time.
 package process
 
 import (
@@ -16,19 +15,18 @@ import (
 	"strings"
 )
 
-// Spawn runs the program with an argument, encoded as JSON, and decodes its output into result. It calls
-// argument just before the start, so that the argument may contain the start time. It returns the CPU
-// seconds of the process.
-func Spawn(ctx context.Context, program []string, argument func() any, result any) (cpu float64, err error) {
-	var out, complaint bytes.Buffer
-	arg, err := json.Marshal(argument())
+// Spawn runs program with a JSON-encoded argument and decodes its standard output into result. It
+// returns the child's CPU time in seconds.
+func Spawn(ctx context.Context, program []string, argument, result any) (cpu float64, err error) {
+	var out, stderr bytes.Buffer
+	arg, err := json.Marshal(argument)
 	if err != nil {
 		return 0, err
 	}
 	cmd := exec.CommandContext(ctx, program[0], append(slices.Clone(program[1:]), string(arg))...)
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return 0, fmt.Errorf("run the job: %w: %s", err, bytes.TrimSpace(complaint.Bytes()))
+		return 0, fmt.Errorf("run the job: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	if err := json.Unmarshal(out.Bytes(), result); err != nil {
 		return 0, fmt.Errorf("decode the output of the job: %w", err)
@@ -54,8 +52,7 @@ func Profiled(path string, f func() error) error {
 	return errors.Join(err, file.Close())
 }
 
-// MostMemory returns the peak memory use of this process in bytes, or 0 on systems that do not
-// report it.
+// PeakRSS returns this process's peak resident set size in bytes, or 0 outside Linux.
 func MostMemory() int64 {
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {

@@ -11,43 +11,32 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/buckets"
 	"github.com/sabot-stream/sabot/bench/process"
+	"github.com/sabot-stream/sabot/bench/report"
 )
 
-// Options selects what is measured.
+// Options configures Bench and BenchSettings.
 type Options struct {
-	Program []string // command that runs a Case, given as JSON in its last argument, and prints its Result as JSON
+	Program []string // command that calls RunCase with its last argument
 	Keys    int64
 	Rows    int64 // rows of each run
-	Memory  int64 // memory limit in bytes of the runs that have one
+	Memory  int64 // limit for the constrained runs, in bytes
 	Every   time.Duration
 	Figures io.Writer
 	JSON    bool
-	Folder  string // folder for buckets; empty: a temporary one
 	Profile string // folder for profiles of the runs; empty: none
 }
 
-// Figure is one measurement.
-type Figure struct {
-	Name  string  `json:"name"`
-	Unit  string  `json:"unit"`
-	Value float64 `json:"value"`
-}
-
-// Bench measures a job with and without a memory limit, and with uniform and Zipf-distributed keys.
-// It prints the throughput, the memory use of the processes, and the time to the first output after
-// a start.
+// Bench measures throughput, peak memory and the time to first output after a restart. It runs with
+// and without a memory limit, and with uniform and Zipf-distributed keys.
 func Bench(ctx context.Context, o Options) error {
 	if err := o.validate(); err != nil {
 		return err
 	}
-	dir := o.Folder
-	if dir == "" {
-		var err error
-		if dir, err = os.MkdirTemp("", "sabot-state-"); err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
+	dir, err := os.MkdirTemp("", "sabot-bench")
+	if err != nil {
+		return err
 	}
+	defer os.RemoveAll(dir)
 	o.say("keys", "keys", float64(o.Keys))
 	for _, dist := range []Distribution{Zipf, Uniform} {
 		var rates [2]float64
@@ -73,32 +62,31 @@ func Bench(ctx context.Context, o Options) error {
 			}
 			rates[i] = float64(r.Rows) / r.Seconds
 			o.say(name+": throughput", "rows/s", rates[i])
-			o.say(name+": most memory", "bytes", float64(r.RSS))
+			o.say(name+": peak RSS", "bytes", float64(r.RSS))
 			if memory > 0 {
-				o.say(name+": most memory of what it may take", "share", float64(r.RSS)/float64(memory))
+				o.say(name+": peak RSS relative to the limit", "ratio", float64(r.RSS)/float64(memory))
 			}
 			if err := o.again(ctx, name, c); err != nil {
 				return err
 			}
 		}
-		o.say(string(dist)+": throughput of that in memory", "share", rates[1]/rates[0])
+		o.say(string(dist)+": throughput relative to in-memory state", "ratio", rates[1]/rates[0])
 	}
 	return nil
 }
 
-// validate returns an error for options that cannot be measured. Numbers must be even, because both
-// splits deliver the same number of keys and rows.
+// validate checks that the keys and rows can be divided evenly between the splits.
 func (o Options) validate() error {
 	if o.Keys < splits || o.Rows < splits || o.Keys%splits != 0 || o.Rows%splits != 0 {
-		return fmt.Errorf("%d keys and %d rows: both must be even, and not 0", o.Keys, o.Rows)
+		return fmt.Errorf("%d keys and %d rows: both must be positive and even", o.Keys, o.Rows)
 	}
 	if o.Memory <= 0 || o.Every <= 0 {
-		return fmt.Errorf("memory of %d bytes and a checkpoint each %s: both must be above 0", o.Memory, o.Every)
+		return fmt.Errorf("memory limit %d and checkpoint interval %s: both must be positive", o.Memory, o.Every)
 	}
 	return nil
 }
 
-// again starts a case once more, for a few rows.
+// restart reports the size of the state that a case has left, and the time to first output from it.
 func (o Options) again(ctx context.Context, name string, c Case) error {
 	size, err := buckets.SizeOf(c.Bucket)
 	if err != nil {
@@ -115,35 +103,27 @@ func (o Options) again(ctx context.Context, name string, c Case) error {
 	return os.RemoveAll(c.Bucket)
 }
 
-// fewRows is the number of rows that are enough for a first output.
+// fewRows is enough input to produce an output row.
 const fewRows = 100_000
 
-func (o Options) say(name, unit string, value float64) { say(o.Figures, o.JSON, name, unit, value) }
-
-// say prints one figure.
-func say(w io.Writer, asJSON bool, name, unit string, value float64) {
-	if asJSON {
-		b, _ := json.Marshal(Figure{name, unit, value}) // a struct of strings and a number can always be encoded
-		fmt.Fprintf(w, "%s\n", b)
-		return
-	}
-	fmt.Fprintf(w, "%-70s %14.6g %s\n", name, value, unit)
+func (o Options) say(name, unit string, value float64) {
+	_ = report.Print(o.Figures, o.JSON, name, unit, value) // a lost line must not abort a long run
 }
 
-// argument is the argument of a measured process: one of the cases.
+// argument is the request to a child process. Exactly one field is set.
 type argument struct {
 	Little *Case      `json:",omitempty"`
 	Large  *LargeCase `json:",omitempty"`
 }
 
-// run runs a case in its own process, so that the memory use is that of the case alone.
+// run runs a case in a child process.
 func (o Options) run(ctx context.Context, c Case) (r Result, err error) {
-	r.CPU, err = process.Spawn(ctx, o.Program, func() any { return argument{Little: &c} }, &r)
+	r.CPU, err = process.Spawn(ctx, o.Program, argument{Little: &c}, &r)
 	return r, err
 }
 
-// RunCase runs the case that the last argument of Options.Program describes, and writes the result
-// to w.
+// RunCase is the entry point of the child process. It runs the JSON case in arg and writes the
+// result to w as JSON.
 func RunCase(ctx context.Context, arg string, w io.Writer) error {
 	var a argument
 	if err := json.Unmarshal([]byte(arg), &a); err != nil {

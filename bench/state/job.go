@@ -1,12 +1,8 @@
-// Package state measures jobs with much keyed state.
+// Package state measures jobs with large keyed state. [Bench] covers state that exceeds memory,
+// [BenchSettings] the effect of tuning, and [BenchLarge] recovery and checkpoint times by state
+// size.
 //
-//	Bench          jobs whose state is larger than their memory limit: throughput, memory use,
-//	               and the time to the first output after a start
-//	BenchSettings  the influence of the checkpoint interval, the number of partitions and a TTL
-//	BenchLarge     jobs with little and with very much state: the time and the requests until the
-//	               first output after a start, and the duration of checkpoints
-//
-// Each measured job runs in a process of its own, so that its memory is that of the job alone.
+// Each job runs in a child process. It first loads every key once, and then reads random keys.
 package state
 
 import (
@@ -29,7 +25,7 @@ import (
 type Case struct {
 	Bucket     string
 	Keys       int64 // number of keys, each with about 100 bytes of state
-	Rows       int64 // rows to read after each key has occurred once
+	Rows       int64 // rows to read after the load phase
 	Dist       Distribution
 	Memory     int64 // memory limit of the process in bytes; 0: none
 	Checkpoint time.Duration
@@ -40,12 +36,12 @@ type Case struct {
 
 // Result holds the measurements of a run.
 type Result struct {
-	Seconds float64 // seconds from the time when each key had occurred until the last row was committed
+	Seconds float64 // from the end of the load phase to the last commit
 	Rows    int64   // rows committed in that time
 	First   float64 // seconds from the start of the process to its first output; 0: no output
 	RSS     int64   // peak memory use of the process in bytes
 	Written Sum     // objects written since the start of the process
-	CPU     float64 // CPU seconds of the process, if the run had its own
+	CPU     float64 // CPU seconds; set only for a child process
 }
 
 type event struct{ Key, Value int64 }
@@ -84,8 +80,7 @@ func (c Case) job(mark *progress, first func()) *sabot.Job {
 	return job
 }
 
-// Run runs a case in this process until all rows are committed. Without rows it ends when each key
-// has occurred once.
+// Run runs a case in this process until all its rows are committed.
 func Run(ctx context.Context, c Case) (r Result, err error) {
 	began := time.Now()
 	var mark progress
@@ -98,6 +93,7 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	defer func() { err = errors.Join(err, bucket.Close()) }()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	// The source is unbounded, so cancel the job after the last commit.
 	watched := make(chan int64, 1)
 	go func() { watched <- mark.watch(ctx, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(ctx, c.job(&mark, func() { first.CompareAndSwap(0, int64(time.Since(began))) }),
@@ -112,7 +108,7 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	stop()
 	end := <-watched
 	if err != nil && !errors.Is(err, context.Canceled) {
-		return Result{}, fmt.Errorf("the job of %d keys: %w", c.Keys, err)
+		return Result{}, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
 	r = Result{Rows: min(c.Rows, mark.given.Load()), First: time.Duration(first.Load()).Seconds(), RSS: process.MostMemory()}
 	if b := mark.filled.Load(); b != 0 && end != 0 {

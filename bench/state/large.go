@@ -12,20 +12,19 @@ import (
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/metered"
 	"github.com/sabot-stream/sabot/run"
 )
 
-// LargeCase describes one run of a job with much state for each key.
+// LargeCase describes one run of a job with large values.
 type LargeCase struct {
 	Bucket     string
 	Keys       int64
-	Value      int   // bytes of state for each key, which do not compress
-	Rows       int64 // rows to read after each key has occurred once
-	AtOnce     int64 // rows that a split returns in one read; 0: as many as the engine takes
-	Burst      int64 // number of rows after which the source waits until all are committed; 0: it does not wait
+	Value      int   // incompressible bytes of state per key
+	Rows       int64 // rows to read after the load phase
+	AtOnce     int64 // maximum rows per read; 0: the engine's batch size
+	Burst      int64 // the source waits for a commit after this many rows; 0: never
 	Memory     int64 // memory limit of the process in bytes; 0: none
 	Checkpoint time.Duration
 	Latency    time.Duration // additional latency of each request
@@ -45,14 +44,13 @@ type LargeResult struct {
 	RSS       int64
 }
 
-// Sum counts requests and their bytes. All sums of a LargeResult are those before the first output
-// row.
+// Sum counts requests and their bytes. In a LargeResult, it covers the time until the first output.
 type Sum struct{ N, Bytes int64 }
 
 // Snapshot holds the durations of a checkpoint that covers a whole burst.
 type Snapshot struct {
-	Stall  float64            // seconds for which the most affected lane stood still
-	Commit float64            // seconds from the barrier until the sources were told of the commit
+	Stall  float64            // longest lane stall in seconds
+	Commit float64            // seconds from the barrier to the commit notification
 	Stages map[string]float64 // durations of the phases of Commit by name
 }
 
@@ -64,7 +62,7 @@ type state struct {
 	Count int64
 }
 
-// kept returns the bytes that are kept for a key after its n-th row.
+// payload fills buf with the value that a key stores after its nth row.
 func kept(buf []byte, key, n int64) []byte {
 	x := uint64(key)*0x9e3779b97f4a7c15 + uint64(n)
 	for i := range buf {
@@ -76,9 +74,8 @@ func kept(buf []byte, key, n int64) []byte {
 	return buf
 }
 
-// job returns a job that counts the rows of each key, and keeps bytes that depend on key and count.
-// With each row it checks that the stored bytes are the expected ones. It passes on all rows of a
-// key but the first, so that every output needs state.
+// job builds a job that verifies and replaces a key's payload on every row. It emits nothing for a
+// key's first row, so any output proves that state was read.
 func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 	job := sabot.NewJob(largeJob)
 	events := job.Source("events", keyed{
@@ -95,7 +92,7 @@ func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 		p.OnRow(func(e event) error {
 			n, _ := count.Get()
 			if was, ok := bytes.Get(); ok && was != string(kept(buf, e.Key, n)) {
-				return fmt.Errorf("the stored bytes of key %d differ from those written at its row %d", e.Key, n)
+				return fmt.Errorf("key %d has the wrong payload after %d rows", e.Key, n)
 			}
 			count.Put(n + 1)
 			bytes.Put(string(kept(buf, e.Key, n+1)))
@@ -154,15 +151,14 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 			FailOnBadRecord: true,
 			OnSnapshot:      snapshots.stage,
 		})
-	// The source has no end, so the watcher cancels the run once all rows are committed. That is no
-	// error.
+	// The source is unbounded, so cancellation by the watcher is the normal end.
 	stop()
 	<-watched
 	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
 		err = nil
 	}
 	if err != nil {
-		return r, fmt.Errorf("the job of %d keys: %w", c.Keys, err)
+		return r, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
 	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.MostMemory(), snapshots.whole
 	if at := first.at.Load(); at != 0 {
@@ -187,7 +183,7 @@ func (o *onceAt) now(do func()) {
 		if do != nil {
 			do()
 		}
-		o.at.Store(clock.Real().Now().UnixNano())
+		o.at.Store(time.Now().UnixNano())
 	})
 }
 
@@ -216,7 +212,7 @@ func (l *snapshotLog) stage(name string, took time.Duration) {
 	switch name {
 	case "align": // the first phase
 		l.begun++
-		l.now, l.barrier = Snapshot{Stages: map[string]float64{}}, clock.Real().Now().Add(-took)
+		l.now, l.barrier = Snapshot{Stages: map[string]float64{}}, time.Now().Add(-took)
 	case "freeze":
 		l.now.Stall = took.Seconds()
 		return
@@ -224,12 +220,12 @@ func (l *snapshotLog) stage(name string, took time.Duration) {
 	l.now.Stages[name] = took.Seconds()
 }
 
-// committed records that a burst is committed. Given is the number of rows delivered up to its end.
+// committed records the commit of a burst. delivered is the total row count at its end.
 func (l *snapshotLog) committed(given, burst int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.begun == 1 && given-l.given == burst { // otherwise it took several snapshots, or began before this run
-		l.now.Commit = clock.Real().Now().Sub(l.barrier).Seconds()
+		l.now.Commit = time.Since(l.barrier).Seconds()
 		l.whole = append(l.whole, l.now)
 	}
 	l.begun, l.given = 0, given

@@ -14,18 +14,19 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/buckets"
 	"github.com/sabot-stream/sabot/bench/process"
+	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/metered"
 )
 
-// LargeOptions selects the measurements of jobs with much state.
+// LargeOptions configures BenchLarge.
 type LargeOptions struct {
 	Program   []string // see Options
 	Sizes     []int64  // sizes of state to measure, in bytes of values
 	Value     int      // bytes of state for each key
 	Starts    int      // number of starts for each size; figures are their medians
-	Rows      int      // rows that a split returns in one read after a start; 0: as many as the engine takes
+	Rows      int      // maximum rows per read after a restart; 0: the engine's batch size
 	Memory    int64    // memory limit of the job, except for the measured starts; 0: none
 	Every     time.Duration
 	Snapshots int           // number of checkpoints to measure with the largest state; 0: none
@@ -35,18 +36,18 @@ type LargeOptions struct {
 	Profile   string        // folder for profiles of the starts; empty: none
 	Figures   io.Writer
 	JSON      bool
-	Told      func(format string, args ...any) // receives messages about the progress
+	Told      func(format string, args ...any) // reports progress
 }
 
-// dirty is the number of keys for each key that has changed in a measured checkpoint.
+// One in dirtyRatio keys changes in each measured checkpoint.
 const dirty = 100
 
 // betweenSnapshots is the interval between the measured checkpoints. A burst must be read within it.
 const betweenSnapshots = 8 * time.Second
 
-// BenchLarge measures, by size of the state, how soon a job has output that needs its state after a
-// start, and which requests it makes before that. It also measures the duration of checkpoints, and
-// for how long they stop the job, when a hundredth of the keys has changed.
+// BenchLarge measures, for each state size, the time and the requests from a restart to the first
+// output. With the largest size, it also measures the duration and stall of incremental
+// checkpoints.
 func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 	if err := o.validate(); err != nil {
 		return err
@@ -100,13 +101,15 @@ func (o LargeOptions) validate() error {
 
 // size creates a state of one size and measures it.
 func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, last bool) error {
-	o.Told("making the state of %s: %d keys of %d bytes", name, c.Keys, c.Value)
+	o.Told("loading %s of state: %d keys of %d bytes", name, c.Keys, c.Value)
 	made, err := o.run(ctx, c)
 	if err != nil {
 		return err
 	}
-	say := func(what, unit string, v float64) { say(o.Figures, o.JSON, name+": "+what, unit, v) }
-	say("most memory of who made it", "bytes", float64(made.RSS))
+	say := func(what, unit string, v float64) {
+		Options{Figures: o.Figures, JSON: o.JSON}.say(name+": "+what, unit, v)
+	}
+	say("peak RSS while loading", "bytes", float64(made.RSS))
 	has, err := stored(ctx, c.Bucket)
 	if err != nil {
 		return err
@@ -115,7 +118,7 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	say("state in the bucket", "bytes", float64(has.bytes))
 	say("segments", "segments", float64(has.segments))
 	say("objects", "objects", float64(has.objects))
-	// Each start resumes from the state that the previous one has left, and reads some more rows.
+	// Each restart resumes the previous state and reads a few more rows.
 	var all []LargeResult
 	for i := range o.Starts {
 		o.Told("start %d of %d", i+1, o.Starts)
@@ -142,8 +145,8 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	}{{"first output after a start", func(r LargeResult) float64 { return r.Output }},
 		{"first committed output after a start", func(r LargeResult) float64 { return r.Committed }}} {
 		values := values(all, f.of)
-		say(f.what, "s", values[len(values)/2])
-		say(f.what+", slowest", "s", values[len(values)-1])
+		say(f.what, "s", report.Median(values))
+		say(f.what+", slowest", "s", slices.Max(values))
 	}
 	// Checkpoints come last, because they change the state that the starts are measured with.
 	o.requests(all, say)
@@ -158,7 +161,7 @@ const startRows = 20_000
 
 // requests prints the requests before the first output.
 func (o LargeOptions) requests(all []LargeResult, say func(what, unit string, v float64)) {
-	middle := func(of func(LargeResult) float64) float64 { v := values(all, of); return v[len(v)/2] }
+	middle := func(of func(LargeResult) float64) float64 { return report.Median(values(all, of)) }
 	for _, op := range metered.Ops {
 		if n := middle(func(r LargeResult) float64 { return float64(r.Calls[op].N) }); n > 0 {
 			say("before the first output, "+string(op), "requests", n)
@@ -166,7 +169,7 @@ func (o LargeOptions) requests(all []LargeResult, say func(what, unit string, v 
 				middle(func(r LargeResult) float64 { return float64(r.Calls[op].Bytes) }))
 		}
 	}
-	say("before the first output, requests one after another", "requests",
+	say("before the first output, sequential requests", "requests",
 		middle(func(r LargeResult) float64 { return float64(r.Chain) }))
 	if n := middle(func(r LargeResult) float64 { return float64(r.Reads.N) }); n > 0 {
 		say("before the first output, reads of open files", "reads", n)
@@ -179,7 +182,6 @@ func values(all []LargeResult, of func(LargeResult) float64) (v []float64) {
 	for _, r := range all {
 		v = append(v, of(r))
 	}
-	slices.Sort(v)
 	return v
 }
 
@@ -190,7 +192,7 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, say func(what,
 	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Snapshots)*c.Burst
 	c.Checkpoint, c.Latency = betweenSnapshots, o.Latency
 	if o.Profile != "" {
-		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("cuts-%d.pprof", c.Keys))
+		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("snapshots-%d.pprof", c.Keys))
 	}
 	o.Told("checkpoints of %d rows", c.Burst)
 	r, err := o.run(ctx, c)
@@ -207,27 +209,25 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, say func(what,
 	worst := slices.MaxFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
 	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
 	middle := r.Snapshots[len(r.Snapshots)/2]
-	say("checkpoints of a hundredth of the keys", "checkpoints", float64(len(r.Snapshots)))
-	say("from the barrier until it is committed", "s", middle.Commit)
-	say("from the barrier until it is committed, slowest", "s", worst.Commit)
+	say("checkpoints with 1% of the keys changed", "checkpoints", float64(len(r.Snapshots)))
+	say("barrier to commit", "s", middle.Commit)
+	say("barrier to commit, slowest", "s", worst.Commit)
 	for _, stage := range []string{"align", "encode", "upload"} {
-		say("of that, "+stage, "s", middle.Stages[stage])
+		say("phase "+stage, "s", middle.Stages[stage])
 	}
 	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Stall, b.Stall) })
-	say("of that, a lane stands still", "s", r.Snapshots[len(r.Snapshots)/2].Stall)
-	say("of that, a lane stands still, longest", "s", r.Snapshots[len(r.Snapshots)-1].Stall)
+	say("lane stall", "s", r.Snapshots[len(r.Snapshots)/2].Stall)
+	say("lane stall, longest", "s", r.Snapshots[len(r.Snapshots)-1].Stall)
 	return nil
 }
 
 func (o LargeOptions) run(ctx context.Context, c LargeCase) (r LargeResult, err error) {
-	_, err = process.Spawn(ctx, o.Program, func() any {
-		c.Began = time.Now().UnixNano()
-		return argument{Large: &c}
-	}, &r)
+	c.Began = time.Now().UnixNano()
+	_, err = process.Spawn(ctx, o.Program, argument{Large: &c}, &r)
 	return r, err
 }
 
-// holding describes the contents of a job's newest checkpoint.
+// checkpointStats describes a job's latest checkpoint.
 type holding struct {
 	segments, objects int
 	bytes             int64

@@ -47,7 +47,7 @@ func (r *requests) note(c metered.Call) {
 	r.ended = append(r.ended, request{c.Op, c.Bytes, c.Began, c.Began.Add(c.Took)})
 }
 
-// until returns the calls that had ended at the given time, in order of their ends.
+// until returns the calls that had completed by the given time, in completion order.
 func (r *requests) until(at time.Time) []request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,15 +56,12 @@ func (r *requests) until(at time.Time) []request {
 	return out
 }
 
-// chain returns the length of the longest chain of requests in which each started after the
-// previous one had ended. Requests that depend on each other form such a chain, so this is an upper
-// limit of dependent requests.
-//
-// Lists, deletes and writes of packs do not count, because a start does not wait for them. The
-// given requests must be in order of their ends.
+// chain returns the longest sequence of non-overlapping requests, an upper bound on the critical
+// path. The requests must be in completion order. Lists, deletes and pack uploads are excluded,
+// because startup does not wait for them.
 func chain(of []request) (n int) {
 	last := time.Time{}
-	for _, q := range of { // always take the request that ends first, which leaves the most room for others
+	for _, q := range of { // greedy interval scheduling
 		if aside := q.op == metered.List || q.op == metered.Delete || q.op == metered.Put; !aside &&
 			!q.began.Before(last) {
 			n, last = n+1, q.ended
@@ -128,7 +125,7 @@ type opened struct {
 	log   *requests
 }
 
-// Unwrap returns the bucket below.
+// Unwrap returns the underlying bucket.
 func (o opened) Unwrap() objstore.Bucket { return o.Bucket }
 
 // OpenObject implements objstore.Opener.

@@ -2,40 +2,36 @@ package state
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/bench/buckets"
 )
 
-// BenchSettings measures the influence of the checkpoint interval, the number of partitions and a
-// TTL. Each setting is changed on its own. The starting point is a checkpoint every second, the
-// default number of partitions and no TTL. No run has a memory limit.
+// BenchSettings varies the checkpoint interval, the partition count and the TTL, one at a time. The
+// baseline has one checkpoint per second, the default partition count and no TTL. No run has a
+// memory limit.
 func BenchSettings(ctx context.Context, o Options) (err error) {
 	if o.Keys < splits || o.Rows < splits || o.Keys%splits != 0 || o.Rows%splits != 0 {
-		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%d keys and %d rows: both must be even, and not 0", o.Keys,
+		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%d keys and %d rows: both must be positive and even", o.Keys,
 			o.Rows))
 	}
-	dir := o.Folder
-	if dir == "" {
-		if dir, err = os.MkdirTemp("", "sabot-settings-"); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	dir, err := os.MkdirTemp("", "sabot-bench")
+	if err != nil {
+		return err
 	}
+	defer os.RemoveAll(dir)
 	plain := Case{Keys: o.Keys, Rows: o.Rows, Dist: Zipf, Checkpoint: time.Second}
 	type setting struct {
 		name   string
 		change func(*Case)
 	}
-	settings := []setting{{"as it is", func(*Case) {}}}
+	settings := []setting{{"baseline", func(*Case) {}}}
 	for _, d := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 3 * time.Second,
 		10 * time.Second} {
-		settings = append(settings, setting{fmt.Sprint("a checkpoint each ", d), func(c *Case) { c.Checkpoint = d }})
+		settings = append(settings, setting{fmt.Sprint("checkpoint interval ", d), func(c *Case) { c.Checkpoint = d }})
 	}
 	for _, n := range []int{2, 32, 256} {
 		settings = append(settings, setting{fmt.Sprint(n, " partitions"), func(c *Case) { c.Partitions = n }})
@@ -54,27 +50,16 @@ func BenchSettings(ctx context.Context, o Options) (err error) {
 	return nil
 }
 
-// setting measures a case, and a start from the state that it leaves.
+// setting measures a case and a restart from its state.
 func (o Options) setting(ctx context.Context, name string, c Case) error {
 	r, err := o.run(ctx, c)
 	if err != nil {
 		return err
 	}
-	size, err := buckets.SizeOf(c.Bucket)
-	if err != nil {
-		return err
-	}
-	c.Rows += fewRows
-	again, err := o.run(ctx, c)
-	if err != nil {
-		return err
-	}
 	o.say(name+": throughput", "rows/s", float64(r.Rows)/r.Seconds)
-	o.say(name+": processors' time for a row", "ns", 1e9*r.CPU/float64(o.Keys+o.Rows))
-	o.say(name+": most memory", "bytes", float64(r.RSS))
+	o.say(name+": CPU time per row", "ns", 1e9*r.CPU/float64(o.Keys+o.Rows))
+	o.say(name+": peak RSS", "bytes", float64(r.RSS))
 	o.say(name+": objects written", "objects", float64(r.Written.N))
 	o.say(name+": bytes written", "bytes", float64(r.Written.Bytes))
-	o.say(name+": state in the bucket", "bytes", float64(size))
-	o.say(name+": first output after a start", "s", again.First)
-	return os.RemoveAll(c.Bucket)
+	return o.again(ctx, name, c)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Distribution is the distribution of keys after each key has occurred once.
+// Distribution is the key distribution after the load phase.
 type Distribution string
 
 // The distributions.
@@ -25,29 +25,26 @@ const (
 	Zipf    Distribution = "zipf" // the frequency of the key of rank r is proportional to 1/r
 )
 
-// splits is the number of splits of the source: one for each processor of the machine for which the
-// goals are defined.
+// splits is the source's split count: one per CPU of the reference machine.
 const splits = 2
 
-// keyed is a source of rows with a key and a value. It first delivers each key once, in ascending
-// order, and then the requested number of rows by the distribution. It delivers the same rows each
-// time. The input does not end: after the last row there is just nothing more to read.
+// generator is a deterministic key-value source. Its load phase emits each key once, and later rows
+// follow dist. After the last row it goes idle instead of ending.
 type keyed struct {
 	keys  int64 // number of keys; a multiple of splits
-	rows  int64 // rows after each key has occurred, in all splits together
-	most  int64 // maximum number of rows in a read; 0: as many as the engine takes
-	burst int64 // number of rows after which the source waits until all are committed; 0: it does not wait
+	rows  int64 // rows after the load phase, over all splits
+	most  int64 // maximum rows per read; 0: the engine's batch size
+	burst int64 // wait for a commit after this many rows; 0: never
 	dist  Distribution
 	mark  *progress
 }
 
-// progress counts the rows that the source has delivered, and those that are committed. It is safe
-// for concurrent use.
+// progress counts delivered and committed rows. It is safe for concurrent use.
 type progress struct {
 	given     atomic.Int64 // rows
 	committed [splits]atomic.Int64
 	before    atomic.Int64 // rows delivered before this run
-	filled    atomic.Int64 // time at which each key had occurred, in ns
+	filled    atomic.Int64 // end of the load phase in Unix nanoseconds
 	burst     func()       // called when a burst is committed; may be nil
 }
 
@@ -62,8 +59,8 @@ func (p *progress) done() (n int64) {
 // all reports whether all delivered rows are committed.
 func (p *progress) all() bool { return p.done() == p.before.Load()+p.given.Load() }
 
-// watch calls stop when the given number of rows is committed. It returns the time of that in ns,
-// or 0 if it did not happen.
+// watch calls stop once the given number of rows is committed. It returns that time in Unix
+// nanoseconds, or 0 if ctx is canceled first.
 func (p *progress) watch(ctx context.Context, rows int64, stop func()) int64 {
 	defer stop()
 	for ctx.Err() == nil {
@@ -111,7 +108,7 @@ type reader struct {
 	most  int64
 }
 
-// mix distributes a number over all 64 bits.
+// mix is the splitmix64 finalizer.
 func mix(x uint64) uint64 {
 	x ^= x >> 30
 	x *= 0xbf58476d1ce4e5b9
@@ -120,8 +117,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// key returns the key of a row of the split. It scatters ranks over the keys, so that frequent keys
-// are not neighbours.
+// key returns a row's key. Ranks are hashed, so that hot keys are not adjacent.
 func (r *reader) key(row int64) int64 {
 	own := r.s.keys / splits
 	if row < own {

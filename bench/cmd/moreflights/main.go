@@ -1,8 +1,8 @@
-// Command moreflights writes a burst of input for `make cluster`: the flights in testdata, repeated and
-// spread over enough files for several workers. Each burst begins where the one before it ends.
+// Command moreflights generates a burst of input for `make cluster` by repeating the ten days of
+// flights in testdata. Each burst continues in event time where the previous burst ended.
 //
-// Each file holds every 16th flight. All files therefore span the same time, and no reader has to
-// wait for another. The original ten days are repeated one after the other.
+// Rows are distributed round-robin over 16 files. All files therefore span the same time range, and
+// watermark alignment stalls no reader.
 package main
 
 import (
@@ -115,8 +115,8 @@ func write(path string, flights arrow.RecordBatch, n, burst int) error {
 	return w.Close()
 }
 
-// every appends every 16th value of a column, starting with value n. Timestamps are shifted by
-// later.
+// appendStrided appends every 16th value of a column, starting at index n. It adds shift to
+// timestamps.
 func every(to array.Builder, col arrow.Array, n int, later arrow.Timestamp) {
 	for i := n; i < col.Len(); i += files {
 		if col.IsNull(i) {

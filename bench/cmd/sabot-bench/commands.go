@@ -11,49 +11,25 @@ import (
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/merges"
 	"github.com/sabot-stream/sabot/bench/micro"
+	"github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/bench/state"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
 
-// clusterFlags select the bucket and the form of the results.
-type clusterFlags struct {
-	Bucket  string `help:"Empty bucket to use: a folder or URL (default: a temporary folder)." placeholder:"URL"`
-	MinIO   string `name:"minio" help:"MinIO binary to start and to use as the bucket." placeholder:"PATH"`
-	JSON    bool   `help:"Print one JSON object per result."`
-	Verbose bool   `help:"Report progress on standard error."`
-	Keep    bool   `help:"Keep the logs of all processes, and print their location."`
-}
-
-// options converts the flags to options.
-func (f clusterFlags) options(w io.Writer, self executable) cluster.Options {
-	opt := cluster.Options{
-		Program: self.command("job"),
-		Bucket:  f.Bucket,
-		MinIO:   f.MinIO,
-		Figures: w,
-		JSON:    f.JSON,
-		Keep:    f.Keep,
-	}
-	if f.Verbose || f.Keep {
-		opt.Progress = os.Stderr
-	}
-	return opt
-}
-
 type clusterCmd struct {
-	clusterFlags `embed:""`
-	Quick        bool     `help:"Use short runs and little state, to check that the benchmark works."`
-	Only         []string `help:"Parts to run: throughput, latency, requests, pauses (default: all)." placeholder:"PART"`
+	cluster.Options `embed:""`
+	Quick           bool     `help:"Use short runs and little state, as a smoke test."`
+	Only            []string `help:"Parts to run: throughput, latency, requests, pauses (default: all)." placeholder:"PART"`
 }
 
 func (c clusterCmd) Run(ctx context.Context, w io.Writer, self executable) error {
-	opt := c.options(w, self)
-	opt.Quick, opt.Only = c.Quick, c.Only
-	return cluster.Run(ctx, opt)
+	c.Program, c.Figures = self.command("job"), w
+	c.Options.Quick, c.Options.Only = c.Quick, c.Only
+	return cluster.Run(ctx, c.Options)
 }
 
 type compactionCmd struct {
-	Cuts       int          `help:"Number of cuts, one per second of virtual time (default ${default})." default:"3600" placeholder:"N"`
+	Snapshots  int          `name:"cuts" help:"Number of snapshots, one per second of virtual time (default ${default})." default:"3600" placeholder:"N"`
 	Rows       amount.Count `help:"Rows written per second (default ${default})." default:"2500" placeholder:"N"`
 	Keys       amount.Count `help:"Number of updated keys (default ${default})." default:"500k" placeholder:"N"`
 	Partitions int          `help:"Number of partitions (default ${default})." default:"8" placeholder:"N"`
@@ -61,13 +37,13 @@ type compactionCmd struct {
 	Throughput int64        `help:"MB per second that compactions read and write (default ${default})." default:"16" placeholder:"N"`
 	Seed       uint64       `help:"Random seed; the same seed gives the same results (default ${default})." default:"1" placeholder:"N"`
 	Only       []string     `help:"Workloads to run: uniform, zipf, expire, ttl (default: all)." placeholder:"NAME"`
-	Quick      bool         `help:"Use 300 cuts of 500 rows and 50000 keys, to check that the benchmark works."`
+	Quick      bool         `help:"Use 300 snapshots of 500 rows and 50000 keys, as a smoke test."`
 	JSON       bool         `help:"Print one JSON object per result."`
 }
 
 func (c compactionCmd) Run(ctx context.Context, w io.Writer) error {
 	o := merges.Options{
-		Snapshots:  c.Cuts,
+		Snapshots:  c.Snapshots,
 		Rows:       int(c.Rows),
 		Keys:       int64(c.Keys),
 		Partitions: c.Partitions,
@@ -85,18 +61,12 @@ func (c compactionCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type kafkaCmd struct {
-	Brokers []string `help:"Brokers of a running Kafka, in which topics bench-* are created (default: an in-memory broker)." placeholder:"HOST:PORT"`
-	JSON    bool     `help:"Print one JSON object per result."`
-	Quick   bool     `help:"Use fewer rounds and rows, to check that the benchmark works."`
-	Only    []string `help:"Run only measurements whose names start with one of these prefixes (default: all)." placeholder:"PREFIX"`
+	kafka.Options `embed:""`
 }
 
 func (c kafkaCmd) Run(ctx context.Context, w io.Writer, self executable) error {
-	return kafka.Run(ctx, kafka.Options{
-		Options: micro.Options{Only: c.Only, Quick: c.Quick, JSON: c.JSON, Figures: w},
-		Brokers: c.Brokers,
-		Program: self.command("broker"),
-	})
+	c.Program, c.Figures = self.command("broker"), w
+	return kafka.Run(ctx, c.Options)
 }
 
 type brokerCmd struct{}
@@ -104,41 +74,40 @@ type brokerCmd struct{}
 func (c brokerCmd) Run(w io.Writer) error { return kafka.Serve(os.Stdin, w) }
 
 type microCmd struct {
-	JSON  bool     `help:"Print one JSON object per result."`
-	Quick bool     `help:"Use fewer rounds, less state and short jobs, to check that the benchmark works."`
-	Only  []string `help:"Run only measurements whose names start with one of these prefixes (default: all)." placeholder:"PREFIX"`
+	micro.Options `embed:""`
 }
 
 func (c microCmd) Run(ctx context.Context, w io.Writer) error {
-	return micro.Run(ctx, micro.Options{Only: c.Only, Quick: c.Quick, JSON: c.JSON, Figures: w})
+	c.Figures = w
+	return micro.Run(ctx, c.Options)
 }
 
 type soakCmd struct {
-	clusterFlags `embed:""`
-	Duration     time.Duration `help:"Duration of the run (default ${default})." default:"1h" placeholder:"DURATION"`
-	Keys         amount.Count  `help:"Number of keys, a multiple of 8, with about 120 bytes of state each (default ${default})." default:"20k" placeholder:"N"`
+	cluster.Options `embed:""`
+	Duration        time.Duration `help:"Duration of the run (default ${default})." default:"1h" placeholder:"DURATION"`
+	Keys            amount.Count  `help:"Number of keys, a multiple of 8, with about 120 bytes of state each (default ${default})." default:"20k" placeholder:"N"`
 }
 
 func (c soakCmd) Run(ctx context.Context, w io.Writer, self executable) error {
-	opt := c.options(w, self)
-	return cluster.Soak(ctx, opt, c.Duration, int64(c.Keys))
+	c.Program, c.Figures = self.command("job"), w
+	return cluster.Soak(ctx, c.Options, c.Duration, int64(c.Keys))
 }
 
 type resumeCmd struct {
-	Sizes   []int64       `help:"Sizes of the state in MB, measured one after the other (default ${default})." default:"10,5000" placeholder:"N"`
-	Value   int           `help:"Incompressible bytes of state per key (default ${default})." default:"1000" placeholder:"N"`
-	Rows    amount.Count  `help:"Rows that each of the two splits returns per read after a start (default ${default}); 0: no limit." default:"100" placeholder:"N"`
-	Starts  int           `help:"Number of starts for each size (default ${default})." default:"5" placeholder:"N"`
-	Cuts    int           `help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys (default ${default}); 0: none." default:"5" placeholder:"N"`
-	Every   time.Duration `name:"checkpoint" help:"Time between checkpoints (default ${default})." default:"1s" placeholder:"DURATION"`
-	Memory  int           `help:"Memory limit in MiB while state is created and checkpoints are measured (default ${default})." default:"2048" placeholder:"N"`
-	MinIO   string        `name:"minio" help:"MinIO binary to start and to use instead of a folder." placeholder:"PATH"`
-	Latency time.Duration `help:"Latency to add to each request after a start (default ${default})." default:"0s" placeholder:"DURATION"`
-	Folder  string        `help:"Folder for the state, which later runs with the same sizes reuse (default: a temporary folder)." placeholder:"FOLDER"`
-	Profile string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each start." placeholder:"FOLDER"`
-	Quick   bool          `help:"Use little state, to check that the benchmark works."`
-	JSON    bool          `help:"Print one JSON object per result."`
-	Verbose bool          `help:"Report progress on standard error."`
+	Sizes     []int64       `help:"Sizes of the state in MB, measured one after the other (default ${default})." default:"10,5000" placeholder:"N"`
+	Value     int           `help:"Incompressible bytes of state per key (default ${default})." default:"1000" placeholder:"N"`
+	Rows      amount.Count  `help:"Rows that each of the two splits returns per read after a start (default ${default}); 0: no limit." default:"100" placeholder:"N"`
+	Starts    int           `help:"Number of starts for each size (default ${default})." default:"5" placeholder:"N"`
+	Snapshots int           `name:"cuts" help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys (default ${default}); 0: none." default:"5" placeholder:"N"`
+	Every     time.Duration `name:"checkpoint" help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Memory    int           `help:"Memory limit in MiB while state is created and checkpoints are measured (default ${default})." default:"2048" placeholder:"N"`
+	MinIO     string        `name:"minio" help:"MinIO binary to start and to use instead of a folder." placeholder:"PATH"`
+	Latency   time.Duration `help:"Latency to add to each request after a start (default ${default})." default:"0s" placeholder:"DURATION"`
+	Folder    string        `help:"Folder for the state, which later runs with the same sizes reuse (default: a temporary folder)." placeholder:"FOLDER"`
+	Profile   string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each start." placeholder:"FOLDER"`
+	Quick     bool          `help:"Use little state, as a smoke test."`
+	JSON      bool          `help:"Print one JSON object per result."`
+	Verbose   bool          `help:"Report progress on standard error."`
 }
 
 func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error {
@@ -149,7 +118,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		Starts:    c.Starts,
 		Rows:      int(c.Rows),
 		Every:     c.Every,
-		Snapshots: c.Cuts,
+		Snapshots: c.Snapshots,
 		MinIO:     c.MinIO,
 		Latency:   c.Latency,
 		Folder:    c.Folder,
@@ -159,7 +128,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		Told:      func(string, ...any) {},
 	}
 	if c.Quick {
-		c.Sizes, opt.Starts, opt.Snapshots = []int64{1, 40}, 1, min(1, c.Cuts)
+		c.Sizes, opt.Starts, opt.Snapshots = []int64{1, 40}, 1, min(1, c.Snapshots)
 	}
 	for _, mb := range c.Sizes {
 		opt.Sizes = append(opt.Sizes, mb*1e6)
@@ -174,7 +143,7 @@ type stateCmd struct {
 	Keys       amount.Count  `help:"Number of keys, even, with about 100 bytes of state in memory each (default ${default})." default:"4194304" placeholder:"N"`
 	Rows       amount.Count  `help:"Number of rows of each run, even (default ${default})." default:"8M" placeholder:"N"`
 	Memory     int           `help:"Memory limit in MiB of the constrained run (default ${default})." default:"128" placeholder:"N"`
-	Checkpoint time.Duration `help:"Time between checkpoints (default ${default})." default:"1s" placeholder:"DURATION"`
+	Checkpoint time.Duration `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
 	Profile    string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each run." placeholder:"FOLDER"`
 	JSON       bool          `help:"Print one JSON object per result."`
 }
@@ -211,7 +180,7 @@ func (c caseCmd) Run(ctx context.Context, w io.Writer) error {
 	return state.RunCase(ctx, c.Case, w)
 }
 
-// jobCmd passes all its flags on: they are those of every job's binary.
+// jobCmd forwards its arguments to the parser in package run.
 type jobCmd struct {
 	Args []string `arg:"" optional:"" passthrough:"all"`
 }
@@ -221,4 +190,21 @@ func (c jobCmd) Run() error {
 	os.Args = append([]string{"sabot-bench job"}, c.Args...)
 	cluster.Main()
 	return nil
+}
+
+type nexmarkCmd struct {
+	nexmark.Options `embed:""`
+}
+
+func (c nexmarkCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	c.Program, c.Figures = self.command("query"), w
+	return nexmark.Bench(ctx, c.Options)
+}
+
+type queryCmd struct {
+	Query string `arg:"" help:"Query to run, as JSON."`
+}
+
+func (c queryCmd) Run(ctx context.Context, w io.Writer) error {
+	return nexmark.RunMeasured(ctx, c.Query, w)
 }

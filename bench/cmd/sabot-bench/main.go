@@ -18,13 +18,13 @@ import (
 )
 
 type cli struct {
-	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, latency, requests and their price, recovery and pauses."`
-	Compaction compactionCmd `cmd:"" help:"Simulate an hour of cuts and compactions, and report space, bytes written and reads per lookup."`
+	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, latency, request cost, recovery and pauses."`
+	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
 	Nexmark    nexmarkCmd    `cmd:"" help:"Measure the queries of the Nexmark benchmark, and check their results."`
 	Resume     resumeCmd     `cmd:"" help:"Measure the time from start to first output with a large state, and the cost of checkpoints."`
-	Setting    settingCmd    `cmd:"" name:"settings" help:"Measure the effect of settings that concern state."`
+	Setting    settingCmd    `cmd:"" name:"settings" help:"Measure the effect of the checkpoint interval, the partition count and TTLs."`
 	Soak       soakCmd       `cmd:"" help:"Run a job with many checkpoints for a long time. Exit code 1 if its output is wrong or its bucket is damaged."`
 	State      stateCmd      `cmd:"" help:"Measure a job whose state exceeds its memory limit."`
 	Broker     brokerCmd     `cmd:"" hidden:"" help:"Run an in-memory Kafka broker until the standard input ends."`
