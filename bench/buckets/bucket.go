@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-const patience = 30 * time.Second
+const startTimeout = 30 * time.Second
 
 // StartMinIO starts a MinIO server with its data under dir, and returns the URL of a new bucket. It
 // exports the credentials to this process's environment, so that child processes inherit them. stop
@@ -79,7 +79,7 @@ func create(ctx context.Context, url string) (err error) {
 	if !ok {
 		return nil
 	}
-	for until := time.Now().Add(patience); ; {
+	for until := time.Now().Add(startTimeout); ; {
 		err := store.Create(ctx)
 		if err == nil || time.Now().After(until) {
 			return err

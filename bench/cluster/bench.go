@@ -62,7 +62,7 @@ type Bench struct {
 
 // Run measures the selected parts. It stops all child processes before returning.
 func Run(ctx context.Context, opt Options) error {
-	return with(ctx, opt, func(b *Bench) error {
+	return withBench(ctx, opt, func(b *Bench) error {
 		for _, name := range opt.Only {
 			if !slices.Contains(Parts(), name) {
 				return sabot.WithKind(sabot.Invalid,
@@ -82,7 +82,7 @@ func Run(ctx context.Context, opt Options) error {
 }
 
 // withBench sets up a bucket and a folder for logs, calls f, and cleans up.
-func with(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
+func withBench(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
 	dir, err := os.MkdirTemp("", "sabot-bench")
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func with(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
 	case opt.Bucket == "":
 		b.bucket = filepath.Join(dir, "bucket")
 	default:
-		if err := isEmpty(ctx, opt.Bucket); err != nil {
+		if err := checkEmpty(ctx, opt.Bucket); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func with(ctx context.Context, opt Options, f func(*Bench) error) (err error) {
 }
 
 // checkEmpty rejects a bucket with objects, where jobs from an earlier run would resume.
-func isEmpty(ctx context.Context, url string) error {
+func checkEmpty(ctx context.Context, url string) error {
 	bucket, err := bucketurl.Open(ctx, url)
 	if err != nil {
 		return err

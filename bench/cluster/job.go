@@ -35,34 +35,34 @@ func (p Params) source() datagen.Source {
 	return datagen.Source{Rows: p.Rows, Splits: splits, Rate: p.Pace, Start: time.Unix(p.Start, 0).UTC(), Step: step}
 }
 
-type made struct {
+type sourceRow struct {
 	Row     int64
 	At      time.Time
 	Value   int64
 	Created time.Time
 }
 
-type visit struct {
+type keyedRow struct {
 	Row     int64
 	At      time.Time
 	Value   int64
 	Created time.Time
-	Visited int64 // key
+	UserKey int64 // key
 }
 
 // outputRow carries a row's sequence number within its key and a digest of the key's previous
 // state, so that lost or duplicated updates are detectable.
-type seen struct {
+type outputRow struct {
 	Row     int64
 	Created time.Time
 	Nth     int64
 	Before  int64
 }
 
-type counted struct {
-	Visited                int64
+type windowRow struct {
+	UserKey                int64
 	WindowStart, WindowEnd time.Time
-	Visits, Value          int64
+	Count, Value           int64
 }
 
 // Main runs Job in the role that the command line selects, and exits.
@@ -71,20 +71,20 @@ func Main() { run.Main(Job, run.About[Params]("The job that sabot-bench measures
 // Job builds the benchmark job: a generator, one shuffle, a process function and optional windows.
 func Job(p Params) *sabot.Job {
 	job := sabot.NewJob("bench")
-	keyed := sabot.Map(job.Source("rows", p.source(), sabot.EventTime("at")), "key", func(m made) (visit, error) {
-		return visit{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
-	}).KeyBy("visited")
-	sabot.Process(keyed, "latest", p.latest).Sink("seen", sampler[seen]{folder: p.Samples, line: seen.line})
+	keyed := sabot.Map(job.Source("rows", p.source(), sabot.EventTime("at")), "key", func(m sourceRow) (keyedRow, error) {
+		return keyedRow{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
+	}).KeyBy("user_key")
+	sabot.Process(keyed, "latest", p.latest).Sink("seen", sampler[outputRow]{folder: p.Samples, line: outputRow.line})
 	if p.Windows {
-		keyed.Window(sabot.Tumbling(window)).Aggregate("counts", sabot.Count().As("visits"),
+		keyed.Window(sabot.Tumbling(window)).Aggregate("counts", sabot.Count().As("count"),
 			sabot.Sum("value").As("value")).
-			Sink("counted", sampler[counted]{folder: p.Samples, line: counted.line})
+			Sink("counted", sampler[windowRow]{folder: p.Samples, line: windowRow.line})
 	}
 	return job
 }
 
 // latest stores Value bytes per key, derived from the key's last row.
-func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
+func (p Params) latest(proc *sabot.Proc[int64, keyedRow, outputRow]) {
 	nth := sabot.NewValue[int64](proc, "nth")
 	kept := sabot.NewValue[string](proc, "kept")
 	buf := make([]byte, p.Value)
@@ -94,7 +94,7 @@ func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
 		wall, event = proc.Timer("wall", sabot.ByProcessingTime, nothing), proc.Timer("event", sabot.ByEventTime,
 			nothing)
 	}
-	proc.OnRow(func(v visit) error {
+	proc.OnRow(func(v keyedRow) error {
 		if p.Timers {
 			wall.Set(time.Now().Add(delay))
 			event.Set(v.At.Add(delay))
@@ -102,7 +102,7 @@ func (p Params) latest(proc *sabot.Proc[int64, visit, seen]) {
 		n, _ := nth.Get()
 		if v.Row%p.Emit == 0 {
 			before, _ := kept.Get()
-			proc.Emit(seen{v.Row, v.Created, n + 1, digest(before)})
+			proc.Emit(outputRow{v.Row, v.Created, n + 1, digest(before)})
 		}
 		nth.Put(n + 1)
 		fill(buf, v.Row)

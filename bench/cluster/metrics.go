@@ -45,8 +45,8 @@ func (c *cluster) scrape(ctx context.Context, name string) (scraped, error) {
 }
 
 // waitForMetrics waits until all processes serve their metrics.
-func (c *cluster) answer(ctx context.Context) error {
-	until := time.Now().Add(patience)
+func (c *cluster) waitForMetrics(ctx context.Context) error {
+	until := time.Now().Add(waitTimeout)
 	for name := range c.procs {
 		for {
 			_, err := c.scrape(ctx, name)

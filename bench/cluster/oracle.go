@@ -4,14 +4,14 @@ import "fmt"
 
 // check compares the sinks' output with a brute-force computation. It returns the first mismatch
 // and the number of output rows. A republished output counts once.
-func (p Params) check(folder string) (wrong error, rows int64, err error) {
+func (p Params) check(folder string) (mismatch error, rows int64, err error) {
 	first := map[string]int64{} // first publication time by output id
 	passed := make([]bool, p.Rows)
 	counts := map[[2]int64][2]int64{}
 	buf := make([]byte, p.Value)
-	say := func(format string, args ...any) {
-		if wrong == nil {
-			wrong = fmt.Errorf("wrong output: "+format, args...)
+	fail := func(format string, args ...any) {
+		if mismatch == nil {
+			mismatch = fmt.Errorf("wrong output: "+format, args...)
 		}
 	}
 	// A row's expected result follows from its number, so check rows immediately. Only collect the
@@ -25,14 +25,14 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 		if s.sink == "counted" {
 			at := [2]int64{s.row[0], s.row[1]}
 			if _, again := counts[at]; again {
-				say("key %d has window %d twice", s.row[0], s.row[1])
+				fail("key %d has window %d twice", s.row[0], s.row[1])
 			}
 			counts[at] = [2]int64{s.row[2], s.row[3]}
 			return
 		}
 		row := s.row[0]
 		if row < 0 || row >= p.Rows || passed[row] {
-			say("row %d is not in the input, or appears twice", row)
+			fail("row %d is not in the input, or appears twice", row)
 			return
 		}
 		passed[row] = true
@@ -42,7 +42,7 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 			before = digest(string(buf))
 		}
 		if nth := row/p.Keys + 1; s.row[2] != nth || s.row[3] != before {
-			say("row %d is number %d of its key, after digest %d; want %d, %d", row, s.row[2], s.row[3], nth, before)
+			fail("row %d is number %d of its key, after digest %d; want %d, %d", row, s.row[2], s.row[3], nth, before)
 		}
 	})
 	if err != nil {
@@ -52,7 +52,7 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 	want := map[[2]int64][2]int64{}
 	for r := range p.source().All() {
 		if r.Row%p.Emit == 0 && !passed[r.Row] {
-			say("row %d is missing", r.Row)
+			fail("row %d is missing", r.Row)
 		}
 		if p.Windows {
 			at := [2]int64{r.Row % p.Keys, r.At.Truncate(window).UnixMicro()}
@@ -62,11 +62,11 @@ func (p Params) check(folder string) (wrong error, rows int64, err error) {
 	}
 	for at, c := range want {
 		if counts[at] != c {
-			say("key %d has counts %v in the window of %d, want %v", at[0], counts[at], at[1], c)
+			fail("key %d has counts %v in the window of %d, want %v", at[0], counts[at], at[1], c)
 		}
 	}
 	if len(counts) > len(want) {
-		say("%d windows, want %d", len(counts), len(want))
+		fail("%d windows, want %d", len(counts), len(want))
 	}
-	return wrong, rows, nil
+	return mismatch, rows, nil
 }

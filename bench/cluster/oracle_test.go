@@ -66,14 +66,14 @@ func TestCheckFindsWhatDiffers(t *testing.T) {
 			0o644); err != nil {
 			t.Fatal(err)
 		}
-		wrong, rows, err := p.check(dir)
+		mismatch, rows, err := p.check(dir)
 		switch {
 		case err != nil:
 			t.Errorf("%s: %v", name, err)
-		case c.want == "" && (wrong != nil || rows != int64(len(all))):
-			t.Errorf("%s: %d rows, %v; want %d rows", name, rows, wrong, len(all))
-		case c.want != "" && (wrong == nil || !strings.Contains(wrong.Error(), c.want)):
-			t.Errorf("%s: %v, want %q", name, wrong, c.want)
+		case c.want == "" && (mismatch != nil || rows != int64(len(all))):
+			t.Errorf("%s: %d rows, %v; want %d rows", name, rows, mismatch, len(all))
+		case c.want != "" && (mismatch == nil || !strings.Contains(mismatch.Error(), c.want)):
+			t.Errorf("%s: %v, want %q", name, mismatch, c.want)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (b *Bench) pauses(ctx context.Context) error {
 }
 
 // scenario is a running job whose pauses are measured.
-type scene struct {
+type scenario struct {
 	*Bench
 	c     *cluster
 	w     *watch
@@ -60,14 +60,14 @@ func (b *Bench) pausesAt(ctx context.Context, state string, keys int64) error {
 	if err != nil {
 		return err
 	}
-	defer w.end()
+	defer w.close()
 	b.figure("state_"+state, "MB", float64(checkpoint.Summarize(w.last()).Bytes)/1e6)
-	s := scene{b, c, w, state}
+	s := scenario{b, c, w, state}
 	// Let the compactions of the initial state finish.
 	if err := clock.Real().Sleep(ctx, pick(b, 0, 10*time.Second)); err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context) error{s.calm, s.planned, s.workerDies, s.coordinatorDies} {
+	for _, step := range []func(context.Context) error{s.undisturbed, s.planned, s.workerDies, s.coordinatorDies} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -75,15 +75,15 @@ func (b *Bench) pausesAt(ctx context.Context, state string, keys int64) error {
 	return nil
 }
 
-// calm measures the pause of an undisturbed job.
-func (s scene) calm(ctx context.Context) error {
+// undisturbed measures the pause of an undisturbed job.
+func (s scenario) undisturbed(ctx context.Context) error {
 	return s.pause(ctx, "pause_none", pauseWorkers,
 		func() error { return clock.Real().Sleep(ctx, pick(s.Bench, time.Second, 5*time.Second)) })
 }
 
 // pause calls do and waits until the job is stable with the given number of workers. It reports the
 // longest stall in between.
-func (s scene) pause(ctx context.Context, name string, workers int, do func() error, target ...float64) error {
+func (s scenario) pause(ctx context.Context, name string, workers int, do func() error, target ...float64) error {
 	from := time.Now()
 	if err := do(); err != nil {
 		return err
@@ -99,14 +99,14 @@ func (s scene) pause(ctx context.Context, name string, workers int, do func() er
 }
 
 // publishedGap returns the longest time in which no sink received rows.
-func (s scene) publishedGap(from, to time.Time) (time.Duration, error) {
+func (s scenario) publishedGap(from, to time.Time) (time.Duration, error) {
 	var at []int64
 	err := samples(s.c.samples(), func(x sample) { at = append(at, x.at) })
 	return gapOf(marksOf(at), from, to), err
 }
 
 // planned measures graceful handoffs, which follow a final checkpoint and replay nothing.
-func (s scene) planned(ctx context.Context) error {
+func (s scenario) planned(ctx context.Context) error {
 	if err := s.pause(ctx, "pause_join", pauseWorkers+1, func() error { return s.c.workers(1) }, 1); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (s scene) planned(ctx context.Context) error {
 
 // workerDies measures the time until a killed worker's splits and partitions advance again.
 // Snapshots that were in flight at the kill do not count.
-func (s scene) workerDies(ctx context.Context) error {
+func (s scenario) workerDies(ctx context.Context) error {
 	name := s.c.names("worker")[0]
 	lost := map[string]bool{}
 	manifest := s.w.last()
@@ -144,7 +144,7 @@ func (s scene) workerDies(ctx context.Context) error {
 		func(manifest *pb.Manifest) bool { return !slices.Contains(checkpoint.Owners(manifest), group) }); err != nil {
 		return err
 	}
-	to, err := s.w.beyond(ctx, s.w.last(), func(x share) bool { return lost[x.name] })
+	to, err := s.w.beyond(ctx, s.w.last(), func(x probe) bool { return lost[x.name] })
 	if err != nil {
 		return err
 	}
@@ -156,14 +156,14 @@ func (s scene) workerDies(ctx context.Context) error {
 }
 
 // coordinatorDies measures the failover time after the leader is killed.
-func (s scene) coordinatorDies(ctx context.Context) error {
+func (s scenario) coordinatorDies(ctx context.Context) error {
 	i, _, err := s.c.leader(ctx)
 	if err != nil {
 		return err
 	}
 	from := time.Now()
 	s.c.kill(fmt.Sprint("coordinator-", i))
-	if err := clock.Real().Sleep(ctx, 2*lookEvery); err != nil { // observe its last commit
+	if err := clock.Real().Sleep(ctx, 2*pollInterval); err != nil { // observe its last commit
 		return err
 	}
 	to, err := s.w.beyond(ctx, s.w.last(), everything)

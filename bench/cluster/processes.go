@@ -108,7 +108,7 @@ func (c *cluster) workers(n int) error {
 }
 
 // launch starts coordinators and workers, and watches the job.
-func (c *cluster) begin(ctx context.Context, coordinators, workers int) (*watch, error) {
+func (c *cluster) launch(ctx context.Context, coordinators, workers int) (*watch, error) {
 	for i := range coordinators {
 		if err := c.coordinator(i); err != nil {
 			return nil, err
@@ -122,12 +122,12 @@ func (c *cluster) begin(ctx context.Context, coordinators, workers int) (*watch,
 
 // up is like launch, but also waits until the job is stable.
 func (c *cluster) up(ctx context.Context, coordinators, workers int) (*watch, error) {
-	w, err := c.begin(ctx, coordinators, workers)
+	w, err := c.launch(ctx, coordinators, workers)
 	if err != nil {
 		return nil, err
 	}
 	if err := w.settle(ctx, workers); err != nil {
-		w.end()
+		w.close()
 		return nil, err
 	}
 	return w, nil
@@ -137,7 +137,7 @@ func (c *cluster) up(ctx context.Context, coordinators, workers int) (*watch, er
 func (c *cluster) kill(name string) { c.end(name, syscall.SIGKILL) }
 
 // gracePeriod is the time between a signal and SIGKILL.
-const goodEnd = 2 * time.Minute
+const gracePeriod = 2 * time.Minute
 
 // end signals a process and waits for it to exit.
 func (c *cluster) end(name string, sig syscall.Signal) {
@@ -150,7 +150,7 @@ func (c *cluster) wait(name string) {
 	delete(c.procs, name)
 	select {
 	case <-p.ended:
-	case <-time.After(goodEnd):
+	case <-time.After(gracePeriod):
 		_ = p.cmd.Process.Kill() // it may have ended
 		<-p.ended
 	}
@@ -212,7 +212,7 @@ func (c *cluster) leader(ctx context.Context) (i int, s *controlpb.StatusReply, 
 		if c.procs[fmt.Sprint("coordinator-", i)] == nil {
 			continue
 		}
-		err := c.ask(ctx, i, func(ctx context.Context, k *control.Client) (err error) {
+		err := c.call(ctx, i, func(ctx context.Context, k *control.Client) (err error) {
 			s, err = k.Status(ctx, &controlpb.StatusRequest{})
 			return err
 		})
@@ -225,7 +225,7 @@ func (c *cluster) leader(ctx context.Context) (i int, s *controlpb.StatusReply, 
 }
 
 // call calls f with a client for coordinator i.
-func (c *cluster) ask(ctx context.Context, i int, f func(context.Context, *control.Client) error) error {
+func (c *cluster) call(ctx context.Context, i int, f func(context.Context, *control.Client) error) error {
 	k, err := control.Dial(c.addrs[i], control.Security{})
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ func (c *cluster) rescale(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	return c.ask(ctx, i, func(ctx context.Context, k *control.Client) error {
+	return c.call(ctx, i, func(ctx context.Context, k *control.Client) error {
 		_, err := k.Rescale(ctx, &controlpb.RescaleRequest{Partitions: uint32(n)})
 		return err
 	})

@@ -51,17 +51,17 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 		}
 		c.params = append(c.params, "--pace=0.001")
 	}
-	w, err := c.begin(ctx, l.coordinators, requestWorkers)
+	w, err := c.launch(ctx, l.coordinators, requestWorkers)
 	if err != nil {
 		return err
 	}
-	defer w.end()
+	defer w.close()
 	// Count only once the cluster is steady. Starting processes read the manifest, list the bucket and
 	// run compactions, which would distort the rates.
-	if err := c.answer(ctx); err != nil {
+	if err := c.waitForMetrics(ctx); err != nil {
 		return err
 	}
-	if err := c.quiet(ctx, l.params == nil); err != nil {
+	if err := c.waitSteady(ctx, l.params == nil); err != nil {
 		return err
 	}
 	if _, err := w.until(ctx, "a checkpoint", func(*pb.Manifest) bool { return true }); err != nil {
@@ -109,7 +109,7 @@ func (c *cluster) prepare(ctx context.Context, pace string, coordinators, worker
 	if err != nil {
 		return err
 	}
-	defer w.end()
+	defer w.close()
 	if err := w.rows(ctx, rows); err != nil {
 		return err
 	}
@@ -120,20 +120,20 @@ func (c *cluster) prepare(ctx context.Context, pace string, coordinators, worker
 
 // waitSteady waits until every worker has an assignment and, if idle is set, until compaction and
 // garbage collection have finished.
-func (c *cluster) quiet(ctx context.Context, idle bool) error {
-	for until := time.Now().Add(patience); ; {
+func (c *cluster) waitSteady(ctx context.Context, idle bool) error {
+	for until := time.Now().Add(waitTimeout); ; {
 		n, err := c.callsDuring(ctx, 3*time.Second)
 		if err != nil {
 			return err
 		}
 		_, s, err := c.leader(ctx) // an error is expected until the previous leader's lease has expired
-		share := err == nil && len(s.Workers) == requestWorkers && !slices.ContainsFunc(s.Workers,
+		assigned := err == nil && len(s.Workers) == requestWorkers && !slices.ContainsFunc(s.Workers,
 			func(w *controlpb.WorkerStatus) bool { return !w.HasGroup })
-		if share && (!idle || n[metered.GetRange]+n[metered.Delete] == 0) { // ignore lease renewals
+		if assigned && (!idle || n[metered.GetRange]+n[metered.Delete] == 0) { // ignore lease renewals
 			return nil
 		}
 		if time.Now().After(until) {
-			return errors.Join(fmt.Errorf("the job has not reached a steady state after %s: %s", patience, s), err)
+			return errors.Join(fmt.Errorf("the job has not reached a steady state after %s: %s", waitTimeout, s), err)
 		}
 		if err := c.alive(); err != nil {
 			return err

@@ -49,10 +49,10 @@ func (s sampler[T]) Publish(_ context.Context, id connectors.OutputID, b arrow.R
 	return errors.Join(err, f.Close())
 }
 
-func (s seen) line() string { return fmt.Sprint(s.Row, s.Created.UnixMicro(), s.Nth, s.Before) }
+func (s outputRow) line() string { return fmt.Sprint(s.Row, s.Created.UnixMicro(), s.Nth, s.Before) }
 
-func (c counted) line() string {
-	return fmt.Sprint(c.Visited, c.WindowStart.UnixMicro(), c.Visits, c.Value)
+func (c windowRow) line() string {
+	return fmt.Sprint(c.UserKey, c.WindowStart.UnixMicro(), c.Count, c.Value)
 }
 
 // sample is a row that a sink has received.

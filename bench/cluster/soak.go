@@ -18,7 +18,7 @@ const (
 	soakInterval = 100 * time.Millisecond
 	soakPace     = 1000 // rows per second
 	soakWorkers  = 2
-	soakLooks    = 60 // number of samples of memory and storage
+	soakSamples  = 60 // number of samples of memory and storage
 	// soakSettled is the shortest run that is checked for leaks. Until then, windows and timers
 	// still accumulate.
 	soakSettled = 2 * time.Minute
@@ -26,7 +26,7 @@ const (
 )
 
 // usage is a sample of the job's memory and storage.
-type look struct {
+type usage struct {
 	rss, heap float64 // bytes, summed over all processes; heap is the live heap
 	objects   float64 // number of objects in the bucket
 	bytes     float64 // bytes that the manifest references
@@ -43,7 +43,7 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 	if keys <= 0 || keys%splits != 0 {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%d keys: it must be a multiple of %d", keys, splits))
 	}
-	return with(ctx, opt, func(b *Bench) error {
+	return withBench(ctx, opt, func(b *Bench) error {
 		p := Params{
 			Rows:    int64(soakPace * d.Seconds()),
 			Keys:    keys,
@@ -64,8 +64,8 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		if err != nil {
 			return err
 		}
-		defer w.end()
-		looks, err := c.lookAtTimes(ctx, w, d)
+		defer w.close()
+		history, err := c.monitor(ctx, w, d)
 		if err != nil {
 			return err
 		}
@@ -75,43 +75,43 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		// Report usage before the checks, so that a failed run shows it too.
 		b.logf("checking the output of %d rows", p.Rows)
 		b.figure("soak_checkpoints", "1", float64(w.last().Epoch))
-		grown := b.soaked(looks)
+		grown := b.reportGrowth(history)
 		if rep, err := c.fsck(ctx); err != nil {
 			return err
 		} else if !rep.OK() {
 			return fmt.Errorf("the bucket is corrupt: %+v", rep.Bad)
 		}
-		wrong, rows, err := p.check(c.samples())
+		mismatch, rows, err := p.check(c.samples())
 		b.figure("soak_output_rows", "1", float64(rows))
 		if d < soakSettled {
 			grown = nil
 		}
-		return errors.Join(err, wrong, grown, b.failed)
+		return errors.Join(err, mismatch, grown, b.failed)
 	})
 }
 
 // monitor samples the job's usage at regular intervals until its input is nearly exhausted.
-func (c *cluster) lookAtTimes(ctx context.Context, w *watch, d time.Duration) (looks []look, err error) {
+func (c *cluster) monitor(ctx context.Context, w *watch, d time.Duration) (history []usage, err error) {
 	until := time.Now().Add(d * 9 / 10)
 	for time.Now().Before(until) {
-		if err := clock.Real().Sleep(ctx, max(500*time.Millisecond, d/soakLooks)); err != nil {
+		if err := clock.Real().Sleep(ctx, max(500*time.Millisecond, d/soakSamples)); err != nil {
 			return nil, err
 		}
 		if err := c.alive(); err != nil {
 			return nil, err
 		}
-		l, err := c.look(ctx)
+		l, err := c.usage(ctx)
 		if err != nil {
 			return nil, err
 		}
 		c.bench.logf("checkpoint %d: RSS %.0f MB, heap %.1f MB, %.0f objects, live %.2f", w.last().Epoch, l.rss/1e6,
 			l.heap/1e6, l.objects, l.live)
-		looks = append(looks, l)
+		history = append(history, l)
 	}
-	return looks, nil
+	return history, nil
 }
 
-func (c *cluster) look(ctx context.Context) (l look, err error) {
+func (c *cluster) usage(ctx context.Context) (l usage, err error) {
 	for name := range c.procs {
 		m, err := c.scrape(ctx, name)
 		if err != nil {
@@ -138,29 +138,29 @@ func (c *cluster) look(ctx context.Context) (l look, err error) {
 
 // reportGrowth prints the mean usage in the second and last quarters of the run. It returns an
 // error for the first metric that grew by more than soakGrowth.
-func (b *Bench) soaked(looks []look) (grown error) {
-	n := len(looks)
-	early, late := looks[n/4:max(n/2, n/4+1)], looks[min(n*3/4, n-1):]
-	mean := func(of []look, f func(look) float64) (sum float64) {
+func (b *Bench) reportGrowth(history []usage) (grown error) {
+	n := len(history)
+	early, late := history[n/4:max(n/2, n/4+1)], history[min(n*3/4, n-1):]
+	mean := func(of []usage, f func(usage) float64) (sum float64) {
 		for _, l := range of {
 			sum += f(l) / float64(len(of))
 		}
 		return sum
 	}
 	least := math.Inf(1)
-	for _, l := range looks[n/4:] {
+	for _, l := range history[n/4:] {
 		least = min(least, l.live)
 	}
 	for _, x := range []struct {
 		name, unit string
 		scale      float64
-		of         func(look) float64
+		of         func(usage) float64
 	}{
-		{"rss", "MB", 1e6, func(l look) float64 { return l.rss }},
-		{"heap", "MB", 1e6, func(l look) float64 { return l.heap }},
-		{"objects", "1", 1, func(l look) float64 { return l.objects }},
-		{"state", "MB", 1e6, func(l look) float64 { return l.bytes }},
-		{"live_share", "1", 1, func(l look) float64 { return l.live }},
+		{"rss", "MB", 1e6, func(l usage) float64 { return l.rss }},
+		{"heap", "MB", 1e6, func(l usage) float64 { return l.heap }},
+		{"objects", "1", 1, func(l usage) float64 { return l.objects }},
+		{"state", "MB", 1e6, func(l usage) float64 { return l.bytes }},
+		{"live_share", "1", 1, func(l usage) float64 { return l.live }},
 	} {
 		first, last := mean(early, x.of)/x.scale, mean(late, x.of)/x.scale
 		b.figure("soak_"+x.name+"_early", x.unit, first)

@@ -43,11 +43,11 @@ func (b *Bench) rate(ctx context.Context, name string, workers int) (float64, er
 		return 0, err
 	}
 	defer c.down(false)
-	w, err := c.begin(ctx, 1, workers)
+	w, err := c.launch(ctx, 1, workers)
 	if err != nil {
 		return 0, err
 	}
-	defer w.end()
+	defer w.close()
 	if _, err := w.until(ctx, "rows from all workers", func(manifest *pb.Manifest) bool {
 		return len(checkpoint.Owners(manifest)) == workers && checkpoint.RowsRead(manifest) > 0
 	}); err != nil {
@@ -97,7 +97,7 @@ func (b *Bench) latencies(ctx context.Context, interval time.Duration, workers i
 	if err != nil {
 		return nil, err
 	}
-	defer w.end()
+	defer w.close()
 	from := time.Now().UnixMicro()
 	if err := clock.Real().Sleep(ctx, pick(b, 3*time.Second, 20*time.Second)); err != nil {
 		return nil, err

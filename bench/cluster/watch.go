@@ -18,11 +18,11 @@ import (
 const (
 	// pollInterval is the interval between reads of CURRENT, and thus the resolution of all
 	// measurements.
-	lookEvery = 20 * time.Millisecond
+	pollInterval = 20 * time.Millisecond
 	// probesPerStage is the number of hash values that are tracked in each keyed stage.
-	places = 32
+	probesPerStage = 32
 	// waitTimeout bounds every wait for a cluster condition.
-	patience = 5 * time.Minute
+	waitTimeout = 5 * time.Minute
 )
 
 // watch polls a cluster's committed manifest.
@@ -35,13 +35,13 @@ type watch struct {
 	mu        sync.Mutex
 	manifest  *pb.Manifest // newest manifest
 	manifests int          // number of manifests read so far
-	shares    map[string][]mark
+	marks     map[string][]mark
 }
 
 // mark records when a probe was seen to advance.
 type mark struct {
-	at  time.Time
-	far int64
+	at       time.Time
+	position int64
 }
 
 func (c *cluster) watch(ctx context.Context) (*watch, error) {
@@ -50,32 +50,32 @@ func (c *cluster) watch(ctx context.Context) (*watch, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	w := &watch{c: c, bucket: bucket, stop: cancel, done: make(chan struct{}), shares: map[string][]mark{}}
-	go w.look(ctx)
+	w := &watch{c: c, bucket: bucket, stop: cancel, done: make(chan struct{}), marks: map[string][]mark{}}
+	go w.poll(ctx)
 	return w, nil
 }
 
-func (w *watch) end() {
+func (w *watch) close() {
 	w.stop()
 	<-w.done
 	_ = w.bucket.Close() // it has only been read
 }
 
-func (w *watch) look(ctx context.Context) {
+func (w *watch) poll(ctx context.Context) {
 	defer close(w.done)
 	store := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("bench"), Clock: clock.Real()}
 	for {
 		// Ignore errors: the manifest may not exist yet, and the next poll follows soon.
 		if manifest, _, err := store.Read(ctx); err == nil {
-			w.note(manifest, time.Now())
+			w.record(manifest, time.Now())
 		}
-		if clock.Real().Sleep(ctx, lookEvery) != nil {
+		if clock.Real().Sleep(ctx, pollInterval) != nil {
 			return
 		}
 	}
 }
 
-func (w *watch) note(manifest *pb.Manifest, now time.Time) {
+func (w *watch) record(manifest *pb.Manifest, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.manifest != nil && w.manifest.Nonce == manifest.Nonce {
@@ -84,31 +84,31 @@ func (w *watch) note(manifest *pb.Manifest, now time.Time) {
 	w.manifest = manifest
 	w.manifests++
 	for _, s := range progress(manifest) {
-		marks := w.shares[s.name]
-		if len(marks) == 0 || marks[len(marks)-1].far < s.far {
-			w.shares[s.name] = append(marks, mark{now, s.far})
+		marks := w.marks[s.name]
+		if len(marks) == 0 || marks[len(marks)-1].position < s.position {
+			w.marks[s.name] = append(marks, mark{now, s.position})
 		}
 	}
 }
 
 // probe is the committed progress of a split (its row count) or of one hash value in a keyed stage
 // (its watermark). Unlike partitions, hash values are stable across rescaling.
-type share struct {
-	name  string
-	group uint32
-	far   int64
+type probe struct {
+	name     string
+	group    uint32
+	position int64
 }
 
 // progress returns all probes of a manifest.
-func progress(manifest *pb.Manifest) (all []share) {
+func progress(manifest *pb.Manifest) (all []probe) {
 	for _, s := range checkpoint.Splits(manifest) {
-		all = append(all, share{"split " + s.Id, s.Group, s.Rows})
+		all = append(all, probe{"split " + s.Id, s.Group, s.Rows})
 	}
 	for _, st := range manifest.Stages {
-		for i := range uint64(places) {
-			at := i * (checkpoint.HashSpace / places)
+		for i := range uint64(probesPerStage) {
+			at := i * (checkpoint.HashSpace / probesPerStage)
 			p := st.Partitions[slices.IndexFunc(st.Partitions, func(p *pb.Partition) bool { return at < p.Hi })]
-			all = append(all, share{fmt.Sprintf("stage %d place %d", st.Id, i), p.Group, p.WatermarkUs})
+			all = append(all, probe{fmt.Sprintf("stage %d place %d", st.Id, i), p.Group, p.WatermarkUs})
 		}
 	}
 	return all
@@ -136,7 +136,7 @@ func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bo
 			return now, nil
 		}
 		if err := w.c.alive(); err != nil { // processes also exit when the job finishes, so check once more
-			if err := clock.Real().Sleep(ctx, 5*lookEvery); err != nil {
+			if err := clock.Real().Sleep(ctx, 5*pollInterval); err != nil {
 				return now, err
 			}
 			if manifest := w.last(); manifest != nil && ok(manifest) {
@@ -144,10 +144,10 @@ func (w *watch) until(ctx context.Context, what string, ok func(*pb.Manifest) bo
 			}
 			return now, err
 		}
-		if now.Sub(began) > patience {
-			return now, fmt.Errorf("timed out after %s waiting for %s", patience, what)
+		if now.Sub(began) > waitTimeout {
+			return now, fmt.Errorf("timed out after %s waiting for %s", waitTimeout, what)
 		}
-		if err := clock.Real().Sleep(ctx, lookEvery/2); err != nil {
+		if err := clock.Real().Sleep(ctx, pollInterval/2); err != nil {
 			return now, err
 		}
 	}
@@ -161,25 +161,25 @@ func (w *watch) rows(ctx context.Context, n int64) error {
 
 // beyond waits until every chosen probe has advanced past its value in the given manifest, and
 // returns the time.
-func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(share) bool) (time.Time, error) {
+func (w *watch) beyond(ctx context.Context, was *pb.Manifest, chosen func(probe) bool) (time.Time, error) {
 	if was == nil {
 		return time.Time{}, errors.New("the measured job has no checkpoint")
 	}
 	from := map[string]int64{}
 	for _, s := range progress(was) {
 		if chosen(s) {
-			from[s.name] = s.far
+			from[s.name] = s.position
 		}
 	}
 	return w.until(ctx, "progress of all splits and partitions", func(manifest *pb.Manifest) bool {
-		return !slices.ContainsFunc(progress(manifest), func(s share) bool {
-			far, ok := from[s.name]
-			return ok && s.far <= far
+		return !slices.ContainsFunc(progress(manifest), func(s probe) bool {
+			position, ok := from[s.name]
+			return ok && s.position <= position
 		})
 	})
 }
 
-func everything(share) bool { return true }
+func everything(probe) bool { return true }
 
 // settle waits until the given number of workers have assignments and every probe has then advanced
 // twice.
@@ -201,7 +201,7 @@ func (w *watch) settle(ctx context.Context, workers int) error {
 func (w *watch) gap(from, to time.Time) (longest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, marks := range w.shares {
+	for _, marks := range w.marks {
 		longest = max(longest, gapOf(marks, from, to))
 	}
 	return longest

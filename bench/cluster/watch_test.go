@@ -42,7 +42,7 @@ func TestProgressIsOfPlaces(t *testing.T) {
 	manifest.Stages[0].Partitions = []*pb.Partition{{Hi: uint64(half), WatermarkUs: 5, Group: 1},
 		{Lo: uint64(half), Hi: checkpoint.HashSpace, WatermarkUs: 6, Group: 2}}
 	two := progress(manifest)
-	if len(one) != 1+places || len(two) != 1+places || one[0] != (share{"split a", 3, 7}) {
+	if len(one) != 1+probesPerStage || len(two) != 1+probesPerStage || one[0] != (probe{"split a", 3, 7}) {
 		t.Fatalf("%v, %v", one, two)
 	}
 	for i := range one {
@@ -50,7 +50,7 @@ func TestProgressIsOfPlaces(t *testing.T) {
 			t.Errorf("share %d is %q and then %q", i, one[i].name, two[i].name)
 		}
 	}
-	if first, last := two[1], two[places]; first.far != 5 || first.group != 1 || last.far != 6 || last.group != 2 {
+	if first, last := two[1], two[probesPerStage]; first.position != 5 || first.group != 1 || last.position != 6 || last.group != 2 {
 		t.Errorf("the first and last place are %v and %v", first, last)
 	}
 }

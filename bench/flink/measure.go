@@ -72,7 +72,7 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 
 // maxCompared is the largest result to compare, in bytes of Parquet. Comparing more would take
 // gigabytes of memory.
-const mostCompared = 100 << 20
+const maxCompared = 100 << 20
 
 // compare describes whether both systems have published the same rows.
 func compare(j job, ours, theirs string) (string, error) {
@@ -80,7 +80,7 @@ func compare(j job, ours, theirs string) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case size > mostCompared:
+	case size > maxCompared:
 		return fmt.Sprintf("%d MB, not compared", size>>20), nil
 	case j.name == "q10": // the names of Flink's files do not end in .parquet
 		return "not compared", nil

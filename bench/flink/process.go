@@ -15,7 +15,7 @@ import (
 )
 
 // timings is the JVM's report for one run, in seconds.
-type figures struct {
+type timings struct {
 	CPU    float64 `json:"cpu"`
 	JIT    float64 `json:"jit"` // part of CPU
 	Wall   float64 `json:"wall"`
@@ -50,12 +50,12 @@ type jvm struct {
 }
 
 // addOpens lists the Java packages that Flink accesses by reflection.
-const opened = "java.lang java.lang.invoke java.nio java.time java.util java.util.concurrent sun.nio.ch"
+const addOpens = "java.lang java.lang.invoke java.nio java.time java.util java.util.concurrent sun.nio.ch"
 
 func (o options) startFlink(ctx context.Context) (*jvm, error) {
 	args := []string{"-Xmx" + o.heap, "-XX:ActiveProcessorCount=1", "-XX:-UseDynamicNumberOfCompilerThreads",
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=error"}
-	for p := range strings.FieldsSeq(opened) {
+	for p := range strings.FieldsSeq(addOpens) {
 		args = append(args, "--add-opens=java.base/"+p+"=ALL-UNNAMED")
 	}
 	args = append(args, "-cp", "bin/flink:bench/flink/java:.tools/flink/*", "sabot.bench.Main")
@@ -81,7 +81,7 @@ func (o options) startFlink(ctx context.Context) (*jvm, error) {
 }
 
 // run runs a job on Flink. work must be a new folder.
-func (v *jvm) run(name, input, work string) (f figures, err error) {
+func (v *jvm) run(name, input, work string) (f timings, err error) {
 	if err := os.MkdirAll(work, 0o777); err != nil {
 		return f, err
 	}

@@ -26,16 +26,16 @@ type stamp struct{ At int64 }
 
 // latency measures the time from producer to consumer through a job that copies a topic. The
 // baseline consumes the input topic directly.
-func (b *bench) latency(name string, copies func(*sabot.Stream, string)) micro.Work {
-	return micro.Work{
+func (b *bench) latency(name string, copies func(*sabot.Stream, string)) micro.Benchmark {
+	return micro.Benchmark{
 		Name:  name,
 		Units: []micro.Unit{{Suffix: ".p50", Name: "ms"}, {Suffix: ".p99", Name: "ms"}},
-		Open: func(bool) (*micro.Race, error) {
-			return &micro.Race{
+		Open: func(bool) (*micro.Comparison, error) {
+			return &micro.Comparison{
 				Sabot: func(ctx context.Context) ([]float64, error) {
-					return b.wait(ctx, func(ctx context.Context, in, out string) error { return b.copy(ctx, in, out, copies) })
+					return b.roundTrip(ctx, func(ctx context.Context, in, out string) error { return b.copy(ctx, in, out, copies) })
 				},
-				Baseline: func(ctx context.Context) ([]float64, error) { return b.wait(ctx, nil) },
+				Baseline: func(ctx context.Context) ([]float64, error) { return b.roundTrip(ctx, nil) },
 			}, nil
 		},
 	}
@@ -64,7 +64,7 @@ func (b *bench) immediate(in *sabot.Stream, out string) {
 
 // roundTrip produces to a new topic and returns the p50 and p99 latency in milliseconds. If job is
 // not nil, the records pass through it and a second topic.
-func (b *bench) wait(ctx context.Context, job func(ctx context.Context, in, out string) error) ([]float64, error) {
+func (b *bench) roundTrip(ctx context.Context, job func(ctx context.Context, in, out string) error) ([]float64, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.ProducerLinger(0))

@@ -104,16 +104,16 @@ func simulate(ctx context.Context, o Options, w workload) (Result, error) {
 	if err := j.check(); err != nil {
 		return Result{}, fmt.Errorf("stored rows differ from live rows: %w", err)
 	}
-	t := j.tally
+	t := j.stats
 	return Result{
 		Space:       t.space,
 		SpaceMean:   t.spaceSum / float64(t.snapshots),
 		FanIn:       t.fanIn,
 		FanInMean:   t.fanInSum / float64(t.snapshots),
-		Written:     float64(j.bucket.written-t.warmedAll) / float64(t.first-t.warmed),
+		Written:     float64(j.bucket.written-t.warmedAll) / float64(t.snapshotBytes-t.warmed),
 		ExpiredRead: t.expiredRead,
 		Live:        t.live,
-		Snapshot:    (t.first - t.warmed) / int64(t.snapshots),
+		Snapshot:    (t.snapshotBytes - t.warmed) / int64(t.snapshots),
 		Tasks:       t.tasks,
 	}, nil
 }

@@ -36,7 +36,7 @@ type job struct {
 	compactors [2]compactor // for short and long tasks
 	done       []*compaction.Result
 
-	tally tally
+	stats stats
 }
 
 const (
@@ -147,7 +147,7 @@ func (j *job) send(m *pb.FromWorker) {
 			j.bucket.delete(k)
 		}
 		for _, to := range r.Messages {
-			j.heard(to.Body)
+			j.receive(to.Body)
 		}
 		switch {
 		case r.End != nil:
@@ -175,7 +175,7 @@ func (j *job) commit(manifest *pb.Manifest) {
 }
 
 // receive handles a message from the coordinator.
-func (j *job) heard(m *pb.ToWorker) {
+func (j *job) receive(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Snapshot:
 		if take, _ := j.ledger.Request(m.Snapshot); take {
@@ -231,7 +231,7 @@ func (j *job) snapshot(n uint64) (*pb.Report, error) {
 	o.Size = int64(len(body))
 	r.Objects = []*pb.Object{o}
 	j.bucket.put(o.Key, body)
-	j.tally.first += o.Size
+	j.stats.snapshotBytes += o.Size
 	// Finished compactions are committed through the same report.
 	compaction.AddTo(r, 0, j.done)
 	j.done = nil
@@ -281,10 +281,10 @@ func (j *job) batch(c *compactor) (tasks []*pb.CompactionTask) {
 		tasks, c.waiting = append(tasks, t), c.waiting[1:]
 		for _, r := range t.Compaction.Inputs {
 			if r.PeriodHi <= dead && compaction.Current(j.manifest, t) {
-				j.tally.expiredRead += r.Length
+				j.stats.expiredRead += r.Length
 			}
 		}
 	}
-	j.tally.tasks += len(tasks)
+	j.stats.tasks += len(tasks)
 	return tasks
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // stats accumulates the measurements. The amplification fields exclude the warm-up.
-type tally struct {
-	first       int64 // bytes written by snapshots
-	expiredRead int64 // bytes read from segments whose period had expired
-	tasks       int
+type stats struct {
+	snapshotBytes int64 // bytes written by snapshots
+	expiredRead   int64 // bytes read from segments whose period had expired
+	tasks         int
 
 	rowBytes        float64 // size of a live row in the last sample
 	snapshots       int
@@ -37,9 +37,9 @@ func (j *job) measure(n int) error {
 	if n < warm {
 		return nil
 	}
-	t := &j.tally
+	t := &j.stats
 	if n == warm {
-		t.warmed, t.warmedAll = t.first, j.bucket.written
+		t.warmed, t.warmedAll = t.snapshotBytes, j.bucket.written
 	}
 	if every := max(1, (j.o.Snapshots-warm)/samples); (n-warm)%every == 0 || n == j.o.Snapshots-1 {
 		size, rows, err := j.encoded()
@@ -52,8 +52,8 @@ func (j *job) measure(n int) error {
 	t.snapshots++
 	space := float64(j.bucket.stored) / (t.rowBytes * float64(j.w.count(j.micros())))
 	t.space, t.spaceSum = max(t.space, space), t.spaceSum+space
-	most, mean := fanIn(j.manifest)
-	t.fanIn, t.fanInSum = max(t.fanIn, most), t.fanInSum+mean
+	worst, mean := fanIn(j.manifest)
+	t.fanIn, t.fanInSum = max(t.fanIn, worst), t.fanInSum+mean
 	return nil
 }
 
@@ -98,7 +98,7 @@ type periodOf struct {
 
 // fanIn returns how many references a lookup consults: the maximum, and the mean over periods
 // and hashes.
-func fanIn(manifest *pb.Manifest) (most int, mean float64) {
+func fanIn(manifest *pb.Manifest) (worst int, mean float64) {
 	refs := map[periodOf][]*pb.Reference{}
 	parts := manifest.Stages[0].Partitions
 	for i, p := range parts {
@@ -110,18 +110,18 @@ func fanIn(manifest *pb.Manifest) (most int, mean float64) {
 	for at, all := range refs {
 		width := uint64(0)
 		for _, r := range all {
-			deep := 0 // overlap depth; its maximum is always at the start of some reference
+			depth := 0 // overlap depth; its maximum is always at the start of some reference
 			for _, other := range all {
 				if other.Lo <= r.Lo && r.Lo < other.Hi {
-					deep++
+					depth++
 				}
 			}
-			most = max(most, deep)
+			worst = max(worst, depth)
 			width += r.Hi - r.Lo
 		}
 		mean += float64(width) / float64(parts[at.part].Hi-parts[at.part].Lo)
 	}
-	return most, mean / float64(max(1, len(refs)))
+	return worst, mean / float64(max(1, len(refs)))
 }
 
 // check compares the rows in the segments with the live rows. Expired rows may still be stored.
@@ -132,7 +132,7 @@ func (j *job) check() error {
 		for k, x := range all {
 			want[string(r.Key(k))] = x
 		}
-		if err := j.shown(j.manifest.Stages[0].Partitions[i], func(key []byte, x row) error {
+		if err := j.scan(j.manifest.Stages[0].Partitions[i], func(key []byte, x row) error {
 			w, ok := want[string(key)]
 			if !ok {
 				return nil
@@ -154,7 +154,7 @@ func (j *job) check() error {
 }
 
 // scan merges a partition's segments by period and yields the resulting rows.
-func (j *job) shown(p *pb.Partition, yield func(key []byte, x row) error) error {
+func (j *job) scan(p *pb.Partition, yield func(key []byte, x row) error) error {
 	in := map[periodOf][]objstate.Ref{}
 	for _, r := range p.Refs {
 		at := periodOf{0, r.PeriodLo, r.PeriodHi}

@@ -10,17 +10,17 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-func exchangeWorks() []Work {
-	return []Work{
-		each("scatter.2", "row", func(bool) (*Race, error) { return scatters(2) }),
-		each("scatter.8", "row", func(bool) (*Race, error) { return scatters(8) }),
-		each("rowkey.int64", "key", func(bool) (*Race, error) { return rowkeys(int64Type) }),
-		each("rowkey.string", "key", func(bool) (*Race, error) { return rowkeys(stringType) }),
+func exchangeBenchmarks() []Benchmark {
+	return []Benchmark{
+		nsPer("scatter.2", "row", func(bool) (*Comparison, error) { return benchScatter(2) }),
+		nsPer("scatter.8", "row", func(bool) (*Comparison, error) { return benchScatter(8) }),
+		nsPer("rowkey.int64", "key", func(bool) (*Comparison, error) { return benchRowKeys(int64Type) }),
+		nsPer("rowkey.string", "key", func(bool) (*Comparison, error) { return benchRowKeys(stringType) }),
 	}
 }
 
 // benchScatter hash-partitions seven-column batches across lanes. The baseline appends row by row.
-func scatters(lanes int) (*Race, error) {
+func benchScatter(lanes int) (*Comparison, error) {
 	in, err := newInput(int64Type, 100_000, 5)
 	if err != nil {
 		return nil, err
@@ -30,8 +30,8 @@ func scatters(lanes int) (*Race, error) {
 		bounds = append(bounds, uint32(r.Lo))
 	}
 	s := batch.NewScatter(bounds)
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			rows := 0
 			for _, b := range in.batches {
 				b.Retain()
@@ -42,11 +42,11 @@ func scatters(lanes int) (*Race, error) {
 					}
 				}
 			}
-			return same("rows", rows, inputRows)
+			return expect("rows", rows, inputRows)
 		}),
-		Baseline: WorkedEach(inputRows, func() error {
+		Baseline: ThreadTime(inputRows, func() error {
 			rows := 0
-			out := make([]pieces, lanes)
+			out := make([]plainBatch, lanes)
 			for _, b := range in.batches {
 				for l := range out {
 					out[l].reset()
@@ -56,13 +56,13 @@ func scatters(lanes int) (*Race, error) {
 					rows += len(out[l].times)
 				}
 			}
-			return same("rows", rows, inputRows)
+			return expect("rows", rows, inputRows)
 		}),
 	}, nil
 }
 
 // plainBatch holds a batch as Go slices.
-type pieces struct {
+type plainBatch struct {
 	cols    [7][]int64
 	times   []int64
 	hashes  []uint64
@@ -70,14 +70,14 @@ type pieces struct {
 	keys    []byte
 }
 
-func (p *pieces) reset() {
+func (p *plainBatch) reset() {
 	for c := range p.cols {
 		p.cols[c] = p.cols[c][:0]
 	}
 	p.times, p.hashes, p.offsets, p.keys = p.times[:0], p.hashes[:0], p.offsets[:0], p.keys[:0]
 }
 
-func scatterByHand(b *batch.Batch, bounds []uint32, out []pieces) {
+func scatterByHand(b *batch.Batch, bounds []uint32, out []plainBatch) {
 	var cols [7][]int64
 	for c := range cols {
 		cols[c] = batch.Int64s(b.Cols[c])
@@ -97,8 +97,8 @@ func scatterByHand(b *batch.Batch, bounds []uint32, out []pieces) {
 	}
 }
 
-// rowkeys encodes and hashes a key column. The baseline hashes each key's value with maphash.
-func rowkeys(keyType arrow.DataType) (*Race, error) {
+// benchRowKeys encodes and hashes a key column. The baseline hashes each key's value with maphash.
+func benchRowKeys(keyType arrow.DataType) (*Comparison, error) {
 	in, err := newInput(keyType, 100_000, 0)
 	if err != nil {
 		return nil, err
@@ -112,8 +112,8 @@ func rowkeys(keyType arrow.DataType) (*Race, error) {
 	seed := maphash.MakeSeed()
 	plain := func(from int) uint64 {
 		x := uint64(0)
-		if in.texts != nil {
-			for _, k := range in.texts[from : from+batchRows] {
+		if in.strs != nil {
+			for _, k := range in.strs[from : from+batchRows] {
 				x ^= maphash.String(seed, k)
 			}
 			return x
@@ -123,8 +123,8 @@ func rowkeys(keyType arrow.DataType) (*Race, error) {
 		}
 		return x
 	}
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			for _, b := range in.batches {
 				encoder.Encode(b.Cols[:1], b.N, &keys)
 				hashes = rowkey.Hash(keys, hashes[:0])
@@ -134,12 +134,12 @@ func rowkeys(keyType arrow.DataType) (*Race, error) {
 			}
 			return nil
 		}),
-		Baseline: WorkedEach(inputRows, func() error {
+		Baseline: ThreadTime(inputRows, func() error {
 			x := uint64(0)
 			for from := 0; from < inputRows; from += batchRows {
 				x |= plain(from)
 			}
-			return some(int(x >> 1))
+			return nonZero(int(x >> 1))
 		}),
 	}, nil
 }

@@ -28,7 +28,7 @@ type input struct {
 	schema  *arrow.Schema
 	batches []*batch.Batch
 	keys    []int64
-	texts   []string // keys, if they are strings
+	strs    []string // keys, if they are strings
 	values  []int64
 	times   []int64
 }
@@ -51,8 +51,8 @@ func newInput(keyType arrow.DataType, keys, more int) (*input, error) {
 			times[i] = int64(len(in.keys)) * inputSpan / inputRows
 			in.keys, in.values, in.times = append(in.keys, k), append(in.values, v), append(in.times, times[i])
 			if keyType.ID() == arrow.STRING {
-				in.texts = append(in.texts, textOf(k))
-				b.AppendString(0, textOf(k))
+				in.strs = append(in.strs, stringKey(k))
+				b.AppendString(0, stringKey(k))
 			} else {
 				b.AppendInt(0, k)
 			}
@@ -79,7 +79,7 @@ func inputSchema(keyType arrow.DataType, more int) *arrow.Schema {
 
 func (in *input) keyFields() []arrow.Field { return in.schema.Fields()[:1] }
 
-func textOf(key int64) string { return fmt.Sprintf("key-%08d", key) }
+func stringKey(key int64) string { return fmt.Sprintf("key-%08d", key) }
 
 // collector is an operator.Collector that counts rows and fails on dead letters.
 type collector struct{ rows int }

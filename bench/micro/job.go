@@ -16,16 +16,16 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-func jobWorks() []Work {
+func jobBenchmarks() []Benchmark {
 	latencies := []Unit{{Suffix: ".p50", Name: "ms"}, {Suffix: ".p99", Name: "ms"}, {Suffix: ".p999", Name: "ms"}}
-	return []Work{
-		{Name: "pipeline.window", Units: []Unit{{Name: "krows/s", More: true}, {Suffix: ".cpu", Name: "ns/row"}},
-			Open: windows},
-		{Name: "latency.immediate", Units: latencies, Open: func(quick bool) (*Race, error) {
-			return waits(quick, func(out *sabot.Stream, s *samples) { out.Immediate("out", immediate{s}) })
+	return []Benchmark{
+		{Name: "pipeline.window", Units: []Unit{{Name: "krows/s", HigherIsBetter: true}, {Suffix: ".cpu", Name: "ns/row"}},
+			Open: benchWindows},
+		{Name: "latency.immediate", Units: latencies, Open: func(quick bool) (*Comparison, error) {
+			return benchLatency(quick, func(out *sabot.Stream, s *samples) { out.Immediate("out", immediate{s}) })
 		}},
-		{Name: "latency.committed", Units: latencies, Open: func(quick bool) (*Race, error) {
-			return waits(quick, func(out *sabot.Stream, s *samples) { out.Sink("out", committed{s}) })
+		{Name: "latency.committed", Units: latencies, Open: func(quick bool) (*Comparison, error) {
+			return benchLatency(quick, func(out *sabot.Stream, s *samples) { out.Sink("out", committed{s}) })
 		}},
 	}
 }
@@ -42,7 +42,7 @@ const (
 // benchWindows measures checkpoint overhead on a tumbling-window aggregation. It compares one
 // checkpoint per second with none, by throughput and by CPU time, which is less sensitive to
 // background load.
-func windows(quick bool) (*Race, error) {
+func benchWindows(quick bool) (*Comparison, error) {
 	n := int64(windowRows)
 	if quick {
 		n = quickRows
@@ -56,15 +56,15 @@ func windows(quick bool) (*Race, error) {
 				Aggregate("sums", sabot.Count().As("n"), sabot.Sum("value").As("sum")).Immediate("out",
 				immediate{dropped})
 			var d time.Duration
-			cpu, err := spent(func() (err error) {
+			cpu, err := processCPU(func() (err error) {
 				d, err = RunJob(ctx, job, checkpoint)
 				return err
 			})
 			return []float64{float64(n) / 1e3 / d.Seconds(), float64(cpu.Nanoseconds()) / float64(n)},
-				errors.Join(err, some(dropped.rows))
+				errors.Join(err, nonZero(dropped.rows))
 		}
 	}
-	return &Race{Sabot: rate(time.Second), Baseline: rate(never)}, nil
+	return &Comparison{Sabot: rate(time.Second), Baseline: rate(never)}, nil
 }
 
 // RunJob runs a job on a temporary bucket and returns the elapsed time.
@@ -74,7 +74,7 @@ func RunJob(ctx context.Context, job *sabot.Job, checkpoint time.Duration) (d ti
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	return took(func() error {
+	return wallTime(func() error {
 		_, err := run.Run(ctx, job, run.Options{Bucket: dir, Checkpoint: checkpoint})
 		return err
 	})
@@ -93,7 +93,7 @@ type immediate struct{ s *samples }
 
 // Write implements connectors.ImmediateSink.
 func (i immediate) Write(_ context.Context, b arrow.RecordBatch) error {
-	i.s.note(b)
+	i.s.record(b)
 	return nil
 }
 
@@ -105,15 +105,15 @@ func (committed) Roll() (bytes int64, age time.Duration) { return 1, time.Millis
 
 // Publish implements connectors.Sink.
 func (c committed) Publish(_ context.Context, _ connectors.OutputID, b arrow.RecordBatch) error {
-	c.s.note(b)
+	c.s.record(b)
 	return nil
 }
 
 // One in sampleStride rows has its latency recorded.
-const sampled = 16
+const sampleStride = 16
 
 // record samples the time since each row's scheduled creation.
-func (s *samples) note(b arrow.RecordBatch) {
+func (s *samples) record(b arrow.RecordBatch) {
 	now := time.Now().UnixMicro()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +123,7 @@ func (s *samples) note(b arrow.RecordBatch) {
 		return
 	}
 	created := ints(b, at[0])
-	for i := 0; i < len(created); i += sampled {
+	for i := 0; i < len(created); i += sampleStride {
 		if created[i] >= s.from {
 			s.ages = append(s.ages, time.Duration(now-created[i])*time.Microsecond)
 		}

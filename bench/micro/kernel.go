@@ -6,18 +6,18 @@ import (
 	"github.com/sabot-stream/sabot/arrow/kernel"
 )
 
-func kernelWorks() []Work {
-	return []Work{
-		each("kernel.select", "row", selects),
-		each("kernel.filter", "row", filters),
-		each("kernel.product", "row", products),
+func kernelBenchmarks() []Benchmark {
+	return []Benchmark{
+		nsPer("kernel.select", "row", benchSelect),
+		nsPer("kernel.filter", "row", benchFilter),
+		nsPer("kernel.product", "row", benchMultiply),
 	}
 }
 
 const threshold = 670_000 // keeps 67 % of the rows
 
 // benchSelect builds a selection vector from a comparison.
-func selects(bool) (*Race, error) {
+func benchSelect(bool) (*Comparison, error) {
 	in, err := newInput(int64Type, 100_000, 0)
 	if err != nil {
 		return nil, err
@@ -28,8 +28,8 @@ func selects(bool) (*Race, error) {
 	}
 	sel := make([]int32, 0, batchRows)
 	want := len(selectByHand(in.values, nil))
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			rows := 0
 			for _, b := range in.batches {
 				var err error
@@ -38,15 +38,15 @@ func selects(bool) (*Race, error) {
 				}
 				rows += len(sel)
 			}
-			return same("rows", rows, want)
+			return expect("rows", rows, want)
 		}),
-		Baseline: WorkedEach(inputRows, func() error {
+		Baseline: ThreadTime(inputRows, func() error {
 			rows := 0
 			for _, b := range in.batches {
 				sel = selectByHand(batch.Int64s(b.Cols[1]), sel[:0])
 				rows += len(sel)
 			}
-			return same("rows", rows, want)
+			return expect("rows", rows, want)
 		}),
 	}, nil
 }
@@ -60,8 +60,8 @@ func selectByHand(values []int64, sel []int32) []int32 {
 	return sel
 }
 
-// benchFilter filters and compacts seven-column batches.
-func filters(bool) (*Race, error) {
+// benchFilter benchFilter and compacts seven-column batches.
+func benchFilter(bool) (*Comparison, error) {
 	in, err := newInput(int64Type, 100_000, 5)
 	if err != nil {
 		return nil, err
@@ -71,8 +71,8 @@ func filters(bool) (*Race, error) {
 		return nil, err
 	}
 	want := len(selectByHand(in.values, nil))
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			rows := 0
 			for _, b := range in.batches {
 				sel, err := p.Select(b.Cols, b.N, nil, make([]int32, 0, b.N))
@@ -84,14 +84,14 @@ func filters(bool) (*Race, error) {
 				rows += x.N
 				x.Release()
 			}
-			return same("rows", rows, want)
+			return expect("rows", rows, want)
 		}),
-		Baseline: WorkedEach(inputRows, func() error {
+		Baseline: ThreadTime(inputRows, func() error {
 			rows := 0
 			for _, b := range in.batches {
 				rows += filterByHand(b)
 			}
-			return same("rows", rows, want)
+			return expect("rows", rows, want)
 		}),
 	}, nil
 }
@@ -99,7 +99,7 @@ func filters(bool) (*Race, error) {
 // filterByHand copies the selected rows of a batch, and returns their number.
 func filterByHand(b *batch.Batch) int {
 	sel := selectByHand(batch.Int64s(b.Cols[1]), make([]int32, 0, b.N))
-	var out pieces
+	var out plainBatch
 	for c := range out.cols {
 		from, to := batch.Int64s(b.Cols[c]), make([]int64, len(sel))
 		for k, i := range sel {
@@ -117,8 +117,8 @@ func filterByHand(b *batch.Batch) int {
 	return len(out.times)
 }
 
-// products multiplies a column by a constant. Unlike the baseline, the kernel checks for overflow.
-func products(bool) (*Race, error) {
+// benchMultiply multiplies a column by a constant. Unlike the baseline, the kernel checks for overflow.
+func benchMultiply(bool) (*Comparison, error) {
 	in, err := newInput(int64Type, 100_000, 0)
 	if err != nil {
 		return nil, err
@@ -127,28 +127,28 @@ func products(bool) (*Race, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			for _, b := range in.batches {
 				out, err := p.Eval(b.Cols, b.N)
 				if err != nil {
 					return err
 				}
-				if err := same("product", batch.Int64s(out)[0], batch.Int64s(b.Cols[1])[0]*908); err != nil {
+				if err := expect("product", batch.Int64s(out)[0], batch.Int64s(b.Cols[1])[0]*908); err != nil {
 					return err
 				}
 				out.Release()
 			}
 			return nil
 		}),
-		Baseline: WorkedEach(inputRows, func() error {
+		Baseline: ThreadTime(inputRows, func() error {
 			for _, b := range in.batches {
 				values := batch.Int64s(b.Cols[1])
 				out := make([]int64, len(values))
 				for i, v := range values {
 					out[i] = v * 908
 				}
-				if err := same("product", out[0], values[0]*908); err != nil {
+				if err := expect("product", out[0], values[0]*908); err != nil {
 					return err
 				}
 			}

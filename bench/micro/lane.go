@@ -170,12 +170,12 @@ func (l *Lane) Compact() (bytes int64, err error) {
 
 // Close closes the lane and its fetcher, but not the bucket.
 func (l *Lane) Close() {
-	l.Leave()
+	l.CloseStore()
 	l.fetcher.Close()
 }
 
 // CloseStore closes the lane but not its shared fetcher.
-func (l *Lane) Leave() { l.store.Close() }
+func (l *Lane) CloseStore() { l.store.Close() }
 
 // Fill writes n rows to the table, in batches of the given size.
 func (l *Lane) Fill(n, size int64) { l.fill(0, n, size) }

@@ -33,7 +33,7 @@ const (
 
 // benchLatency measures the source-to-sink latency of a running sum, at half of the job's peak rate
 // and with one checkpoint per second. The baseline reads the same source into a Go map.
-func waits(quick bool, sink func(*sabot.Stream, *samples)) (*Race, error) {
+func benchLatency(quick bool, sink func(*sabot.Stream, *samples)) (*Comparison, error) {
 	rows, long := int64(peakRows), loaded
 	if quick {
 		rows, long = quickRows, quickLoad
@@ -42,21 +42,21 @@ func waits(quick bool, sink func(*sabot.Stream, *samples)) (*Race, error) {
 	full := &samples{}
 	source := datagen.Source{Rows: rows, Splits: 2, Keys: jobKeys, Rate: 1e9}
 	d, err := RunJob(context.Background(), sumJob(source, sink, full), checkpoint)
-	if err := errors.Join(err, same("rows", full.rows, int(rows))); err != nil {
+	if err := errors.Join(err, expect("rows", full.rows, int(rows))); err != nil {
 		return nil, err
 	}
 	source.Rate = float64(rows) / d.Seconds() / 2
 	source.Rows = int64(source.Rate * long.Seconds())
-	return &Race{
+	return &Comparison{
 		Sabot: func(ctx context.Context) ([]float64, error) {
 			s := &samples{from: time.Now().Add(long / 4).UnixMicro()}
 			_, err := RunJob(ctx, sumJob(source, sink, s), checkpoint)
-			return s.quantiles(), errors.Join(err, same("rows", s.rows, int(source.Rows)))
+			return s.quantiles(), errors.Join(err, expect("rows", s.rows, int(source.Rows)))
 		},
 		Baseline: func(ctx context.Context) ([]float64, error) {
 			s := &samples{from: time.Now().Add(long / 4).UnixMicro()}
 			err := sumByHand(ctx, source, s)
-			return s.quantiles(), errors.Join(err, same("rows", s.rows, int(source.Rows)))
+			return s.quantiles(), errors.Join(err, expect("rows", s.rows, int(source.Rows)))
 		},
 	}, nil
 }
@@ -91,7 +91,7 @@ func sumByHand(ctx context.Context, source datagen.Source, s *samples) error {
 		readers = append(readers, r)
 	}
 	key, value := schema.FieldIndices("key")[0], schema.FieldIndices("value")[0]
-	sums := map[int64]int64{}
+	totals := map[int64]int64{}
 	for len(readers) > 0 {
 		r := readers[0]
 		readers = readers[1:]
@@ -111,9 +111,9 @@ func sumByHand(ctx context.Context, source datagen.Source, s *samples) error {
 		}
 		keys, values := ints(chunk.Rows, key), ints(chunk.Rows, value)
 		for i, k := range keys {
-			sums[k] += values[i]
+			totals[k] += values[i]
 		}
-		s.note(chunk.Rows)
+		s.record(chunk.Rows)
 		chunk.Rows.Release()
 	}
 	return nil

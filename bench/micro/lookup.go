@@ -16,27 +16,27 @@ import (
 const (
 	storedRows      = 2_000_000
 	storedQuickRows = 100_000
-	wantRows        = 4096
+	lookupRows      = 4096
 )
 
 // lookupBenchmarks compares batched segment lookups with single-key lookups. The segments are
 // compacted, and are in memory or in the page cache.
-func lookupWorks() []Work {
-	return []Work{
-		each("state.multiget.memory", "key", func(quick bool) (*Race, error) {
-			return multigets(quick, mem.New(), nil)
+func lookupBenchmarks() []Benchmark {
+	return []Benchmark{
+		nsPer("state.multiget.memory", "key", func(quick bool) (*Comparison, error) {
+			return benchMultiGet(quick, mem.New(), nil)
 		}),
-		each("state.multiget.folder", "key", func(quick bool) (*Race, error) {
+		nsPer("state.multiget.folder", "key", func(quick bool) (*Comparison, error) {
 			bucket, remove, err := folder()
 			if err != nil {
 				return nil, err
 			}
-			return multigets(quick, bucket, remove)
+			return benchMultiGet(quick, bucket, remove)
 		}),
 	}
 }
 
-func multigets(quick bool, bucket objstore.Bucket, remove func() error) (*Race, error) {
+func benchMultiGet(quick bool, bucket objstore.Bucket, remove func() error) (*Comparison, error) {
 	n := int64(storedRows)
 	if quick {
 		n = storedQuickRows
@@ -50,22 +50,22 @@ func multigets(quick bool, bucket objstore.Bucket, remove func() error) (*Race, 
 		return nil, err
 	}
 	r := rand.New(rand.NewPCG(1, 5))
-	lookup := func(together int) Side {
+	lookup := func(batchSize int) Side {
 		return func(ctx context.Context) ([]float64, error) {
-			wants := Wants(r, n, wantRows)
+			wants := randomKeys(r, n, lookupRows)
 			l.Found = 0
-			return SpentEach(wantRows, func() error {
-				for i := 0; i < len(wants); i += together {
-					if err := l.Find(wants[i : i+together]); err != nil {
+			return ProcessTime(lookupRows, func() error {
+				for i := 0; i < len(wants); i += batchSize {
+					if err := l.Find(wants[i : i+batchSize]); err != nil {
 						return err
 					}
 				}
-				return same("keys found", l.Found, wantRows)
+				return expect("keys found", l.Found, lookupRows)
 			})(ctx)
 		}
 	}
-	return &Race{Sabot: lookup(wantRows), Baseline: lookup(1), Close: func() error {
-		l.Leave()
+	return &Comparison{Sabot: lookup(lookupRows), Baseline: lookup(1), Close: func() error {
+		l.CloseStore()
 		full.Close()
 		if remove == nil {
 			return nil
@@ -75,7 +75,7 @@ func multigets(quick bool, bucket objstore.Bucket, remove func() error) (*Race, 
 }
 
 // randomKeys returns the keys of count random rows below n.
-func Wants(r *rand.Rand, n int64, count int) []objstate.LookupKey {
+func randomKeys(r *rand.Rand, n int64, count int) []objstate.LookupKey {
 	wants := make([]objstate.LookupKey, count)
 	for i := range wants {
 		key := AppendKey(nil, r.Int64N(n))

@@ -20,9 +20,9 @@ type outRow struct{ Key, Sum int64 }
 
 type proc = *sabot.Proc[int64, inRow, outRow]
 
-// handleWorks measures process functions that read and write a handle for each row, through their
+// handleBenchmarks measures process functions that read and write a handle for each row, through their
 // operator. The baseline uses a Go map.
-func handleWorks() []Work {
+func handleBenchmarks() []Benchmark {
 	value := func(p proc) {
 		sum := sabot.NewValue[int64](p, "sum")
 		p.OnRow(func(r inRow) error {
@@ -39,10 +39,10 @@ func handleWorks() []Work {
 			return nil
 		})
 	}
-	return []Work{
-		each("handle.value.300", "row", func(bool) (*Race, error) { return handles(300, value, sumsByKey) }),
-		each("handle.value.100k", "row", func(bool) (*Race, error) { return handles(100_000, value, sumsByKey) }),
-		each("handle.map.300", "row", func(bool) (*Race, error) { return handles(300, entries, sumsByEntry) }),
+	return []Benchmark{
+		nsPer("handle.value.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, value, sumsByKey) }),
+		nsPer("handle.value.100k", "row", func(bool) (*Comparison, error) { return benchHandles(100_000, value, sumsByKey) }),
+		nsPer("handle.map.300", "row", func(bool) (*Comparison, error) { return benchHandles(300, entries, sumsByEntry) }),
 	}
 }
 
@@ -53,7 +53,7 @@ func sumsByKey(in *input) func() error {
 			s := m[k]
 			m[k] = s + in.values[i]
 		}
-		return some(len(m))
+		return nonZero(len(m))
 	}
 }
 
@@ -69,20 +69,20 @@ func sumsByEntry(in *input) func() error {
 			n := inner[in.values[i]%16]
 			inner[in.values[i]%16] = n + in.values[i]
 		}
-		return some(len(m))
+		return nonZero(len(m))
 	}
 }
 
 // nonZero fails if a round produced nothing. It also keeps the compiler from eliminating the work.
-func some(n int) error {
+func nonZero(n int) error {
 	if n == 0 {
 		return fmt.Errorf("the round had no output")
 	}
 	return nil
 }
 
-// handles compares the operator of a process function with a loop over the same rows.
-func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race, error) {
+// benchHandles compares the operator of a process function with a loop over the same rows.
+func benchHandles(keys int, setup func(proc), plain func(*input) func() error) (*Comparison, error) {
 	in, err := newInput(int64Type, keys, 0)
 	if err != nil {
 		return nil, err
@@ -111,8 +111,8 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 	if err != nil {
 		return nil, err
 	}
-	return &Race{
-		Sabot: WorkedEach(inputRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(inputRows, func() error {
 			for _, b := range in.batches {
 				b.Retain()
 				if err := op.Batch(0, b, &collector{}); err != nil {
@@ -121,7 +121,7 @@ func handles(keys int, setup func(proc), plain func(*input) func() error) (*Race
 			}
 			return nil
 		}),
-		Baseline: WorkedEach(inputRows, plain(in)),
+		Baseline: ThreadTime(inputRows, plain(in)),
 	}, nil
 }
 

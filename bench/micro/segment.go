@@ -11,20 +11,20 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// segmentWorks measures writing and reading a table of counts and sums with keys of eight bytes.
+// segmentBenchmarks measures writing and reading a table of counts and sums with keys of eight bytes.
 // The rows are written in the order of keys. The baseline copies the same columns, in that order,
 // to one buffer and back, without blocks, index, filter or checksums.
-func segmentWorks() []Work {
-	var works []Work
+func segmentBenchmarks() []Benchmark {
+	var benchmarks []Benchmark
 	for _, c := range []struct {
 		name  string
 		codec segment.Codec
 	}{{"none", segment.None}, {"lz4", segment.LZ4}, {"zstd", segment.Zstd}} {
-		works = append(works,
-			each("segment.encode."+c.name, "row", func(bool) (*Race, error) { return encodes(c.codec) }),
-			each("segment.decode."+c.name, "row", func(bool) (*Race, error) { return decodes(c.codec) }))
+		benchmarks = append(benchmarks,
+			nsPer("segment.encode."+c.name, "row", func(bool) (*Comparison, error) { return benchEncode(c.codec) }),
+			nsPer("segment.decode."+c.name, "row", func(bool) (*Comparison, error) { return benchDecode(c.codec) }))
 	}
-	return works
+	return benchmarks
 }
 
 const segmentRows = 100_000
@@ -43,23 +43,23 @@ func segmentInput() (segment.Schema, *segment.Rows) {
 	return schema, r
 }
 
-func encodes(codec segment.Codec) (*Race, error) {
+func benchEncode(codec segment.Codec) (*Comparison, error) {
 	schema, r := segmentInput()
 	order := segment.Sort(r)
 	var ours, theirs []byte
-	return &Race{
-		Sabot: WorkedEach(segmentRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(segmentRows, func() error {
 			var err error
 			var info segment.Info
 			ours, info, err = segment.Encode(ours[:0], schema, r, order, segment.Options{Codec: codec})
 			if err != nil {
 				return err
 			}
-			return same("rows", info.Rows, segmentRows)
+			return expect("rows", info.Rows, segmentRows)
 		}),
-		Baseline: WorkedEach(segmentRows, func() error {
+		Baseline: ThreadTime(segmentRows, func() error {
 			theirs = gather(theirs[:0], r, order.Rows)
-			return same("bytes", len(theirs), segmentRows*gatheredBytes)
+			return expect("bytes", len(theirs), segmentRows*gatheredBytes)
 		}),
 	}, nil
 }
@@ -83,7 +83,7 @@ func gather(dst []byte, r *segment.Rows, perm []uint32) []byte {
 	return dst
 }
 
-func decodes(codec segment.Codec) (*Race, error) {
+func benchDecode(codec segment.Codec) (*Comparison, error) {
 	schema, r := segmentInput()
 	order := segment.Sort(r)
 	seg, _, err := segment.Encode(nil, schema, r, order, segment.Options{Codec: codec})
@@ -92,8 +92,8 @@ func decodes(codec segment.Codec) (*Race, error) {
 	}
 	flat := gather(nil, r, order.Rows)
 	want := sumOf(r.Cols[0].Ints)
-	return &Race{
-		Sabot: WorkedEach(segmentRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(segmentRows, func() error {
 			rd, err := segment.OpenBytes(seg)
 			if err != nil {
 				return err
@@ -105,9 +105,9 @@ func decodes(codec segment.Codec) (*Race, error) {
 			}); err != nil {
 				return err
 			}
-			return same("sum", sum, want)
+			return expect("sum", sum, want)
 		}),
-		Baseline: WorkedEach(segmentRows, func() error { return same("sum", sumOf(scatterOut(flat)), want) }),
+		Baseline: ThreadTime(segmentRows, func() error { return expect("sum", sumOf(scatterOut(flat)), want) }),
 	}, nil
 }
 

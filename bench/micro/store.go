@@ -13,11 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-func storeWorks() []Work {
-	return []Work{
-		{Name: "cut.1M", Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}}, Open: snapshots},
-		{Name: "compaction", Units: []Unit{{Name: "MB/s", More: true}}, Open: compactions},
-		{Name: "resume.first-lookup", Units: []Unit{{Name: "ms"}}, Open: resumes},
+func storeBenchmarks() []Benchmark {
+	return []Benchmark{
+		{Name: "cut.1M", Units: []Unit{{Suffix: ".stall", Name: "ms"}, {Suffix: ".total", Name: "ms"}}, Open: benchSnapshot},
+		{Name: "compaction", Units: []Unit{{Name: "MB/s", HigherIsBetter: true}}, Open: benchCompaction},
+		{Name: "resume.first-lookup", Units: []Unit{{Name: "ms"}}, Open: benchResume},
 	}
 }
 
@@ -28,9 +28,9 @@ type pair struct{ a, b int64 }
 
 const dirtyKeys = 1_000_000
 
-// benchSnapshot snapshots a million dirty rows. The stall is the synchronous phase; the total adds
+// benchSnapshot benchSnapshot a million dirty rows. The stall is the synchronous phase; the total adds
 // sorting and encoding. The baseline clones, sorts and serializes a Go map.
-func snapshots(bool) (*Race, error) {
+func benchSnapshot(bool) (*Comparison, error) {
 	l, err := NewLane(context.Background(), mem.New())
 	if err != nil {
 		return nil, err
@@ -44,28 +44,28 @@ func snapshots(bool) (*Race, error) {
 	if err := l.Write(l.Barrier()); err != nil {
 		return nil, err
 	}
-	return &Race{
+	return &Comparison{
 		Close: func() error { l.Close(); return nil },
 		Sabot: func(context.Context) ([]float64, error) {
 			for slot := range uint32(dirtyKeys) {
 				l.Touch(slot)
 			}
 			var f *objstate.Frozen
-			stall, _ := worked(func() error { f = l.Barrier(); return nil })
+			stall, _ := threadCPU(func() error { f = l.Barrier(); return nil })
 			rows := 0
-			rest, err := worked(func() error {
+			rest, err := threadCPU(func() error {
 				return f.Encode(func(_ []byte, m objstate.Meta) error { rows += m.Info.Rows; return nil })
 			})
 			return []float64{stall.Seconds() * 1e3, (stall + rest).Seconds() * 1e3},
-				errors.Join(err, same("rows", rows, dirtyKeys))
+				errors.Join(err, expect("rows", rows, dirtyKeys))
 		},
 		Baseline: func(context.Context) ([]float64, error) {
 			var clone map[pair]values
-			stall, _ := worked(func() error { clone = maps.Clone(plain); return nil })
+			stall, _ := threadCPU(func() error { clone = maps.Clone(plain); return nil })
 			rows := 0
-			rest, err := worked(func() error { rows = len(flatten(clone)) / rowBytes; return nil })
+			rest, err := threadCPU(func() error { rows = len(flatten(clone)) / rowBytes; return nil })
 			return []float64{stall.Seconds() * 1e3, (stall + rest).Seconds() * 1e3},
-				errors.Join(err, same("rows", rows, dirtyKeys))
+				errors.Join(err, expect("rows", rows, dirtyKeys))
 		},
 	}, nil
 }
@@ -97,7 +97,7 @@ const (
 
 // benchCompaction merges four segments, each sharing half its keys with the next. Throughput counts
 // unencoded input bytes. The baseline merges through a Go map.
-func compactions(quick bool) (*Race, error) {
+func benchCompaction(quick bool) (*Comparison, error) {
 	n := int64(mergedRows)
 	if quick {
 		n = mergedQuickRows
@@ -123,15 +123,15 @@ func compactions(quick bool) (*Race, error) {
 	left := int(n*merged+n) / 2
 	rate := func(f func() error) Side {
 		return func(context.Context) ([]float64, error) {
-			d, err := spent(f)
+			d, err := processCPU(f)
 			return []float64{float64(n*merged*rowBytes) / 1e6 / d.Seconds()}, err
 		}
 	}
-	return &Race{
+	return &Comparison{
 		Close: func() error { l.Close(); return nil },
 		Sabot: rate(func() error {
 			_, info, err := objstate.Compact(l.fetch, l.refs, true)
-			return errors.Join(err, same("rows", info.Rows, left))
+			return errors.Join(err, expect("rows", info.Rows, left))
 		}),
 		Baseline: rate(func() error {
 			m := map[pair]values{}
@@ -140,7 +140,7 @@ func compactions(quick bool) (*Race, error) {
 					m[pair{int64(binary.BigEndian.Uint64(f)), int64(binary.BigEndian.Uint64(f[8:]))}] = valuesOf(f[16:])
 				}
 			}
-			return same("rows", len(flatten(m))/rowBytes, left)
+			return expect("rows", len(flatten(m))/rowBytes, left)
 		}),
 	}, nil
 }
@@ -159,7 +159,7 @@ const (
 
 // benchResume measures the first batch of lookups after a cold start from a local bucket. The
 // baseline loads the whole state first.
-func resumes(quick bool) (*Race, error) {
+func benchResume(quick bool) (*Comparison, error) {
 	n := int64(resumedRows)
 	if quick {
 		n = resumedQuickRows
@@ -175,19 +175,19 @@ func resumes(quick bool) (*Race, error) {
 	r := rand.New(rand.NewPCG(1, 6))
 	begin := func(find func(*Lane, []objstate.LookupKey) (int, error)) Side {
 		return func(ctx context.Context) ([]float64, error) {
-			wants := Wants(r, n, wantRows)
+			wants := randomKeys(r, n, lookupRows)
 			return Milliseconds(func() error {
 				l, err := full.Resume()
 				if err != nil {
 					return err
 				}
-				defer l.Leave()
+				defer l.CloseStore()
 				found, err := find(l, wants)
-				return errors.Join(err, same("keys found", found, wantRows))
+				return errors.Join(err, expect("keys found", found, lookupRows))
 			})(ctx)
 		}
 	}
-	return &Race{
+	return &Comparison{
 		Close: func() error { full.Close(); return remove() },
 		Sabot: begin(func(l *Lane, wants []objstate.LookupKey) (int, error) {
 			err := l.Find(wants)

@@ -9,25 +9,25 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// tableWorks measures counting and summing by key in a table that holds all keys. The baseline uses
+// tableBenchmarks measures counting and summing by key in a table that holds all keys. The baseline uses
 // a Go map of structs.
-func tableWorks() []Work {
-	var works []Work
+func tableBenchmarks() []Benchmark {
+	var benchmarks []Benchmark
 	for _, n := range []struct {
 		name  string
 		keys  int
 		large bool
 	}{{"1k", 1000, false}, {"1M", 1_000_000, false}, {"10M", 10_000_000, true}} {
-		ints := each("table.upsert.int64."+n.name, "row", func(bool) (*Race, error) {
-			return upserts(n.keys, func(k int64) int64 { return k }, rowkey.AppendInt64)
+		ints := nsPer("table.upsert.int64."+n.name, "row", func(bool) (*Comparison, error) {
+			return benchUpsert(n.keys, func(k int64) int64 { return k }, rowkey.AppendInt64)
 		})
-		texts := each("table.upsert.string."+n.name, "row", func(bool) (*Race, error) {
-			return upserts(n.keys, textOf, rowkey.AppendString[string])
+		strs := nsPer("table.upsert.string."+n.name, "row", func(bool) (*Comparison, error) {
+			return benchUpsert(n.keys, stringKey, rowkey.AppendString[string])
 		})
-		ints.Large, texts.Large = n.large, n.large
-		works = append(works, ints, texts)
+		ints.Large, strs.Large = n.large, n.large
+		benchmarks = append(benchmarks, ints, strs)
 	}
-	return works
+	return benchmarks
 }
 
 type tally struct{ n, sum int64 }
@@ -39,7 +39,7 @@ const (
 	roundRows  = 1 << 16 // rounds cycle through the rows
 )
 
-func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K) []byte) (*Race, error) {
+func benchUpsert[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K) []byte) (*Comparison, error) {
 	plain := make(map[K]tally)
 	store, err := emptyStore(laneKey) // the fields of the key are not used
 	if err != nil {
@@ -71,8 +71,8 @@ func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K)
 		list, hashes = append(list, c), append(hashes, rowkey.Hash(c, nil))
 	}
 	next, nextPlain := 0, 0
-	return &Race{
-		Sabot: WorkedEach(roundRows, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(roundRows, func() error {
 			for range roundRows / batchRows {
 				b := next % len(list)
 				next++
@@ -84,9 +84,9 @@ func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K)
 				}
 				table.Touch(slots...)
 			}
-			return same("keys", table.Len(), keys)
+			return expect("keys", table.Len(), keys)
 		}),
-		Baseline: WorkedEach(roundRows, func() error {
+		Baseline: ThreadTime(roundRows, func() error {
 			from := nextPlain % upsertRows
 			nextPlain += roundRows
 			for i, k := range picked[from : from+roundRows] {
@@ -95,13 +95,13 @@ func upserts[K comparable](keys int, keyOf func(int64) K, encode func([]byte, K)
 				t.sum += int64(i % batchRows)
 				plain[k] = t
 			}
-			return same("keys", len(plain), keys)
+			return expect("keys", len(plain), keys)
 		}),
 	}, nil
 }
 
 // expect returns an error unless got equals want.
-func same[T comparable](what string, got, want T) error {
+func expect[T comparable](what string, got, want T) error {
 	if got != want {
 		return fmt.Errorf("%s: got %v, want %v", what, got, want)
 	}

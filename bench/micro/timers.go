@@ -16,11 +16,11 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-func timerWorks() []Work {
-	return []Work{
-		each("timers.fire.1M", "timer", fires),
-		each("watermark.combine", "call", combines),
-		each("watermark.window", "call", advances),
+func timerBenchmarks() []Benchmark {
+	return []Benchmark{
+		nsPer("timers.fire.1M", "timer", benchTimers),
+		nsPer("watermark.combine", "call", benchMinWatermark),
+		nsPer("watermark.window", "call", benchWindowWatermark),
 	}
 }
 
@@ -32,15 +32,15 @@ const (
 
 // benchTimers sets a million timers at random times within ten minutes, and fires them in
 // one-second watermark steps. The baseline is container/heap.
-func fires(bool) (*Race, error) {
+func benchTimers(bool) (*Comparison, error) {
 	r := rand.New(rand.NewPCG(1, 1))
 	in := make([]timers.Timer, timerCount)
 	for i := range in {
 		in[i] = timers.Timer{At: base.Time(r.Int64N(timerSpan)), Slot: uint32(i)}
 	}
 	set, h := timers.NewSet(), &timerHeap{}
-	return &Race{
-		Sabot: WorkedEach(timerCount, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(timerCount, func() error {
 			for _, t := range in {
 				set.Add(t)
 			}
@@ -50,7 +50,7 @@ func fires(bool) (*Race, error) {
 				return ok
 			})
 		}),
-		Baseline: WorkedEach(timerCount, func() error {
+		Baseline: ThreadTime(timerCount, func() error {
 			for _, t := range in {
 				heap.Push(h, t)
 			}
@@ -72,7 +72,7 @@ func fireAll(pop func(base.Time) bool) error {
 			n++
 		}
 	}
-	return same("timers fired", n, timerCount)
+	return expect("timers fired", n, timerCount)
 }
 
 // timerHeap implements heap.Interface.
@@ -100,37 +100,37 @@ const (
 
 // benchMinWatermark tracks the minimum of eight watermarks that advance round-robin. The baseline
 // is a linear scan.
-func combines(bool) (*Race, error) {
+func benchMinWatermark(bool) (*Comparison, error) {
 	tracker := timers.NewTracker(inputs)
 	var plain [inputs]base.Time
 	ours, theirs := base.Time(0), base.Time(0)
-	return &Race{
-		Sabot: WorkedEach(advanced, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(advanced, func() error {
 			for i := range advanced {
 				ours++
 				tracker.Set(i%inputs, ours)
 			}
-			low, _ := tracker.Set(0, 0)
-			return same("watermark", low, ours-inputs+1)
+			watermark, _ := tracker.Set(0, 0)
+			return expect("watermark", watermark, ours-inputs+1)
 		}),
-		Baseline: WorkedEach(advanced, func() error {
-			low := base.Time(0)
+		Baseline: ThreadTime(advanced, func() error {
+			watermark := base.Time(0)
 			for i := range advanced {
 				theirs++
 				plain[i%inputs] = theirs
-				low = theirs
+				watermark = theirs
 				for _, w := range plain {
-					low = min(low, w)
+					watermark = min(watermark, w)
 				}
 			}
-			return same("watermark", low, theirs-inputs+1)
+			return expect("watermark", watermark, theirs-inputs+1)
 		}),
 	}, nil
 }
 
 // benchWindowWatermark measures a watermark that fires none of a thousand open windows. The
 // baseline is a single comparison.
-func advances(bool) (*Race, error) {
+func benchWindowWatermark(bool) (*Comparison, error) {
 	in, err := newInput(int64Type, 1000, 0)
 	if err != nil {
 		return nil, err
@@ -166,19 +166,19 @@ func advances(bool) (*Race, error) {
 			return nil, err
 		}
 	}
-	low, plain, end := base.Time(0), base.Time(0), base.Time(size.Microseconds())
+	watermark, plain, end := base.Time(0), base.Time(0), base.Time(size.Microseconds())
 	fired := &collector{}
-	return &Race{
-		Sabot: WorkedEach(advanced, func() error {
+	return &Comparison{
+		Sabot: ThreadTime(advanced, func() error {
 			for range advanced {
-				low++
-				if err := op.Watermark(low, fired); err != nil {
+				watermark++
+				if err := op.Watermark(watermark, fired); err != nil {
 					return err
 				}
 			}
-			return same("rows fired", fired.rows, 0)
+			return expect("rows fired", fired.rows, 0)
 		}),
-		Baseline: WorkedEach(advanced, func() error {
+		Baseline: ThreadTime(advanced, func() error {
 			due := 0
 			for range advanced {
 				if plain++; plain >= end {
@@ -186,7 +186,7 @@ func advances(bool) (*Race, error) {
 					end = math.MaxInt64
 				}
 			}
-			return same("rows fired", due, 0)
+			return expect("rows fired", due, 0)
 		}),
 	}, nil
 }

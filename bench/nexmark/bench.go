@@ -38,7 +38,7 @@ type Options struct {
 }
 
 // queryResult is one line of output.
-type line struct {
+type queryResult struct {
 	Query   string  `json:"query"`
 	Events  int64   `json:"events"` // of all kinds, whether or not the query reads them
 	Rate    float64 `json:"events_per_second"`
@@ -72,7 +72,7 @@ func Bench(ctx context.Context, o Options) (err error) {
 	var expected *nexmark.Events // loaded on first use
 	var wrong []error            // the other queries still run
 	for _, q := range o.Queries {
-		m := o.measured(q, events, filepath.Join(work, q))
+		m := o.request(q, events, filepath.Join(work, q))
 		l, err := o.measure(ctx, m)
 		if err != nil {
 			return err
@@ -115,8 +115,8 @@ func (o *Options) check() error {
 }
 
 // request returns the child's arguments for a query whose files go under work.
-func (o Options) measured(query, events, work string) measured {
-	m := measured{
+func (o Options) request(query, events, work string) request {
+	m := request{
 		Params:     queries.Params{Query: query, EventsDir: events, Output: filepath.Join(work, "out")},
 		Bucket:     filepath.Join(work, "bucket"),
 		Cores:      o.Cores,
@@ -129,8 +129,8 @@ func (o Options) measured(query, events, work string) measured {
 }
 
 // measure runs a query in one child process, then scans its input in another.
-func (o Options) measure(ctx context.Context, m measured) (l line, err error) {
-	l = line{Query: m.Query, Events: int64(o.Events)}
+func (o Options) measure(ctx context.Context, m request) (l queryResult, err error) {
+	l = queryResult{Query: m.Query, Events: int64(o.Events)}
 	if l.CPU, err = process.Spawn(ctx, o.Program, m, &l.figures); err != nil {
 		return l, err
 	}
@@ -142,7 +142,7 @@ func (o Options) measure(ctx context.Context, m measured) (l line, err error) {
 
 // check describes how the output differs from the oracle's result. It does nothing if events is
 // nil.
-func (l *line) check(events *nexmark.Events, output string) (difference string, err error) {
+func (l *queryResult) check(events *nexmark.Events, output string) (difference string, err error) {
 	if events == nil {
 		return "", nil
 	}
@@ -154,7 +154,7 @@ func (l *line) check(events *nexmark.Events, output string) (difference string, 
 	return difference, nil
 }
 
-func (o Options) print(l line) error {
+func (o Options) print(l queryResult) error {
 	if o.JSON {
 		return json.NewEncoder(o.Figures).Encode(l)
 	}

@@ -46,7 +46,7 @@ func TestBench(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, q := range o.Queries {
-		var l line
+		var l queryResult
 		text, err := out.ReadBytes('\n')
 		if err != nil {
 			t.Fatal(err)
@@ -79,7 +79,7 @@ func TestBench(t *testing.T) {
 // A result that lacks rows is reported as wrong.
 func TestWrongResult(t *testing.T) {
 	events := &nexmark.Events{Bids: []nexmark.Bid{{Auction: 123, Price: 7}}}
-	l := line{Query: "q2"}
+	l := queryResult{Query: "q2"}
 	difference, err := l.check(events, t.TempDir())
 	if err != nil || l.Correct == nil || *l.Correct || !strings.Contains(difference, "missing: auction=123 price=7") {
 		t.Errorf("correct is %v, error %v, difference %q", l.Correct, err, difference)

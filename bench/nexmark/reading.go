@@ -15,7 +15,7 @@ import (
 )
 
 // read scans and discards the columns that the query uses.
-func (m measured) read(ctx context.Context) error {
+func (m request) read(ctx context.Context) error {
 	p, err := queries.Job(m.Params).Plan()
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ func main() {
 		opt.Only = strings.Split(*only, ",")
 	}
 	s := stores{}
-	if err := errors.Join(micro.Measure(ctx, s.works(), opt), s.close()); err != nil {
+	if err := errors.Join(micro.Measure(ctx, s.benchmarks(), opt), s.close()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench/pebble:", err)
 		if errors.Is(err, context.Canceled) {
 			os.Exit(130)

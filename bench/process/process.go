@@ -53,7 +53,7 @@ func Profiled(path string, f func() error) error {
 }
 
 // PeakRSS returns this process's peak resident set size in bytes, or 0 outside Linux.
-func MostMemory() int64 {
+func PeakRSS() int64 {
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		return 0

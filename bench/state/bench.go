@@ -16,14 +16,14 @@ import (
 
 // Options configures Bench and BenchSettings.
 type Options struct {
-	Program []string // command that calls RunCase with its last argument
-	Keys    int64
-	Rows    int64 // rows of each run
-	Memory  int64 // limit for the constrained runs, in bytes
-	Every   time.Duration
-	Figures io.Writer
-	JSON    bool
-	Profile string // folder for profiles of the runs; empty: none
+	Program  []string // command that calls RunCase with its last argument
+	Keys     int64
+	Rows     int64 // rows of each run
+	Memory   int64 // limit for the constrained runs, in bytes
+	Interval time.Duration
+	Figures  io.Writer
+	JSON     bool
+	Profile  string // folder for profiles of the runs; empty: none
 }
 
 // Bench measures throughput, peak memory and the time to first output after a restart. It runs with
@@ -37,7 +37,7 @@ func Bench(ctx context.Context, o Options) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	o.say("keys", "keys", float64(o.Keys))
+	o.figure("keys", "keys", float64(o.Keys))
 	for _, dist := range []Distribution{Zipf, Uniform} {
 		var rates [2]float64
 		for i, memory := range []int64{0, o.Memory} {
@@ -51,7 +51,7 @@ func Bench(ctx context.Context, o Options) error {
 				Rows:       o.Rows,
 				Dist:       dist,
 				Memory:     memory,
-				Checkpoint: o.Every,
+				Checkpoint: o.Interval,
 			}
 			if o.Profile != "" {
 				c.Profile = filepath.Join(o.Profile, fmt.Sprintf("%s-%d.pprof", dist, memory>>20))
@@ -61,16 +61,16 @@ func Bench(ctx context.Context, o Options) error {
 				return err
 			}
 			rates[i] = float64(r.Rows) / r.Seconds
-			o.say(name+": throughput", "rows/s", rates[i])
-			o.say(name+": peak RSS", "bytes", float64(r.RSS))
+			o.figure(name+": throughput", "rows/s", rates[i])
+			o.figure(name+": peak RSS", "bytes", float64(r.RSS))
 			if memory > 0 {
-				o.say(name+": peak RSS relative to the limit", "ratio", float64(r.RSS)/float64(memory))
+				o.figure(name+": peak RSS relative to the limit", "ratio", float64(r.RSS)/float64(memory))
 			}
-			if err := o.again(ctx, name, c); err != nil {
+			if err := o.restart(ctx, name, c); err != nil {
 				return err
 			}
 		}
-		o.say(string(dist)+": throughput relative to in-memory state", "ratio", rates[1]/rates[0])
+		o.figure(string(dist)+": throughput relative to in-memory state", "ratio", rates[1]/rates[0])
 	}
 	return nil
 }
@@ -80,14 +80,14 @@ func (o Options) validate() error {
 	if o.Keys < splits || o.Rows < splits || o.Keys%splits != 0 || o.Rows%splits != 0 {
 		return fmt.Errorf("%d keys and %d rows: both must be positive and even", o.Keys, o.Rows)
 	}
-	if o.Memory <= 0 || o.Every <= 0 {
-		return fmt.Errorf("memory limit %d and checkpoint interval %s: both must be positive", o.Memory, o.Every)
+	if o.Memory <= 0 || o.Interval <= 0 {
+		return fmt.Errorf("memory limit %d and checkpoint interval %s: both must be positive", o.Memory, o.Interval)
 	}
 	return nil
 }
 
 // restart reports the size of the state that a case has left, and the time to first output from it.
-func (o Options) again(ctx context.Context, name string, c Case) error {
+func (o Options) restart(ctx context.Context, name string, c Case) error {
 	size, err := buckets.SizeOf(c.Bucket)
 	if err != nil {
 		return err
@@ -98,15 +98,15 @@ func (o Options) again(ctx context.Context, name string, c Case) error {
 	if err != nil {
 		return err
 	}
-	o.say(name+": state in the bucket", "bytes", float64(size))
-	o.say(name+": first output after a start", "s", r.First)
+	o.figure(name+": state in the bucket", "bytes", float64(size))
+	o.figure(name+": first output after a start", "s", r.First)
 	return os.RemoveAll(c.Bucket)
 }
 
 // fewRows is enough input to produce an output row.
 const fewRows = 100_000
 
-func (o Options) say(name, unit string, value float64) {
+func (o Options) figure(name, unit string, value float64) {
 	_ = report.Print(o.Figures, o.JSON, name, unit, value) // a lost line must not abort a long run
 }
 

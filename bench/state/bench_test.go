@@ -44,13 +44,13 @@ func TestRunSettings(t *testing.T) {
 
 // Options that cannot be measured are rejected.
 func TestValidate(t *testing.T) {
-	good := Options{Keys: 4, Rows: 2, Memory: 1, Every: 1}
+	good := Options{Keys: 4, Rows: 2, Memory: 1, Interval: 1}
 	if err := good.validate(); err != nil {
 		t.Error(err)
 	}
 	for _, change := range []func(*Options){func(o *Options) { o.Keys = 3 }, func(o *Options) { o.Keys = 0 },
 		func(o *Options) { o.Rows = 5 },
-		func(o *Options) { o.Memory = 0 }, func(o *Options) { o.Every = 0 }} {
+		func(o *Options) { o.Memory = 0 }, func(o *Options) { o.Interval = 0 }} {
 		o := good
 		change(&o)
 		if o.validate() == nil {

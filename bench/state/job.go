@@ -60,7 +60,7 @@ func (c Case) job(mark *progress, first func()) *sabot.Job {
 	if c.TTL > 0 {
 		opts = append(opts, sabot.TTL(c.TTL), sabot.TTLClock(sabot.ByProcessingTime))
 	}
-	events := job.Source("events", keyed{keys: c.Keys, rows: c.Rows, dist: c.Dist, mark: mark})
+	events := job.Source("events", generator{keys: c.Keys, rows: c.Rows, dist: c.Dist, mark: mark})
 	sabot.Process(events.KeyBy("key"), "tally", func(p *sabot.Proc[int64, event, tally]) {
 		count := sabot.NewValue[int64](p, "count", opts...)
 		last := sabot.NewValue[string](p, "last", opts...)
@@ -110,7 +110,7 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return Result{}, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
-	r = Result{Rows: min(c.Rows, mark.given.Load()), First: time.Duration(first.Load()).Seconds(), RSS: process.MostMemory()}
+	r = Result{Rows: min(c.Rows, mark.delivered.Load()), First: time.Duration(first.Load()).Seconds(), RSS: process.PeakRSS()}
 	if b := mark.filled.Load(); b != 0 && end != 0 {
 		r.Seconds = float64(end-b) / 1e9
 	}

@@ -23,7 +23,7 @@ type LargeCase struct {
 	Keys       int64
 	Value      int   // incompressible bytes of state per key
 	Rows       int64 // rows to read after the load phase
-	AtOnce     int64 // maximum rows per read; 0: the engine's batch size
+	MaxRows    int64 // maximum rows per read; 0: the engine's batch size
 	Burst      int64 // the source waits for a commit after this many rows; 0: never
 	Memory     int64 // memory limit of the process in bytes; 0: none
 	Checkpoint time.Duration
@@ -51,7 +51,7 @@ type Sum struct{ N, Bytes int64 }
 type Snapshot struct {
 	Stall  float64            // longest lane stall in seconds
 	Commit float64            // seconds from the barrier to the commit notification
-	Stages map[string]float64 // durations of the phases of Commit by name
+	Phases map[string]float64 // durations of the phases of Commit by name
 }
 
 const largeJob = "large"
@@ -63,7 +63,7 @@ type state struct {
 }
 
 // payload fills buf with the value that a key stores after its nth row.
-func kept(buf []byte, key, n int64) []byte {
+func payload(buf []byte, key, n int64) []byte {
 	x := uint64(key)*0x9e3779b97f4a7c15 + uint64(n)
 	for i := range buf {
 		if i&7 == 0 {
@@ -78,24 +78,24 @@ func kept(buf []byte, key, n int64) []byte {
 // key's first row, so any output proves that state was read.
 func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 	job := sabot.NewJob(largeJob)
-	events := job.Source("events", keyed{
-		keys:  c.Keys,
-		rows:  c.Rows,
-		most:  c.AtOnce,
-		burst: c.Burst,
-		dist:  Uniform,
-		mark:  mark,
+	events := job.Source("events", generator{
+		keys:    c.Keys,
+		rows:    c.Rows,
+		maxRows: c.MaxRows,
+		burst:   c.Burst,
+		dist:    Uniform,
+		mark:    mark,
 	})
 	seen := sabot.Process(events.KeyBy("key"), "kept", func(p *sabot.Proc[int64, event, state]) {
 		count, bytes := sabot.NewValue[int64](p, "count"), sabot.NewValue[string](p, "bytes")
 		buf := make([]byte, c.Value)
 		p.OnRow(func(e event) error {
 			n, _ := count.Get()
-			if was, ok := bytes.Get(); ok && was != string(kept(buf, e.Key, n)) {
+			if was, ok := bytes.Get(); ok && was != string(payload(buf, e.Key, n)) {
 				return fmt.Errorf("key %d has the wrong payload after %d rows", e.Key, n)
 			}
 			count.Put(n + 1)
-			bytes.Put(string(kept(buf, e.Key, n+1)))
+			bytes.Put(string(payload(buf, e.Key, n+1)))
 			if n > 0 {
 				p.Emit(state{e.Key, n + 1})
 			}
@@ -136,10 +136,10 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	watched := make(chan int64, 1)
-	mark.burst = func() { snapshots.committed(mark.given.Load(), c.Burst) }
+	mark.burst = func() { snapshots.committed(mark.delivered.Load(), c.Burst) }
 	go func() { watched <- mark.watch(work, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(work, c.job(&mark, func() {
-		first.now(func() { r.Reads = Sum{log.reads.Load(), log.reread.Load()} })
+		first.now(func() { r.Reads = Sum{log.reads.Load(), log.readBytes.Load()} })
 	}, func() { committed.now(nil) }),
 		run.Options{
 			Store:           log.watch(plain, c.Latency),
@@ -149,7 +149,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 			Retain:          -1,
 			CacheDir:        c.Cache,
 			FailOnBadRecord: true,
-			OnSnapshot:      snapshots.stage,
+			OnSnapshot:      snapshots.phase,
 		})
 	// The source is unbounded, so cancellation by the watcher is the normal end.
 	stop()
@@ -160,7 +160,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	if err != nil {
 		return r, fmt.Errorf("run the job with %d keys: %w", c.Keys, err)
 	}
-	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.MostMemory(), snapshots.whole
+	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.PeakRSS(), snapshots.whole
 	if at := first.at.Load(); at != 0 {
 		before := log.until(time.Unix(0, at))
 		r.Chain, r.Calls = chain(before), map[metered.Op]Sum{}
@@ -197,36 +197,36 @@ func (o *onceAt) since(began int64) float64 {
 
 // snapshotLog records the checkpoints of bursts. It is safe for concurrent use.
 type snapshotLog struct {
-	mu      sync.Mutex
-	now     Snapshot
-	barrier time.Time
-	begun   int   // snapshots started since the last burst was committed
-	given   int64 // rows delivered up to that commit
-	whole   []Snapshot
+	mu        sync.Mutex
+	now       Snapshot
+	barrier   time.Time
+	begun     int   // snapshots started since the last burst was committed
+	delivered int64 // rows delivered up to that commit
+	whole     []Snapshot
 }
 
-// stage records the end of a phase of a snapshot.
-func (l *snapshotLog) stage(name string, took time.Duration) {
+// phase records the end of a phase of a snapshot.
+func (l *snapshotLog) phase(name string, took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch name {
 	case "align": // the first phase
 		l.begun++
-		l.now, l.barrier = Snapshot{Stages: map[string]float64{}}, time.Now().Add(-took)
+		l.now, l.barrier = Snapshot{Phases: map[string]float64{}}, time.Now().Add(-took)
 	case "freeze":
 		l.now.Stall = took.Seconds()
 		return
 	}
-	l.now.Stages[name] = took.Seconds()
+	l.now.Phases[name] = took.Seconds()
 }
 
 // committed records the commit of a burst. delivered is the total row count at its end.
-func (l *snapshotLog) committed(given, burst int64) {
+func (l *snapshotLog) committed(delivered, burst int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.begun == 1 && given-l.given == burst { // otherwise it took several snapshots, or began before this run
+	if l.begun == 1 && delivered-l.delivered == burst { // otherwise it took several snapshots, or began before this run
 		l.now.Commit = time.Since(l.barrier).Seconds()
 		l.whole = append(l.whole, l.now)
 	}
-	l.begun, l.given = 0, given
+	l.begun, l.delivered = 0, delivered
 }

@@ -42,21 +42,21 @@ func TestRunLarge(t *testing.T) {
 	if err != nil || made.Output != 0 {
 		t.Fatalf("first run: %+v, %v", made, err)
 	}
-	c.Rows, c.AtOnce, c.Began = 400, 100, time.Now().UnixNano()
+	c.Rows, c.MaxRows, c.Began = 400, 100, time.Now().UnixNano()
 	r, err := RunLarge(t.Context(), c)
 	if err != nil || r.Output <= 0 || r.Committed < r.Output || r.Chain < 3 || r.Calls[metered.Get].N == 0 ||
 		r.Calls[metered.GetRange].Bytes == 0 {
 		t.Fatalf("second run: %+v, %v", r, err)
 	}
-	c.Burst, c.AtOnce, c.Checkpoint = 40, 0, time.Second
+	c.Burst, c.MaxRows, c.Checkpoint = 40, 0, time.Second
 	c.Rows += 3 * c.Burst
 	r, err = RunLarge(t.Context(), c)
 	if err != nil || len(r.Snapshots) == 0 {
 		t.Fatalf("checkpoints: %+v, %v", r, err)
 	}
 	for _, snapshot := range r.Snapshots {
-		if snapshot.Commit < snapshot.Stages["align"]+snapshot.Stages["encode"]+snapshot.Stages["upload"] ||
-			snapshot.Stages["align"] < snapshot.Stall || snapshot.Stall <= 0 {
+		if snapshot.Commit < snapshot.Phases["align"]+snapshot.Phases["encode"]+snapshot.Phases["upload"] ||
+			snapshot.Phases["align"] < snapshot.Stall || snapshot.Stall <= 0 {
 			t.Errorf("inconsistent durations of a checkpoint: %+v", snapshot)
 		}
 	}
@@ -66,22 +66,22 @@ func TestRunLarge(t *testing.T) {
 func TestBenchLarge(t *testing.T) {
 	var out bytes.Buffer
 	o := LargeOptions{
-		Program: []string{"false"},
-		Sizes:   []int64{1000},
-		Value:   10,
-		Starts:  1,
-		Every:   time.Second,
-		Figures: &out,
-		JSON:    true,
-		Folder:  t.TempDir(),
-		Told:    func(string, ...any) {},
+		Program:  []string{"false"},
+		Sizes:    []int64{1000},
+		Value:    10,
+		Starts:   1,
+		Interval: time.Second,
+		Figures:  &out,
+		JSON:     true,
+		Folder:   t.TempDir(),
+		Logf:     func(string, ...any) {},
 	}
 	if err := BenchLarge(t.Context(), o); err == nil || !strings.Contains(err.Error(), "run the job") {
 		t.Errorf("a program that fails: %v", err)
 	}
 	for _, change := range []func(*LargeOptions){func(o *LargeOptions) { o.Sizes = nil },
 		func(o *LargeOptions) { o.Value = 0 }, func(o *LargeOptions) { o.Starts = 0 },
-		func(o *LargeOptions) { o.Sizes = []int64{15} }, func(o *LargeOptions) { o.Every = 0 },
+		func(o *LargeOptions) { o.Sizes = []int64{15} }, func(o *LargeOptions) { o.Interval = 0 },
 		func(o *LargeOptions) { o.Latency = -1 }} {
 		o := o
 		change(&o)

@@ -28,7 +28,7 @@ type LargeOptions struct {
 	Starts    int      // number of starts for each size; figures are their medians
 	Rows      int      // maximum rows per read after a restart; 0: the engine's batch size
 	Memory    int64    // memory limit of the job, except for the measured starts; 0: none
-	Every     time.Duration
+	Interval  time.Duration
 	Snapshots int           // number of checkpoints to measure with the largest state; 0: none
 	MinIO     string        // path of a MinIO program to start for the bucket; empty: use a folder
 	Latency   time.Duration // additional latency of each request during the measured starts
@@ -36,11 +36,11 @@ type LargeOptions struct {
 	Profile   string        // folder for profiles of the starts; empty: none
 	Figures   io.Writer
 	JSON      bool
-	Told      func(format string, args ...any) // reports progress
+	Logf      func(format string, args ...any) // reports progress
 }
 
 // One in dirtyRatio keys changes in each measured checkpoint.
-const dirty = 100
+const dirtyRatio = 100
 
 // betweenSnapshots is the interval between the measured checkpoints. A burst must be read within it.
 const betweenSnapshots = 8 * time.Second
@@ -75,7 +75,7 @@ func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 			Keys:       keys,
 			Value:      o.Value,
 			Memory:     o.Memory,
-			Checkpoint: o.Every,
+			Checkpoint: o.Interval,
 		}
 		if err := o.size(ctx, c, dir, fmt.Sprintf("%d MB", size/1e6), i == len(o.Sizes)-1); err != nil {
 			return err
@@ -85,7 +85,7 @@ func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 }
 
 func (o LargeOptions) validate() error {
-	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Every <= 0 || o.Latency < 0 || o.Snapshots < 0 {
+	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Interval <= 0 || o.Latency < 0 || o.Snapshots < 0 {
 		return sabot.WithKind(sabot.Invalid,
 			errors.New("sizes, values, starts and checkpoints must be given, and none may be negative"))
 	}
@@ -101,29 +101,29 @@ func (o LargeOptions) validate() error {
 
 // size creates a state of one size and measures it.
 func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, last bool) error {
-	o.Told("loading %s of state: %d keys of %d bytes", name, c.Keys, c.Value)
+	o.Logf("loading %s of state: %d keys of %d bytes", name, c.Keys, c.Value)
 	made, err := o.run(ctx, c)
 	if err != nil {
 		return err
 	}
-	say := func(what, unit string, v float64) {
-		Options{Figures: o.Figures, JSON: o.JSON}.say(name+": "+what, unit, v)
+	figure := func(what, unit string, v float64) {
+		Options{Figures: o.Figures, JSON: o.JSON}.figure(name+": "+what, unit, v)
 	}
-	say("peak RSS while loading", "bytes", float64(made.RSS))
+	figure("peak RSS while loading", "bytes", float64(made.RSS))
 	has, err := stored(ctx, c.Bucket)
 	if err != nil {
 		return err
 	}
 	c.Rows = max(0, has.rows-c.Keys) // the folder may contain state of an earlier run
-	say("state in the bucket", "bytes", float64(has.bytes))
-	say("segments", "segments", float64(has.segments))
-	say("objects", "objects", float64(has.objects))
+	figure("state in the bucket", "bytes", float64(has.bytes))
+	figure("segments", "segments", float64(has.segments))
+	figure("objects", "objects", float64(has.objects))
 	// Each restart resumes the previous state and reads a few more rows.
 	var all []LargeResult
 	for i := range o.Starts {
-		o.Told("start %d of %d", i+1, o.Starts)
+		o.Logf("start %d of %d", i+1, o.Starts)
 		start := c
-		start.AtOnce, start.Latency, start.Memory, start.Cache = int64(o.Rows), o.Latency, 0,
+		start.MaxRows, start.Latency, start.Memory, start.Cache = int64(o.Rows), o.Latency, 0,
 			filepath.Join(dir, "cache")
 		if o.Profile != "" {
 			start.Profile = filepath.Join(o.Profile, fmt.Sprintf("start-%d-%d.pprof", c.Keys, i))
@@ -145,13 +145,13 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	}{{"first output after a start", func(r LargeResult) float64 { return r.Output }},
 		{"first committed output after a start", func(r LargeResult) float64 { return r.Committed }}} {
 		values := values(all, f.of)
-		say(f.what, "s", report.Median(values))
-		say(f.what+", slowest", "s", slices.Max(values))
+		figure(f.what, "s", report.Median(values))
+		figure(f.what+", slowest", "s", slices.Max(values))
 	}
 	// Checkpoints come last, because they change the state that the starts are measured with.
-	o.requests(all, say)
+	o.requests(all, figure)
 	if last && o.Snapshots > 0 {
-		return o.snapshots(ctx, c, say)
+		return o.snapshots(ctx, c, figure)
 	}
 	return nil
 }
@@ -160,21 +160,21 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 const startRows = 20_000
 
 // requests prints the requests before the first output.
-func (o LargeOptions) requests(all []LargeResult, say func(what, unit string, v float64)) {
-	middle := func(of func(LargeResult) float64) float64 { return report.Median(values(all, of)) }
+func (o LargeOptions) requests(all []LargeResult, figure func(what, unit string, v float64)) {
+	median := func(of func(LargeResult) float64) float64 { return report.Median(values(all, of)) }
 	for _, op := range metered.Ops {
-		if n := middle(func(r LargeResult) float64 { return float64(r.Calls[op].N) }); n > 0 {
-			say("before the first output, "+string(op), "requests", n)
-			say("before the first output, "+string(op), "bytes",
-				middle(func(r LargeResult) float64 { return float64(r.Calls[op].Bytes) }))
+		if n := median(func(r LargeResult) float64 { return float64(r.Calls[op].N) }); n > 0 {
+			figure("before the first output, "+string(op), "requests", n)
+			figure("before the first output, "+string(op), "bytes",
+				median(func(r LargeResult) float64 { return float64(r.Calls[op].Bytes) }))
 		}
 	}
-	say("before the first output, sequential requests", "requests",
-		middle(func(r LargeResult) float64 { return float64(r.Chain) }))
-	if n := middle(func(r LargeResult) float64 { return float64(r.Reads.N) }); n > 0 {
-		say("before the first output, reads of open files", "reads", n)
-		say("before the first output, reads of open files", "bytes",
-			middle(func(r LargeResult) float64 { return float64(r.Reads.Bytes) }))
+	figure("before the first output, sequential requests", "requests",
+		median(func(r LargeResult) float64 { return float64(r.Chain) }))
+	if n := median(func(r LargeResult) float64 { return float64(r.Reads.N) }); n > 0 {
+		figure("before the first output, reads of open files", "reads", n)
+		figure("before the first output, reads of open files", "bytes",
+			median(func(r LargeResult) float64 { return float64(r.Reads.Bytes) }))
 	}
 }
 
@@ -186,15 +186,15 @@ func values(all []LargeResult, of func(LargeResult) float64) (v []float64) {
 }
 
 // snapshots measures checkpoints that contain a hundredth of the keys.
-func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, say func(what, unit string, v float64)) error {
-	c.Burst = max(2, c.Keys/dirty/2*2)
+func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, figure func(what, unit string, v float64)) error {
+	c.Burst = max(2, c.Keys/dirtyRatio/2*2)
 	// The source counts bursts from the first row of the job.
 	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Snapshots)*c.Burst
 	c.Checkpoint, c.Latency = betweenSnapshots, o.Latency
 	if o.Profile != "" {
 		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("snapshots-%d.pprof", c.Keys))
 	}
-	o.Told("checkpoints of %d rows", c.Burst)
+	o.Logf("checkpoints of %d rows", c.Burst)
 	r, err := o.run(ctx, c)
 	if err != nil {
 		return err
@@ -204,20 +204,20 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, say func(what,
 			betweenSnapshots)
 	}
 	for _, snapshot := range r.Snapshots {
-		o.Told("a checkpoint: %+v", snapshot)
+		o.Logf("a checkpoint: %+v", snapshot)
 	}
 	worst := slices.MaxFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
 	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Commit, b.Commit) })
-	middle := r.Snapshots[len(r.Snapshots)/2]
-	say("checkpoints with 1% of the keys changed", "checkpoints", float64(len(r.Snapshots)))
-	say("barrier to commit", "s", middle.Commit)
-	say("barrier to commit, slowest", "s", worst.Commit)
+	median := r.Snapshots[len(r.Snapshots)/2]
+	figure("checkpoints with 1% of the keys changed", "checkpoints", float64(len(r.Snapshots)))
+	figure("barrier to commit", "s", median.Commit)
+	figure("barrier to commit, slowest", "s", worst.Commit)
 	for _, stage := range []string{"align", "encode", "upload"} {
-		say("phase "+stage, "s", middle.Stages[stage])
+		figure("phase "+stage, "s", median.Phases[stage])
 	}
 	slices.SortFunc(r.Snapshots, func(a, b Snapshot) int { return cmp.Compare(a.Stall, b.Stall) })
-	say("lane stall", "s", r.Snapshots[len(r.Snapshots)/2].Stall)
-	say("lane stall, longest", "s", r.Snapshots[len(r.Snapshots)-1].Stall)
+	figure("lane stall", "s", r.Snapshots[len(r.Snapshots)/2].Stall)
+	figure("lane stall, longest", "s", r.Snapshots[len(r.Snapshots)-1].Stall)
 	return nil
 }
 
@@ -228,13 +228,13 @@ func (o LargeOptions) run(ctx context.Context, c LargeCase) (r LargeResult, err 
 }
 
 // checkpointStats describes a job's latest checkpoint.
-type holding struct {
+type checkpointStats struct {
 	segments, objects int
 	bytes             int64
 	rows              int64 // rows read
 }
 
-func stored(ctx context.Context, url string) (h holding, err error) {
+func stored(ctx context.Context, url string) (h checkpointStats, err error) {
 	bucket, err := bucketurl.Open(ctx, url)
 	if err != nil {
 		return h, err

@@ -23,10 +23,10 @@ type request struct {
 // requests logs the calls to a bucket. Reads of open files, which only a folder supports, are
 // counted separately, because they are not round trips. It is safe for concurrent use.
 type requests struct {
-	mu     sync.Mutex
-	ended  []request
-	reads  atomic.Int64
-	reread atomic.Int64 // bytes read from open files
+	mu        sync.Mutex
+	ended     []request
+	reads     atomic.Int64
+	readBytes atomic.Int64 // bytes read from open files
 }
 
 // watch returns b with all calls logged and delayed by latency.
@@ -34,14 +34,14 @@ func (r *requests) watch(b objstore.Bucket, latency time.Duration) objstore.Buck
 	if latency > 0 {
 		b = delayed{b, latency}
 	}
-	b = metered.Wrap(b, clock.Real(), r.note, nil)
+	b = metered.Wrap(b, clock.Real(), r.record, nil)
 	if o := objstore.OpenerOf(b); o != nil {
 		return opened{b, o, r}
 	}
 	return b
 }
 
-func (r *requests) note(c metered.Call) {
+func (r *requests) record(c metered.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ended = append(r.ended, request{c.Op, c.Bytes, c.Began, c.Began.Add(c.Took)})
@@ -146,6 +146,6 @@ type countedFile struct {
 func (f countedFile) ReadAt(b []byte, off int64) (int, error) {
 	n, err := f.ObjectReader.ReadAt(b, off)
 	f.log.reads.Add(1)
-	f.log.reread.Add(int64(n))
+	f.log.readBytes.Add(int64(n))
 	return n, err
 }

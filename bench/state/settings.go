@@ -56,10 +56,10 @@ func (o Options) setting(ctx context.Context, name string, c Case) error {
 	if err != nil {
 		return err
 	}
-	o.say(name+": throughput", "rows/s", float64(r.Rows)/r.Seconds)
-	o.say(name+": CPU time per row", "ns", 1e9*r.CPU/float64(o.Keys+o.Rows))
-	o.say(name+": peak RSS", "bytes", float64(r.RSS))
-	o.say(name+": objects written", "objects", float64(r.Written.N))
-	o.say(name+": bytes written", "bytes", float64(r.Written.Bytes))
-	return o.again(ctx, name, c)
+	o.figure(name+": throughput", "rows/s", float64(r.Rows)/r.Seconds)
+	o.figure(name+": CPU time per row", "ns", 1e9*r.CPU/float64(o.Keys+o.Rows))
+	o.figure(name+": peak RSS", "bytes", float64(r.RSS))
+	o.figure(name+": objects written", "objects", float64(r.Written.N))
+	o.figure(name+": bytes written", "bytes", float64(r.Written.Bytes))
+	return o.restart(ctx, name, c)
 }

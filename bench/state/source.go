@@ -30,18 +30,18 @@ const splits = 2
 
 // generator is a deterministic key-value source. Its load phase emits each key once, and later rows
 // follow dist. After the last row it goes idle instead of ending.
-type keyed struct {
-	keys  int64 // number of keys; a multiple of splits
-	rows  int64 // rows after the load phase, over all splits
-	most  int64 // maximum rows per read; 0: the engine's batch size
-	burst int64 // wait for a commit after this many rows; 0: never
-	dist  Distribution
-	mark  *progress
+type generator struct {
+	keys    int64 // number of keys; a multiple of splits
+	rows    int64 // rows after the load phase, over all splits
+	maxRows int64 // maximum rows per read; 0: the engine's batch size
+	burst   int64 // wait for a commit after this many rows; 0: never
+	dist    Distribution
+	mark    *progress
 }
 
 // progress counts delivered and committed rows. It is safe for concurrent use.
 type progress struct {
-	given     atomic.Int64 // rows
+	delivered atomic.Int64 // rows
 	committed [splits]atomic.Int64
 	before    atomic.Int64 // rows delivered before this run
 	filled    atomic.Int64 // end of the load phase in Unix nanoseconds
@@ -57,7 +57,7 @@ func (p *progress) done() (n int64) {
 }
 
 // all reports whether all delivered rows are committed.
-func (p *progress) all() bool { return p.done() == p.before.Load()+p.given.Load() }
+func (p *progress) all() bool { return p.done() == p.before.Load()+p.delivered.Load() }
 
 // watch calls stop once the given number of rows is committed. It returns that time in Unix
 // nanoseconds, or 0 if ctx is canceled first.
@@ -77,7 +77,7 @@ var fields = []arrow.Field{{Name: "key", Type: arrow.PrimitiveTypes.Int64},
 	{Name: "value", Type: arrow.PrimitiveTypes.Int64}}
 
 // Describe implements connectors.Source.
-func (s keyed) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
+func (s generator) Describe(context.Context, connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	out := make([]connectors.Split, splits)
 	for i := range out {
 		out[i] = connectors.Split{ID: connectors.SplitID(strconv.Itoa(i))}
@@ -86,10 +86,10 @@ func (s keyed) Describe(context.Context, connectors.Env) (*arrow.Schema, []conne
 }
 
 // Open implements connectors.Source.
-func (s keyed) Open(
+func (s generator) Open(
 	_ context.Context, env connectors.Env, _ *arrow.Schema, split connectors.Split, at connectors.Position,
 ) (connectors.Reader, error) {
-	r := &reader{s: s, most: cmp.Or(s.most, int64(env.MaxRows))}
+	r := &reader{s: s, maxRows: cmp.Or(s.maxRows, int64(env.MaxRows))}
 	var err error
 	if r.split, err = strconv.ParseInt(string(split.ID), 10, 64); err == nil && at != "" {
 		r.at, err = strconv.ParseInt(string(at), 10, 64)
@@ -102,10 +102,10 @@ func (s keyed) Open(
 }
 
 type reader struct {
-	s     keyed
-	split int64
-	at    int64
-	most  int64
+	s       generator
+	split   int64
+	at      int64
+	maxRows int64
 }
 
 // mix is the splitmix64 finalizer.
@@ -133,7 +133,7 @@ func (r *reader) key(row int64) int64 {
 
 // Read implements connectors.Reader.
 func (r *reader) Read(context.Context) (connectors.Chunk, error) {
-	n := min(r.most, (r.s.keys+r.s.rows)/splits-r.at, r.left())
+	n := min(r.maxRows, (r.s.keys+r.s.rows)/splits-r.at, r.left())
 	if n <= 0 {
 		return connectors.Chunk{}, nil
 	}
@@ -142,7 +142,7 @@ func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 		keys[i], values[i] = r.key(r.at+int64(i)), r.at+int64(i)
 	}
 	r.at += n
-	if given := r.s.mark.given.Add(n); given+r.s.mark.before.Load() >= r.s.keys {
+	if delivered := r.s.mark.delivered.Add(n); delivered+r.s.mark.before.Load() >= r.s.keys {
 		r.s.mark.filled.CompareAndSwap(0, time.Now().UnixNano())
 	}
 	cols := []arrow.Array{int64s(keys), int64s(values)}
@@ -157,7 +157,7 @@ func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 func (r *reader) left() int64 {
 	own, each := r.s.keys/splits, r.s.burst/splits
 	if each == 0 || r.at < own {
-		return r.most
+		return r.maxRows
 	}
 	into := (r.at - own) % each
 	for i := range r.s.mark.committed {

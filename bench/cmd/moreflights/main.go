@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	files   = 16
-	repeats = 8
-	period  = 10 * 24 * 3600 * 1_000_000 // span of the original flights in microseconds
+	files  = 16
+	copies = 8
+	period = 10 * 24 * 3600 * 1_000_000 // span of the original flights in microseconds
 )
 
 func main() {
@@ -33,15 +33,15 @@ func main() {
 	to := flag.String("to", "", "`folder` to create for the output")
 	burst := flag.Int("burst", 0, "`number` of the burst, from 0")
 	flag.Parse()
-	if err := deal(*from, *to, *burst); err != nil {
+	if err := generate(*from, *to, *burst); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
-// deal writes to a temporary folder and renames it at the end, so that an interrupted run leaves no
+// generate writes to a temporary folder and renames it at the end, so that an interrupted run leaves no
 // incomplete input.
-func deal(from, to string, burst int) error {
+func generate(from, to string, burst int) error {
 	flights, err := read(from)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", from, err)
@@ -99,10 +99,10 @@ func write(path string, flights arrow.RecordBatch, n, burst int) error {
 	if err != nil {
 		return err
 	}
-	for r := range repeats {
+	for r := range copies {
 		b := array.NewRecordBuilder(memory.DefaultAllocator, flights.Schema())
 		for c, col := range flights.Columns() {
-			every(b.Field(c), col, n, arrow.Timestamp(burst*repeats+r)*period)
+			appendStrided(b.Field(c), col, n, arrow.Timestamp(burst*copies+r)*period)
 		}
 		part := b.NewRecordBatch()
 		err := w.Write(part)
@@ -117,7 +117,7 @@ func write(path string, flights arrow.RecordBatch, n, burst int) error {
 
 // appendStrided appends every 16th value of a column, starting at index n. It adds shift to
 // timestamps.
-func every(to array.Builder, col arrow.Array, n int, later arrow.Timestamp) {
+func appendStrided(to array.Builder, col arrow.Array, n int, shift arrow.Timestamp) {
 	for i := n; i < col.Len(); i += files {
 		if col.IsNull(i) {
 			to.AppendNull()
@@ -125,7 +125,7 @@ func every(to array.Builder, col arrow.Array, n int, later arrow.Timestamp) {
 		}
 		switch x := col.(type) {
 		case *array.Timestamp:
-			to.(*array.TimestampBuilder).Append(x.Value(i) + later)
+			to.(*array.TimestampBuilder).Append(x.Value(i) + shift)
 		case *array.Int64:
 			to.(*array.Int64Builder).Append(x.Value(i))
 		case *array.LargeString:

@@ -117,7 +117,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		Memory:    int64(c.Memory) << 20,
 		Starts:    c.Starts,
 		Rows:      int(c.Rows),
-		Every:     c.Every,
+		Interval:  c.Every,
 		Snapshots: c.Snapshots,
 		MinIO:     c.MinIO,
 		Latency:   c.Latency,
@@ -125,7 +125,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		Profile:   c.Profile,
 		Figures:   w,
 		JSON:      c.JSON,
-		Told:      func(string, ...any) {},
+		Logf:      func(string, ...any) {},
 	}
 	if c.Quick {
 		c.Sizes, opt.Starts, opt.Snapshots = []int64{1, 40}, 1, min(1, c.Snapshots)
@@ -134,7 +134,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		opt.Sizes = append(opt.Sizes, mb*1e6)
 	}
 	if c.Verbose {
-		opt.Told = func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+		opt.Logf = func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 	}
 	return state.BenchLarge(ctx, opt)
 }
@@ -150,14 +150,14 @@ type stateCmd struct {
 
 func (c stateCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return state.Bench(ctx, state.Options{
-		Program: self.command("case"),
-		Keys:    int64(c.Keys),
-		Rows:    int64(c.Rows),
-		Memory:  int64(c.Memory) << 20,
-		Every:   c.Checkpoint,
-		Profile: c.Profile,
-		Figures: w,
-		JSON:    c.JSON,
+		Program:  self.command("case"),
+		Keys:     int64(c.Keys),
+		Rows:     int64(c.Rows),
+		Memory:   int64(c.Memory) << 20,
+		Interval: c.Checkpoint,
+		Profile:  c.Profile,
+		Figures:  w,
+		JSON:     c.JSON,
 	})
 }
 

@@ -25,22 +25,22 @@ type Options struct {
 }
 
 // Benchmark is a task that both Sabot and a baseline perform. Each round yields one value per unit.
-type Work struct {
+type Benchmark struct {
 	Name  string
 	Units []Unit
-	Large bool                                // skipped in a --quick run
-	Open  func(quick bool) (r *Race, e error) // called just before the first round
+	Large bool                                      // skipped in a --quick run
+	Open  func(quick bool) (r *Comparison, e error) // called just before the first round
 }
 
 // Unit describes one figure of a Benchmark. The figure's name is the benchmark's name plus Suffix.
 type Unit struct {
-	Suffix string
-	Name   string
-	More   bool // higher values are better
+	Suffix         string
+	Name           string
+	HigherIsBetter bool // higher values are better
 }
 
 // Comparison is a Benchmark that has been set up. Close releases its resources and may be nil.
-type Race struct {
+type Comparison struct {
 	Sabot, Baseline Side
 	Close           func() error
 }
@@ -51,22 +51,22 @@ type Side func(context.Context) ([]float64, error)
 // After minRounds, a benchmark continues until it reaches maxRounds or timeBudget. Many short
 // rounds make the median robust against background load.
 const (
-	rounds      = 7
+	minRounds   = 7
 	quickRounds = 3
-	mostRounds  = 41
-	patience    = 2 * time.Second
+	maxRounds   = 41
+	timeBudget  = 2 * time.Second
 )
 
 // Run runs this package's benchmarks that opt selects.
-func Run(ctx context.Context, opt Options) error { return Measure(ctx, Works(), opt) }
+func Run(ctx context.Context, opt Options) error { return Measure(ctx, Benchmarks(), opt) }
 
 // Measure runs the benchmarks that opt selects and prints their figures.
-func Measure(ctx context.Context, works []Work, opt Options) error {
-	if err := opt.check(works); err != nil {
+func Measure(ctx context.Context, benchmarks []Benchmark, opt Options) error {
+	if err := opt.check(benchmarks); err != nil {
 		return err
 	}
 	out := &printer{w: opt.Figures, asJSON: opt.JSON}
-	for _, w := range works {
+	for _, w := range benchmarks {
 		if w.Large && opt.Quick || !slices.ContainsFunc(w.names(), opt.wants) {
 			continue
 		}
@@ -87,9 +87,9 @@ func Measure(ctx context.Context, works []Work, opt Options) error {
 }
 
 // check rejects prefixes that match no figure.
-func (o Options) check(works []Work) error {
+func (o Options) check(benchmarks []Benchmark) error {
 	var names []string
-	for _, w := range works {
+	for _, w := range benchmarks {
 		names = append(names, w.names()...)
 	}
 	for _, only := range o.Only {
@@ -106,7 +106,7 @@ func (o Options) wants(name string) bool {
 		func(only string) bool { return strings.HasPrefix(name, only) })
 }
 
-func (w Work) names() (names []string) {
+func (w Benchmark) names() (names []string) {
 	for _, u := range w.Units {
 		names = append(names, w.Name+u.Suffix)
 	}
@@ -114,7 +114,7 @@ func (w Work) names() (names []string) {
 }
 
 // measure alternates between the two sides. The first round is a warm-up.
-func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err error) {
+func (w Benchmark) measure(ctx context.Context, quick bool) (figures []Figure, err error) {
 	r, err := w.Open(quick)
 	if err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err er
 		if quick {
 			return i <= quickRounds
 		}
-		return i <= rounds || i <= mostRounds && time.Since(begun) < patience
+		return i <= minRounds || i <= maxRounds && time.Since(begun) < timeBudget
 	}
 	ours, theirs := make([][]float64, len(w.Units)), make([][]float64, len(w.Units))
 	for i := 0; more(i); i++ {
@@ -148,7 +148,7 @@ func (w Work) measure(ctx context.Context, quick bool) (figures []Figure, err er
 	}
 	for u, name := range w.names() {
 		f := Figure{Name: name, Unit: w.Units[u].Name, Value: report.Median(ours[u]), Baseline: report.Median(theirs[u])}
-		if f.Ratio = f.Baseline / f.Value; w.Units[u].More {
+		if f.Ratio = f.Baseline / f.Value; w.Units[u].HigherIsBetter {
 			f.Ratio = f.Value / f.Baseline
 		}
 		figures = append(figures, f)
@@ -176,21 +176,21 @@ func (s Side) round(ctx context.Context) (values []float64, err error) {
 }
 
 // wallTime returns the elapsed time of f.
-func took(f func() error) (time.Duration, error) {
+func wallTime(f func() error) (time.Duration, error) {
 	begun := time.Now()
 	err := f()
 	return time.Since(begun), err
 }
 
 // threadCPU returns the CPU time of f, which must do all its work on the calling goroutine.
-func worked(f func() error) (time.Duration, error) {
+func threadCPU(f func() error) (time.Duration, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	return between(threadTime, f)
 }
 
 // processCPU returns the CPU time of the whole process while f runs.
-func spent(f func() error) (time.Duration, error) { return between(processTime, f) }
+func processCPU(f func() error) (time.Duration, error) { return between(processTime, f) }
 
 func between(now func() (time.Duration, error), f func() error) (time.Duration, error) {
 	begun, err := now()
@@ -203,15 +203,15 @@ func between(now func() (time.Duration, error), f func() error) (time.Duration, 
 
 // ThreadTime measures f, which handles n items on the calling goroutine, in CPU nanoseconds per
 // item.
-func WorkedEach(n int, f func() error) Side { return perThing(worked, n, f) }
+func ThreadTime(n int, f func() error) Side { return perItem(threadCPU, n, f) }
 
 // ProcessTime is like ThreadTime, but includes the CPU time of all goroutines.
-func SpentEach(n int, f func() error) Side { return perThing(spent, n, f) }
+func ProcessTime(n int, f func() error) Side { return perItem(processCPU, n, f) }
 
 // WallTime is like ThreadTime, but measures elapsed time.
-func TookEach(n int, f func() error) Side { return perThing(took, n, f) }
+func WallTime(n int, f func() error) Side { return perItem(wallTime, n, f) }
 
-func perThing(measure func(func() error) (time.Duration, error), n int, f func() error) Side {
+func perItem(measure func(func() error) (time.Duration, error), n int, f func() error) Side {
 	return func(context.Context) ([]float64, error) {
 		d, err := measure(f)
 		return []float64{float64(d.Nanoseconds()) / float64(n)}, err
@@ -221,12 +221,12 @@ func perThing(measure func(func() error) (time.Duration, error), n int, f func()
 // Milliseconds returns a side that measures the elapsed time of f.
 func Milliseconds(f func() error) Side {
 	return func(context.Context) ([]float64, error) {
-		d, err := took(f)
+		d, err := wallTime(f)
 		return []float64{d.Seconds() * 1e3}, err
 	}
 }
 
 // nsPer returns a Benchmark with a single figure in nanoseconds per item.
-func each(name, thing string, open func(quick bool) (*Race, error)) Work {
-	return Work{Name: name, Units: []Unit{{Name: "ns/" + thing}}, Open: open}
+func nsPer(name, item string, open func(quick bool) (*Comparison, error)) Benchmark {
+	return Benchmark{Name: name, Units: []Unit{{Name: "ns/" + item}}, Open: open}
 }

@@ -67,18 +67,18 @@ func TestQuick(t *testing.T) {
 
 // counting returns a work whose sides only count their rounds, and report that Sabot takes twice as
 // long.
-func counting(name string, opened, ours, theirs *int) Work {
-	return Work{Name: name, Units: []Unit{{Suffix: ".a", Name: "ms"}, {Suffix: ".b", Name: "rows/s", More: true}},
-		Open: func(bool) (*Race, error) {
+func counting(name string, opened, ours, theirs *int) Benchmark {
+	return Benchmark{Name: name, Units: []Unit{{Suffix: ".a", Name: "ms"}, {Suffix: ".b", Name: "rows/s", HigherIsBetter: true}},
+		Open: func(bool) (*Comparison, error) {
 			*opened++
-			return &Race{
+			return &Comparison{
 				Sabot: func(context.Context) ([]float64, error) {
 					*ours++
-					return []float64{2, 2}, same("rounds", *ours, *theirs+1)
+					return []float64{2, 2}, expect("rounds", *ours, *theirs+1)
 				},
 				Baseline: func(context.Context) ([]float64, error) {
 					*theirs++
-					return []float64{1, 1}, same("rounds", *theirs, *ours)
+					return []float64{1, 1}, expect("rounds", *theirs, *ours)
 				},
 			}, nil
 		}}
@@ -88,20 +88,20 @@ func counting(name string, opened, ours, theirs *int) Work {
 func TestOnly(t *testing.T) {
 	var out bytes.Buffer
 	var opened, ours, theirs, no int
-	works := []Work{counting("x", &no, &no, &no), counting("y", &opened, &ours, &theirs)}
-	if err := Measure(context.Background(), works, Options{Only: []string{"y.b"}, Figures: &out}); err != nil {
+	benchmarks := []Benchmark{counting("x", &no, &no, &no), counting("y", &opened, &ours, &theirs)}
+	if err := Measure(context.Background(), benchmarks, Options{Only: []string{"y.b"}, Figures: &out}); err != nil {
 		t.Fatal(err)
 	}
-	if no != 0 || opened != 1 || ours <= rounds || theirs != ours {
+	if no != 0 || opened != 1 || ours <= minRounds || theirs != ours {
 		t.Errorf("x ran %d times; y was opened %d times and ran %d and %d times, want 0, 1 and %d or more", no, opened,
-			ours, theirs, rounds+1)
+			ours, theirs, minRounds+1)
 	}
 	const want = "NAME                           UNIT              SABOT     BASELINE    RATIO\n" +
 		"y.b                            rows/s                2            1     2.00\n"
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
 	}
-	err := Measure(context.Background(), works, Options{Only: []string{"z"}, Figures: &out})
+	err := Measure(context.Background(), benchmarks, Options{Only: []string{"z"}, Figures: &out})
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "x.a, x.b, y.a, y.b") {
 		t.Errorf("unknown prefix: %v", err)
 	}
@@ -111,11 +111,11 @@ func TestOnly(t *testing.T) {
 func TestFailure(t *testing.T) {
 	closed := false
 	broken := errors.New("broken")
-	work := each("x", "row", func(bool) (*Race, error) {
-		return &Race{Sabot: func(context.Context) ([]float64, error) { return nil, broken },
+	work := nsPer("x", "row", func(bool) (*Comparison, error) {
+		return &Comparison{Sabot: func(context.Context) ([]float64, error) { return nil, broken },
 			Close: func() error { closed = true; return nil }}, nil
 	})
-	if err := Measure(context.Background(), []Work{work}, Options{}); !errors.Is(err, broken) ||
+	if err := Measure(context.Background(), []Benchmark{work}, Options{}); !errors.Is(err, broken) ||
 		!strings.Contains(err.Error(), "measure x") || !closed {
 		t.Errorf("got %v, closed: %v", err, closed)
 	}

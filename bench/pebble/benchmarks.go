@@ -20,7 +20,7 @@ const (
 	updated   = 16 // batches in a round
 	readRows  = 4096
 	// Pebble block cache sizes that hold all of the state, and almost none of it.
-	wide, narrow = 1 << 30, 8 << 20
+	largeCache, smallCache = 1 << 30, 8 << 20
 )
 
 // count returns the number of rows.
@@ -35,19 +35,19 @@ func count(quick bool) int64 {
 // before writes.
 type stores map[int64]*full
 
-func (s stores) works() []micro.Work {
-	work := func(name, unit string, open func(quick bool) (*micro.Race, error)) micro.Work {
-		return micro.Work{Name: name, Units: []micro.Unit{{Name: unit}}, Open: open}
+func (s stores) benchmarks() []micro.Benchmark {
+	benchmark := func(name, unit string, open func(quick bool) (*micro.Comparison, error)) micro.Benchmark {
+		return micro.Benchmark{Name: name, Units: []micro.Unit{{Name: unit}}, Open: open}
 	}
-	return []micro.Work{
-		work("load", "ns/row", loads),
-		work("read.memory.random", "ns/key", s.on(wide, memoryReads(false))),
-		work("read.memory.sorted", "ns/key", s.on(wide, memoryReads(true))),
-		work("update", "ns/row", s.on(wide, updates)),
-		work("checkpoint", "ms", s.on(wide, checkpoints)),
-		work("read.folder.random", "ns/key", s.on(narrow, folderReads(false))),
-		work("read.folder.sorted", "ns/key", s.on(narrow, folderReads(true))),
-		work("restore", "ms", s.on(narrow, restores)),
+	return []micro.Benchmark{
+		benchmark("load", "ns/row", loads),
+		benchmark("read.memory.random", "ns/key", s.on(largeCache, memoryReads(false))),
+		benchmark("read.memory.sorted", "ns/key", s.on(largeCache, memoryReads(true))),
+		benchmark("update", "ns/row", s.on(largeCache, updates)),
+		benchmark("checkpoint", "ms", s.on(largeCache, checkpoints)),
+		benchmark("read.folder.random", "ns/key", s.on(smallCache, folderReads(false))),
+		benchmark("read.folder.sorted", "ns/key", s.on(smallCache, folderReads(true))),
+		benchmark("restore", "ms", s.on(smallCache, restores)),
 	}
 }
 
@@ -60,7 +60,7 @@ func (s stores) close() (err error) {
 }
 
 // loads writes all rows to empty stores in batches, and flushes them to the folder.
-func loads(quick bool) (*micro.Race, error) {
+func loads(quick bool) (*micro.Comparison, error) {
 	n := count(quick)
 	fresh := func(fill func(context.Context, *folder) error) micro.Side {
 		return func(ctx context.Context) ([]float64, error) {
@@ -68,11 +68,11 @@ func loads(quick bool) (*micro.Race, error) {
 			if err != nil {
 				return nil, err
 			}
-			v, err := micro.TookEach(int(n), func() error { return fill(ctx, f) })(ctx)
+			v, err := micro.WallTime(int(n), func() error { return fill(ctx, f) })(ctx)
 			return v, errors.Join(err, f.close())
 		}
 	}
-	return &micro.Race{
+	return &micro.Comparison{
 		Sabot: fresh(func(ctx context.Context, f *folder) error {
 			if err := f.openLane(ctx); err != nil {
 				return err
@@ -81,7 +81,7 @@ func loads(quick bool) (*micro.Race, error) {
 			return errors.Join(err, f.lane.Write(f.lane.Barrier()))
 		}),
 		Baseline: fresh(func(_ context.Context, f *folder) error {
-			if err := f.openDB(wide); err != nil {
+			if err := f.openDB(largeCache); err != nil {
 				return err
 			}
 			err := inBatches(n, func(rows []int64) error { return f.putDB(rows, rows[0]) })
@@ -98,8 +98,8 @@ type full struct {
 }
 
 // on adapts a benchmark to the stores with the given cache size, populating them on first use.
-func (s stores) on(cache int64, race func(*full) (*micro.Race, error)) func(bool) (*micro.Race, error) {
-	return func(quick bool) (*micro.Race, error) {
+func (s stores) on(cache int64, open func(*full) (*micro.Comparison, error)) func(bool) (*micro.Comparison, error) {
+	return func(quick bool) (*micro.Comparison, error) {
 		if s[cache] == nil {
 			f, err := newFolder()
 			if err != nil {
@@ -110,7 +110,7 @@ func (s stores) on(cache int64, race func(*full) (*micro.Race, error)) func(bool
 				return nil, err
 			}
 		}
-		return race(s[cache])
+		return open(s[cache])
 	}
 }
 
@@ -125,7 +125,7 @@ func (f *full) random(n int) []int64 {
 
 // updates overwrites random rows in batches. Pebble's CPU time includes its background flushes and
 // compactions.
-func updates(f *full) (*micro.Race, error) {
+func updates(f *full) (*micro.Comparison, error) {
 	side := func(each func(int, func() error) micro.Side, put func(rows []int64) error) micro.Side {
 		return func(ctx context.Context) ([]float64, error) {
 			rows := f.random(updated * batchRows)
@@ -139,9 +139,9 @@ func updates(f *full) (*micro.Race, error) {
 			})(ctx)
 		}
 	}
-	return &micro.Race{
-		Sabot:    side(micro.WorkedEach, func(rows []int64) error { f.putLane(rows, rows[0]); return nil }),
-		Baseline: side(micro.SpentEach, func(rows []int64) error { return f.putDB(rows, rows[0]) }),
+	return &micro.Comparison{
+		Sabot:    side(micro.ThreadTime, func(rows []int64) error { f.putLane(rows, rows[0]); return nil }),
+		Baseline: side(micro.ProcessTime, func(rows []int64) error { return f.putDB(rows, rows[0]) }),
 	}, nil
 }
 
@@ -149,7 +149,7 @@ func updates(f *full) (*micro.Race, error) {
 func (f *full) reads(find func(rows []int64) (found int, err error)) micro.Side {
 	return func(ctx context.Context) ([]float64, error) {
 		rows := f.random(readRows)
-		return micro.SpentEach(readRows, func() error { return all(find(rows)) })(ctx)
+		return micro.ProcessTime(readRows, func() error { return all(find(rows)) })(ctx)
 	}
 }
 
@@ -163,9 +163,9 @@ func all(found int, err error) error {
 
 // memoryReads reads from the lane's table and from Pebble's block cache. If sorted is set, Pebble
 // uses one iterator per batch instead of point lookups.
-func memoryReads(sorted bool) func(*full) (*micro.Race, error) {
-	return func(f *full) (*micro.Race, error) {
-		return &micro.Race{Sabot: f.reads(func(rows []int64) (found int, err error) {
+func memoryReads(sorted bool) func(*full) (*micro.Comparison, error) {
+	return func(f *full) (*micro.Comparison, error) {
+		return &micro.Comparison{Sabot: f.reads(func(rows []int64) (found int, err error) {
 			sum := int64(0)
 			keys, hashes := micro.Keys(rows)
 			f.slots = f.lane.Slots(hashes, keys, nil, f.slots)
@@ -181,19 +181,19 @@ func memoryReads(sorted bool) func(*full) (*micro.Race, error) {
 }
 
 // folderReads reads from segments and sstables in the page cache.
-func folderReads(sorted bool) func(*full) (*micro.Race, error) {
-	return func(f *full) (*micro.Race, error) {
+func folderReads(sorted bool) func(*full) (*micro.Comparison, error) {
+	return func(f *full) (*micro.Comparison, error) {
 		l, err := f.lane.Resume()
 		if err != nil {
 			return nil, err
 		}
-		together := 1
+		batchSize := 1
 		if sorted {
-			together = readRows
+			batchSize = readRows
 		}
-		return &micro.Race{Sabot: f.reads(func(rows []int64) (int, error) {
+		return &micro.Comparison{Sabot: f.reads(func(rows []int64) (int, error) {
 			l.Found, l.Sum = 0, 0
-			for w := range slices.Chunk(wants(rows), together) {
+			for w := range slices.Chunk(lookupKeys(rows), batchSize) {
 				if err := l.Find(w); err != nil {
 					return 0, err
 				}
@@ -210,7 +210,7 @@ func positive(sum int64) error {
 	return nil
 }
 
-func wants(rows []int64) []objstate.LookupKey {
+func lookupKeys(rows []int64) []objstate.LookupKey {
 	keys, hashes := micro.Keys(rows)
 	out := make([]objstate.LookupKey, len(rows))
 	for i := range out {
@@ -256,7 +256,7 @@ func read(db *pebble.DB, rows []int64, sorted bool) (found int, err error) {
 
 // checkpoints makes a tenth of the rows durable after they have changed. Sabot writes a segment;
 // Pebble flushes and makes a checkpoint.
-func checkpoints(f *full) (*micro.Race, error) {
+func checkpoints(f *full) (*micro.Comparison, error) {
 	side := func(put func(rows []int64) error, check func() error) micro.Side {
 		return func(ctx context.Context) ([]float64, error) {
 			for range f.n / 10 / batchRows {
@@ -267,7 +267,7 @@ func checkpoints(f *full) (*micro.Race, error) {
 			return micro.Milliseconds(check)(ctx)
 		}
 	}
-	return &micro.Race{
+	return &micro.Comparison{
 		Sabot: side(func(rows []int64) error { f.putLane(rows, rows[0]); return nil },
 			func() error { return f.lane.Write(f.lane.Barrier()) }),
 		Baseline: side(func(rows []int64) error { return f.putDB(rows, rows[0]) }, func() error {
@@ -278,7 +278,7 @@ func checkpoints(f *full) (*micro.Race, error) {
 }
 
 // restores measures opening a checkpoint and looking up the first batch of keys.
-func restores(f *full) (*micro.Race, error) {
+func restores(f *full) (*micro.Comparison, error) {
 	dir, err := f.checkpoint()
 	if err != nil {
 		return nil, err
@@ -289,18 +289,18 @@ func restores(f *full) (*micro.Race, error) {
 			return micro.Milliseconds(func() error { return all(find(rows)) })(ctx)
 		}
 	}
-	return &micro.Race{
+	return &micro.Comparison{
 		Sabot: side(func(rows []int64) (int, error) {
 			l, err := f.lane.Resume()
 			if err != nil {
 				return 0, err
 			}
-			defer l.Leave()
-			err = l.Find(wants(rows))
+			defer l.CloseStore()
+			err = l.Find(lookupKeys(rows))
 			return l.Found, err
 		}),
 		Baseline: side(func(rows []int64) (int, error) {
-			opt := options(narrow)
+			opt := options(smallCache)
 			opt.ReadOnly = true
 			db, err := pebble.Open(dir, opt)
 			if err != nil {

@@ -29,8 +29,8 @@ type Options struct {
 }
 
 const (
-	bidsNumber = 200 * chunk
-	quickBids  = 4 * chunk
+	bidCount  = 200 * chunk
+	quickBids = 4 * chunk
 )
 
 type bench struct {
@@ -45,7 +45,7 @@ const avroBid = `{"type": "record", "name": "bid", "fields": [
 
 // Run runs the selected benchmarks.
 func Run(ctx context.Context, o Options) (err error) {
-	b := &bench{brokers: o.Brokers, n: bidsNumber}
+	b := &bench{brokers: o.Brokers, n: bidCount}
 	if o.Quick {
 		b.n = quickBids
 	}
@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		defer func() { err = errors.Join(err, stop()) }()
 		b.brokers = []string{addr}
 	}
-	works := []micro.Work{b.latency("kafka.committed", b.committed), b.latency("kafka.immediate", b.immediate)}
+	benchmarks := []micro.Benchmark{b.latency("kafka.committed", b.committed), b.latency("kafka.immediate", b.immediate)}
 	for _, f := range []struct {
 		name   string
 		format formats.Format
@@ -77,20 +77,20 @@ func Run(ctx context.Context, o Options) (err error) {
 			return err
 		}
 		source := kafka.Source{Brokers: b.brokers, Topic: topic, Format: f.format, Schema: bids}
-		works = append(works,
-			b.work("kafka."+f.name+".read", source, read),
-			b.work("kafka."+f.name+".window", source, window))
+		benchmarks = append(benchmarks,
+			b.throughput("kafka."+f.name+".read", source, read),
+			b.throughput("kafka."+f.name+".window", source, window))
 	}
-	return micro.Measure(ctx, works, o.Options)
+	return micro.Measure(ctx, benchmarks, o.Options)
 }
 
 // throughput compares a job that reads a topic with a bare franz-go consumer.
-func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) micro.Work {
-	return micro.Work{
+func (b *bench) throughput(name string, source kafka.Source, build func(*sabot.Stream, connectors.ImmediateSink)) micro.Benchmark {
+	return micro.Benchmark{
 		Name:  name,
-		Units: []micro.Unit{{Name: "Mrows/s", More: true}},
-		Open: func(bool) (*micro.Race, error) {
-			return &micro.Race{
+		Units: []micro.Unit{{Name: "Mrows/s", HigherIsBetter: true}},
+		Open: func(bool) (*micro.Comparison, error) {
+			return &micro.Comparison{
 				Sabot:    rate(b.n, func(ctx context.Context) error { return b.job(ctx, source, build) }),
 				Baseline: rate(b.n, func(ctx context.Context) error { return b.client(ctx, source.Topic) }),
 			}, nil
@@ -101,7 +101,7 @@ func (b *bench) work(name string, source kafka.Source, build func(*sabot.Stream,
 // rate measures f, which handles n rows, in millions of rows per CPU second.
 func rate(n int, f func(context.Context) error) micro.Side {
 	return func(ctx context.Context) ([]float64, error) {
-		ns, err := micro.SpentEach(n, func() error { return f(ctx) })(ctx)
+		ns, err := micro.ProcessTime(n, func() error { return f(ctx) })(ctx)
 		return []float64{1e3 / ns[0]}, err
 	}
 }

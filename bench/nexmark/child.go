@@ -23,7 +23,7 @@ import (
 )
 
 // request tells a child process which query to run.
-type measured struct {
+type request struct {
 	queries.Params
 	Bucket     string
 	Cores      int
@@ -45,7 +45,7 @@ type figures struct {
 // RunMeasured is the entry point of the child process. It runs the JSON request in arg and writes
 // the figures to w as JSON.
 func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
-	var m measured
+	var m request
 	if err := json.Unmarshal([]byte(arg), &m); err != nil {
 		return fmt.Errorf("decode the query: %w", err)
 	}
@@ -64,7 +64,7 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	return json.NewEncoder(w).Encode(f)
 }
 
-func (m measured) run(ctx context.Context) (f figures, err error) {
+func (m request) run(ctx context.Context) (f figures, err error) {
 	plain, err := bucketurl.Open(ctx, m.Bucket)
 	if err != nil {
 		return f, err
@@ -74,7 +74,7 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 	seen := &observed{requests: map[metered.Op]int64{}}
 	res, err := run.Run(ctx, queries.Job(m.Params), run.Options{
 		Memory:          memlimit.Default(),
-		Store:           manifests{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
+		Store:           commitObserver{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
 		Bucket:          m.Bucket,
 		Checkpoint:      m.Checkpoint,
 		FailOnBadRecord: true,
@@ -90,7 +90,7 @@ func (m measured) run(ctx context.Context) (f figures, err error) {
 		Checkpoints: res.Epoch,
 		Stall:       float64(seen.stall) / float64(time.Millisecond),
 		State:       seen.state,
-		Memory:      process.MostMemory(),
+		Memory:      process.PeakRSS(),
 		Requests:    seen.requests,
 	}, nil
 }
@@ -119,28 +119,28 @@ func (o *observed) phase(name string, took time.Duration) {
 }
 
 // commitObserver wraps a bucket to record the state size at each commit.
-type manifests struct {
+type commitObserver struct {
 	objstore.Bucket
 	seen *observed
 }
 
 // Unwrap returns the underlying bucket.
-func (r manifests) Unwrap() objstore.Bucket { return r.Bucket }
+func (r commitObserver) Unwrap() objstore.Bucket { return r.Bucket }
 
 // PutPieces implements objstore.PieceWriter.
-func (r manifests) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
+func (r commitObserver) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
 	return objstore.PutPieces(ctx, r.Bucket, key, body)
 }
 
 // PutPiecesIf implements objstore.PieceWriter. Manifests never take this path.
-func (r manifests) PutPiecesIf(
+func (r commitObserver) PutPiecesIf(
 	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {
 	return objstore.PutPiecesIf(ctx, r.Bucket, key, body, expected)
 }
 
 // PutIf implements objstore.Bucket.
-func (r manifests) PutIf(ctx context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
+func (r commitObserver) PutIf(ctx context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
 	version, err := r.Bucket.PutIf(ctx, key, body, expected)
 	if err != nil || !strings.HasSuffix(key, "/CURRENT") {
 		return version, err
