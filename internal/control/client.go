@@ -21,12 +21,12 @@ import (
 const (
 	// dialTimeout bounds the attempt to connect to one address.
 	dialTimeout = 3 * time.Second
-	// answerGrace is how long the other addresses may still answer after one has answered that it
-	// does not lead, or has failed.
-	answerGrace = 300 * time.Millisecond
-	// A worker sends a Ping every aliveEvery and waits aliveTimeout for the answer. It must start
-	// to look for the next coordinator by the time that one leads. The keepalives of gRPC would
-	// take 13 s, because a client may not send them more often than every ten seconds.
+	// responseGrace is how long Connect waits for other addresses after the first failure or
+	// standby.
+	responseGrace = 300 * time.Millisecond
+	// A worker pings every aliveEvery, so that it detects a dead leader by the time a standby has
+	// taken over. gRPC keepalives would need 13 s, because clients may send only one every ten
+	// seconds.
 	aliveEvery   = time.Second
 	aliveTimeout = 4 * time.Second
 )
@@ -46,14 +46,13 @@ func Dial(addr string, sec Security) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts =
-		append(opts,
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
-			grpc.WithKeepaliveParams(keepalive.ClientParameters{
-				Time:                pingAfter,
-				Timeout:             pingTimeout,
-				PermitWithoutStream: true,
-			}))
+	opts = append(opts,
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time:                pingAfter,
+			Timeout:             pingTimeout,
+			PermitWithoutStream: true,
+		}))
 	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("coordinator address %q: %w", addr, err))
@@ -66,7 +65,7 @@ type Conn struct {
 	client *Client
 	stream grpc.BidiStreamingClient[pb.FromWorker, pb.ToWorker]
 	cancel context.CancelFunc
-	send   chan struct{} // holds a token while no message is being sent
+	send   chan struct{} // semaphore that serializes Send
 }
 
 // Connect connects a worker to the leading coordinator. It tries all addresses at once, because a
@@ -94,21 +93,20 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 		switch c := <-first; {
 		// A standby or a failure: the leader, if there is one, should answer soon.
 		case c == nil && late == nil:
-			late = time.AfterFunc(answerGrace, enough)
+			late = time.AfterFunc(responseGrace, enough)
 			defer late.Stop()
 		case c == nil:
 		case found == nil:
 			found = c
 			enough()
 		default:
-			_ = c.Close() // two processes lead for a moment: either will do
+			_ = c.Close() // leaders can overlap briefly; either will do
 		}
 	}
 	if found != nil {
 		return found, nil
 	}
-	// No address leads. If one refuses the token or the version, trying again does not help, so
-	// that error is returned alone.
+	// No leader was found. A rejected token or version is permanent, so it takes precedence.
 	var errs []error
 	for i, addr := range addrs {
 		a := <-answers[i]
@@ -120,8 +118,7 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 	return nil, base.WithKind(base.Retry, fmt.Errorf("no coordinator is available: %w", errors.Join(errs...)))
 }
 
-// connect connects a worker to the coordinator at an address if that one leads the job. A leading
-// coordinator sends a header at once, before the worker has sent anything.
+// connect opens a worker stream to addr. A leader identifies itself by sending headers immediately.
 func connect(ctx context.Context, addr string, sec Security) (*Conn, error) {
 	client, err := Dial(addr, sec)
 	if err != nil {
@@ -145,10 +142,10 @@ func connect(ctx context.Context, addr string, sec Security) (*Conn, error) {
 		err = errors.New("no answer within the timeout")
 	}
 	cancel()
-	return nil, errors.Join(meaning(err), client.Close())
+	return nil, errors.Join(ConvertError(err), client.Close())
 }
 
-// watch closes the connection when the coordinator no longer answers.
+// watch closes the connection when a ping times out.
 func (c *Conn) watch(life context.Context) {
 	defer c.cancel()
 	for clock.Real().Sleep(life, aliveEvery) == nil {
@@ -162,11 +159,11 @@ func (c *Conn) watch(life context.Context) {
 	}
 }
 
-// meaning converts a gRPC error into one with a kind, and removes the parts that do not help
-// people.
-func meaning(err error) error {
+// ConvertError converts a gRPC status to a plain message of kind Invalid or Retry. It returns nil
+// and other errors unchanged.
+func ConvertError(err error) error {
 	s, ok := status.FromError(err)
-	if !ok {
+	if err == nil || !ok {
 		return err
 	}
 	if standby := standbyIn(s); standby != nil {
@@ -179,14 +176,6 @@ func meaning(err error) error {
 		return base.WithKind(base.Invalid, text)
 	}
 	return base.WithKind(base.Retry, text)
-}
-
-// ConvertError converts the error of a Client's call into one that carries a sabot.Kind.
-func ConvertError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return meaning(err)
 }
 
 // Send implements worker.Coordinator.
@@ -215,7 +204,7 @@ func (c *Conn) Recv(ctx context.Context) (*pb.ToWorker, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		return nil, fmt.Errorf("the connection to the coordinator ended: %w", meaning(err))
+		return nil, fmt.Errorf("the connection to the coordinator ended: %w", ConvertError(err))
 	}
 	return m, nil
 }

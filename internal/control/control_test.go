@@ -121,7 +121,7 @@ func register(fingerprint string) *pb.FromWorker {
 		Fingerprint: fingerprint}}}
 }
 
-func TestWorkerReceivesItsShare(t *testing.T) {
+func TestWorkerReceivesAssignment(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	sec := control.Security{TokenFile: tokenFile(t, secret)}
 	r := serve(t, sec)

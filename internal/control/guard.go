@@ -16,8 +16,8 @@ const (
 	authTimeout = 10 * time.Second
 )
 
-// guard is a listener that bounds the number and the age of unauthenticated connections, so that
-// they cannot keep workers out.
+// guard is a listener that limits the number and age of unauthenticated connections, to prevent
+// denial of service.
 type guard struct {
 	net.Listener
 

@@ -31,7 +31,7 @@ type Security struct {
 	CAFile     string `name:"tls-ca" help:"Certificate authority. If set, peers must present a certificate signed by it." placeholder:"FILE"`
 }
 
-// tokenVariable is the environment variable with the token of a process without a token file.
+// tokenVariable is the environment variable that supplies the token if there is no token file.
 const tokenVariable = "SABOT_TOKEN"
 
 // tls returns the TLS configuration of a client or server, or nil if there are no certificates.
@@ -72,15 +72,14 @@ func loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// exposed returns an error if the token would be sent to another machine without TLS, because
-// others could then read it.
-func (s Security) exposed(token secret.Token, conf *tls.Config, addr string) error {
+// checkPlaintext returns an error if the token would cross the network unencrypted.
+func (s Security) checkPlaintext(token secret.Token, conf *tls.Config, addr string) error {
 	if !token.Set() || conf != nil || s.PlainToken || loopback(addr) {
 		return nil
 	}
 	return base.WithKind(base.Invalid, fmt.Errorf(
 		"%s can be reached from other machines, and without TLS others could read the token on the network: "+
-			"give --tls-cert, "+"--tls-key and --tls-ca, or --token-without-tls if you trust the network",
+			"pass --tls-cert, --tls-key and --tls-ca, or --token-without-tls if you trust the network",
 		addr))
 }
 
@@ -97,11 +96,11 @@ func (s Security) server(addr string, admitted func(addr string)) ([]grpc.Server
 	}
 	if !token.Set() && (conf == nil || conf.ClientCAs == nil) && !loopback(addr) {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
-			"listening on %s without a token would let anyone take part in the job: give --token-file or $SABOT_TOKEN, or "+
+			"listening on %s without a token would let anyone take part in the job: set --token-file or $SABOT_TOKEN, or "+
 				"--tls-cert, --tls-key and --tls-ca, or listen on 127.0.0.1",
 			addr))
 	}
-	if err := s.exposed(token, conf, addr); err != nil {
+	if err := s.checkPlaintext(token, conf, addr); err != nil {
 		return nil, err
 	}
 	if conf != nil && len(conf.Certificates) == 0 {
@@ -139,7 +138,7 @@ func (s Security) client(addr string) ([]grpc.DialOption, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.exposed(token, conf, addr); err != nil {
+	if err := s.checkPlaintext(token, conf, addr); err != nil {
 		return nil, err
 	}
 	creds := insecure.NewCredentials()

@@ -32,28 +32,27 @@ const (
 	// maxHeaders is the maximum size of the headers of a call, which are read before the token is
 	// checked.
 	maxHeaders = 16 << 10
-	// callWindow and connWindow bound the bytes that have been received but not been read, for a
-	// call and for a connection. Without them, gRPC raises both to 16 MiB for a client that sends
-	// fast.
+	// callWindow and connWindow are the HTTP/2 flow-control windows. By default, gRPC grows both to
+	// 16 MiB for a fast client.
 	callWindow = 256 << 10
 	connWindow = 1 << 20
 )
 
-// The keepalives of gRPC detect a connection whose other end has vanished.
+// gRPC keepalives detect half-open connections.
 const (
 	pingAfter   = 2 * time.Second
 	pingTimeout = 3 * time.Second
 )
 
-// Server makes a coordinator process reachable. While the process leads its job, it serves workers,
-// tools and standbys. While it stands by, it only describes its state.
+// Server is a coordinator's gRPC server. A leader serves workers, tools and standbys. A standby
+// only reports its own state.
 type Server struct {
 	controlpb.UnimplementedControlServer
 	listener net.Listener
 	grpc     *grpc.Server
 	clock    clock.Clock
-	term     atomic.Pointer[term] // nil: the process stands by
-	standing func() StandbyState  // describes a process that stands by; may be nil
+	term     atomic.Pointer[term] // nil on a standby
+	standby  func() StandbyState  // may be nil
 }
 
 // term is a period during which the process leads its job.
@@ -64,9 +63,9 @@ type term struct {
 	served atomic.Int64                          // connected workers
 }
 
-// Listen returns a server that listens on an address. standing describes the process while it does
-// not lead. It may be nil, and must be safe for concurrent use.
-func Listen(addr string, sec Security, c clock.Clock, standing func() StandbyState) (*Server, error) {
+// Listen returns a server that listens on addr. standby reports the state of the process while it
+// is not the leader. It may be nil, and must be safe for concurrent use.
+func Listen(addr string, sec Security, c clock.Clock, standby func() StandbyState) (*Server, error) {
 	var l *guard
 	opts, err := sec.server(addr, func(from string) { l.admit(from) })
 	if err != nil {
@@ -83,7 +82,7 @@ func Listen(addr string, sec Security, c clock.Clock, standing func() StandbySta
 		grpc.ConnectionTimeout(authTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2, PermitWithoutStream: true}))
-	s := &Server{listener: l, grpc: grpc.NewServer(opts...), clock: c, standing: standing}
+	s := &Server{listener: l, grpc: grpc.NewServer(opts...), clock: c, standby: standby}
 	controlpb.RegisterControlServer(s.grpc, s)
 	return s, nil
 }
@@ -94,7 +93,7 @@ func (s *Server) Addr() string { return s.listener.Addr().String() }
 // Serve handles requests until ctx is done, and then closes all connections. It must be called
 // once, even if the process never leads.
 func (s *Server) Serve(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, s.hangUp)
+	stop := context.AfterFunc(ctx, s.shutdown)
 	defer stop()
 	err := s.grpc.Serve(s.listener)
 	if ctx.Err() != nil || errors.Is(err, grpc.ErrServerStopped) {
@@ -128,14 +127,14 @@ func (s *Server) leading() (*term, error) {
 	if t := s.term.Load(); t != nil {
 		return t, nil
 	}
-	return nil, s.standsBy()
+	return nil, s.standbyError()
 }
 
 // shutdownGrace is how long workers have to receive the last messages.
 const shutdownGrace = 500 * time.Millisecond
 
-// hangUp closes all connections, after a short time for calls that are still running.
-func (s *Server) hangUp() {
+// shutdown closes all connections after a grace period for running calls.
+func (s *Server) shutdown() {
 	done := make(chan struct{})
 	go func() {
 		s.grpc.GracefulStop()
@@ -314,7 +313,7 @@ func (s *Server) Rescale(ctx context.Context, r *controlpb.RescaleRequest) (*con
 	})
 }
 
-// unavailable returns an error as a gRPC status that makes clients try again.
+// unavailable converts err to a retryable gRPC status.
 func unavailable(err error) error {
 	if err == nil {
 		return nil

@@ -27,12 +27,11 @@ func (s *Server) Ping(context.Context, *controlpb.PingRequest) (*controlpb.PingR
 	return &controlpb.PingReply{}, nil
 }
 
-// maxReach bounds the number of addresses that Reach returns.
-const maxReach = 4
+// maxAdvertised bounds the number of addresses that Reach returns.
+const maxAdvertised = 4
 
-// AdvertisedAddrs returns the addresses at which other processes can reach the server. If it listens on all
-// interfaces, these are the addresses of this machine, except for those that only this machine can
-// use.
+// AdvertisedAddrs returns the addresses at which other processes can reach the server. For a
+// wildcard listener, these are the machine's global unicast addresses.
 func (s *Server) AdvertisedAddrs() []string {
 	host, port, err := net.SplitHostPort(s.Addr())
 	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsUnspecified() {
@@ -41,15 +40,15 @@ func (s *Server) AdvertisedAddrs() []string {
 	var addrs []string
 	all, _ := net.InterfaceAddrs() // on an error, no address is known
 	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(addrs) < maxReach {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(addrs) < maxAdvertised {
 			addrs = append(addrs, net.JoinHostPort(n.IP.String(), port))
 		}
 	}
 	return addrs
 }
 
-// LeaderProbe asks coordinators whether they lead. It keeps its connection between calls. It is not safe
-// for concurrent use.
+// LeaderProbe is a standby's liveness check of the leader. It reuses its connection, and is not
+// safe for concurrent use.
 type LeaderProbe struct {
 	Security Security
 
@@ -57,12 +56,12 @@ type LeaderProbe struct {
 	client *Client // connected to addr; nil: not connected
 }
 
-// Probe returns nil if the coordinator at one of the addresses holds a leadership. standby is the
-// name of this process.
+// Probe returns nil if a coordinator at one of addrs holds the given leadership. standby names this
+// process.
 //
-// Once an address has answered, only that one is asked, because others of the same machine may
-// belong to networks in which nothing answers. If it fails, the next call tries it once more on a
-// new connection, and later calls try all addresses again.
+// Probe sticks to an address that has responded, because the leader's other addresses may be
+// unroutable. After a failure, it retries that address once on a new connection, and then tries all
+// addresses again.
 func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, standby string) error {
 	r := &controlpb.LeadsRequest{Leadership: leadership, Standby: standby}
 	if a.client != nil && slices.Contains(addrs, a.addr) {
@@ -70,7 +69,7 @@ func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, sta
 		if err == nil {
 			return nil
 		}
-		return errors.Join(askError(a.addr, meaning(err)), a.Close())
+		return errors.Join(probeError(a.addr, ConvertError(err)), a.Close())
 	}
 	if err := a.Close(); err != nil {
 		return err
@@ -82,7 +81,7 @@ func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, sta
 	return a.search(ctx, addrs, r)
 }
 
-// search asks all addresses at once and keeps a connection that answers.
+// search probes all addresses concurrently and keeps one successful connection.
 func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
 	clients, errs := make([]*Client, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
@@ -110,13 +109,13 @@ func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.L
 		return nil
 	}
 	for i := range errs {
-		errs[i] = askError(addrs[i], errs[i])
+		errs[i] = probeError(addrs[i], errs[i])
 	}
 	return errors.Join(errs...)
 }
 
-// askError adds the address to the error of a request.
-func askError(addr string, err error) error {
+// probeError adds the address to the error of a request.
+func probeError(addr string, err error) error {
 	if err == nil {
 		return nil
 	}

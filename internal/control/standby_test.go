@@ -56,7 +56,7 @@ func ask(t *testing.T, a *control.LeaderProbe, leadership string, addrs ...strin
 	return a.Probe(ctx, addrs, leadership, "standby")
 }
 
-func TestAsk(t *testing.T) {
+func TestLeaderProbe(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	sec := control.Security{TokenFile: tokenFile(t, secret)}
 	s, asked, end := leading(t, "127.0.0.1:0", sec)
@@ -120,7 +120,7 @@ func TestServerWithoutLeadership(t *testing.T) {
 	}
 }
 
-func TestReach(t *testing.T) {
+func TestAdvertisedAddrs(t *testing.T) {
 	s, err := control.Listen("127.0.0.1:0", control.Security{}, clock.Real(), nil)
 	if err != nil {
 		t.Fatal(err)

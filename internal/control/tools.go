@@ -26,60 +26,52 @@ func (c *Conn) Tools() Remote { return Remote{c.client} }
 
 // Status returns the status of the job.
 func (l Local) Status(ctx context.Context, in *controlpb.StatusRequest) (*controlpb.StatusReply, error) {
-	out, err := l.server.Status(ctx, in)
-	return out, ConvertError(err)
+	return converted(l.server.Status(ctx, in))
 }
 
 // Status returns the status of the job.
 func (r Remote) Status(ctx context.Context, in *controlpb.StatusRequest) (*controlpb.StatusReply, error) {
-	out, err := r.Client.Status(ctx, in)
-	return out, ConvertError(err)
+	return converted(r.Client.Status(ctx, in))
 }
 
-// Savepoint keeps the next checkpoint.
+// Savepoint pins the next checkpoint.
 func (l Local) Savepoint(ctx context.Context, in *controlpb.SavepointRequest) (*controlpb.SavepointReply, error) {
-	out, err := l.server.Savepoint(ctx, in)
-	return out, ConvertError(err)
+	return converted(l.server.Savepoint(ctx, in))
 }
 
-// Savepoint keeps the next checkpoint.
+// Savepoint pins the next checkpoint.
 func (r Remote) Savepoint(ctx context.Context, in *controlpb.SavepointRequest) (*controlpb.SavepointReply, error) {
-	out, err := r.Client.Savepoint(ctx, in)
-	return out, ConvertError(err)
+	return converted(r.Client.Savepoint(ctx, in))
 }
 
 // Rescale changes the number of partitions.
 func (l Local) Rescale(ctx context.Context, in *controlpb.RescaleRequest) (*controlpb.RescaleReply, error) {
-	out, err := l.server.Rescale(ctx, in)
-	return out, ConvertError(err)
+	return converted(l.server.Rescale(ctx, in))
 }
 
 // Rescale changes the number of partitions.
 func (r Remote) Rescale(ctx context.Context, in *controlpb.RescaleRequest) (*controlpb.RescaleReply, error) {
-	out, err := r.Client.Rescale(ctx, in)
-	return out, ConvertError(err)
+	return converted(r.Client.Rescale(ctx, in))
 }
 
-// Drain makes a worker leave.
+// Drain moves a worker's assignment to other workers.
 func (l Local) Drain(ctx context.Context, in *controlpb.DrainRequest) (*controlpb.DrainReply, error) {
-	out, err := l.server.Drain(ctx, in)
-	return out, ConvertError(err)
+	return converted(l.server.Drain(ctx, in))
 }
 
-// Drain makes a worker leave.
+// Drain moves a worker's assignment to other workers.
 func (r Remote) Drain(ctx context.Context, in *controlpb.DrainRequest) (*controlpb.DrainReply, error) {
-	out, err := r.Client.Drain(ctx, in)
-	return out, ConvertError(err)
+	return converted(r.Client.Drain(ctx, in))
 }
 
-// Stop stops the job after a last checkpoint.
+// Stop stops the job after a final checkpoint.
 func (l Local) Stop(ctx context.Context, in *controlpb.StopRequest) (*controlpb.StopReply, error) {
-	out, err := l.server.Stop(ctx, in)
-	return out, ConvertError(err)
+	return converted(l.server.Stop(ctx, in))
 }
 
-// Stop stops the job after a last checkpoint.
+// Stop stops the job after a final checkpoint.
 func (r Remote) Stop(ctx context.Context, in *controlpb.StopRequest) (*controlpb.StopReply, error) {
-	out, err := r.Client.Stop(ctx, in)
-	return out, ConvertError(err)
+	return converted(r.Client.Stop(ctx, in))
 }
+
+func converted[T any](reply T, err error) (T, error) { return reply, ConvertError(err) }

@@ -9,8 +9,8 @@ import (
 // idleAfter is the idle timeout of the source.
 const idleAfter = time.Second
 
-// arrivals determines when the rows of a split arrive. In most histories all are there from the
-// start. In the others they arrive one by one, usually too fast for the split to become idle.
+// arrivals schedules the rows of a split. In most histories, all rows are available from the start.
+// Otherwise they trickle in, usually too fast for the split to become idle.
 type arrivals struct {
 	rows int       // rows that have arrived
 	next time.Time // arrival of the next row
@@ -27,8 +27,8 @@ func (w *world) newArrivals() {
 	}
 }
 
-// there returns the number of rows of a split that have arrived.
-func (w *world) there(split int) int {
+// available returns the number of rows of a split that have arrived.
+func (w *world) available(split int) int {
 	a := &w.arrived[split]
 	for a.rows < splitRows && !a.next.After(w.now) {
 		a.rows++
@@ -42,40 +42,38 @@ func (w *world) there(split int) int {
 	return a.rows
 }
 
-// mayBeLate reports whether a row may arrive behind the watermark, because it is out of order, or
-// because its split was idle before. After an idle period, all rows of a split may be late. So may
-// those of a split that appeared later, unless it continues another one.
+// mayBeLate reports whether a row may legitimately be behind the watermark: it is out of order, its
+// split has been idle, or its split appeared later without a predecessor.
 func (w *world) mayBeLate(r row) bool {
 	s := r.split()
 	return r.late() || r.index() >= w.arrived[s].gap || continues(s) && w.arrived[predecessor(s)].gap < splitRows ||
-		w.comings != nil && s >= firstLate && !continues(s)
+		w.splitSchedule != nil && s >= firstLate && !continues(s)
 }
 
-// silence measures how long a split has had no rows. The field since is only used if the rule
-// UnaskedIdle is switched off.
-type silence struct {
+// idleState tracks how long a split has had no rows. Only the mutation UnaskedIdle uses since.
+type idleState struct {
 	timers.IdleDetector
 	since time.Time // time of the first read that returned no rows
 }
 
-// nothing records that a read of a split returned no rows.
-func (g *group) nothing(split int) {
-	s := g.silent[split]
+// recordEmptyRead records that a read of a split returned no rows.
+func (g *group) recordEmptyRead(split int) {
+	s := g.idleSplits[split]
 	if !s.Quiet() {
 		s.since = g.j.now
 	}
 	was := s.Idle(idleAfter)
 	s.RecordEmpty(g.j.now, idleAfter)
-	g.silent[split] = s
+	g.idleSplits[split] = s
 	if !was && s.Idle(idleAfter) {
-		g.news = true
+		g.dirty = true
 		g.j.stats["idle splits"]++
 	}
 }
 
 // idle reports whether the source's watermark ignores a split.
 func (g *group) idle(split int) bool {
-	s := g.silent[split]
+	s := g.idleSplits[split]
 	if g.j.rules[UnaskedIdle] {
 		return s.Quiet() && g.j.now.Sub(s.since) >= idleAfter
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// audit checks a committed manifest. State, exchanges and outputs must contain exactly the rows that
-// the committed positions cover, and nothing may go back compared with the manifest before.
+// audit checks a committed manifest for exactly-once processing: state, exchanges and outputs must
+// contain exactly the rows that the committed positions cover.
 func (j *job) audit(old, manifest *pb.Manifest) {
-	j.linear(old, manifest)
-	if j.bad != "" {
+	j.checkMonotonic(old, manifest)
+	if j.violation != "" {
 		return
 	}
 	a := auditor{j: j, manifest: manifest}
@@ -35,13 +35,13 @@ func (j *job) audit(old, manifest *pb.Manifest) {
 	a.pins()
 }
 
-// linear checks that terms, generations, positions and watermarks do not go back.
-func (j *job) linear(old, manifest *pb.Manifest) {
+// checkMonotonic checks that terms, generations, positions and watermarks never decrease.
+func (j *job) checkMonotonic(old, manifest *pb.Manifest) {
 	if old == nil {
 		return
 	}
 	if manifest.Term < old.Term || manifest.Epoch < old.Epoch || manifest.Floor < old.Floor {
-		j.fail("the root went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch, manifest.Floor,
+		j.fail("the manifest went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch, manifest.Floor,
 			old.Term, old.Epoch, old.Floor)
 	}
 	for _, g := range old.Groups {
@@ -49,7 +49,7 @@ func (j *job) linear(old, manifest *pb.Manifest) {
 			j.fail("generation of group %d went back from %d to %d", g.Id, g.Generation, now.Generation)
 		}
 	}
-	if manifest.Run != old.Run || begins(manifest) {
+	if manifest.Run != old.Run || isRestart(manifest) {
 		return
 	}
 	was := readOf(old)
@@ -59,26 +59,26 @@ func (j *job) linear(old, manifest *pb.Manifest) {
 		}
 	}
 	for _, stage := range []uint32{1, 2} {
-		if least(stageParts(manifest, stage)) < least(stageParts(old, stage)) {
+		if minWatermark(stageParts(manifest, stage)) < minWatermark(stageParts(old, stage)) {
 			j.fail("the watermark of stage %d falls", stage)
 		}
 	}
 }
 
-// begins reports whether every group of manifest starts from it, after a fresh start or a restore.
-func begins(manifest *pb.Manifest) bool {
+// isRestart reports whether manifest is the first after a fresh start or a restore.
+func isRestart(manifest *pb.Manifest) bool {
 	return !slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool {
 		return g.SnapshotId != "" || g.Since != manifest.Epoch ||
 			g.Snapshot != manifest.Epoch
 	})
 }
 
-func least(parts []*pb.Partition) int64 {
-	low := forever
+func minWatermark(parts []*pb.Partition) int64 {
+	watermark := forever
 	for _, p := range parts {
-		low = min(low, markOf(p))
+		watermark = min(watermark, watermarkOf(p))
 	}
-	return low
+	return watermark
 }
 
 type auditor struct {
@@ -86,7 +86,7 @@ type auditor struct {
 	manifest *pb.Manifest
 }
 
-// rows reads a range of rows of an object that the manifest names.
+// rows reads the rows in a byte range of an object that the manifest references.
 func (a auditor) rows(object uint32, off, n int64) []row {
 	key := a.manifest.Objects[object].Key
 	b, err := a.j.bucket.GetRange(context.Background(), key, off, n)
@@ -123,16 +123,17 @@ func (a auditor) inFlight(stage uint32) map[row]bool {
 }
 
 // stage compares the tables of a stage's partitions with the rows that have reached the stage.
-func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
+func (a auditor) stage(stage uint32, arrived, inFlight map[row]bool) {
 	for _, p := range stageParts(a.manifest, stage) {
 		for r := range inFlight {
-			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= markOf(p) && !a.j.mayBeLate(r) {
+			if within(r.hash(stage), p.Lo, p.Hi) && r.time() <= watermarkOf(p) && !a.j.mayBeLate(r) {
 				a.j.fail("time runs backwards: row %d of time %d is in an exchange for stage %d, whose watermark is %d",
-					r, r.time(), stage, markOf(p))
+					r, r.time(), stage, watermarkOf(p))
 			}
 		}
+		// Compare the rows that hash to this partition with the rows that its references expose.
 		var mine []row
-		for r := range came {
+		for r := range arrived {
 			if within(r.hash(stage), p.Lo, p.Hi) {
 				mine = append(mine, r)
 			}
@@ -142,31 +143,31 @@ func (a auditor) stage(stage uint32, came, inFlight map[row]bool) {
 		for _, ref := range p.Refs {
 			for _, r := range a.rows(ref.Object, ref.Offset, ref.Length) {
 				if !within(r.hash(stage), ref.Lo, ref.Hi) {
-					continue // hidden by the clip
+					continue // outside the reference's bounds
 				}
 				got[ref.Table] = append(got[ref.Table], r)
 				if ref.Table == "open" && (r.end() > ref.PeriodHi || r.end() <= ref.PeriodLo) {
 					a.j.fail("row %d is in period [%d,%d)", r, ref.PeriodLo, ref.PeriodHi)
 				}
 			}
-			if ref.Table == "open" && ref.PeriodHi <= markOf(p) {
-				a.j.fail("stage %d: period ending at %d outlives watermark %d", stage, ref.PeriodHi, markOf(p))
+			if ref.Table == "open" && ref.PeriodHi <= watermarkOf(p) {
+				a.j.fail("stage %d: period ending at %d outlives watermark %d", stage, ref.PeriodHi, watermarkOf(p))
 			}
 		}
 		a.compare(stage, "all", got["all"], mine)
-		a.overtaken(stage, got["all"])
+		a.checkOrder(stage, got["all"])
 		if stage == 1 {
-			a.compare(stage, "last", newest(got["last"]), newest(mine))
+			a.compare(stage, "last", merged(got["last"], true), merged(mine, true))
 		} else {
-			open := slices.DeleteFunc(slices.Clone(mine), func(r row) bool { return r.end() <= markOf(p) })
+			open := slices.DeleteFunc(slices.Clone(mine), func(r row) bool { return r.end() <= watermarkOf(p) })
 			a.compare(stage, "open", got["open"], open)
 		}
 	}
 }
 
-// overtaken checks that rows with the same keys in all stages have arrived in the order of their
-// split.
-func (a auditor) overtaken(stage uint32, rows []row) {
+// checkOrder checks per-key ordering: rows that share a key in every stage must arrive in split
+// order.
+func (a auditor) checkOrder(stage uint32, rows []row) {
 	last := map[[2]uint32]row{}
 	for _, r := range rows {
 		keys := [2]uint32{r.hash(1), r.hash(stage)}
@@ -175,20 +176,6 @@ func (a auditor) overtaken(stage uint32, rows []row) {
 		}
 		last[keys] = r
 	}
-}
-
-// newest returns the last of the given rows for each key, unless that row deletes the key.
-func newest(rows []row) (out []row) {
-	last := map[uint32]row{}
-	for _, r := range rows {
-		last[r.key()] = r
-	}
-	for _, r := range last {
-		if !r.deletes() {
-			out = append(out, r)
-		}
-	}
-	return out
 }
 
 func (a auditor) compare(stage uint32, table string, got, want []row) {
@@ -214,29 +201,28 @@ func (a auditor) emitted(sink string) []row {
 }
 
 // outputs compares the output of stage 2 with the rows that have passed it.
-func (a auditor) outputs(came map[row]bool) {
-	a.compare(3, outSink, a.windows(a.emitted(outSink), came), slices.Collect(maps.Keys(came)))
+func (a auditor) outputs(arrived map[row]bool) {
+	a.compare(3, outSink, a.windows(a.emitted(outSink), arrived), slices.Collect(maps.Keys(arrived)))
 }
 
-// windows checks that each window has fired exactly once if the watermark has reached its end, and
-// not before. Windows with late rows only need not fire. It returns the rows of the output without
-// the marks of windows.
-func (a auditor) windows(out []row, came map[row]bool) (rows []row) {
+// windows checks that each window fired exactly once, and only after the watermark reached its end.
+// A window whose rows were all late need not fire. It returns out without the window markers.
+func (a auditor) windows(out []row, arrived map[row]bool) (rows []row) {
 	fired := map[row]int{}
 	for _, r := range out {
-		if r&fires == 0 {
+		if r&markerBit == 0 {
 			rows = append(rows, r)
 		} else if fired[r]++; fired[r] > 1 {
 			a.j.fail("window %x fires twice", r)
 		}
 	}
 	for _, p := range stageParts(a.manifest, 2) {
-		for r := range came {
+		for r := range arrived {
 			if w := r.window(); within(w.hash, p.Lo, p.Hi) {
 				switch n := fired[w.fired()]; {
-				case w.end > markOf(p) && n > 0:
+				case w.end > watermarkOf(p) && n > 0:
 					a.j.fail("window %x fired before its end", w.fired())
-				case w.end <= markOf(p) && n == 0 && !a.j.mayBeLate(r):
+				case w.end <= watermarkOf(p) && n == 0 && !a.j.mayBeLate(r):
 					a.j.fail("window %x has not fired", w.fired())
 				}
 			}
@@ -281,7 +267,7 @@ func (a auditor) pins() {
 // final checks a finished job: all rows are in its outputs, and no garbage is left.
 func (j *job) final() {
 	if j.current == nil || j.current.FinishedUs == 0 {
-		j.fail("stuck: %s", j.where())
+		j.fail("stuck: %s", j.describe())
 		return
 	}
 	if n := len(j.current.Outputs); n > 0 {
@@ -291,20 +277,20 @@ func (j *job) final() {
 		j.fail("outputs of earlier runs are left: %q", left)
 	}
 	a := auditor{j: j, manifest: j.current}
-	came := j.covered(j.current)
-	j.complete(came)
-	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(came)))
-	a.outputs(came)
-	if _, err := checkpoint.Sweep(context.Background(), faulty{j.bucket, j}, j.current); err != nil {
+	arrived := j.covered(j.current)
+	j.complete(arrived)
+	a.compare(0, rawSink, a.emitted(rawSink), slices.Collect(maps.Keys(arrived)))
+	a.outputs(arrived)
+	if _, err := checkpoint.Sweep(context.Background(), faultyBucket{j.bucket, j}, j.current); err != nil {
 		j.fail("sweep: %v", err)
 	}
-	s := checkpoint.Store{Bucket: faulty{j.bucket, j}, Paths: j.paths}
+	s := checkpoint.Store{Bucket: faultyBucket{j.bucket, j}, Paths: j.paths}
 	if _, err := s.SweepCopies(context.Background(), func() *pb.Manifest { return j.current }); err != nil {
 		j.fail("sweep: %v", err)
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {
 		term, _, ok := j.paths.ParsePack(k)
-		return j.invocations && ok && term > j.current.Term // of an invocation that was too late; the next term removes them
+		return j.invocations && ok && term > j.current.Term // left by a fenced invocation; the next term deletes them
 	})
 	if len(left) > 0 {
 		j.fail("garbage is left: %q", left)

@@ -11,25 +11,25 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// faulty is the bucket as a process of a job sees it: it loses and delays requests.
-type faulty struct {
+// faultyBucket injects lost and delayed requests into a job's bucket.
+type faultyBucket struct {
 	*mem.Bucket
 	j *job
 }
 
 // Limits reports the bucket as private. No lease is needed then, and CURRENT alone decides which
 // coordinator leads.
-func (b faulty) Limits() objstore.Limits {
+func (b faultyBucket) Limits() objstore.Limits {
 	l := b.Bucket.Limits()
 	l.Private = true
 	return l
 }
 
-// PutIf may lose the request or the answer, or apply the write later.
-func (b faulty) PutIf(_ context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
+// PutIf may lose the request or the response, or delay the write.
+func (b faultyBucket) PutIf(_ context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
 	j := b.j
 	j.runOthers(1)
-	f := j.commitFate(body)
+	f := j.commitDelivery(body)
 	switch f {
 	case lost:
 		j.stats["commits refused or lost"]++
@@ -39,7 +39,7 @@ func (b faulty) PutIf(_ context.Context, key string, body []byte, expected objst
 		j.late = append(j.late, func() {
 			if _, err := j.apply(key, c, expected); err == nil {
 				j.stats["applied late"]++
-				j.note("a delayed commit takes effect")
+				j.tracef("a delayed commit takes effect")
 			}
 		})
 		return "", objstore.ErrAmbiguous
@@ -48,7 +48,7 @@ func (b faulty) PutIf(_ context.Context, key string, body []byte, expected objst
 		return "", objstore.ErrConflict
 	}
 	v, err := j.apply(key, body, expected)
-	if err == nil && f == answerLost {
+	if err == nil && f == responseLost {
 		j.stats["answers lost"]++
 		return "", objstore.ErrAmbiguous
 	}
@@ -59,8 +59,8 @@ func (b faulty) PutIf(_ context.Context, key string, body []byte, expected objst
 }
 
 // Get fails occasionally.
-func (b faulty) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
-	if b.j.storm > b.j.step || b.j.fault(30) {
+func (b faultyBucket) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
+	if b.j.outageUntil > b.j.step || b.j.fault(30) {
 		return nil, "", objstore.ErrAmbiguous
 	}
 	b.j.runOthers(1)
@@ -68,28 +68,28 @@ func (b faulty) Get(ctx context.Context, key string) ([]byte, objstore.Version, 
 }
 
 // Put fails occasionally, before or after the object is written.
-func (b faulty) Put(ctx context.Context, key string, body []byte) error {
+func (b faultyBucket) Put(ctx context.Context, key string, body []byte) error {
 	b.j.runOthers(1)
-	f := b.j.putFate(key)
+	f := b.j.putDelivery(key)
 	if f == lost {
 		b.j.stats["puts refused or lost"]++
 		return objstore.ErrAmbiguous
 	}
 	err := b.Bucket.Put(ctx, key, body)
-	if err == nil && f == answerLost {
+	if err == nil && f == responseLost {
 		return objstore.ErrAmbiguous
 	}
 	return err
 }
 
 // Delete deletes an object, and fails the history if the object is still needed.
-func (b faulty) Delete(_ context.Context, key string) error {
+func (b faultyBucket) Delete(_ context.Context, key string) error {
 	b.j.del(key)
 	return nil
 }
 
-// List lets other processes take turns while it runs.
-func (b faulty) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+// List interleaves with the steps of other actors.
+func (b faultyBucket) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		for o, err := range b.Bucket.List(ctx, prefix) {
 			if b.j.intn(6) == 5 {
@@ -135,7 +135,7 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 	}
 	manifest, err := checkpoint.DecodeManifest(body)
 	if err != nil {
-		j.fail("committed root: %v", err)
+		j.fail("committed manifest: %v", err)
 		return v, nil
 	}
 	old := j.current
@@ -144,7 +144,7 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 		j.endedAt = j.step
 	}
 	j.stats["commits"]++
-	j.note("committed %s: term %d, epoch %d, floor %d, run %s; %d exchanges, %d outputs, %d pins, ended %v, "+
+	j.tracef("committed %s: term %d, epoch %d, floor %d, run %s; %d exchanges, %d outputs, %d pins, ended %v, "+
 		"finished %v", j.id, manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run, len(manifest.Exchanges), len(manifest.Outputs),
 		len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
 	j.history(old, manifest)
@@ -152,7 +152,8 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 	return v, nil
 }
 
-// orphans returns the job's packs and copies that the committed manifest does not name.
+// orphans returns the job's packs and manifest copies that the committed manifest does not
+// reference.
 func (j *job) orphans() (keys []string) {
 	named := map[string]bool{}
 	for _, o := range j.current.Objects {

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// choices makes all random decisions of a history. The choice 0 is always the uneventful one.
+// choices makes and records all random decisions of a history. Choice 0 never injects a fault.
 type choices struct {
 	r      *rand.Rand // continues after the script; nil: all further choices are 0
 	script []uint16   // choices to replay
 	at     int        // number of choices so far
 	made   []uint16   // all choices, for replay
-	fair   *rand.Rand // not nil: the recorded part is over, and the history only has to end
+	fair   *rand.Rand // if set, the fault phase is over and choices are no longer recorded
 }
 
 // intn chooses a number below n.
@@ -34,9 +34,9 @@ func (c *choices) intn(n int) int {
 // oneIn returns true with probability 1/n.
 func (c *choices) oneIn(n int) bool { return c.intn(n) == n-1 }
 
-// shrink returns a shorter history that fails in the same way. Fails runs a history and returns the
-// number of choices until it failed, or 0 if it did not. Shrink removes blocks of choices, or sets
-// them to 0; it halves the size of the blocks after each pass.
+// shrink minimizes a failing history by delta debugging: it deletes or zeroes blocks of choices,
+// halving the block size after each pass. fails runs a history and returns the number of choices up
+// to the failure, or 0 if it passes.
 func shrink(made []uint16, fails func([]uint16) int, attempts int) []uint16 {
 	best := slices.Clone(made)
 	try := func(c []uint16) bool {

@@ -9,18 +9,18 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// cloning is the creation of a clone that is under way. The source job must commit a pin before the
-// clone's manifest is committed.
+// cloning is a clone operation in progress. The source job's pin must be committed before the
+// clone's manifest.
 type cloning struct {
-	of   snap
+	of   pinState
 	pin  string
 	body *pb.Manifest
 }
 
 // clone starts to clone the job from a pin.
-func (p *person) clone() {
+func (p *user) clone() {
 	j := p.j
-	if p.twin != nil {
+	if p.cloneJob != nil {
 		return
 	}
 	for _, pin := range j.current.Pins {
@@ -37,7 +37,7 @@ func (p *person) clone() {
 			j.fail("clone: %v", err)
 			return
 		}
-		p.cloning = &cloning{j.snaps[pin.Id], j.name(), body}
+		p.cloning = &cloning{j.pinStates[pin.Id], j.name(), body}
 		if j.rules[NoClonePin] {
 			return
 		}
@@ -50,9 +50,9 @@ func (p *person) clone() {
 	}
 }
 
-// cloned commits the clone's manifest once its pin is committed. While the pin is missing it gives up
-// at random, because the coordinator that was asked may have died.
-func (p *person) cloned() {
+// finishClone commits the clone's manifest once its pin is committed. Until then it may give up at
+// random, because the coordinator may have crashed.
+func (p *user) finishClone() {
 	j, c := p.j, p.cloning
 	if checkpoint.PinOf(j.current, c.pin) == nil && !j.rules[NoClonePin] {
 		if j.oneIn(4) {
@@ -60,14 +60,14 @@ func (p *person) cloned() {
 		}
 		return
 	}
-	if p.twin == nil {
-		p.twin = j.newJob("twin", 2)
-		p.twin.origin, p.twin.run = &c.of, c.body.Run
-		p.twin.gone.rows = maps.Clone(c.of.gone)
+	if p.cloneJob == nil {
+		p.cloneJob = j.newJob("twin", 2)
+		p.cloneJob.origin, p.cloneJob.run = &c.of, c.body.Run
+		p.cloneJob.gone.rows = maps.Clone(c.of.gone)
 	}
 	p.cloning = nil
-	if _, err := newStore(p.twin).Commit(context.Background(), c.body, objstore.Absent); err != nil {
-		j.note("the outcome of the clone's first commit is unknown: %v", err)
+	if _, err := newStore(p.cloneJob).Commit(context.Background(), c.body, objstore.Absent); err != nil {
+		j.tracef("the outcome of the clone's first commit is unknown: %v", err)
 		return
 	}
 	j.stats["clones"]++

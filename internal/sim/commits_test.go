@@ -37,13 +37,13 @@ func commitScenarios() []scenario {
 				return false
 			})
 			s.sees("reports lost")
-			s.plan.rows = nil
+			s.overrides.rows = nil
 			s.until("the group has read all its input", func() bool {
 				return k.g != nil && k.g.pending == nil && !slices.ContainsFunc(slices.Collect(maps.Values(k.g.pos)),
 					func(at int) bool { return at < splitRows })
 			})
 			c.die()
-			s.sees("cuts renumbered")
+			s.sees("snapshots renumbered")
 		}},
 		{"a new coordinator gives the number of a lost cut to another group", 2, func(s *script) {
 			s.slow()
@@ -53,7 +53,7 @@ func commitScenarios() []scenario {
 				busy := slices.ContainsFunc(c.m.Status(c.now()).Workers,
 					func(w coord.WorkerStatus) bool { return w.Open != 0 })
 				for _, k := range s.workers {
-					busy = busy || k.g == nil || k.g.news ||
+					busy = busy || k.g == nil || k.g.dirty ||
 						len(k.g.published)+len(k.g.tasks)+len(k.g.results)+len(k.conn.toWork) > 0
 				}
 				return !busy && len(s.current.Exchanges) == 0 && !slices.ContainsFunc(s.current.Outputs,
@@ -66,16 +66,16 @@ func commitScenarios() []scenario {
 				number = r.Snapshot
 				return r.Group == a.g.id
 			})
-			s.plan.rows = only(a)
+			s.overrides.rows = only(a)
 			s.sees("reports lost")
 			c.die()
 			a.frozen, s.pace = forGood, 4 // the other group commits before the frozen one is declared dead
-			s.plan.rows = only(b)
+			s.overrides.rows = only(b)
 			s.until("the other group has committed a cut",
 				func() bool { return checkpoint.GroupOf(s.current, b.g.id).Snapshot >= number })
 			s.must("the cut has the number of the lost cut", s.current.Epoch == number)
-			a.frozen, s.plan.rows = 0, nil
-			s.sees("cuts renumbered")
+			a.frozen, s.overrides.rows = 0, nil
+			s.sees("snapshots renumbered")
 		}},
 		{"coordinator dies after the CAS and before the answer", 3, func(s *script) {
 			s.shared()
@@ -92,7 +92,7 @@ func commitScenarios() []scenario {
 		{"CAS answer lost", 3, func(s *script) {
 			s.shared()
 			c := s.leads("the coordinator has a root to commit", toCommit)
-			s.commitsOf(c, answerLost)
+			s.commitsOf(c, responseLost)
 			s.sees("answers lost")
 			s.commits(2)
 			s.must("the coordinator still leads", !c.over() && s.current.Term == c.manifest.Term)
@@ -100,16 +100,16 @@ func commitScenarios() []scenario {
 		{"CAS applied late, after a timeout", 3, func(s *script) {
 			s.shared()
 			c := s.leads("the coordinator has a root to commit", toCommit)
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			n := 0
-			s.plan.commit = func(*job, []byte) fate {
+			s.overrides.commit = func(*job, []byte) delivery {
 				if n++; n == 1 {
 					return late
 				}
 				if len(s.late) > 0 { // apply the first request just before the second one
 					s.applyLate()
 				}
-				return passes
+				return delivered
 			}
 			s.until("the first request takes effect late, and the second one is refused",
 				func() bool { return s.stats["applied late"] == 1 && s.stats["412"] == 1 })
@@ -119,7 +119,7 @@ func commitScenarios() []scenario {
 		{"CAS applied late, after a takeover", 3, func(s *script) {
 			s.shared()
 			c := s.leads("the coordinator has a root to commit", toCommit)
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			s.commitsOf(c, late, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost,
 				lost, lost, lost, lost, lost, lost)
 			s.until("the commit is delayed", func() bool { return len(s.late) > 0 })
@@ -133,11 +133,11 @@ func commitScenarios() []scenario {
 			s.shared()
 			c := s.leads("a coordinator", toCommit)
 			term, n := s.current.Term, 0
-			s.plan.commit = func(j *job, _ []byte) fate {
+			s.overrides.commit = func(j *job, _ []byte) delivery {
 				if n++; n == 1 { // another coordinator is faster
 					j.startCoordinator()
 				}
-				return passes
+				return delivered
 			}
 			c.die()
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
@@ -178,11 +178,11 @@ func commitScenarios() []scenario {
 		}},
 		{"storms of 409, 429, 503", 3, func(s *script) {
 			s.shared()
-			s.plan.put = func(*job, string) fate { return lost }
+			s.overrides.put = func(*job, string) delivery { return lost }
 			s.until("some PUTs are refused", func() bool { return s.stats["puts refused or lost"] > 2 })
-			s.plan.put = nil
+			s.overrides.put = nil
 			c, n := s.leads("the coordinator has a root to commit", toCommit), 0
-			s.plan.commit = func(*job, []byte) fate {
+			s.overrides.commit = func(*job, []byte) delivery {
 				if n++; n%3 == 0 {
 					return conflict
 				}
@@ -190,7 +190,7 @@ func commitScenarios() []scenario {
 			}
 			s.until("the coordinator gives up", func() bool { return c.ended })
 			s.must("commits were refused in all ways", s.stats["409"] > 2 && s.stats["commits refused or lost"] > 2)
-			s.plan.commit = nil
+			s.overrides.commit = nil
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
 		}},
 		{"identical bodies", 2, func(s *script) {
@@ -203,11 +203,11 @@ func commitScenarios() []scenario {
 				c.m.RemovePin(s.current.Pins[len(s.current.Pins)-1].Id, c.now()) == nil)
 			c.act()
 			s.until("the removal is committed", func() bool { return len(s.current.Pins) == len(before.Pins) })
-			s.must("the root is unchanged except for its nonce", equalManifests(before, s.current))
+			s.must("the manifest is unchanged except for its nonce", equalManifests(before, s.current))
 			s.must("the first request is still delayed", len(s.late) == 1)
 			request()
 			s.never("a delayed request takes effect after later ones", s.stats["applied late"] > 0)
-			s.plan.rows = nil
+			s.overrides.rows = nil
 			s.commits(2)
 		}},
 	}
@@ -224,7 +224,7 @@ func (s *script) savepointOfStillJob() (*coordinator, func()) {
 		was := s.stats["commits"]
 		for range 2000 {
 			s.step++
-			s.world.turn()
+			s.world.runStep()
 		}
 		return s.stats["commits"] == was
 	})
@@ -235,7 +235,7 @@ func (s *script) savepointOfStillJob() (*coordinator, func()) {
 	}
 	ask("first") // commits whatever is left, so that the second savepoint is the only change
 	s.removeSavepoint(c)
-	s.plan.holdLate = true
+	s.overrides.holdLate = true
 	s.commitsOf(c, late)
 	ask("second")
 	return c, s.applyLate

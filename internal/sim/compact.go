@@ -14,7 +14,7 @@ func (g *group) compact() {
 		return
 	}
 	t := g.tasks[0]
-	if g.j.plan.compact != nil && !g.j.plan.compact(g.k, t) {
+	if g.j.overrides.compact != nil && !g.j.overrides.compact(g.k, t) {
 		return
 	}
 	g.tasks = g.tasks[1:]
@@ -31,7 +31,7 @@ func (g *group) compact() {
 			return
 		}
 		for _, x := range decode(b) {
-			if within(x.hash(k.Stage), r.Lo, r.Hi) || g.j.rules[Unclipped] {
+			if within(x.hash(k.Stage), r.Lo, r.Hi) || g.j.rules[IgnoreBounds] {
 				rows = append(rows, x)
 			}
 		}
@@ -49,7 +49,7 @@ func (g *group) compact() {
 	}
 	// Only table "last" keeps the newest row of each key; the others keep all rows.
 	if table == "last" {
-		rows = g.merged(rows, k.Bottom || g.j.rules[AlwaysBottom])
+		rows = merged(rows, k.Bottom || g.j.rules[AlwaysBottom])
 	}
 	if len(rows) == 0 && !k.Bottom && !g.j.rules[AlwaysBottom] {
 		return
@@ -90,6 +90,8 @@ func (g *group) writeOutputs(done *pb.CompactionTask, table string, rows []row) 
 		})
 		body = append(body, b...)
 	}
+	// Sometimes split the output in two, to exercise the check that outputs cover the inputs'
+	// range.
 	at := lo + (hi-lo)/4*(1+c.Snapshot/2%3)
 	below := slices.ContainsFunc(rows, func(r row) bool { return uint64(r.hash(c.Stage)) < at })
 	above := slices.ContainsFunc(rows, func(r row) bool { return uint64(r.hash(c.Stage)) >= at })
@@ -111,9 +113,8 @@ func (g *group) writeOutputs(done *pb.CompactionTask, table string, rows []row) 
 	return true
 }
 
-// merged returns the newest row of each key. At the bottom, where nothing older exists, it also
-// drops rows that delete their keys.
-func (g *group) merged(rows []row, bottom bool) (out []row) {
+// merged returns the newest row of each key. A bottom-level merge also drops tombstones.
+func merged(rows []row, bottom bool) (out []row) {
 	last := map[uint32]row{}
 	for _, r := range rows {
 		last[r.key()] = r

@@ -21,7 +21,7 @@ type coordinator struct {
 	j        *job
 	store    checkpoint.Store
 	m        *coord.Machine
-	manifest *pb.Manifest     // manifest that it committed last
+	manifest *pb.Manifest     // its last committed manifest
 	version  objstore.Version // version of CURRENT with that manifest
 	want     *pb.Manifest     // manifest to commit; nil: none
 	conns    []*conn
@@ -32,11 +32,11 @@ type coordinator struct {
 	delayed  []delayedMessage    // delayed reports
 	busy     bool                // waiting for a call to return
 	frozen   int                 // step until which the process is frozen
-	ahead    time.Duration       // how far its clock is ahead
+	skew     time.Duration       // clock skew
 	dead     bool                // the process was killed
 	ended    bool                // the Machine has ended
-	skips    bool                // it goes on without rows that are lost
-	until    int                 // Invocations: the step at which it stops
+	skips    bool                // it skips lost rows instead of failing
+	until    int                 // in Invocations, the step at which it stops
 	claimed  bool                // it has committed the term that it leads
 }
 
@@ -47,11 +47,11 @@ type delayedMessage struct {
 }
 
 func (c *coordinator) over() bool     { return c.dead || c.ended }
-func (c *coordinator) now() time.Time { return c.j.now.Add(c.ahead) }
+func (c *coordinator) now() time.Time { return c.j.now.Add(c.skew) }
 
 func newStore(j *job) checkpoint.Store {
 	return checkpoint.Store{
-		Bucket:  faulty{j.bucket, j},
+		Bucket:  faultyBucket{j.bucket, j},
 		Paths:   j.paths,
 		Clock:   simClock{clock.Real(), j.world},
 		Timeout: time.Minute,
@@ -75,8 +75,8 @@ func (j *job) startCoordinator() {
 		body = checkpoint.FreshManifest(nil, j.freshStart(3))
 	case err != nil:
 		return
-	case j.person.wantsFresh:
-		j.person.wantsFresh = false
+	case j.user.wantsFresh:
+		j.user.wantsFresh = false
 		body = checkpoint.FreshManifest(old, j.freshStart(2+j.intn(3)))
 		j.stats["fresh"]++
 	case old.FinishedUs != 0:
@@ -91,10 +91,10 @@ func (j *job) startCoordinator() {
 		j.resume(body)
 		j.stats["takeovers"]++
 	}
-	// The commit decides which coordinator leads the new term: of several that take over together,
-	// one succeeds.
-	if ends := checkpoint.Finish(body, j.now); // the previous coordinator may have died just before it finished the job
-	!j.invocations || ends || old == nil || body.Run != old.Run {
+	// The commit elects the leader of the new term. An invocation defers it to its first
+	// checkpoint.
+	ends := checkpoint.Finish(body, j.now) // the previous coordinator may have died just before it finished the job
+	if !j.invocations || ends || old == nil || body.Run != old.Run {
 		if c.version, err = c.commit(body, version); err != nil {
 			return
 		}
@@ -103,10 +103,11 @@ func (j *job) startCoordinator() {
 		c.version = version
 	}
 	c.manifest = body
+	// Small limits make timeouts, compactions and retention frequent in a short history.
 	settings := coord.Settings{
 		Interval:          300 * time.Millisecond,
-		SnapshotTimeout:   openFor,
-		CompactionTimeout: openFor,
+		SnapshotTimeout:   taskTimeout,
+		CompactionTimeout: taskTimeout,
 		Settle:            300 * time.Millisecond,
 		Silence:           20 * time.Second,
 		Policy:            coord.Policy{Level0: 3, FanIn: 8, SmallBytes: 10, Ratio: 3, BudgetDivisor: 1, Slack: 1},
@@ -122,20 +123,20 @@ func (j *job) startCoordinator() {
 	c.m = coord.NewMachine(body, settings, j.now)
 	c.m.ApplyWith(c.apply)
 	j.coords = append(j.coords, c)
-	j.note("a coordinator leads term %d", body.Term)
+	j.tracef("a coordinator leads term %d", body.Term)
 	if body.Term > 1 && c.maySweep() {
 		c.sweep()
 	}
 	c.act()
 }
 
-// startInvocation gives a coordinator a worker of its own, and an end.
+// startInvocation gives a coordinator an in-process worker and a deadline.
 func (j *job) startInvocation(c *coordinator) {
 	if slices.ContainsFunc(j.coords, func(x *coordinator) bool { return !x.over() }) {
 		j.stats["invocations that overlap"]++
 	}
 	c.until = j.step + 100 + j.intn(1500)
-	if j.quiet {
+	if j.healed {
 		c.until = math.MaxInt
 	}
 	j.workers = slices.DeleteFunc(slices.Clone(j.workers), func(k *worker) bool { return k.home.over() })
@@ -146,20 +147,19 @@ func (j *job) startInvocation(c *coordinator) {
 // lead the job.
 func (c *coordinator) maySweep() bool { return c.claimed || c.j.rules[EarlySweep] }
 
-// unites reports whether the history stores neighbouring partitions as one entry of the manifest, and
-// splits entries when workers join. Scenarios count entries, so each of their partitions has its
-// own.
-func (w *world) unites() bool { return !w.calm && w.mild > 1 }
+// coalesces reports whether adjacent partitions share a manifest entry until more workers join.
+// Scenarios count entries, so they never coalesce.
+func (w *world) coalesces() bool { return !w.scripted && w.faultDivisor > 1 }
 
 // listed returns the number of entries that a stage needs for the workers' lanes.
 func (w *world) listed(lanes int) int {
-	if w.unites() {
+	if w.coalesces() {
 		return 4*lanes - 2
 	}
 	return checkpoint.MaxPartitions
 }
 
-// act carries out the Machine's decisions: it queues messages, commits and deletions.
+// act queues the messages, commits and deletions that the Machine has requested.
 func (c *coordinator) act() {
 	r := c.m.Ready()
 	for _, msg := range r.Messages {
@@ -172,7 +172,7 @@ func (c *coordinator) act() {
 	for _, l := range r.Logs {
 		c.j.stats[l.Text]++
 		c.warns(l)
-		c.j.note("coordinator: %s %v", l.Text, l.Args)
+		c.j.tracef("coordinator: %s %v", l.Text, l.Args)
 	}
 	c.deletes = append(c.deletes, r.Garbage...)
 	c.garbage.released(r.Garbage)
@@ -182,12 +182,12 @@ func (c *coordinator) act() {
 	}
 	if r.End != nil && !c.ended {
 		c.ended = true
-		c.j.note("the coordinator ends: finished %v, %v", r.End.Finished, r.End.Err)
+		c.j.tracef("the coordinator ends: finished %v, %v", r.End.Finished, r.End.Err)
 		switch k := base.KindOf(r.End.Err); {
 		case r.End.Err == nil, k == base.Fenced, k == base.Retry:
 		case c.j.current.Term != c.manifest.Term: // the Driver reads CURRENT, and does not report the error
 			c.j.stats["false conclusions of former leaders"]++
-		case !c.lossOf(r.End):
+		case !c.acceptLoss(r.End):
 			c.j.fail("the coordinator ends with an unexpected error: %v", r.End.Err)
 		}
 	}
@@ -217,8 +217,8 @@ func objectsOf(keys []string) (objs []*pb.Object) {
 	return objs
 }
 
-// turn does one step.
-func (c *coordinator) turn() {
+// runStep injects a fault, or does one random piece of the Driver's work.
+func (c *coordinator) runStep() {
 	j := c.j
 	if c.busy || c.dead || c.frozen > j.step {
 		return
@@ -226,7 +226,7 @@ func (c *coordinator) turn() {
 	if len(c.deletes) > 0 && j.intn(3) == 2 { // deletions continue after the Machine has ended
 		k := c.deletes[0]
 		c.deletes = c.deletes[1:]
-		if j.storm > j.step || j.fault(40) {
+		if j.outageUntil > j.step || j.fault(40) {
 			c.deletes = append(c.deletes, k) // refused; retried later
 			return
 		}
@@ -234,7 +234,7 @@ func (c *coordinator) turn() {
 		return
 	}
 	if c.ended {
-		c.hangUp()
+		c.disconnect()
 		return
 	}
 	switch {
@@ -242,15 +242,15 @@ func (c *coordinator) turn() {
 		c.die()
 		return
 	case j.fault(1500):
-		c.ahead += time.Hour
+		c.skew += time.Hour
 		j.stats["clocks that jump"]++
-		j.note("the clock of the coordinator of term %d jumps", c.manifest.Term)
+		j.tracef("the clock of the coordinator of term %d jumps", c.manifest.Term)
 	case j.fault(120):
 		c.frozen = j.step + j.intn(24000/j.pace)
-		j.note("the coordinator of term %d freezes", c.manifest.Term)
+		j.tracef("the coordinator of term %d freezes", c.manifest.Term)
 		return
 	}
-	if j.comings != nil && j.intn(6) == 5 {
+	if j.splitSchedule != nil && j.intn(6) == 5 {
 		c.discover()
 		return
 	}
@@ -268,7 +268,7 @@ func (c *coordinator) turn() {
 		c.act()
 	case x == 10:
 		c.writeCopy()
-	case j.invocations && (j.step > c.until || j.quiet && c.manifest.Term < j.current.Term):
+	case j.invocations && (j.step > c.until || j.healed && c.manifest.Term < j.current.Term):
 		c.until = math.MaxInt
 		if j.intn(2) == 0 {
 			c.m.RequestDrain(c.now(), c.now().Add(2*time.Second))
@@ -276,23 +276,23 @@ func (c *coordinator) turn() {
 			c.m.RequestStop(c.now(), c.now().Add(2*time.Second))
 		}
 		c.act()
-	case !j.invocations && c.manifest.Term < j.current.Term && (j.quiet || j.intn(3) == 2): // it has lost its lease
+	case !j.invocations && c.manifest.Term < j.current.Term && (j.healed || j.intn(3) == 2): // it has lost its lease
 		c.dead = true
-		c.hangUp()
+		c.disconnect()
 		j.stats["coordinators that lost their lease"]++
-	case !j.quiet && j.intn(3) == 2 && c.maySweep():
+	case !j.healed && j.intn(3) == 2 && c.maySweep():
 		c.sweep()
 	}
 }
 
 func (c *coordinator) die() {
 	c.dead = true
-	c.hangUp()
+	c.disconnect()
 	c.j.stats["coordinators killed"]++
-	c.j.note("the coordinator of term %d dies", c.manifest.Term)
+	c.j.tracef("the coordinator of term %d dies", c.manifest.Term)
 }
 
-func (c *coordinator) hangUp() {
+func (c *coordinator) disconnect() {
 	for _, x := range c.conns {
 		x.broken = x.broken || len(x.toWork) == 0 || c.dead
 	}
@@ -302,7 +302,7 @@ func (c *coordinator) hangUp() {
 // or duplicated.
 func (c *coordinator) deliver() {
 	j := c.j
-	if len(c.delayed) > 0 && !j.plan.holdLate && j.intn(12) == 11 {
+	if len(c.delayed) > 0 && !j.overrides.holdLate && j.intn(12) == 11 {
 		c.deliverDelayed()
 		return
 	}
@@ -322,14 +322,14 @@ func (c *coordinator) deliver() {
 	m := x.toCoord[0]
 	x.toCoord = x.toCoord[1:]
 	if r := m.GetReport(); r != nil {
-		switch c.reportFate(r) {
+		switch c.reportDelivery(r) {
 		case lost:
 			j.stats["reports lost"]++
 			return
 		case late:
 			c.delayed = append(c.delayed, delayedMessage{x.id, m})
 			return
-		case twice:
+		case duplicated:
 			x.toCoord = append(x.toCoord, m)
 			j.stats["reports duplicated"]++
 		}
@@ -349,7 +349,7 @@ func (c *coordinator) deliverDelayed() {
 	c.act()
 }
 
-// doCommit commits the manifest that the Machine wants to commit.
+// doCommit commits the Machine's pending manifest, if any.
 func (c *coordinator) doCommit() {
 	if c.want == nil {
 		return
@@ -357,11 +357,11 @@ func (c *coordinator) doCommit() {
 	body := c.want
 	c.want, c.busy = nil, true
 	c.finishEarly(body)
-	c.widened(body)
-	c.heldBack(body)
-	c.undiscovered(body)
-	// Other actors take turns while the commit is in flight. Busy keeps this coordinator from doing
-	// so.
+	c.widenBounds(body)
+	c.holdFloor(body)
+	c.mutateSplits(body)
+	// Other actors run while the commit is in flight. busy prevents this coordinator from being
+	// reentered.
 	v, err := c.commit(body, c.version)
 	c.busy = false
 	if err != nil {
@@ -393,8 +393,8 @@ func (c *coordinator) doCommit() {
 	}
 	c.act()
 	if err == nil {
-		if k := c.garbage.kept(body); k != "" {
-			c.j.fail("garbage is kept: %s was not released, although no open cut or compaction can name it again", k)
+		if k := c.garbage.leaked(body); k != "" {
+			c.j.fail("garbage is kept: %s was not released, although no open snapshot or compaction can name it again", k)
 		}
 	}
 }

@@ -1,66 +1,46 @@
-// Package sim simulates the commit protocol in virtual time. Coordinators, workers, publishers, the
-// garbage collector and a user who makes savepoints take turns, one atomic step at a time, over a
-// bucket that loses and delays requests and answers.
+// Package sim tests the commit protocol by deterministic simulation, in the style of FoundationDB
+// (Zhou et al., SIGMOD 2021). Coordinators, workers and a user run one atomic step at a time, in
+// virtual time, over a bucket that loses and delays requests and responses.
 //
-// All decisions are made by the production code: coord.Machine, and Apply, Store, Ledger, Reading,
-// Garbage, Collectable, Sweep, TakeOver, Restored, Cloned and Repartition of package checkpoint.
-// Source lanes and checkpoints both get their watermarks from timers.Source.
-// Only the work of the operators is simulated. State, exchanges and outputs hold row numbers and
-// marks for fired windows, so that after every commit the whole state can be compared with the rows
-// that the committed positions cover.
+// All decisions come from production code: coord.Machine, package checkpoint and timers.Source.
+// Only the operators are simulated. State, exchanges and outputs hold row numbers and markers for
+// fired windows, so after every commit they can be compared with the rows that the committed source
+// positions cover.
 //
-//	world         one history: its choices, its clock, the bucket, and the requests in flight
+//	world         one history: its random choices, clock, bucket and in-flight requests
 //	job           a job and its processes; a clone is a second job in the same world
 //	coordinator,
 //	worker, group,
-//	person        actors; each call of turn does one small step
-//	faulty        the bucket as the actors see it; fate.go decides what happens to a request
-//	auditor       checks the invariants at each commit (audit) and at the end (final)
+//	user          actors; each call of runStep does one step
+//	faultyBucket  the bucket as the actors see it; see faults.go
+//	auditor       checks the invariants at each commit and at the end
 //
-// A random history (TestSeeds) is a list of choices; the first decides how many faults there are.
-// To replay a failing seed, pass -sim.seed. The history is then shrunk: choices are removed, or set
-// to 0, as long as it fails in the same way. In a live history (TestLiveSeeds), splits also appear,
-// end and disappear, in some cases before they have been read. In a history of invocations (TestInvocations), one
-// process after the other runs the job for a while. Nothing keeps them apart, and each commits its term
-// only with its first checkpoint.
+// A random history (TestSeeds) is a sequence of choices, the first of which sets the fault rate. To
+// replay and shrink a failing seed, pass -sim.seed. In TestLiveSeeds, splits also appear, end and
+// disappear, sometimes unread. In TestInvocations, short-lived processes run the job without a
+// lease, as on Lambda. TestScenarios scripts named protocol cases, and fails if a case is not
+// reached.
 //
-// A scenario (TestScenarios) is a script that brings a job into one named case of the protocol. It
-// fails if the case is not reached.
+// # Mutation testing
 //
-// Each rule of the protocol can be switched off by its name in rules.go. TestMutations does so for
-// each rule, or for a set of rules that cover each other, and fails unless some history then
-// violates an invariant. For the following rules no such history was found, because other rules
-// cover them:
+// Each rule in rules.go can be disabled. TestMutations disables each rule, or each set of mutually
+// redundant rules, and expects some history to violate an invariant. The following checks are
+// redundant, and no such history is known:
 //
-//   - The run in a report and in a claim. A fresh start has a new term, and its groups have no
-//     predecessors, so the rules for terms and claims refuse the report or claim first. The run in
-//     the names of outputs is needed: histories fail without it.
-//   - The rule that a snapshot must be above the epoch at which its generation began, and the generation
-//     in a request for a snapshot. Messages of one connection arrive in order, so a restarted group
-//     never receives a request for its previous generation.
-//   - The random id of a snapshot in a base. Terms, and numbers above all that a claim names, already
-//     ensure that no two snapshots of a group that could be a base have the same number. The id still
-//     shows which snapshot an answer is for, and distinguishes the base of a fresh start from any snapshot.
-//   - The comparison of clips when a compaction is folded. Only a change of partitions narrows
-//     clips, and then every group restarts and forgets its compactions.
-//   - The term or the generation of a report alone. A takeover raises both, so each covers the
-//     other. Histories fail without both.
+//   - The run in reports and claims. A fresh start has a new term and groups without predecessors,
+//     so the term and claim checks reject them first. Output names do need the run.
+//   - A snapshot's number exceeding the epoch at which its generation began, and the generation in
+//     snapshot requests. Connections are FIFO, so a restarted group never receives a stale request.
+//   - The random ID of a base snapshot. Terms and claims already make the numbers of all possible
+//     bases unique. The ID still matches responses to snapshots, and identifies a fresh start.
+//   - The comparison of bounds when a compaction is applied. Only repartitioning narrows bounds,
+//     and it restarts all groups, which discards their compactions.
+//   - Either the term or the generation of a report, since a takeover raises both.
 //
-// These cases are not simulated, but covered by other tests:
+// # Limits
 //
-//	bit flips, short reads             objstore/fault TestReadsAreWrong, checkpoint TestFsck,
-//	                                   objstate TestDamagedSegments, test TestDamagedState
-//	a missing object                   internal/worker TestMissingObjects
-//	CURRENT truncated or damaged       checkpoint TestDecodeManifestRefusesDamage, test TestBadManifest
-//	CURRENT missing                    checkpoint TestCommitOfVanishedManifest
-//	CURRENT of a newer format          checkpoint TestDecodeManifestOfNewerFormat,
-//	                                   cmd/sabot TestNewerFormat
-//	two processes on one file bucket   objstore/file TestProcessesRace and TestLead,
-//	                                   test TestTwoProcesses (one of them is stopped)
-//	a stopped candidate for a lease    objstore/lease TestCandidateThatWasStopped
-//	input that has changed             test TestChangedJobIsRefused
-//
-// The simulation has no disk cache, and no split loses a part of its rows. The clocks of workers
-// decide nothing. Those of coordinators jump forward but never back, because durations are measured
-// with the monotonic clock.
+// The simulation has no disk cache, and splits are never partially truncated. Worker clocks affect
+// no decision. Coordinator clocks jump only forward, because durations use the monotonic clock.
+// Corrupt or missing objects, file locks, leases and changed input are tested elsewhere; see
+// "Failure cases" in docs/architecture.md.
 package sim

@@ -7,17 +7,16 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// openFor is how long a coordinator waits for a snapshot or a compaction before it gives up.
-const openFor = 8 * time.Second
+// taskTimeout is the coordinator's timeout for snapshots and compactions.
+const taskTimeout = 8 * time.Second
 
-// garbage checks that a coordinator deletes the objects that its manifests no longer name.
+// garbage checks that a coordinator eventually deletes unreferenced objects.
 //
-// It may keep such an object while a snapshot or compaction is open that began before the object became
-// garbage, because a late report may name the object again. A tick gives up those that have been
-// open for too long. The next manifest must then release all objects that had become garbage by that
-// time.
+// An object may outlive its last reference while an older snapshot or compaction is in flight,
+// because a late report could reference it again. Once a tick has timed these tasks out, the next
+// manifest must release the object.
 type garbage struct {
-	since map[string]time.Time // time at which a manifest stopped naming the object
+	since map[string]time.Time // when each object became unreferenced
 	due   []string             // objects that the next manifest must release
 }
 
@@ -34,23 +33,21 @@ func (g *garbage) released(keys []string) {
 	}
 }
 
-// ticked records that the coordinator has given up everything that was open for too long. It must
-// be called only if no commit is in flight.
+// ticked records that the coordinator has expired overdue tasks. No commit may be in flight.
 func (g *garbage) ticked(now time.Time) {
 	for k, at := range g.since {
-		if now.Sub(at) >= openFor {
+		if now.Sub(at) >= taskTimeout {
 			g.due = append(g.due, k)
 		}
 	}
 }
 
-// kept returns an object that the coordinator should have released with manifest, its last commit, or
-// "" if there is none.
-func (g *garbage) kept(manifest *pb.Manifest) string {
+// leaked returns an object that the commit of manifest should have released, or "".
+func (g *garbage) leaked(manifest *pb.Manifest) string {
 	due := g.due
 	g.due = nil
 	for _, o := range manifest.Objects {
-		delete(g.since, o.Key) // named again by a late report
+		delete(g.since, o.Key) // referenced again by a late report
 	}
 	for _, k := range slices.Sorted(slices.Values(due)) {
 		if _, ok := g.since[k]; ok {

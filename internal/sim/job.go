@@ -17,23 +17,23 @@ type job struct {
 	current *pb.Manifest // committed manifest; nil: none yet
 	coords  []*coordinator
 	workers []*worker
-	person  *person
+	user    *user
 
-	outside map[string][]row // published rows by name of the output
-	wrote   map[string]int   // step of each publication
-	endedAt int              // step at which a manifest recorded the end of the input
-	snaps   map[string]snap  // state at the creation of each pin
-	void    []voided         // outputs that were published before a restore and will be published again
-	origin  *snap            // pin from which a clone was made; nil: the job is not a clone
-	run     string           // run of the clone's first manifest
+	sinkFiles map[string][]row    // published rows by name of the output
+	wrote     map[string]int      // step of each publication
+	endedAt   int                 // step at which a manifest recorded the end of the input
+	pinStates map[string]pinState // state at the creation of each pin
+	void      []voided            // outputs that a restore has invalidated
+	origin    *pinState           // pin from which a clone was made; nil: the job is not a clone
+	run       string              // run of the clone's first manifest
 
-	gone     departures
-	rest     [allSplits]int              // step until which a split delivers no rows
-	contents map[objstore.Version]string // bodies by version; see sameContent
+	gone        departures
+	pausedUntil [allSplits]int              // step until which a split delivers no rows
+	contents    map[objstore.Version]string // bodies by version; see sameContent
 }
 
-// snap is the manifest that created a pin.
-type snap struct {
+// pinState is the state of a job when a pin was created.
+type pinState struct {
 	manifest *pb.Manifest
 	out      map[string][]row // rows published by then, by sink
 	gone     map[int]int      // rows of the splits that had left the manifest
@@ -54,24 +54,24 @@ func (w *world) newJob(name string, workers int) *job {
 		workers = 0
 	}
 	j := &job{
-		world:   w,
-		id:      name,
-		paths:   checkpoint.NewPaths(name),
-		outside: map[string][]row{},
-		wrote:   map[string]int{},
-		snaps:   map[string]snap{},
-		gone:    newDepartures(),
+		world:     w,
+		id:        name,
+		paths:     checkpoint.NewPaths(name),
+		sinkFiles: map[string][]row{},
+		wrote:     map[string]int{},
+		pinStates: map[string]pinState{},
+		gone:      newDepartures(),
 	}
 	for i := range workers {
 		j.workers = append(j.workers, &worker{j: j, name: fmt.Sprint(name, "/worker", i)})
 	}
-	j.person = &person{j: j}
+	j.user = &user{j: j}
 	w.jobs = append(w.jobs, j)
 	return j
 }
 
-// turn lets one of the job's processes, or its user, do one step.
-func (j *job) turn() {
+// runStep lets one of the job's processes, or its user, do one step.
+func (j *job) runStep() {
 	if j.origin != nil && j.current == nil {
 		return // the clone has no manifest yet
 	}
@@ -86,15 +86,15 @@ func (j *job) turn() {
 	n := len(j.workers) * 2
 	switch x := j.intn(n + 4); {
 	case x < n:
-		j.workers[x/2].turn()
+		j.workers[x/2].runStep()
 	case x == n+3:
-		j.person.turn()
+		j.user.runStep()
 	case len(j.coords) > 0:
 		c := j.coords[len(j.coords)-1]
 		if j.intn(3) == 0 {
 			c = j.coords[j.intn(len(j.coords))]
 		}
-		c.turn()
+		c.runStep()
 	}
 }
 
@@ -117,12 +117,12 @@ func (j *job) leader() *coordinator {
 	return nil
 }
 
-// rests reports whether a split delivers no rows at present. Occasionally a split pauses for long,
-// and its group may then have nothing new.
-func (j *job) rests(split int) bool {
+// paused reports whether a split is paused. Occasional long pauses leave groups with nothing to
+// commit.
+func (j *job) paused(split int) bool {
 	if j.fault(60) {
-		j.rest[split] = j.step + j.intn(24000/j.pace)
+		j.pausedUntil[split] = j.step + j.intn(24000/j.pace)
 		j.stats["splits that pause"]++
 	}
-	return !j.quiet && j.rest[split] > j.step
+	return !j.healed && j.pausedUntil[split] > j.step
 }

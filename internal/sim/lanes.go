@@ -12,11 +12,11 @@ type sourceLane struct {
 	sent  base.Time // its watermark
 }
 
-// laneWatermark returns the watermark that the source lanes of a single group pass on in memory. The
-// lanes adopt new splits one after the other. Their results are checked against the watermark that a
+// laneWatermark returns the in-memory watermark of a single group's source lanes. The lanes adopt
+// new splits one at a time, and each intermediate result is checked against the watermark that a
 // checkpoint would derive from all splits.
 func (g *group) laneWatermark() int64 {
-	want, _ := checkpoint.SourceWatermark(g.reading())
+	want, _ := checkpoint.SourceWatermark(g.currentSource())
 	for adopts := range g.lanes {
 		g.lanes[adopts].found = checkpoint.Discoveries(g.manifest)
 		peers := []timers.Source{g.summary(0), g.summary(1)}
@@ -28,11 +28,11 @@ func (g *group) laneWatermark() int64 {
 			g.lanes[i].sent = max(g.lanes[i].sent, w)
 		}
 	}
-	low := min(g.lanes[0].sent, g.lanes[1].sent)
-	if low < want {
-		g.j.fail("the lanes are stuck at watermark %d, although the source is at %d", low, want)
+	watermark := min(g.lanes[0].sent, g.lanes[1].sent)
+	if watermark < want {
+		g.j.fail("the lanes are stuck at watermark %d, although the source is at %d", watermark, want)
 	}
-	return min(int64(low), forever)
+	return min(int64(watermark), forever)
 }
 
 // summary summarizes the splits that a lane has adopted.
@@ -45,7 +45,7 @@ func (g *group) summary(lane int) timers.Source {
 	for s, split := range g.splits {
 		if s%len(g.lanes) == lane && (split.Added <= found || !src.Live) {
 			sum.Add(timers.Split{
-				Watermark: base.Time(g.low(s)),
+				Watermark: base.Time(g.watermark(s)),
 				Idle:      g.idle(s),
 				Ended:     g.pos[s] == splitRows,
 				Bounded:   split.Bounded,

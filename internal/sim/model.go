@@ -58,18 +58,18 @@ func (r row) hash(stage uint32) uint32 {
 	return (2*k + 1) << 28
 }
 
-// window is a window of stage 2: a key and the end of a period. It fires once, when the
-// watermark reaches its end. The output then contains the mark that fired returns.
+// window identifies a window of stage 2 by key and end. When it fires, it writes a marker row to
+// the output.
 type window struct {
 	hash uint32
 	end  int64
 }
 
-// fires distinguishes the mark of a fired window from a row.
-const fires row = 1 << 15
+// markerBit distinguishes a window marker from a row.
+const markerBit row = 1 << 15
 
 func (r row) window() window { return window{r.hash(2), r.end()} }
-func (w window) fired() row  { return fires | row(w.hash>>28<<8) | row(w.end) }
+func (w window) fired() row  { return markerBit | row(w.hash>>28<<8) | row(w.end) }
 
 // key returns the hash of the row's key in stage 1.
 func (r row) key() uint32 { return r.hash(1) }
@@ -114,9 +114,9 @@ func (j *job) outputName(run string, o *pb.OutputKey) string {
 }
 
 func (j *job) freshStart(parts int) checkpoint.Start {
-	src := &pb.Source{Name: "src", Splits: j.list(nil), Live: j.comings != nil}
+	src := &pb.Source{Name: "src", Splits: j.list(nil), Live: j.splitSchedule != nil}
 	count := parts
-	if j.unites() {
+	if j.coalesces() {
 		count = 3 * parts
 	}
 	return checkpoint.Start{

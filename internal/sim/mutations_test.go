@@ -24,13 +24,13 @@ func mutations() []mutation {
 	all := []mutation{
 		{rules: []string{NoBase}, seed: 485},
 		{rules: []string{NoTerm, NoGeneration}, seed: 151},
-		{rules: []string{Unclipped}, scenario: tombstone},
-		{rules: []string{WideClips}, scenario: tombstone},
+		{rules: []string{IgnoreBounds}, scenario: tombstone},
+		{rules: []string{WideBounds}, scenario: tombstone},
 		{rules: []string{AlwaysBottom}, scenario: "compaction of tombstones above older rows"},
 		{rules: []string{NoNonce}, scenario: "identical bodies"},
 		{rules: []string{OwnNonce}, scenario: "CAS answer lost"},
 		{rules: []string{OtherBytes}, scenario: "CAS applied late, after a timeout"},
-		{rules: []string{HoldsOn}, scenario: "split while the coordinator dies"},
+		{rules: []string{StalePause}, scenario: "split while the coordinator dies"},
 		{rules: []string{NoFloor}, scenario: "compaction ends after it was given up, and its output is deleted"},
 		{rules: []string{OldNumbers}, scenario: "a new coordinator gives the number of a lost cut to another group"},
 		{rules: []string{SilentHolds}, scenario: "a silent group against garbage collection"},
@@ -51,7 +51,7 @@ func mutations() []mutation {
 		{rules: []string{ReuseNames}, kind: Invocations},
 	}
 	for _, rule := range []string{
-		HalfReport, GoesOn, AnyClaim, NoRowClip, ForgetsRead, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
+		HalfReport, NoRestart, AnyClaim, NoRowBounds, ForgetsRead, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
 		AmbiguousDone, RebaseOn412, SweepAll, NoPins, PinAfterCopy, RunlessNames, EarlyPublish, DropEarly,
 		FinishEarly, ReuseNames, KeepNumbers, KeepGeneration, EagerWatermark, StagesForward,
 	} {
@@ -81,8 +81,8 @@ func TestMutations(t *testing.T) {
 			}
 			for i := range n {
 				seed := (l.seed + i) % n
-				if o := run(seed); o.Bad != "" && !strings.HasPrefix(o.Bad, notReached) {
-					t.Logf("seed %d, step %d: %.200s", seed, o.Step, o.Bad)
+				if o := run(seed); o.Violation != "" && !strings.HasPrefix(o.Violation, notReached) {
+					t.Logf("seed %d, step %d: %.200s", seed, o.Step, o.Violation)
 					return
 				}
 			}
@@ -94,18 +94,18 @@ func TestMutations(t *testing.T) {
 // TestRulesThatOthersCover switches off all rules for which no failing history is known; see the
 // package documentation. If one of them begins to matter, this test fails.
 func TestRulesThatOthersCover(t *testing.T) {
-	rules, n := without(NoSince, NoAskedUnder, NoSnapshotID, NoRun), int64(300)
+	rules, n := without(NoSince, NoRequestGeneration, NoSnapshotID, NoRun), int64(300)
 	if !tier.IsFull() {
 		n = 30
 	}
 	for seed := range n {
-		if o := Seed(seed, *stepsFlag, rules, Steady); o.Bad != "" {
-			t.Fatalf("seed %d, step %d: %s", seed, o.Step, o.Bad)
+		if o := Seed(seed, *stepsFlag, rules, Steady); o.Violation != "" {
+			t.Fatalf("seed %d, step %d: %s", seed, o.Step, o.Violation)
 		}
 	}
 	for _, sc := range scenarios() {
-		if o := sc.run(0, rules); o.Bad != "" {
-			t.Errorf("%s: step %d: %s", sc.name, o.Step, o.Bad)
+		if o := sc.run(0, rules); o.Violation != "" {
+			t.Errorf("%s: step %d: %s", sc.name, o.Step, o.Violation)
 		}
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// The job has two committed sinks. Sink "raw" in the source stage receives every row as it is read.
-// Sink "out" behind stage 2 receives rows and marks for fired windows.
+// The job has two committed sinks. "raw" receives every row in the source stage. "out" is
+// downstream of stage 2, and also receives window markers.
 const (
 	rawSink = "raw"
 	outSink = "out"
 )
 
-// place identifies where a lane writes its output. At most one output is open there.
-type place struct{ sink, rng string }
+// destination identifies one lane's output to a sink. It has at most one open output.
+type destination struct{ sink, rng string }
 
 // section is the position of an output's rows in an object.
 type section struct {
@@ -28,35 +28,35 @@ type section struct {
 
 // emitted holds the rows that a lane has written to a sink since the last snapshot.
 type emitted struct {
-	place
+	destination
 	rows *[]row
 }
 
-// emits returns the places to which the group writes. Source lanes are numbered within their group,
-// as in the engine.
+// emits returns the group's buffered rows for each destination. As in the engine, source lanes are
+// numbered within their group.
 func (g *group) emits() (all []emitted) {
 	for i := range g.raw {
-		all = append(all, emitted{place{rawSink, fmt.Sprintf("s%03d", i)}, &g.raw[i]})
+		all = append(all, emitted{destination{rawSink, fmt.Sprintf("s%03d", i)}, &g.raw[i]})
 	}
 	for _, p := range g.parts[2] {
-		all = append(all, emitted{place{outSink, fmt.Sprintf("%08x", p.lo)}, &p.out})
+		all = append(all, emitted{destination{outSink, fmt.Sprintf("%08x", p.lo)}, &p.out})
 	}
 	return all
 }
 
 // outputs adds the rows for the sinks to a pack, and opens and closes outputs.
 func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
-	live := map[place]bool{}
+	live := map[destination]bool{}
 	for _, e := range g.emits() {
-		live[e.place] = true
+		live[e.destination] = true
 		rows := *e.rows
 		*e.rows = nil
-		number, open := g.open[e.place]
+		number, open := g.open[e.destination]
 		ro := &pb.ReportOutput{Key: &pb.OutputKey{Sink: e.sink, Range: e.rng, Number: number}}
 		if len(rows) > 0 {
 			if !open {
 				ro.Key.Number, ro.Schema = r.Snapshot, []byte("s")
-				g.open[e.place], open = r.Snapshot, true
+				g.open[e.destination], open = r.Snapshot, true
 			}
 			b := encode(rows)
 			g.written[section{x.object.Key, int64(len(x.body))}] = rows
@@ -69,15 +69,15 @@ func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
 			g.j.publish(g.manifest.Run, ro.Key, rows)
 		}
 		if ro.Close {
-			delete(g.open, e.place)
+			delete(g.open, e.destination)
 		}
 		if ro.Close || len(ro.Sections) > 0 {
 			r.Outputs = append(r.Outputs, ro)
 		}
 	}
-	byPlace := func(a, b place) int { return cmp.Or(cmp.Compare(a.sink, b.sink), cmp.Compare(a.rng, b.rng)) }
+	byPlace := func(a, b destination) int { return cmp.Or(cmp.Compare(a.sink, b.sink), cmp.Compare(a.rng, b.rng)) }
 	for _, at := range slices.SortedFunc(maps.Keys(g.open), byPlace) {
-		if !live[at] { // no lane of this group writes to this place any more
+		if !live[at] { // its lane has moved to another group
 			r.Outputs = append(r.Outputs,
 				&pb.ReportOutput{Key: &pb.OutputKey{Sink: at.sink, Range: at.rng, Number: g.open[at]}, Close: true})
 			delete(g.open, at)
@@ -85,11 +85,10 @@ func (g *group) outputs(r *pb.Report, x *pack, object uint32) {
 	}
 }
 
-// renumber adopts the numbers of the outputs that a report opens. They change if a new coordinator
-// gives the cut a new number.
+// renumber adopts the output numbers in r, after a new coordinator has renumbered the snapshot.
 func (g *group) renumber(r *pb.Report) {
 	for _, o := range r.Outputs {
-		at := place{o.Key.Sink, o.Key.Range}
+		at := destination{o.Key.Sink, o.Key.Range}
 		if _, open := g.open[at]; open {
 			g.open[at] = o.Key.Number
 		}
@@ -99,7 +98,7 @@ func (g *group) renumber(r *pb.Report) {
 // publish publishes the closed outputs that the committed manifest lists for this group, and removes
 // the outputs of earlier runs when that is due.
 func (g *group) publish() {
-	if g.j.plan.publish != nil && !g.j.plan.publish(g.k) {
+	if g.j.overrides.publish != nil && !g.j.overrides.publish(g.k) {
 		return
 	}
 	for _, o := range g.manifest.Outputs {

@@ -13,17 +13,17 @@ import (
 type pack struct {
 	object *pb.Object
 	body   []byte
-	refs   map[*part][]*pb.Reference
+	refs   map[*partition][]*pb.Reference
 }
 
-// packLimit is the size from which no more state is added to an object.
+// packLimit is the size in bytes at which a new pack is started.
 const packLimit = 24
 
 func (g *group) newPack(n uint64) *pack {
-	return &pack{object: &pb.Object{Key: g.ledger.Pack(n, g.random())}, refs: map[*part][]*pb.Reference{}}
+	return &pack{object: &pb.Object{Key: g.ledger.Pack(n, g.random())}, refs: map[*partition][]*pb.Reference{}}
 }
 
-// pack adds all rows that no pack contains yet to packs of snapshot n.
+// pack writes all rows since the last snapshot to the packs of snapshot n.
 func (g *group) pack(n uint64) []*pack {
 	x := g.newPack(n)
 	packs := []*pack{x}
@@ -34,16 +34,16 @@ func (g *group) pack(n uint64) []*pack {
 				packs = append(packs, x)
 			}
 			g.packPart(x, p, n)
-			p.fresh = nil
+			p.unflushed = nil
 		}
 	}
 	if len(packs) > 1 {
-		g.j.stats["cuts of several objects"]++
+		g.j.stats["snapshots of several objects"]++
 	}
 	return packs
 }
 
-func (g *group) packPart(x *pack, p *part, n uint64) {
+func (g *group) packPart(x *pack, p *partition, n uint64) {
 	add := func(table string, lo, hi int64, rows []row) {
 		if len(rows) == 0 {
 			return
@@ -62,14 +62,15 @@ func (g *group) packPart(x *pack, p *part, n uint64) {
 		})
 		x.body = append(x.body, b...)
 	}
-	add("all", 0, 0, p.fresh)
+	add("all", 0, 0, p.unflushed)
 	if p.stage == 1 {
-		add("last", 0, 0, p.fresh)
+		add("last", 0, 0, p.unflushed)
 		return
 	}
+	// Windows get one segment per period, so that a period can expire as a whole.
 	periods := map[int64][]row{}
-	for _, r := range p.fresh {
-		if r.end() > p.mark {
+	for _, r := range p.unflushed {
+		if r.end() > p.watermark {
 			periods[r.end()] = append(periods[r.end()], r)
 		}
 	}
@@ -89,7 +90,7 @@ func (g *group) packPart(x *pack, p *part, n uint64) {
 
 // put writes an object, and reports whether that succeeded.
 func (g *group) put(key string, body []byte) bool {
-	return (faulty{g.j.bucket, g.j}).Put(g.j.ctx(), key, body) == nil
+	return (faultyBucket{g.j.bucket, g.j}).Put(g.j.ctx(), key, body) == nil
 }
 
 // tooLarge adds objects to a snapshot until it exceeds the size that a Ledger keeps.

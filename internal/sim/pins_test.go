@@ -33,7 +33,7 @@ func pinScenarios() []scenario {
 			s.shared()
 			pin := s.savepoint()
 			s.untilCommit("only the pin keeps some object", func() bool { return len(s.keptBy(pin)) > 0 })
-			s.after(s.person.restore, "restores")
+			s.after(s.user.restore, "restores")
 			s.sees("published")
 		}},
 		{"restore against a frozen worker", 3, func(s *script) {
@@ -41,15 +41,15 @@ func pinScenarios() []scenario {
 			s.shared()
 			s.savepoint()
 			r := s.frozenReport()
-			s.after(s.person.restore, "restores")
+			s.after(s.user.restore, "restores")
 			s.comesToNext(r, "report refused")
 		}},
 		{"clone against garbage collection", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			pin := s.savepoint()
-			twin := s.clone()
-			for _, k := range twin.workers {
+			cloneJob := s.clone()
+			for _, k := range cloneJob.workers {
 				k.frozen = forGood
 			}
 			held := s.current.Pins[len(s.current.Pins)-1].Id
@@ -58,24 +58,26 @@ func pinScenarios() []scenario {
 			c.act()
 			s.untilCommit("the clone uses objects that only its pin keeps", func() bool {
 				mine := s.keptBy(held)
-				return slices.ContainsFunc(checkpoint.Foreign(twin.current),
+				return slices.ContainsFunc(checkpoint.Foreign(cloneJob.current),
 					func(key string) bool { return slices.Contains(mine, key) })
 			})
 			s.must("the source job still has the clone's pin", checkpoint.PinOf(s.current, held) != nil)
-			for _, k := range twin.workers {
+			for _, k := range cloneJob.workers {
 				k.frozen = 0
 			}
 			s.until("the clone has been taken over and commits",
-				func() bool { return twin.current.Term > 1 && twin.current.Epoch > twin.origin.manifest.Epoch+2 })
+				func() bool {
+					return cloneJob.current.Term > 1 && cloneJob.current.Epoch > cloneJob.origin.manifest.Epoch+2
+				})
 		}},
 		{"clone drops objects of the source job without deleting them", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			s.savepoint()
-			twin := s.clone()
-			foreign := checkpoint.Foreign(twin.current)
+			cloneJob := s.clone()
+			foreign := checkpoint.Foreign(cloneJob.current)
 			s.untilCommit("the clone no longer uses some object of the source job",
-				func() bool { return len(checkpoint.Foreign(twin.current)) < len(foreign) })
+				func() bool { return len(checkpoint.Foreign(cloneJob.current)) < len(foreign) })
 			s.commits(6)
 			s.must("the objects of the source job still exist",
 				!slices.ContainsFunc(foreign, func(key string) bool { return !s.exists(key) }))
@@ -94,7 +96,7 @@ func pinScenarios() []scenario {
 		{"fresh against a frozen publisher of an earlier run", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.publish = func(*worker) bool { return false }
+			s.overrides.publish = func(*worker) bool { return false }
 			k := s.worker("an output waits for publication", func(k *worker) bool {
 				return slices.ContainsFunc(k.g.manifest.Outputs, func(o *pb.Output) bool {
 					return o.Closed && o.Group == k.g.id &&
@@ -102,7 +104,7 @@ func pinScenarios() []scenario {
 				})
 			})
 			k.frozen = forGood
-			s.plan.publish = nil
+			s.overrides.publish = nil
 			s.fresh()
 			s.sees("sweeps")
 			published := s.stats["published"]
@@ -124,7 +126,7 @@ func pinScenarios() []scenario {
 
 // savepoint makes a savepoint, waits until it is written, and returns the id of its pin.
 func (s *script) savepoint() string {
-	s.person.savepoint()
+	s.user.savepoint()
 	pin := func() *pb.Pin {
 		for _, p := range s.current.Pins {
 			if p.Kind == pb.PinKind_SAVEPOINT && p.Written {
@@ -139,18 +141,18 @@ func (s *script) savepoint() string {
 
 // clone clones the job from its savepoint, and waits until the clone has a manifest.
 func (s *script) clone() *job {
-	s.person.clone()
+	s.user.clone()
 	s.until("the clone's pin is committed", func() bool {
-		return s.person.cloning != nil && checkpoint.PinOf(s.current, s.person.cloning.pin) != nil
+		return s.user.cloning != nil && checkpoint.PinOf(s.current, s.user.cloning.pin) != nil
 	})
-	s.person.cloned()
-	s.must("the clone has a root", s.person.twin != nil && s.person.twin.current != nil)
-	return s.person.twin
+	s.user.finishClone()
+	s.must("the clone has a root", s.user.cloneJob != nil && s.user.cloneJob.current != nil)
+	return s.user.cloneJob
 }
 
 // fresh starts the job again with --fresh.
 func (s *script) fresh() {
-	s.person.wantsFresh = true
+	s.user.wantsFresh = true
 	s.startCoordinator()
 	s.must("the job has started again with an earlier run to remove", s.stats["fresh"] == 1 &&
 		len(s.current.OldRuns) == 1)

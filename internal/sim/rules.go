@@ -1,57 +1,56 @@
 package sim
 
-// Rules holds the names of the protocol rules that are switched off in a history. The zero value
-// keeps all rules.
+// Rules is the set of protocol rules that a history disables. The zero value disables none.
 type Rules map[string]bool
 
-// The rules that can be switched off. Each comment describes the protocol without the
+// The mutations. Each value names a rule, and each comment describes the protocol without that
 // rule.
 const (
-	// NoBase: a report is folded whatever its base.
-	NoBase = "base cut"
-	// NoGeneration: a report is folded whatever its generation.
+	// NoBase: a report is applied regardless of its base.
+	NoBase = "base snapshot"
+	// NoGeneration: a report is applied regardless of its generation.
 	NoGeneration = "generation"
 	// NoSince: a snapshot may be numbered below the epoch at which its generation began.
-	NoSince = "cut above the generation's start"
-	// NoAskedUnder: a group takes snapshots requested from its previous generation.
-	NoAskedUnder = "generation of a request"
+	NoSince = "snapshot above the generation's start"
+	// NoRequestGeneration: a group takes snapshots requested from its previous generation.
+	NoRequestGeneration = "generation of a request"
 	// NoSnapshotID: a base is identified by its number alone.
-	NoSnapshotID = "identity of a cut"
-	// NoRun: reports of earlier runs are folded.
+	NoSnapshotID = "identity of a snapshot"
+	// NoRun: reports of earlier runs are applied.
 	NoRun = "run"
-	// HalfReport: some reports are folded in part.
+	// HalfReport: some reports are partially applied.
 	HalfReport = "whole report"
-	// NoTerm: a report is folded whatever its term and those of its objects.
+	// NoTerm: the terms of a report and of its objects are ignored.
 	NoTerm = "term"
 	// NoFloor: snapshots, compactions and objects below the floor are accepted.
 	NoFloor = "floor"
 	// SilentHolds: a group with nothing new holds the floor at its last snapshot.
 	SilentHolds = "floor above silent groups"
-	// GoesOn: a group that was refused or declared dead continues without a restart.
-	GoesOn = "restart of refused groups"
+	// NoRestart: a group that was refused or declared dead continues without a restart.
+	NoRestart = "restart of refused groups"
 	// AnyClaim: any claim is accepted after a takeover.
 	AnyClaim = "claims"
-	// NoRowClip: a reader takes all rows of a block, not only those of its partitions.
-	NoRowClip = "rows clipped to the partition"
+	// NoRowBounds: a reader accepts rows outside its partitions.
+	NoRowBounds = "rows bounded by the partition"
 	// ForgetsRead: a restarted group reads all exchanges again.
 	ForgetsRead = "positions of readers"
-	// WideClips: a change of partitions widens clips to the whole partition.
-	WideClips = "clips"
-	// Unclipped: compactions also merge rows outside of the clips.
-	Unclipped = "compaction within clips"
+	// WideBounds: repartitioning widens each reference to its whole partition.
+	WideBounds = "bounds"
+	// IgnoreBounds: compactions also merge rows outside the bounds of their inputs.
+	IgnoreBounds = "compaction within bounds"
 	// AlwaysBottom: compactions drop deletes even above older rows.
 	AlwaysBottom = "tombstones above older rows"
 	// AppendCompact: the output of a compaction becomes the newest reference.
 	AppendCompact = "compaction keeps its place"
 	// TornOutputs: only the first output of a compaction is used.
 	TornOutputs = "all outputs of a compaction"
-	// NoInputCheck: a compaction is accepted although its inputs have gone.
+	// NoInputCheck: a compaction is accepted after its inputs have been replaced.
 	NoInputCheck = "compaction's inputs"
 	// MixPeriods: a segment may hold rows of several periods.
 	MixPeriods = "pure periods"
-	// AmbiguousDone: a commit without an answer counts as done.
+	// AmbiguousDone: an unacknowledged commit counts as successful.
 	AmbiguousDone = "reading back"
-	// OtherBytes: a commit without an answer is sent again with another nonce.
+	// OtherBytes: an unacknowledged commit is retried with a different nonce.
 	OtherBytes = "same bytes"
 	// OwnNonce: a coordinator does not recognize its own commit.
 	OwnNonce = "own nonce"
@@ -84,7 +83,7 @@ const (
 	// KeepNumbers: after a restore, open outputs keep their numbers.
 	KeepNumbers = "new output numbers after a restore"
 	// OldNumbers: a snapshot that gets a new number opens outputs under the old one.
-	OldNumbers = "new output numbers of a renumbered cut"
+	OldNumbers = "new output numbers of a renumbered snapshot"
 	// KeepGeneration: after a restore, groups have the generations of the copy.
 	KeepGeneration = "new generations after a restore"
 	// MixLanes: all partitions of a group share their lowest watermark.
@@ -97,21 +96,20 @@ const (
 	StalePeers = "peers with the same splits"
 	// NoNonce: equal manifests have equal bytes, and therefore one version.
 	NoNonce = "nonce"
-	// HoldsOn: sources that a coordinator has held stay held after a takeover.
-	HoldsOn = "hold of one coordinator"
-	// UnaskedIdle: a split also becomes idle while its lane is not asking for rows.
+	// StalePause: paused sources stay paused after a takeover.
+	StalePause = "hold of one coordinator"
+	// UnaskedIdle: a split can become idle while its lane is not polling it.
 	UnaskedIdle = "idle when asked"
-	// StagesForward: a single group sends rows in memory before it has read older ones from the
-	// bucket.
+	// StagesForward: a single group drains stored exchanges starting with the first stage.
 	StagesForward = "last stage first"
 	// EagerWatermark: a watermark is passed on before the rows that precede it.
 	EagerWatermark = "watermark after earlier rows"
-	// ListsAgain: a source lists splits again that have left the manifest.
+	// ListsAgain: a source rediscovers splits that have left the manifest.
 	ListsAgain = "splits listed once"
-	// EarlySuccessors: a split is read before the one that it continues has ended.
+	// EarlySuccessors: a split is read before its predecessor has ended.
 	EarlySuccessors = "successors after their predecessors"
 	// Unsettled: an ended split does not hold the watermark until its successors are known.
 	Unsettled = "watermark until successors are known"
-	// SilentLoss: a split that has disappeared unread leaves the manifest like one that has ended.
+	// SilentLoss: a split that disappears unread is treated as ended.
 	SilentLoss = "loss of rows reported"
 )

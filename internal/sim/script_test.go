@@ -37,7 +37,7 @@ const (
 // run plays the scenario and returns the result.
 func (sc scenario) run(seed int64, rules Rules) Outcome {
 	w := newWorld(&choices{fair: rand.New(rand.NewSource(seed))}, rules, sc.workers, Steady)
-	w.calm, w.pace, w.trace = true, 12, []string{}
+	w.scripted, w.pace, w.trace = true, 12, []string{}
 	for s := range w.arrived {
 		w.arrived[s] = arrivals{rows: splitRows, gap: splitRows}
 	}
@@ -49,24 +49,24 @@ func (sc scenario) run(seed int64, rules Rules) Outcome {
 			}
 		}()
 		sc.play(s)
-		if w.bad == "" {
+		if w.violation == "" {
 			w.end()
 		}
 	}()
-	return Outcome{Bad: w.bad, Step: w.step, Stats: w.stats, Trace: w.trace}
+	return Outcome{Violation: w.violation, Step: w.step, Stats: w.stats, Trace: w.trace}
 }
 
 // until runs the job until a condition holds. Goal describes the condition for failures.
 func (s *script) until(goal string, holds func() bool) {
 	for range 20000 {
-		if s.bad != "" {
+		if s.violation != "" {
 			panic(halted{})
 		}
 		if holds() {
 			return
 		}
 		s.step++
-		s.world.turn()
+		s.world.runStep()
 	}
 	s.must(goal, false)
 }
@@ -86,9 +86,9 @@ func (s *script) untilCommit(goal string, holds func() bool) {
 // must fails the script as "not reached" if a condition does not hold.
 func (s *script) must(goal string, holds bool) {
 	if !holds {
-		s.fail(notReached+"%s; %s", goal, s.where())
+		s.fail(notReached+"%s; %s", goal, s.describe())
 	}
-	if s.bad != "" {
+	if s.violation != "" {
 		panic(halted{})
 	}
 }
@@ -98,7 +98,7 @@ func (s *script) never(event string, happened bool) {
 	if happened {
 		s.fail("%s", event)
 	}
-	if s.bad != "" {
+	if s.violation != "" {
 		panic(halted{})
 	}
 }
@@ -157,20 +157,20 @@ func (s *script) after(do func(), stat string) {
 }
 
 // slow makes the workers read few rows, so that the input does not end before the script does.
-func (s *script) slow() { s.plan.rows = func(*worker) bool { return s.intn(8) == 0 } }
+func (s *script) slow() { s.overrides.rows = func(*worker) bool { return s.intn(8) == 0 } }
 
 // slower is like slow, for scripts that wait for compactions.
-func (s *script) slower() { s.plan.rows = func(*worker) bool { return s.intn(24) == 0 } }
+func (s *script) slower() { s.overrides.rows = func(*worker) bool { return s.intn(24) == 0 } }
 
 // still stops reading from all splits.
-func (s *script) still() { s.plan.rows = func(*worker) bool { return false } }
+func (s *script) still() { s.overrides.rows = func(*worker) bool { return false } }
 
 // reports sets the fate of the next report for which a condition holds.
-func (s *script) reports(f fate, holds func(r *pb.Report) bool) {
+func (s *script) reports(f delivery, holds func(r *pb.Report) bool) {
 	done := false
-	s.plan.report = func(_ *coordinator, r *pb.Report) fate {
+	s.overrides.report = func(_ *coordinator, r *pb.Report) delivery {
 		if done || !holds(r) {
-			return passes
+			return delivered
 		}
 		done = true
 		return f
@@ -178,11 +178,11 @@ func (s *script) reports(f fate, holds func(r *pb.Report) bool) {
 }
 
 // commitsOf sets the fates of the next commits of a coordinator.
-func (s *script) commitsOf(c *coordinator, fates ...fate) {
-	s.plan.commit = func(j *job, body []byte) fate {
+func (s *script) commitsOf(c *coordinator, fates ...delivery) {
+	s.overrides.commit = func(j *job, body []byte) delivery {
 		manifest, err := checkpoint.DecodeManifest(body)
 		if err != nil || manifest.Term != c.manifest.Term || len(fates) == 0 {
-			return passes
+			return delivered
 		}
 		f := fates[0]
 		fates = fates[1:]
@@ -195,7 +195,7 @@ func (s *script) replace(c *coordinator) *coordinator {
 	c.frozen = forGood
 	for _, k := range s.workers {
 		if k.conn != nil && k.conn.to == c {
-			k.lost() // their connection is dead
+			k.disconnect() // their connection is dead
 		}
 	}
 	return s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
@@ -224,8 +224,8 @@ func TestScenarios(t *testing.T) {
 	for _, sc := range scenarios() {
 		t.Run(sc.name, func(t *testing.T) {
 			for seed := range n {
-				if o := sc.run(seed, nil); o.Bad != "" {
-					t.Fatalf("seed %d, step %d: %s\n%s", seed, o.Step, o.Bad,
+				if o := sc.run(seed, nil); o.Violation != "" {
+					t.Fatalf("seed %d, step %d: %s\n%s", seed, o.Step, o.Violation,
 						strings.Join(o.Trace[max(0, len(o.Trace)-60):], "\n"))
 				}
 			}

@@ -20,11 +20,11 @@ var (
 // report fails the test with the shortest history that fails in the same way.
 func report(t *testing.T, seed int64, o Outcome, kind Kind) {
 	t.Helper()
-	made := Shrink(o.Made, *stepsFlag, nil, kind, o.Bad, 400)
+	made := Shrink(o.Choices, *stepsFlag, nil, kind, o.Violation, 400)
 	short := Replay(made, *stepsFlag, nil, kind, true)
 	t.Fatalf("seed %d, step %d: %s\nreplay it with: go test ./internal/sim -run '^%s$' -sim.seed=%d -sim.steps=%d "+
-		"-v\nshrunk from %d choices to %d: %s\n%s", seed, o.Step, o.Bad,
-		t.Name(), seed, *stepsFlag, len(o.Made), len(made), short.Bad, strings.Join(short.Trace[max(0, len(short.Trace)-60):],
+		"-v\nshrunk from %d choices to %d: %s\n%s", seed, o.Step, o.Violation,
+		t.Name(), seed, *stepsFlag, len(o.Choices), len(made), short.Violation, strings.Join(short.Trace[max(0, len(short.Trace)-60):],
 			"\n"))
 }
 
@@ -32,10 +32,10 @@ func report(t *testing.T, seed int64, o Outcome, kind Kind) {
 // the simulation no longer covers them.
 var wanted = []string{
 	"409", "412", "answers lost", "applied late", "clocks that jump", "clones", "pins of clones removed", "commits",
-	"commits refused or lost", "compactions folded", "compactions over a change of partitions",
+	"commits refused or lost", "compactions applied", "compactions over a change of partitions",
 	"compactions too late", "compactions with two outputs", "coordinators killed", "copies",
-	"cuts of several objects", "cuts too large to keep", "cut open for too long, starting the group again",
-	"deletes", "drains", "cuts renumbered", "folded below the epoch", "fresh", "groups that continue", "idle splits",
+	"snapshots of several objects", "snapshots too large to keep", "cut open for too long, starting the group again",
+	"deletes", "drains", "snapshots renumbered", "applied below the epoch", "fresh", "groups that continue", "idle splits",
 	"late rows", "published", "puts refused or lost", "refused: another generation", "refused: another term",
 	"refused: committed already", "partitions are regrouped for the workers' lanes", "reports duplicated",
 	"reports late", "reports lost", "rescaled", "savepoints", "splits that pause", "stale reads", "swept",
@@ -84,7 +84,7 @@ func TestInvocations(t *testing.T) {
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {
 		o := Seed(*seedFlag, *stepsFlag, nil, kind)
-		if o.Bad != "" {
+		if o.Violation != "" {
 			report(t, *seedFlag, o, kind)
 		}
 		t.Log(o.Stats)
@@ -97,7 +97,7 @@ func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	for i := range int64(n) {
 		seed := *fromFlag + i
 		o := Seed(seed, *stepsFlag, nil, kind)
-		if o.Bad != "" {
+		if o.Violation != "" {
 			report(t, seed, o, kind)
 		}
 		for k, v := range o.Stats {

@@ -25,7 +25,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	if g.pending != nil {
 		return
 	}
-	if term, generation := g.ledger.Fence(); g.j.rules[NoAskedUnder] && c.Term == term {
+	if term, generation := g.ledger.Fence(); g.j.rules[NoRequestGeneration] && c.Term == term {
 		c = &pb.Snapshot{Term: term, Generation: generation, Snapshot: c.Snapshot, Hold: c.Hold}
 	}
 	take, again := g.ledger.Request(c)
@@ -41,7 +41,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 		}
 		g.renumber(f.Report)
 		g.pending = &pendingSnapshot{f.Report, f.Bodies, f.Keys()}
-		g.j.stats["cuts renumbered"]++
+		g.j.stats["snapshots renumbered"]++
 		return
 	}
 	g.hold = c.Hold
@@ -77,7 +77,7 @@ func (g *group) barrier(n uint64) {
 				rp.InputWatermarksUs = checkpoint.StoredInputWatermarks(p.inputWatermarks())
 			}
 			if stage == 2 {
-				rp.Expired = []*pb.Expiry{{Table: "open", BeforeUs: p.mark}}
+				rp.Expired = []*pb.Expiry{{Table: "open", BeforeUs: p.watermark}}
 			}
 			for at, x := range packs {
 				for _, ref := range x.refs[p] {
@@ -94,7 +94,7 @@ func (g *group) barrier(n uint64) {
 			Source:       "src",
 			Id:           splitName(s),
 			Rows:         int64(at),
-			WatermarkUs:  g.low(s),
+			WatermarkUs:  g.watermark(s),
 			HasWatermark: true,
 			Ended:        at == splitRows,
 			Idle:         g.idle(s),
@@ -123,8 +123,8 @@ func (g *group) barrier(n uint64) {
 	// the report is lost, the ledger repeats it, or the group restarts.
 	g.reportCompactions(r)
 	r.Published, r.Swept, r.SweptLast = g.published, g.swept, g.sweptLast
-	g.published, g.swept, g.sweptLast, g.news = nil, false, false, false
-	g.j.note("%s cuts %d of group %d: splits %v, ended %v", g.k.name, n, g.id, g.pos, r.Ended)
+	g.published, g.swept, g.sweptLast, g.dirty = nil, false, false, false
+	g.j.tracef("%s takes snapshot %d of group %d: splits %v, ended %v", g.k.name, n, g.id, g.pos, r.Ended)
 }
 
 // exchanges adds the rows for the keyed stages to a pack, in blocks by hash range.
@@ -172,7 +172,7 @@ func (g *group) upload() {
 		return
 	}
 	if g.j.fault(20) {
-		g.j.stats["cuts too large to keep"]++
+		g.j.stats["snapshots too large to keep"]++
 		f.bodies = tooLarge(f.bodies)
 	}
 	g.ledger.Submit(f.report, f.bodies)

@@ -10,13 +10,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
-// In a live history, the splits of the source come and go. Two exist from the start, and two others
-// appear later. Two more continue the first two, as the shards of a stream do. An ended split
-// disappears some time after its end was committed. One may disappear before it has been read.
+// In a live history, two splits exist from the start and two appear later. Two more are successors
+// of the first two, like Kinesis child shards. An ended split disappears some time after its end is
+// committed.
 const (
 	allSplits = splits + 2
 	firstLate = 2          // the first split that does not exist from the start
-	fleeting  = splits - 1 // may disappear before it has been read
+	ephemeral = splits - 1 // may disappear before it has been read
 )
 
 // continues reports whether a split continues the keys and times of another one, its predecessor.
@@ -24,28 +24,28 @@ func continues(split int) bool { return split >= splits }
 
 func predecessor(split int) int { return split - splits }
 
-// comings determines when the splits of a live history appear and disappear.
-type comings struct {
+// splitSchedule determines when the splits of a live history appear and disappear.
+type splitSchedule struct {
 	from  [allSplits]time.Time
 	until time.Time // when the fleeting split disappears; zero: only after it has been read
-	// seam makes the last two splits wait for all others, not only for the ones that they continue, as
-	// the partitions of a topic wait for files.
-	seam bool
+	// hybrid makes the last two splits wait for all others, as when a topic follows a file
+	// backfill.
+	hybrid bool
 }
 
-func (w *world) newComings() {
-	w.comings = &comings{seam: w.intn(3) == 0}
+func (w *world) newSplitSchedule() {
+	w.splitSchedule = &splitSchedule{hybrid: w.intn(3) == 0}
 	for s := firstLate; s < allSplits; s++ {
-		w.comings.from[s] = w.now.Add(time.Duration(w.intn(20)) * time.Second / 2)
+		w.splitSchedule.from[s] = w.now.Add(time.Duration(w.intn(20)) * time.Second / 2)
 	}
 	if w.intn(2) == 1 {
-		w.comings.until = w.comings.from[fleeting].Add(time.Duration(1+w.intn(12)) * time.Second / 4)
+		w.splitSchedule.until = w.splitSchedule.from[ephemeral].Add(time.Duration(1+w.intn(12)) * time.Second / 4)
 	}
 }
 
 // vanished reports whether a split has disappeared, whether or not it has been read.
 func (w *world) vanished(split int) bool {
-	return w.comings != nil && split == fleeting && !w.comings.until.IsZero() && !w.now.Before(w.comings.until)
+	return w.splitSchedule != nil && split == ephemeral && !w.splitSchedule.until.IsZero() && !w.now.Before(w.splitSchedule.until)
 }
 
 // departures records the splits that have left the committed manifest.
@@ -60,9 +60,9 @@ func newDepartures() departures {
 	return departures{rows: map[int]int{}, expired: map[int]bool{}, warned: map[int]bool{}}
 }
 
-// list returns the splits that the source lists if it is shown those of manifest.
+// list simulates split discovery, given the known splits in manifest.
 func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
-	if j.comings == nil {
+	if j.splitSchedule == nil {
 		for s := range splits {
 			now = append(now, &pb.Split{Id: splitName(s), Bounded: true})
 		}
@@ -74,7 +74,7 @@ func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
 	}
 	for s := range allSplits {
 		sp := known[s]
-		if sp != nil && sp.Ended && (j.quiet || j.intn(3) > 0) {
+		if sp != nil && sp.Ended && (j.healed || j.intn(3) > 0) {
 			j.gone.expired[s] = true
 		}
 		_, left := j.gone.rows[s]
@@ -83,12 +83,12 @@ func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
 			continue
 		case sp == nil && manifest != nil && left && !j.rules[ListsAgain]:
 			continue
-		case sp == nil && !j.quiet && j.now.Before(j.comings.from[s]) && !(continues(s) && j.past(known, predecessor(s))):
+		case sp == nil && !j.healed && j.now.Before(j.splitSchedule.from[s]) && !(continues(s) && j.past(known, predecessor(s))):
 			continue
 		}
 		x := &pb.Split{Id: splitName(s), Bounded: s%splits >= firstLate}
 		for p := range splits {
-			if continues(s) && (p == predecessor(s) || j.comings.seam) {
+			if continues(s) && (p == predecessor(s) || j.splitSchedule.hybrid) {
 				x.After = append(x.After, splitName(p))
 			}
 		}
@@ -115,10 +115,10 @@ func (c *coordinator) discover() {
 	c.act()
 }
 
-// resume brings the splits of a manifest up to date with which a coordinator takes over. Once every
-// split has been read and has left the manifest, the source is no longer live, and the job can finish.
+// resume runs split discovery on a takeover manifest. After the last split has left the manifest,
+// it marks the source as no longer live, so that the job can finish.
 func (j *job) resume(body *pb.Manifest) {
-	if j.comings == nil {
+	if j.splitSchedule == nil {
 		return
 	}
 	src := body.Sources[0]
@@ -133,7 +133,7 @@ func (j *job) resume(body *pb.Manifest) {
 
 // exhausted reports whether all splits have left the committed manifest of a live history.
 func (j *job) exhausted() bool {
-	if j.comings == nil || !j.quiet || j.current == nil || len(j.current.Sources[0].Splits) > 0 {
+	if j.splitSchedule == nil || !j.healed || j.current == nil || len(j.current.Sources[0].Splits) > 0 {
 		return false
 	}
 	for s := range allSplits {
@@ -144,13 +144,13 @@ func (j *job) exhausted() bool {
 	return true
 }
 
-// lossOf reports whether a coordinator may end because rows are lost. The user then accepts the
-// loss, so the next coordinator goes on.
-func (c *coordinator) lossOf(end *coord.End) bool {
-	if base.KindOf(end.Err) != base.Invalid || !c.j.vanished(fleeting) || c.skips {
+// acceptLoss reports whether end is a legitimate failure due to lost rows. If so, the user accepts
+// the loss, and the next coordinator skips the rows.
+func (c *coordinator) acceptLoss(end *coord.End) bool {
+	if base.KindOf(end.Err) != base.Invalid || !c.j.vanished(ephemeral) || c.skips {
 		return false
 	}
-	if c.j.covered(c.j.current)[rowOf(fleeting, splitRows-1)] {
+	if c.j.covered(c.j.current)[rowOf(ephemeral, splitRows-1)] {
 		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end", c.manifest.Term)
 	}
 	c.j.stats["jobs that end because rows are lost"]++
@@ -170,7 +170,7 @@ func (c *coordinator) warns(l coord.Log) {
 // depart records the splits that are in old, but no longer in manifest. They must have been read to
 // their end, unless the coordinator has reported that their rows are lost.
 func (j *job) depart(old, manifest *pb.Manifest) {
-	if j.comings == nil || old == nil {
+	if j.splitSchedule == nil || old == nil {
 		return
 	}
 	if old.Run != manifest.Run {
@@ -185,10 +185,12 @@ func (j *job) depart(old, manifest *pb.Manifest) {
 		}
 		j.gone.rows[s] = splitRows
 		j.stats["splits that left"]++
-		if s == fleeting {
+		if s == ephemeral {
 			lost = s
 		}
 	}
+	// The manifest records only totals for departed splits, so derive this split's rows by
+	// subtraction.
 	if lost >= 0 {
 		others := 0
 		for s, n := range j.gone.rows {
@@ -200,7 +202,7 @@ func (j *job) depart(old, manifest *pb.Manifest) {
 		if n := j.gone.rows[lost]; n < splitRows {
 			j.stats["splits lost"]++
 			if !j.gone.warned[lost] {
-				j.fail("split %d has left the root after %d rows, and its loss was not reported", lost, n)
+				j.fail("split %d has left the manifest after %d rows, and its loss was not reported", lost, n)
 			}
 		}
 	}
@@ -209,7 +211,7 @@ func (j *job) depart(old, manifest *pb.Manifest) {
 		total += n
 	}
 	if int(src.PastRows) != total || int(src.PastSplits) != len(j.gone.rows) {
-		j.fail("the root counts %d rows of %d splits that have left it, want %d of %d", src.PastRows, src.PastSplits,
+		j.fail("the manifest counts %d rows of %d splits that have left it, want %d of %d", src.PastRows, src.PastSplits,
 			total, len(j.gone.rows))
 	}
 }
@@ -239,7 +241,7 @@ func (j *job) covered(manifest *pb.Manifest) map[row]bool {
 // complete checks that a finished job has read every split to its end, unless it has disappeared.
 func (j *job) complete(read map[row]bool) {
 	for s := range allSplits {
-		if continues(s) && j.comings == nil || j.vanished(s) {
+		if continues(s) && j.splitSchedule == nil || j.vanished(s) {
 			continue
 		}
 		for i := range splitRows {

@@ -16,27 +16,27 @@ func stateScenarios() []scenario {
 		{"compaction ends after its inputs changed", 2, func(s *script) {
 			s.slow()
 			// Wait until a worker knows that the period has expired, and the manifest does not.
-			s.plan.compact = func(k *worker, t *pb.CompactionTask) bool {
+			s.overrides.compact = func(k *worker, t *pb.CompactionTask) bool {
 				in := t.Compaction.Inputs[0]
 				return in.Table != "open" || slices.ContainsFunc(k.g.parts[2],
-					func(p *part) bool { return p.lo == t.Compaction.Lo && p.mark >= in.PeriodHi })
+					func(p *partition) bool { return p.lo == t.Compaction.Lo && p.watermark >= in.PeriodHi })
 			}
 			s.sees("compactions too late")
 		}},
 		{"compaction ends after its clips changed", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.compact = func(*worker, *pb.CompactionTask) bool { return false }
+			s.overrides.compact = func(*worker, *pb.CompactionTask) bool { return false }
 			k := s.worker("a worker has a compaction to run", task)
 			before := k.g
 			s.after(func() { s.rescale(6, nil) }, "compactions over a change of partitions")
-			s.plan.compact = nil
+			s.overrides.compact = nil
 			before.compact() // the old group runs the compaction, without knowing of the change
 		}},
 		{"a rescale leaves outputs with a group that owns nothing, and one process resumes", 2, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.publish = func(*worker) bool { return false }
+			s.overrides.publish = func(*worker) bool { return false }
 			s.untilCommit("both groups have outputs", func() bool {
 				outputs := s.current.Outputs
 				return slices.ContainsFunc(outputs, func(o *pb.Output) bool { return o.Group != outputs[0].Group })
@@ -52,7 +52,7 @@ func stateScenarios() []scenario {
 		{"compaction runs twice", 2, func(s *script) {
 			s.slow()
 			first := true
-			s.plan.compact = func(k *worker, t *pb.CompactionTask) bool {
+			s.overrides.compact = func(k *worker, t *pb.CompactionTask) bool {
 				if first {
 					k.g.tasks = append(k.g.tasks, t)
 				}
@@ -60,12 +60,12 @@ func stateScenarios() []scenario {
 				return true
 			}
 			s.until("the first result is folded, and the second is rejected",
-				func() bool { return s.stats["compactions folded"] > 0 && s.stats["compactions too late"] > 0 })
+				func() bool { return s.stats["compactions applied"] > 0 && s.stats["compactions too late"] > 0 })
 		}},
 		{"compaction spans a commit", 2, func(s *script) {
 			s.slow()
 			var done *pb.Compaction
-			s.plan.compact = func(_ *worker, t *pb.CompactionTask) bool {
+			s.overrides.compact = func(_ *worker, t *pb.CompactionTask) bool {
 				if s.current.Epoch <= t.Compaction.Snapshot {
 					return false
 				}
@@ -73,13 +73,13 @@ func stateScenarios() []scenario {
 				return true
 			}
 			s.until("a compaction scheduled before the last commit is done", func() bool { return done != nil })
-			s.sees("compactions folded")
+			s.sees("compactions applied")
 		}},
 		{"a tombstone's segment is split, compacted on one side, merged", 2, func(s *script) {
 			s.slow()
 			s.untilCommit("a segment has tombstones",
 				func() bool { return s.current != nil && len(s.tombstones(0, checkpoint.HashSpace)) > 0 })
-			s.plan.compact = func(_ *worker, t *pb.CompactionTask) bool { // run only compactions of the lower halves
+			s.overrides.compact = func(_ *worker, t *pb.CompactionTask) bool { // run only compactions of the lower halves
 				return slices.ContainsFunc(checkpoint.EvenPartitions(3),
 					func(p *pb.Partition) bool { return p.Lo == t.Compaction.Lo })
 			}
@@ -93,24 +93,24 @@ func stateScenarios() []scenario {
 						return s.current.Objects[r.Object].Key == seg.key && r.Offset == seg.offset && r.Lo > p.Lo
 					})
 				}))
-			s.plan.compact = nil
-			s.sees("compactions folded")
+			s.overrides.compact = nil
+			s.sees("compactions applied")
 		}},
 		{"compaction of tombstones above older rows", 2, func(s *script) {
 			s.slow()
 			var only *pb.CompactionTask
-			s.plan.compact = func(_ *worker, t *pb.CompactionTask) bool { return t == only }
+			s.overrides.compact = func(_ *worker, t *pb.CompactionTask) bool { return t == only }
 			s.untilCommit("tombstones above older rows are compacted", func() bool {
 				if t := s.aboveOlder(); t != nil {
 					only = t
 				}
-				return s.stats["compactions folded"] > 0
+				return s.stats["compactions applied"] > 0
 			})
 		}},
 		{"compaction ends after it was given up, and its output is deleted", 2, func(s *script) {
-			s.plan.rows = func(*worker) bool { return s.intn(30) == 0 }
+			s.overrides.rows = func(*worker) bool { return s.intn(30) == 0 }
 			var given *pb.CompactionTask
-			s.plan.compact = func(_ *worker, t *pb.CompactionTask) bool {
+			s.overrides.compact = func(_ *worker, t *pb.CompactionTask) bool {
 				if given == nil && t.Compaction.Inputs[0].Table == "all" {
 					given = t
 				}
@@ -129,9 +129,9 @@ func stateScenarios() []scenario {
 		{"one worker gets partitions with different watermarks", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			mark := func(k *worker) int64 { return least(k.g.own(s.current, 2)) }
+			mark := func(k *worker) int64 { return minWatermark(k.g.own(s.current, 2)) }
 			k := s.worker("a worker has rows to read before its watermark rises", func(k *worker) bool {
-				return mark(k) < least(stageParts(s.current, 1)) && slices.ContainsFunc(s.current.Exchanges,
+				return mark(k) < minWatermark(stageParts(s.current, 1)) && slices.ContainsFunc(s.current.Exchanges,
 					func(e *pb.Exchange) bool {
 						return e.Stage == 2 && slices.ContainsFunc(k.g.own(s.current, 2),
 							func(p *pb.Partition) bool { return !checkpoint.HasRead(p, e) })
@@ -140,11 +140,11 @@ func stateScenarios() []scenario {
 			k.frozen = forGood
 			s.until("all other partitions have higher watermarks", func() bool {
 				return !slices.ContainsFunc(stageParts(s.current, 2),
-					func(p *pb.Partition) bool { return p.Group != k.g.id && markOf(p) <= mark(k) })
+					func(p *pb.Partition) bool { return p.Group != k.g.id && watermarkOf(p) <= mark(k) })
 			})
 			k.crash()
 			s.worker("a worker has partitions with two watermarks", func(k *worker) bool {
-				return slices.ContainsFunc(k.g.parts[2], func(p *part) bool { return p.mark != k.g.parts[2][0].mark })
+				return slices.ContainsFunc(k.g.parts[2], func(p *partition) bool { return p.watermark != k.g.parts[2][0].watermark })
 			})
 			k.frozen = 0
 		}},
@@ -165,7 +165,7 @@ func stateScenarios() []scenario {
 				s.rescale(x.n, func() bool {
 					parts := stageParts(s.current, 2)
 					return slices.ContainsFunc(parts,
-						func(p *pb.Partition) bool { return markOf(p) != markOf(parts[0]) })
+						func(p *pb.Partition) bool { return watermarkOf(p) != watermarkOf(parts[0]) })
 				})
 			}},
 			scenario{x.name + " while the coordinator dies", 3, func(s *script) {
@@ -191,7 +191,7 @@ func (s *script) giveAllToOneGroup() {
 	defer func() { s.depth -= 99 }()
 	store := newStore(s.job)
 	old, version, err := store.Read(s.ctx())
-	s.must("the root is readable", err == nil)
+	s.must("the manifest is readable", err == nil)
 	manifest := checkpoint.TakeOver(old)
 	for _, split := range checkpoint.Splits(manifest) {
 		split.Group = 0

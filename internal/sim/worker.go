@@ -13,17 +13,17 @@ type worker struct {
 	j       *job
 	name    string
 	conn    *conn
-	g       *group       // the share of the job that it runs; nil: none
+	g       *group       // its assignment; nil if it has none
 	busy    bool         // waiting for a call to return
 	frozen  int          // step until which the process is frozen
-	leaving bool         // it has asked the coordinator to move its share to others
+	leaving bool         // it has asked to be drained
 	claims  bool         // it has claimed its group from a coordinator that has not answered yet
 	gone    bool         // the coordinator has stopped it; it starts again later
-	home    *coordinator // the only one that it connects to, since both are one process; nil: any
+	home    *coordinator // the coordinator in the same process, if any
 }
 
-// turn does one step.
-func (k *worker) turn() {
+// runStep does one step.
+func (k *worker) runStep() {
 	j := k.j
 	if k.busy || k.frozen > j.step || k.home != nil && (k.home.over() || k.home.frozen > j.step) {
 		return
@@ -40,10 +40,10 @@ func (k *worker) turn() {
 		return
 	case j.fault(400):
 		k.frozen = j.step + j.intn(24000/j.pace)
-		j.note("%s freezes", k.name)
+		j.tracef("%s freezes", k.name)
 		return
 	case k.gone:
-		if j.intn(20) == 0 || j.quiet {
+		if j.intn(20) == 0 || j.healed {
 			k.gone, k.leaving = false, false
 		}
 		return
@@ -51,26 +51,26 @@ func (k *worker) turn() {
 		if j.intn(2) == 0 {
 			k.connect()
 		} else if k.g != nil {
-			k.g.alone()
+			k.g.stepOffline()
 		}
 		return
 	case k.conn.broken, j.fault(300):
-		k.lost()
+		k.disconnect()
 		return
 	case len(k.conn.toWork) > 0 && j.intn(3) > 0:
 		m := k.conn.toWork[0]
 		k.conn.toWork = k.conn.toWork[1:]
 		k.handle(m)
 		return
-	case !j.quiet && !j.calm && !k.leaving && j.oneIn(600):
+	case !j.healed && !j.scripted && !k.leaving && j.oneIn(600):
 		k.leaving = true
 		j.stats["drains"]++
 		k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}})
 	}
 	if k.g != nil && k.claims {
-		k.g.alone()
+		k.g.stepOffline()
 	} else if k.g != nil {
-		k.g.turn()
+		k.g.runStep()
 	} else if j.intn(4) == 0 {
 		k.conn.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{}}}) // a heartbeat
 	}
@@ -79,14 +79,14 @@ func (k *worker) turn() {
 func (k *worker) crash() {
 	if k.g != nil {
 		k.j.stats["workers killed"]++
-		k.j.note("%s dies", k.name)
+		k.j.tracef("%s dies", k.name)
 	}
 	k.drop()
-	k.lost()
+	k.disconnect()
 }
 
-// lost closes the connection to the coordinator.
-func (k *worker) lost() {
+// disconnect closes the connection to the coordinator.
+func (k *worker) disconnect() {
 	if k.conn != nil {
 		k.conn.broken = true
 	}
@@ -99,7 +99,7 @@ func (k *worker) drop() { k.g = nil }
 func (k *worker) connect() {
 	j := k.j
 	if k.g != nil && k.g.snapshotting() && j.intn(4) > 0 {
-		k.g.alone() // usually it finishes the snapshot in progress first
+		k.g.stepOffline() // usually it finishes the snapshot in progress first
 		return
 	}
 	var up []*coordinator
@@ -117,7 +117,7 @@ func (k *worker) connect() {
 	}
 	manifest, err := checkpoint.DecodeManifest(b)
 	if err != nil {
-		j.fail("committed root: %v", err)
+		j.fail("committed manifest: %v", err)
 		return
 	}
 	if k.g != nil && k.g.manifest.Run != manifest.Run && !j.rules[NoRun] {
@@ -147,7 +147,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 		a := m.Assignment
 		k.claims = false
 		if !a.Resume {
-			if j.rules[GoesOn] && g != nil && g.id == a.Group && g.owns(a.Manifest) {
+			if j.rules[NoRestart] && g != nil && g.id == a.Group && g.owns(a.Manifest) {
 				g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
 				g.committed(a.Manifest)
 				return
@@ -163,14 +163,14 @@ func (k *worker) handle(m *pb.ToWorker) {
 			g.ledger = checkpoint.NewLedger(a.Manifest, g.id)
 		}
 		j.stats["groups that continue"]++
-		j.note("%s goes on with group %d", k.name, g.id)
-		g.hold = g.hold && j.rules[HoldsOn]
+		j.tracef("%s continues with group %d", k.name, g.id)
+		g.hold = g.hold && j.rules[StalePause]
 		g.committed(a.Manifest)
 	case *pb.ToWorker_Refused:
 		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return
 		}
-		if j.rules[GoesOn] {
+		if j.rules[NoRestart] {
 			g.ledger = checkpoint.NewLedger(m.Refused.Manifest, g.id)
 			g.committed(m.Refused.Manifest)
 			return
@@ -191,7 +191,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 		}
 	case *pb.ToWorker_Stop:
 		again := m.Stop.Reconnect
-		k.lost()
+		k.disconnect()
 		if !again {
 			k.drop()
 			k.gone = true
@@ -202,7 +202,7 @@ func (k *worker) handle(m *pb.ToWorker) {
 // begin starts a group from a manifest.
 func (k *worker) begin(manifest *pb.Manifest, id uint32) {
 	if checkpoint.GroupOf(manifest, id) == nil {
-		k.j.fail("the coordinator assigned a group that the root does not list")
+		k.j.fail("the coordinator assigned a group that the manifest does not list")
 		return
 	}
 	if k.g != nil && len(k.g.tasks)+len(k.g.results) > 0 && len(stageParts(manifest, 1)) != len(stageParts(k.g.manifest, 1)) {

@@ -41,24 +41,24 @@ func workerScenarios() []scenario {
 		}},
 		{"report duplicated", 3, func(s *script) {
 			s.shared()
-			s.reports(twice, anyReport)
+			s.reports(duplicated, anyReport)
 			s.sees("reports duplicated")
 			s.sees("refused: committed already")
 		}},
 		{"reports reordered", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
 			s.until("a later cut is committed before it", func() bool { return s.current.Epoch > r.Snapshot })
-			s.after(c.deliverDelayed, "folded below the epoch")
+			s.after(c.deliverDelayed, "applied below the epoch")
 		}},
 		{"report late by several roots", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
@@ -77,7 +77,7 @@ func workerScenarios() []scenario {
 		{"a report whose base was refused", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
@@ -90,12 +90,12 @@ func workerScenarios() []scenario {
 			s.slow()
 			s.shared()
 			var again delayedMessage
-			s.plan.report = func(c *coordinator, r *pb.Report) fate {
+			s.overrides.report = func(c *coordinator, r *pb.Report) delivery {
 				if again.msg == nil {
 					again = delayedMessage{coord.WorkerID("nobody"),
 						&pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}}}
 				}
-				return passes
+				return delivered
 			}
 			s.until("the next cut is committed", func() bool {
 				return again.msg != nil && checkpoint.GroupOf(s.current,
@@ -103,12 +103,12 @@ func workerScenarios() []scenario {
 			})
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.delayed = append(c.delayed, again)
-			s.sees("refused: another base cut")
+			s.sees("refused: another base snapshot")
 		}},
 		{"half of an in-memory shuffle refused", 2, func(s *script) {
 			s.slow()
 			s.workers[1].frozen = forGood
-			s.plan.holdLate = true
+			s.overrides.holdLate = true
 			s.reports(late, func(r *pb.Report) bool { return s.current.Epoch > 0 })
 			c := s.leads("a report of all stages is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			s.must("rows are sent in memory", len(s.current.Exchanges) == 0 && !checkpoint.Distributed(s.current))
@@ -153,7 +153,7 @@ func workerScenarios() []scenario {
 			a.frozen, b.frozen = 0, forGood
 			s.until("A owns the partition again, as committed by B", func() bool {
 				return a.g != nil && a.g.manifest.Epoch > stale.manifest.Epoch && slices.ContainsFunc(a.g.parts[1],
-					func(p *part) bool { return p.lo == lo })
+					func(p *partition) bool { return p.lo == lo })
 			})
 			b.frozen = 0
 		}},
@@ -183,14 +183,14 @@ func workerScenarios() []scenario {
 			s.shared()
 			k := s.workers[0]
 			k.frozen = forGood
-			for began := s.now; s.now.Sub(began) < 2*openFor; { // too short to be declared dead
+			for began := s.now; s.now.Sub(began) < 2*taskTimeout; { // too short to be declared dead
 				s.commits(1)
 			}
 			k.frozen = 0
 		}},
 		{"crash between commit and publish, twice", 3, func(s *script) {
 			s.shared()
-			s.plan.publish = func(*worker) bool { return false }
+			s.overrides.publish = func(*worker) bool { return false }
 			waits := func() *pb.Output {
 				i := slices.IndexFunc(s.current.Outputs, func(o *pb.Output) bool { return o.Closed })
 				if i < 0 {
@@ -211,15 +211,15 @@ func workerScenarios() []scenario {
 				k.crash()
 				s.until("groups start again", func() bool { return s.stats["groups started"] > started })
 			}
-			s.must("the output is not published yet", s.outside[name] == nil)
-			s.plan.publish = nil
-			s.until("the output is published", func() bool { return s.outside[name] != nil })
+			s.must("the output is not published yet", s.sinkFiles[name] == nil)
+			s.overrides.publish = nil
+			s.until("the output is published", func() bool { return s.sinkFiles[name] != nil })
 		}},
 		{"clock jumps of an hour", 3, func(s *script) {
 			s.shared()
 			s.worker("a cut is in progress", uploading)
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
-			c.ahead += time.Hour
+			c.skew += time.Hour
 			s.after(func() { c.m.Tick(c.now()); c.act() }, "worker is silent, its share goes to others")
 			s.now = s.now.Add(time.Hour)
 			s.sees("published")

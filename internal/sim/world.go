@@ -15,28 +15,28 @@ import (
 // world is the state of one simulated history.
 type world struct {
 	*choices
-	rules Rules
-	now   time.Time
-	step  int
-	quiet bool     // faults have ended; everything must now finish
-	pace  int      // maximum duration of a turn in milliseconds
-	mild  int      // divides the rate of faults; 1 is the roughest history
-	calm  bool     // no random faults: a scenario injects its own
-	depth int      // nesting of runOthers and startCoordinator
-	bad   string   // first violation of an invariant; empty: none
-	trace []string // log of events; nil: disabled
+	rules        Rules
+	now          time.Time
+	step         int
+	healed       bool     // faults have ended; everything must now finish
+	pace         int      // maximum duration of a step in milliseconds
+	faultDivisor int      // divides all fault probabilities
+	scripted     bool     // no random faults: a scenario injects its own
+	depth        int      // nesting of runOthers and startCoordinator
+	violation    string   // first violation of an invariant; empty: none
+	trace        []string // log of events; nil: disabled
 
-	bucket *mem.Bucket
-	late   []func()       // delayed requests that have not taken effect yet
-	storm  int            // step until which the bucket refuses all requests
-	jobs   []*job         // the job, and its clone if there is one
-	plan   plan           // decisions of a scenario
-	names  int            // number of names given out
-	stats  map[string]int // number of events by name
+	bucket      *mem.Bucket
+	late        []func()       // delayed requests that have not taken effect yet
+	outageUntil int            // step until which the bucket refuses all requests
+	jobs        []*job         // the job, and its clone if there is one
+	overrides   overrides      // decisions of a scenario
+	names       int            // number of names given out
+	stats       map[string]int // number of events by name
 
-	arrived     [allSplits]arrivals // by split
-	comings     *comings            // when splits appear and disappear; nil: the history is not live
-	invocations bool                // the history is one of Invocations
+	arrived       [allSplits]arrivals // by split
+	splitSchedule *splitSchedule      // when splits appear and disappear; nil: the history is not live
+	invocations   bool                // the history is one of Invocations
 }
 
 // Kind is a kind of random history.
@@ -46,19 +46,19 @@ type Kind uint8
 const (
 	Steady Kind = iota // the splits of the source are fixed
 	Live               // splits come and go
-	// Invocations are processes that run the whole job for a while, one after the other. Nothing keeps them from
-	// overlapping, and each commits its takeover together with its first checkpoint.
+	// Invocations are short-lived processes that each run the whole job. They may overlap, and each
+	// commits its takeover together with its first checkpoint.
 	Invocations
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 	w := &world{choices: c, rules: rules, now: time.Unix(1_000_000, 0), bucket: mem.New(), stats: map[string]int{}}
 	x := c.intn(4)
-	w.mild, w.pace = []int{1, 4, 12, 40}[x], []int{40, 20, 12, 12}[x]
+	w.faultDivisor, w.pace = []int{1, 4, 12, 40}[x], []int{40, 20, 12, 12}[x]
 	w.newArrivals()
 	switch kind {
 	case Live:
-		w.newComings()
+		w.newSplitSchedule()
 	case Invocations:
 		w.invocations = true
 	}
@@ -67,26 +67,25 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 }
 
 func (w *world) fail(format string, args ...any) {
-	if w.bad == "" {
-		w.bad = fmt.Sprintf(format, args...)
-		w.note("VIOLATION %s", w.bad)
+	if w.violation == "" {
+		w.violation = fmt.Sprintf(format, args...)
+		w.tracef("VIOLATION %s", w.violation)
 	}
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *world) tracef(format string, args ...any) {
 	if w.trace != nil {
 		w.trace = append(w.trace, fmt.Sprintf("%5d %s ", w.step, w.now.Format("15:04:05.000"))+fmt.Sprintf(format,
 			args...))
 	}
 }
 
-// fault returns true with probability 1/n, or less in a milder history. After the faults have
-// ended, it returns false.
-func (w *world) fault(n int) bool { return !w.quiet && !w.calm && w.oneIn(n*w.mild) }
+// fault reports whether to inject a fault whose base probability is 1/n.
+func (w *world) fault(n int) bool { return !w.healed && !w.scripted && w.oneIn(n*w.faultDivisor) }
 
 func (w *world) name() string { w.names++; return fmt.Sprintf("x%d", w.names) }
 
-// simClock is the clock of one process. While the process sleeps, others take turns.
+// simClock is a virtual clock. While a process sleeps, other actors run.
 type simClock struct {
 	clock.Clock
 	w *world
@@ -100,18 +99,18 @@ func (c simClock) Sleep(_ context.Context, d time.Duration) error {
 }
 func (c simClock) Random(int) string { return c.w.name() }
 
-// runOthers lets other actors take up to n turns while one is waiting for a call to return.
+// runOthers runs up to n steps of other actors while the caller is blocked.
 func (w *world) runOthers(n int) {
-	if w.depth > 2 || w.bad != "" {
+	if w.depth > 2 || w.violation != "" {
 		return
 	}
 	w.depth++
 	defer func() { w.depth-- }()
-	if len(w.late) > 0 && !w.plan.holdLate && w.intn(4) == 0 {
+	if len(w.late) > 0 && !w.overrides.holdLate && w.intn(4) == 0 {
 		w.applyLate()
 	}
 	for range w.intn(n + 1) {
-		w.turn()
+		w.runStep()
 	}
 }
 
@@ -122,55 +121,55 @@ func (w *world) applyLate() {
 	f()
 }
 
-// turn advances the clock and lets one actor do one step.
-func (w *world) turn() {
+// runStep advances the clock and lets one actor do one step.
+func (w *world) runStep() {
 	w.now = w.now.Add(time.Duration(w.intn(w.pace)) * time.Millisecond)
 	if w.fault(3000) {
 		w.now = w.now.Add(time.Hour)
-		w.note("all clocks jump forward by an hour")
+		w.tracef("all clocks jump forward by an hour")
 	}
 	if w.fault(2000) {
-		w.storm = w.step + w.intn(200)
-		w.note("the bucket starts to refuse all requests")
+		w.outageUntil = w.step + w.intn(200)
+		w.tracef("the bucket starts to refuse all requests")
 	}
 	j := w.jobs[0]
 	if len(w.jobs) > 1 {
 		j = w.jobs[w.intn(len(w.jobs))]
 	}
-	j.turn()
+	j.runStep()
 }
 
 // run simulates a history: the given number of steps with faults, and then all steps until the jobs
 // have finished.
 func (w *world) run(steps int) {
-	for w.step = 0; w.step < steps && w.bad == ""; w.step++ {
-		w.turn()
+	for w.step = 0; w.step < steps && w.violation == ""; w.step++ {
+		w.runStep()
 	}
 	w.end()
 }
 
 // end lets all jobs finish without faults, and checks the result.
 func (w *world) end() {
-	w.settle()
-	for n := 0; n < 20000 && w.bad == "" && !w.ended(); n++ {
+	w.heal()
+	for n := 0; n < 20000 && w.violation == "" && !w.ended(); n++ {
 		w.step++
-		w.turn()
+		w.runStep()
 	}
-	w.depth = 99 // no further turns while the checks read the bucket
+	w.depth = 99 // keep actors from running while the checks read the bucket
 	for _, j := range w.jobs {
-		if w.bad == "" && (j.current != nil || j == w.jobs[0]) {
+		if w.violation == "" && (j.current != nil || j == w.jobs[0]) {
 			j.final()
 		}
 	}
 }
 
-// settle ends all faults, and wakes up frozen processes.
-func (w *world) settle() {
-	w.quiet, w.fair, w.storm, w.plan = true, rand.New(rand.NewSource(1)), 0, plan{}
-	w.note("faults end")
+// heal ends all faults, and wakes up frozen processes.
+func (w *world) heal() {
+	w.healed, w.fair, w.outageUntil, w.overrides = true, rand.New(rand.NewSource(1)), 0, overrides{}
+	w.tracef("faults end")
 	for _, j := range w.jobs {
 		for _, c := range j.coords {
-			if c.frozen = 0; w.invocations && !c.over() { // the last invocation is a new one
+			if c.frozen = 0; w.invocations && !c.over() { // a new invocation must finish the job
 				c.die()
 			}
 		}
@@ -188,11 +187,11 @@ func (w *world) ctx() context.Context { return context.Background() }
 
 // Outcome is the result of a history.
 type Outcome struct {
-	Bad   string         // violation of an invariant; empty: none
-	Step  int            // last step
-	Made  []uint16       // choices, for Replay and Shrink
-	Stats map[string]int // number of events by name
-	Trace []string       // log of events, if enabled
+	Violation string         // violation of an invariant; empty: none
+	Step      int            // last step
+	Choices   []uint16       // choices, for Replay and Shrink
+	Stats     map[string]int // number of events by name
+	Trace     []string       // log of events, if enabled
 }
 
 // Seed runs the random history of a seed.
@@ -211,17 +210,16 @@ func history(c *choices, steps int, rules Rules, kind Kind, trace bool) Outcome 
 		w.trace = []string{}
 	}
 	w.run(steps)
-	return Outcome{w.bad, w.step, c.made, w.stats, w.trace}
+	return Outcome{w.violation, w.step, c.made, w.stats, w.trace}
 }
 
-// Shrink returns a shorter history that fails like that of made: its violation starts with the same
-// words as bad.
+// Shrink minimizes the choices in made, while preserving a violation with the same prefix as bad.
 func Shrink(made []uint16, steps int, rules Rules, kind Kind, bad string, attempts int) []uint16 {
 	how := bad[:min(len(bad), 12)]
 	return shrink(made, func(script []uint16) int {
 		o := Replay(script, steps, rules, kind, false)
-		if strings.HasPrefix(o.Bad, how) {
-			return max(1, len(o.Made))
+		if strings.HasPrefix(o.Violation, how) {
+			return max(1, len(o.Choices))
 		}
 		return 0
 	}, attempts)

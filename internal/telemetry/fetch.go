@@ -8,27 +8,13 @@ import (
 
 // RegisterFetch adds the metrics of a fetcher. It calls stats at each scrape.
 func (p *Process) RegisterFetch(stats func() fetch.Stats) {
-	p.registry.MustRegister(&fetchCollector{stats, p.labels})
+	p.registry.MustRegister(collector{p, func(g scrape) { g.fetch(stats()) }})
 }
 
-// fetchCollector computes metrics from a fetcher's Stats at each scrape.
-type fetchCollector struct {
-	stats  func() fetch.Stats
-	labels prometheus.Labels
-}
-
-// Describe implements prometheus.Collector. It describes nothing; Prometheus accepts the metrics at
-// the first scrape.
-func (*fetchCollector) Describe(chan<- *prometheus.Desc) {}
-
-// Collect implements prometheus.Collector.
-func (c *fetchCollector) Collect(out chan<- prometheus.Metric) {
-	s := c.stats()
+func (g scrape) fetch(s fetch.Stats) {
 	emit := func(kind prometheus.ValueType, name, help string, v int64) {
-		out <- prometheus.MustNewConstMetric(prometheus.NewDesc("sabot_fetch_"+name, help, nil, c.labels), kind,
-			float64(v))
+		g.emit(kind, "fetch_"+name, help, float64(v))
 	}
-	counter, gauge := prometheus.CounterValue, prometheus.GaugeValue
 	emit(counter, "gets_total", "Requests to the bucket for state.", s.Gets)
 	emit(counter, "failed_total", "Failed requests to the bucket for state.", s.Failed)
 	emit(counter, "fetched_bytes_total", "Bytes of state read from the bucket.", s.BytesFetched)

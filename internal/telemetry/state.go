@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 // State is a process's view of its job.
@@ -17,7 +16,7 @@ type State struct {
 	Manifest    *pb.Manifest  // newest committed manifest that the process knows; nil: none
 	Coordinator *Coordinator  // nil: this process does not lead the job
 	Worker      *Worker       // nil: the process runs no worker
-	Trouble     time.Duration // time for which the bucket has been failing; 0: it works
+	Trouble     time.Duration // duration of the current bucket outage, or 0
 }
 
 // Coordinator is the leader's view of all workers.
@@ -47,21 +46,22 @@ type Worker struct {
 // Flow counts the data that has passed a source or a sink.
 type Flow struct{ Rows, Bytes int64 }
 
-// jobCollector computes metrics from a State at each scrape.
-type jobCollector struct {
-	state  func() State
-	clock  clock.Clock
-	labels prometheus.Labels
+// collector computes metrics at scrape time.
+type collector struct {
+	process *Process
+	collect func(scrape)
 }
 
 // Describe implements prometheus.Collector. It describes nothing, because the set of metrics
 // depends on the State.
-func (*jobCollector) Describe(chan<- *prometheus.Desc) {}
+func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (c *jobCollector) Collect(out chan<- prometheus.Metric) {
-	g := scrape{c.labels, c.clock.Now(), out}
-	s := c.state()
+func (c collector) Collect(out chan<- prometheus.Metric) {
+	c.collect(scrape{c.process.labels, c.process.clock.Now(), out})
+}
+
+func (g scrape) state(s State) {
 	g.emit(gauge, "storage_trouble_seconds",
 		"Seconds for which calls to the bucket have been failing; 0 if they succeed.", s.Trouble.Seconds())
 	if s.Coordinator != nil {
@@ -111,7 +111,7 @@ func (g scrape) coordinator(s *Coordinator) {
 
 func (g scrape) lag(name, source string, l Lag) {
 	if l.Rows >= 0 {
-		g.emitFor("source", source, gauge, name+"_rows", "Unread rows of a source, as far as known.", float64(l.Rows))
+		g.emitFor("source", source, gauge, name+"_rows", "Unread rows of a source, if known.", float64(l.Rows))
 	}
 	if l.Bytes >= 0 {
 		g.emitFor("source", source, gauge, name+"_bytes", "Unread bytes of bounded input.", float64(l.Bytes))
@@ -136,9 +136,9 @@ func (g scrape) worker(s *Worker) {
 	}
 	for sink, f := range s.Out {
 		g.emitFor("sink", sink, counter, "worker_sink_rows_total",
-			"Rows that this worker has passed to a committed sink, including repeated ones.", float64(f.Rows))
+			"Rows that this worker has passed to a committed sink, including replayed rows.", float64(f.Rows))
 		g.emitFor("sink", sink, counter, "worker_sink_bytes_total",
-			"Bytes of the rows passed to a committed sink, including repeated ones.", float64(f.Bytes))
+			"Bytes of the rows passed to a committed sink, including replayed rows.", float64(f.Bytes))
 	}
 	if s.Load != nil {
 		g.load(s.Load)
@@ -152,30 +152,30 @@ func (g scrape) load(l *pb.Load) {
 		keyed               bool
 	}
 	stages := map[uint32]stage{}
-	low, ok := base.EndOfTime, false
+	watermark, ok := base.EndOfTime, false
 	for _, x := range l.Lanes {
 		s := stages[x.Stage]
 		stages[x.Stage] = stage{max(s.busy, x.Busy), max(s.blocked, x.Blocked), max(s.full, x.Full), x.Hi > 0}
 		if x.HasWatermark {
-			low, ok = min(low, base.Time(x.WatermarkUs)), true
+			watermark, ok = min(watermark, base.Time(x.WatermarkUs)), true
 		}
 	}
 	for id, s := range stages {
 		name := fmt.Sprint(id)
 		g.emitFor("stage", name, gauge, "worker_busy_ratio",
-			"Share of the last second for which the busiest lane of a stage was working.", s.busy)
+			"Fraction of the last second for which the busiest lane of a stage was working.", s.busy)
 		g.emitFor("stage", name, gauge, "worker_blocked_ratio",
-			"Share of the last second for which a lane of a stage was blocked by backpressure.", s.blocked)
+			"Fraction of the last second for which a lane of a stage was blocked by backpressure.", s.blocked)
 		if s.keyed {
 			g.emitFor("stage", name, gauge, "worker_queue_ratio",
 				"Fill level of a stage's fullest input queue, 0 to 1.", s.full)
 		}
 	}
-	if ok && low < base.EndOfTime {
+	if ok && watermark < base.EndOfTime {
 		g.emit(gauge, "worker_watermark_delay_seconds", "Delay of this worker's lowest watermark behind the clock.",
-			g.now.Sub(low.UTC()).Seconds())
+			g.now.Sub(watermark.UTC()).Seconds())
 	}
-	// A source's lag is the sum over its splits with a known lag. It is unknown if none is known.
+	// A source's lag combines all splits whose lag is known.
 	lags := map[string]Lag{}
 	for _, x := range l.Splits {
 		s, ok := lags[x.Source]
@@ -206,7 +206,7 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 		float64(sum.RowsLate))
 	g.emit(counter, "dead_letters_total", "Committed dead letters: rows and records that could not be processed.",
 		float64(sum.RowsDead))
-	g.emit(counter, "rows_lost_total", "Rows that no longer existed when they were to be read, as far as known.",
+	g.emit(counter, "rows_lost_total", "Rows deleted from a source before they were read, if known.",
 		float64(sum.RowsLost))
 	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(manifest.Epoch))
 	g.emit(gauge, "term", "Term of the coordinator.", float64(manifest.Term))
@@ -221,8 +221,8 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 	}
 	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
 		float64(unread))
-	if low, _ := checkpoint.SourceWatermark(manifest.Sources...); low != base.NoTime && low != base.EndOfTime {
+	if watermark, _ := checkpoint.SourceWatermark(manifest.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
-			g.now.Sub(low.UTC()).Seconds())
+			g.now.Sub(watermark.UTC()).Seconds())
 	}
 }

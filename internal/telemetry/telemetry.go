@@ -4,7 +4,7 @@
 //	/livez           200 as long as the process runs
 //	/readyz          200 if the process is ready for its role; otherwise 503 with the reason
 //	/debug/pprof/    Go's profiles, if enabled
-//	/                the page of the job, see package web
+//	/                the web UI; see package web
 //
 // Metrics about the job are computed from the process's State at each scrape. Others, such as
 // storage calls, are counted as they happen.
@@ -40,7 +40,6 @@ type Process struct {
 	seconds   *prometheus.HistogramVec
 	bytes     *prometheus.CounterVec
 	snapshots *prometheus.HistogramVec
-	state     func() State
 	ready     func() error
 	clock     clock.Clock
 	labels    prometheus.Labels // labels of all metrics
@@ -50,7 +49,7 @@ type Process struct {
 // and ready at each request for /readyz.
 func New(job string, c clock.Clock, state func() State, ready func() error) *Process {
 	labels := prometheus.Labels{"job_name": job}
-	p := &Process{registry: prometheus.NewRegistry(), state: state, ready: ready, clock: c, labels: labels}
+	p := &Process{registry: prometheus.NewRegistry(), ready: ready, clock: c, labels: labels}
 	p.ops = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "sabot_storage_operations_total",
 		Help: "Calls to the bucket.", ConstLabels: labels}, []string{"op", "outcome"})
 	p.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -69,7 +68,7 @@ func New(job string, c clock.Clock, state func() State, ready func() error) *Pro
 	}, []string{"phase"})
 	p.registry.MustRegister(p.ops, p.seconds, p.bytes, p.snapshots, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		&jobCollector{state: state, clock: c, labels: labels})
+		collector{p, func(g scrape) { g.state(state()) }})
 	// Create these series now, so that their rates are defined before the first failure.
 	for _, op := range metered.Ops {
 		p.ops.WithLabelValues(string(op), string(metered.OK))
@@ -89,7 +88,7 @@ func (p *Process) ObserveSnapshot(phase string, took time.Duration) {
 	p.snapshots.WithLabelValues(phase).Observe(took.Seconds())
 }
 
-// Handler serves all endpoints, and those in more, by pattern.
+// Handler serves the built-in endpoints, plus the handlers in more, keyed by ServeMux pattern.
 func (p *Process) Handler(withPprof bool, more map[string]http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	for pattern, h := range more {
@@ -113,9 +112,9 @@ func (p *Process) Handler(withPprof bool, more map[string]http.Handler) http.Han
 	return mux
 }
 
-// guarded requires the token, if one is set, for all paths except the health probes. Kubernetes
+// requireToken requires the token, if one is set, for all paths except the health probes. Kubernetes
 // sends no token with its probes, and they reveal nothing else about the job.
-func guarded(token secret.Token, h http.Handler) http.Handler {
+func requireToken(token secret.Token, h http.Handler) http.Handler {
 	if !token.Set() {
 		return h
 	}
@@ -132,7 +131,7 @@ func guarded(token secret.Token, h http.Handler) http.Handler {
 
 // Endpoints configures the endpoints of Serve besides the metrics and health probes.
 type Endpoints struct {
-	Token secret.Token            // clients must send it, if it is set, except to Page
+	Token secret.Token            // if set, required as a bearer token, except for probes and Page
 	Pprof bool                    // serve /debug/pprof
 	Extra map[string]http.Handler // by pattern
 	Page  http.Handler            // gets all other requests, and checks tokens itself
@@ -146,7 +145,7 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 		return "", nil, base.WithKind(base.Invalid, fmt.Errorf("listen for HTTP: %w", err))
 	}
 	mux := http.NewServeMux()
-	own := guarded(e.Token, p.Handler(e.Pprof, e.Extra))
+	own := requireToken(e.Token, p.Handler(e.Pprof, e.Extra))
 	for _, path := range []string{"/metrics", "/livez", "/readyz", "/debug/pprof/", "/v1/scaling"} {
 		mux.Handle(path, own)
 	}

@@ -168,7 +168,7 @@ func TestTokenOfHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := New("job", clock.Real(), func() State { return State{} }, func() error { return nil })
-	h := guarded(token, p.Handler(true, nil))
+	h := requireToken(token, p.Handler(true, nil))
 	for path, open := range map[string]bool{"/livez": true, "/readyz": true, "/metrics": false,
 		"/debug/pprof/": false} {
 		for header, right := range map[string]bool{"": false, "Bearer wrong": false,

@@ -18,13 +18,13 @@ type ActionReply struct {
 	Text string `json:"text"` // describes the effect
 }
 
-// act decodes the body of an action and passes it on to the coordinator of the job.
+// act decodes the JSON body of an action and calls do with the job's coordinator.
 func act[In any](s *Server, r *http.Request, do func(context.Context, Control, In) (string, error)) (any, error) {
 	var in In
 	body := json.NewDecoder(http.MaxBytesReader(nil, r.Body, 64<<10))
 	body.DisallowUnknownFields()
 	if err := body.Decode(&in); err != nil && !errors.Is(err, io.EOF) {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("the body of the request: %w", err))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("decode the request body: %w", err))
 	}
 	c := s.control(r.PathValue("job"))
 	if c == nil {
@@ -41,7 +41,7 @@ func act[In any](s *Server, r *http.Request, do func(context.Context, Control, I
 func (s *Server) savepoint(r *http.Request) (any, error) {
 	type in struct{ Name string }
 	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
-		name := s.nameOf(in.Name)
+		name := s.savepointName(in.Name)
 		_, err := c.Savepoint(ctx, &controlpb.SavepointRequest{Id: s.opt.Clock.Random(8), Name: name})
 		return fmt.Sprintf("The next checkpoint is kept as savepoint %s.", name), err
 	})
@@ -59,7 +59,8 @@ func (s *Server) drain(r *http.Request) (any, error) {
 	type in struct{ Worker string }
 	return act(s, r, func(ctx context.Context, c Control, in in) (string, error) {
 		_, err := c.Drain(ctx, &controlpb.DrainRequest{Worker: in.Worker})
-		return fmt.Sprintf("Worker %s takes a last checkpoint and leaves. The other workers take over its share.", in.Worker), err
+		return fmt.Sprintf("Worker %s takes a last checkpoint and leaves. "+
+			"The other workers take over its assignment.", in.Worker), err
 	})
 }
 
@@ -73,7 +74,7 @@ func (s *Server) stop(r *http.Request) (any, error) {
 		req := &controlpb.StopRequest{Drain: in.Drain}
 		text := "The job takes a last checkpoint and stops. It resumes from there when it is started again."
 		if in.Savepoint {
-			req.SavepointId, req.SavepointName = s.opt.Clock.Random(8), s.nameOf(in.Name)
+			req.SavepointId, req.SavepointName = s.opt.Clock.Random(8), s.savepointName(in.Name)
 			text = fmt.Sprintf("The job takes a last checkpoint, keeps it as savepoint %s, and stops. "+
 				"It resumes from there when it is started again.", req.SavepointName)
 		}
@@ -82,8 +83,8 @@ func (s *Server) stop(r *http.Request) (any, error) {
 	})
 }
 
-// nameOf returns the name of a new savepoint: the given one, or the current time.
-func (s *Server) nameOf(name string) string {
+// savepointName returns name, which defaults to the current time.
+func (s *Server) savepointName(name string) string {
 	if name != "" {
 		return name
 	}

@@ -2,8 +2,7 @@ package web
 
 import "embed"
 
-// assets holds the page: plain files, which the browser loads as they are. index.html is the page itself, and
-// refers to the others by the path /assets/.
+// assets holds the static files of the UI, which has no build step.
 //
 //go:embed assets
 var assets embed.FS

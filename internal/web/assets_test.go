@@ -41,11 +41,11 @@ func compress(w io.Writer, path string) error {
 		return err
 	}
 	defer file.Close()
-	packed := gzip.NewWriter(w)
-	if _, err := io.Copy(packed, file); err != nil {
+	gzipped := gzip.NewWriter(w)
+	if _, err := io.Copy(gzipped, file); err != nil {
 		return err
 	}
-	return packed.Close()
+	return gzipped.Close()
 }
 
 // counter counts the bytes that are written to it.

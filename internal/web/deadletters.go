@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	maxDeadFiles = 20       // newest files of dead letters that a reply considers
-	maxDeadBytes = 16 << 20 // of these files together
-	shownLetters = 5        // of each group
+	maxDeadFiles = 20       // files to read for one response
+	maxDeadBytes = 16 << 20 // limit on their total size
+	shownLetters = 5        // examples per group
 )
 
-// letter is a dead letter as workers write it.
+// letter is the stored JSON form of a dead letter.
 type letter struct {
 	Operator string          `json:"operator"`
 	Reason   string          `json:"reason"`
@@ -71,13 +71,14 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 		out.add(body, checkpoint.Instant(f.Modified.UnixMicro()))
 	}
 	if out.Total > 0 && len(files) == 0 {
-		out.Note = "The bucket has none: they are written with the next checkpoint, or go to the sink that the job has for them."
+		out.Note = "The bucket has no dead letters. They will be written at the next checkpoint, " +
+			"unless the job has a dead-letter sink."
 	}
 	slices.SortStableFunc(out.Groups, func(a, b DeadGroup) int { return b.Count - a.Count })
 	return out, nil
 }
 
-// deadFiles returns the newest files of dead letters of the job's run, the newest first.
+// deadFiles returns the run's most recent dead-letter files, newest first.
 func (s *Server) deadFiles(ctx context.Context, manifest *pb.Manifest) (files []objstore.Object, err error) {
 	for o, err := range s.opt.Bucket.List(ctx, checkpoint.NewPaths(manifest.Job).DeadOf(manifest.Run)) {
 		if err != nil {
@@ -89,7 +90,7 @@ func (s *Server) deadFiles(ctx context.Context, manifest *pb.Manifest) (files []
 	return files[:min(len(files), maxDeadFiles)], nil
 }
 
-// add adds the letters of a file, the newest of which are at its end.
+// add groups the dead letters of one file by operator and reason, newest first.
 func (d *DeadLetters) add(lines []byte, at string) {
 	all := slices.Collect(bytes.Lines(lines))
 	for _, line := range slices.Backward(all) {

@@ -1,17 +1,17 @@
-// Package web serves the page of a job, and the HTTP interface that it uses:
+// Package web serves the web UI and its HTTP API:
 //
-//	GET  /                                  the page
-//	GET  /v1/jobs                           Jobs: the jobs of the bucket
-//	GET  /v1/jobs/NAME                      Job: health, graph, the last hour, kept checkpoints
-//	GET  /v1/jobs/NAME/shares               Shares: splits and partitions
+//	GET  /                                  the UI
+//	GET  /v1/jobs                           Jobs: all jobs in the bucket
+//	GET  /v1/jobs/NAME                      Job: health, graph, history, retained checkpoints
+//	GET  /v1/jobs/NAME/shares               Assignments: splits and partitions
 //	GET  /v1/jobs/NAME/dead-letters         DeadLetters
 //	GET  /v1/jobs/NAME/state                Tables of keyed state
 //	GET  /v1/jobs/NAME/state/TABLE?key=K    Rows of a key; without a key, the first rows
 //	POST /v1/jobs/NAME/savepoint, /rescale, /drain and /stop
 //
-// A value of ?at= selects an earlier checkpoint. Everything but the load of workers comes from the bucket,
-// so it is there for jobs that no process runs, and for every checkpoint that the bucket keeps.
+// The parameter ?at= selects an earlier checkpoint. All data except worker load is in the bucket,
+// so it is also available for stopped jobs and retained checkpoints.
 //
-// Replies are JSON; errors are a Failure. Requests beyond the page itself need the token of the process as a
-// bearer token, if it has one, and actions need that of the coordinator.
+// Responses are JSON, and errors have the type Failure. API reads require the read token as a
+// bearer token or, if none is configured, a loopback client. Actions require the control token.
 package web

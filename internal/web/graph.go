@@ -12,14 +12,14 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// planOf returns the plan of a job. Coordinators leave it out of their replies, so it is read from the bucket
-// once.
-func (s *Server) planOf(ctx context.Context, j *reading) (*plan.Plan, error) {
+// planOf returns a job's plan. Status replies omit the plan, so it is read from the bucket and
+// cached.
+func (s *Server) planOf(ctx context.Context, j *jobSnapshot) (*plan.Plan, error) {
 	of := j.manifest.Run + " " + j.manifest.Fingerprint
 	s.mu.Lock()
 	known := s.plans[j.name]
 	s.mu.Unlock()
-	if known.of == of {
+	if known.key == of {
 		return known.plan, nil
 	}
 	text := j.manifest.Plan
@@ -36,14 +36,14 @@ func (s *Server) planOf(ctx context.Context, j *reading) (*plan.Plan, error) {
 	}
 	if !j.past {
 		s.mu.Lock()
-		s.plans[j.name] = planKey{of, p}
+		s.plans[j.name] = cachedPlan{of, p}
 		s.mu.Unlock()
 	}
 	return p, nil
 }
 
-// graphOf returns the operators of a job in the order of its plan, in which inputs come first.
-func graphOf(j *reading, p *plan.Plan) []Node {
+// graphOf returns a job's operators in topological order.
+func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 	described := map[string]*pb.Described{}
 	for _, d := range j.manifest.Described {
 		described[d.Name] = d
@@ -53,7 +53,7 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 	for name, c := range counts {
 		flows[name] = []int64{c.RowsIn, c.RowsOut}
 	}
-	pass(p, flows)
+	addPassThrough(p, flows)
 	sources := 0
 	for _, n := range p.Nodes {
 		if n.Source != nil {
@@ -85,12 +85,14 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 				x.StateBytes += sizes[t.Name].Bytes
 			}
 		}
+		// Load is measured per stage. A single source is charged the time that no operator accounts
+		// for.
 		if l, ok := loads[x.Stage]; ok {
 			x.Busy, x.Blocked, x.Queue, x.Watermark = &l.busy, &l.blocked, l.queue, l.watermark
 			if own, ok := l.own[n.Name]; ok {
 				x.Own = &own
 			} else if n.Source != nil && sources == 1 {
-				x.Own = l.rest() // reading and decoding
+				x.Own = l.unattributed() // reading and decoding
 			}
 		}
 		switch {
@@ -105,9 +107,9 @@ func graphOf(j *reading, p *plan.Plan) []Node {
 	return out
 }
 
-// pass adds the operators that count no rows, such as key-by: all rows of their inputs pass them. flows has the rows
-// into and out of the others.
-func pass(p *plan.Plan, flows map[string][]int64) {
+// addPassThrough fills in row counts for uninstrumented operators such as key-by. flows maps
+// operator names to input and output row counts.
+func addPassThrough(p *plan.Plan, flows map[string][]int64) {
 	for _, n := range p.Nodes {
 		if flows[n.Name] != nil {
 			continue
@@ -120,16 +122,16 @@ func pass(p *plan.Plan, flows map[string][]int64) {
 	}
 }
 
-// load is that of a stage's lanes, at all workers.
+// load summarizes the lanes of a stage across all workers.
 type load struct {
 	busy, blocked float64
 	queue         *float64           // nil: the stage has no queues
 	watermark     *string            // the lowest
-	own           map[string]float64 // by operator: its share of the busiest lane
+	own           map[string]float64 // each operator's fraction of the busiest lane's time
 }
 
-// rest returns the share of the busiest lane that no operator has taken.
-func (l load) rest() *float64 {
+// unattributed returns the busy fraction that no operator accounts for.
+func (l load) unattributed() *float64 {
 	rest := l.busy
 	for _, own := range l.own {
 		rest -= own
@@ -163,7 +165,7 @@ func loadsOf(s *status.Job) map[int]load {
 	return out
 }
 
-// lagOf returns the lag of a source, as far as its splits know theirs.
+// lagOf combines the known lags of a source's splits. A result is nil if no split reports it.
 func lagOf(s *status.Job, source string) (rows *int64, seconds *float64) {
 	for _, x := range s.Splits {
 		if x.Source != source {

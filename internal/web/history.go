@@ -54,7 +54,7 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(manifest.Operators)) {
 			s.Operators[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}
-		pass(p, s.Operators)
+		addPassThrough(p, s.Operators)
 		out = append(out, s)
 	}
 	return out

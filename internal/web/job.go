@@ -11,11 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/objstore/lease"
 )
 
-// recently is the age of a checkpoint up to which a job counts as running, if the bucket does not show it.
-const recently = time.Minute
+// recentCommit is how long after a commit a job is presumed running, if its lease is inconclusive.
+const recentCommit = time.Minute
 
-// stateOf returns the condition of a job.
-func (s *Server) stateOf(ctx context.Context, j *reading) State {
+func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
 	switch {
 	case j.past:
 		return Past
@@ -35,7 +34,7 @@ func (s *Server) stateOf(ctx context.Context, j *reading) State {
 		return Unknown
 	case l.Owner == "":
 		return Stopped
-	case l.Alive || age < recently:
+	case l.Alive || age < recentCommit:
 		return Running
 	}
 	return Unknown
@@ -70,14 +69,14 @@ func (s *Server) job(r *http.Request) (any, error) {
 		History:  historyOf(j.manifest, plan),
 		Pins:     pinsOf(j.manifest),
 	}
-	// The page asks for these apart, because there may be thousands.
+	// There may be thousands of splits and partitions, so they have their own endpoint.
 	short := *j.status
 	short.Splits, short.Partitions = nil, nil
 	out.Status = &short
 	return out, nil
 }
 
-func (s *Server) shares(r *http.Request) (any, error) {
+func (s *Server) assignments(r *http.Request) (any, error) {
 	j, err := s.read(r.Context(), r.PathValue("job"), r.FormValue("at"))
 	if err != nil {
 		return nil, err
@@ -111,7 +110,7 @@ func summaryOf(manifest *pb.Manifest) Summary {
 	return out
 }
 
-// countsOf returns the rows of each operator by name.
+// countsOf returns the row counts by operator name.
 func countsOf(manifest *pb.Manifest) map[string]*pb.OperatorCounts {
 	out := map[string]*pb.OperatorCounts{}
 	for _, o := range manifest.Operators {

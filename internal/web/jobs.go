@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// listEvery is how long a list of jobs is used. A new one lists every object of the bucket.
-const listEvery = 30 * time.Second
+// listTTL is how long job names are cached. A refresh lists every object in the bucket.
+const listTTL = 30 * time.Second
 
 // list returns the names of the jobs to show.
 func (s *Server) list(ctx context.Context) ([]string, error) {
@@ -25,7 +25,7 @@ func (s *Server) list(ctx context.Context) ([]string, error) {
 	s.names.mu.Lock()
 	defer s.names.mu.Unlock()
 	now := s.opt.Clock.Now()
-	if len(s.names.names) > 0 && now.Sub(s.names.at) < listEvery {
+	if len(s.names.names) > 0 && now.Sub(s.names.at) < listTTL {
 		return s.names.names, nil
 	}
 	names, err := checkpoint.ListJobs(ctx, s.opt.Bucket)
@@ -44,7 +44,7 @@ func (s *Server) jobs(r *http.Request) (any, error) {
 	for _, name := range names {
 		row := JobRow{Name: name, State: Unknown}
 		j, err := s.read(r.Context(), name, "")
-		if err != nil { // the others are still of interest
+		if err != nil { // one unreadable job must not hide the others
 			row.Error = err.Error()
 		} else {
 			row.State = s.stateOf(r.Context(), j)
@@ -70,25 +70,25 @@ func version() string {
 	return info.Main.Version
 }
 
-// reading is a job at one checkpoint.
-type reading struct {
+// jobSnapshot is a job as of one checkpoint.
+type jobSnapshot struct {
 	name     string
 	manifest *pb.Manifest
 	status   *status.Job
-	live     bool // the coordinator has answered
-	past     bool // an earlier checkpoint than the newest
+	live     bool // the data comes from the coordinator
+	past     bool // a specific checkpoint was requested
 }
 
-// read returns the present state of a job, from its coordinator if there is one, or that of an earlier
-// checkpoint.
-func (s *Server) read(ctx context.Context, job, at string) (*reading, error) {
+// read returns the job as of the checkpoint at. If at is empty, it returns the current state,
+// preferably from the coordinator.
+func (s *Server) read(ctx context.Context, job, at string) (*jobSnapshot, error) {
 	if at == "" {
 		if c := s.control(job); c != nil {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 			reply, err := c.Status(ctx, &controlpb.StatusRequest{})
 			cancel()
 			if err == nil {
-				return &reading{name: job, manifest: reply.Manifest, status: status.Of(reply), live: true}, nil
+				return &jobSnapshot{name: job, manifest: reply.Manifest, status: status.Of(reply), live: true}, nil
 			}
 		}
 	}
@@ -105,11 +105,11 @@ func (s *Server) read(ctx context.Context, job, at string) (*reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reading{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()), past: at != ""}, nil
+	return &jobSnapshot{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()), past: at != ""}, nil
 }
 
-// patience bounds how long a reply waits for the coordinator. After that, the bucket must do.
-const patience = 2 * time.Second
+// statusTimeout limits the wait for the coordinator before read falls back to the bucket.
+const statusTimeout = 2 * time.Second
 
 func (s *Server) control(job string) Control {
 	if s.opt.Control == nil {

@@ -9,11 +9,11 @@ import (
 // Jobs is the reply of GET /v1/jobs.
 type Jobs struct {
 	Bucket  string   `json:"bucket"`
-	Version string   `json:"version"` // of the program that serves the page
+	Version string   `json:"version"` // version of the server
 	Jobs    []JobRow `json:"jobs"`
 }
 
-// JobRow is a job in the list of a bucket.
+// JobRow is an entry in the job list.
 type JobRow struct {
 	Name        string `json:"name"`
 	State       State  `json:"state"`
@@ -24,13 +24,13 @@ type JobRow struct {
 	Error       string `json:"error,omitempty"` // why the job could not be read
 }
 
-// State is the condition of a job.
+// State summarizes a job's health.
 type State string
 
 // The states of a job.
 const (
 	Running  State = "running"  // it commits checkpoints, or waits for input
-	Slow     State = "slow"     // it makes progress, and something limits its speed
+	Slow     State = "slow"     // it makes progress, but has a bottleneck
 	Stuck    State = "stuck"    // a part of it makes no progress
 	Stopped  State = "stopped"  // no process runs it; it resumes when it is started again
 	Finished State = "finished" // its input has ended, and all output is published
@@ -42,8 +42,8 @@ const (
 // Job is the reply of GET /v1/jobs/NAME. With ?at=CHECKPOINT it describes an earlier checkpoint.
 type Job struct {
 	State State `json:"state"`
-	// Live is set if the process can ask the coordinator. Otherwise everything comes from the last
-	// checkpoint, and status has no workers.
+	// Live is true if the coordinator responded. Otherwise all data comes from the last checkpoint,
+	// and Status lists no workers.
 	Live     bool         `json:"live"`
 	Controls bool         `json:"controls"` // actions are possible with the control token
 	Now      string       `json:"now"`
@@ -59,9 +59,9 @@ type Summary struct {
 	StartedAt      string         `json:"started_at"`
 	CommittedAt    string         `json:"committed_at"`
 	FinishedAt     *string        `json:"finished_at"`
-	RowsPublished  int64          `json:"rows_published"` // rows that committed sinks have got
+	RowsPublished  int64          `json:"rows_published"` // rows passed to committed sinks
 	StateBytes     int64          `json:"state_bytes"`    // keyed state
-	StoredBytes    int64          `json:"stored_bytes"`   // also rows that are not published or read yet
+	StoredBytes    int64          `json:"stored_bytes"`   // includes unpublished outputs and unread exchanges
 	Objects        int            `json:"objects"`
 	Partitions     int            `json:"partitions"`
 	Splits         int            `json:"splits"`
@@ -76,33 +76,33 @@ type UnknownField struct {
 	Records int64  `json:"records"`
 }
 
-// Node is an operator of the job's graph. Shares of time are those of its stage, because the operators of
-// a stage run in the same lanes.
+// Node is an operator in the job graph. Load is reported per stage, because the operators of a
+// stage run in the same lanes.
 type Node struct {
 	Name       string   `json:"name"`
 	Kind       string   `json:"kind"` // source, filter, window, sink ...
 	Inputs     []string `json:"inputs"`
 	Stage      int      `json:"stage"`
 	Key        []string `json:"key"`     // columns by which its stage is partitioned
-	Columns    string   `json:"columns"` // of its output
-	Retention  []string `json:"keeps"`   // sentences about the state that it keeps
-	Location   string   `json:"place"`   // of a source or sink: where it reads or writes
+	Columns    string   `json:"columns"` // output schema
+	Retention  []string `json:"keeps"`   // human-readable descriptions of its state
+	Location   string   `json:"place"`   // where a source reads or a sink writes
 	RowsIn     int64    `json:"rows_in"`
 	RowsOut    int64    `json:"rows_out"`
 	RowsLate   int64    `json:"rows_late"`
 	RowsDead   int64    `json:"rows_dead"`
 	StateBytes int64    `json:"state_bytes"`
-	Tables     []string `json:"tables"`    // of its state, for /state/TABLE
+	Tables     []string `json:"tables"`    // state table names, for /state/TABLE
 	Busy       *float64 `json:"busy"`      // of the stage's busiest lane, 0 to 1; null: unknown
-	Own        *float64 `json:"own"`       // the part of it that this operator takes; null: unknown
-	Blocked    *float64 `json:"blocked"`   // share of the time for which it waited for the stage after it
-	Queue      *float64 `json:"queue"`     // fill of the fullest queue in front of the stage, 0 to 1
+	Own        *float64 `json:"own"`       // this operator's part of Busy; null: unknown
+	Blocked    *float64 `json:"blocked"`   // fraction of time under backpressure
+	Queue      *float64 `json:"queue"`     // fill level of the stage's fullest input queue, 0 to 1
 	Watermark  *string  `json:"watermark"` // RFC 3339; null: none yet
 	LagRows    *int64   `json:"lag_rows"`  // sources only
 	LagSeconds *float64 `json:"lag_seconds"`
 }
 
-// Sample sums up the checkpoints of some seconds. Rows are those since the previous sample.
+// Sample summarizes the checkpoints in an interval. Row counts are deltas.
 type Sample struct {
 	At          float64            `json:"at"`      // end of the interval, seconds since the Unix epoch
 	Seconds     float64            `json:"seconds"` // length of the interval
@@ -134,8 +134,7 @@ type Snapshot struct {
 	Bytes      int64   `json:"bytes"` // written
 }
 
-// Checkpoint is one that the bucket keeps: a savepoint, or one of those retained every few minutes. Its id
-// is a value for ?at=.
+// Checkpoint is a pinned checkpoint. Its ID is a valid value for ?at=.
 type Checkpoint struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"` // of a savepoint
@@ -154,9 +153,9 @@ type Assignments struct {
 // DeadLetters is the reply of GET /v1/jobs/NAME/dead-letters.
 type DeadLetters struct {
 	Total  int64       `json:"total"` // committed since the run began
-	Read   int         `json:"read"`  // of these, how many this reply considers: the newest ones
+	Read   int         `json:"read"`  // number of recent dead letters that Groups covers
 	Groups []DeadGroup `json:"groups"`
-	Note   string      `json:"note,omitempty"` // where they are, if not in the bucket
+	Note   string      `json:"note,omitempty"` // explains why the bucket has none
 }
 
 // DeadGroup has the dead letters of an operator with a common reason.
@@ -188,10 +187,10 @@ type Table struct {
 	Operator string   `json:"operator"`
 	Kind     string   `json:"kind"`
 	Key      []Column `json:"key"`    // one ?key= for each
-	Subkey   []Column `json:"more"`   // further ?key= that may follow: a map key, the end of a window
+	Subkey   []Column `json:"more"`   // optional extra ?key=, such as a map key or a window end
 	Values   []Column `json:"values"` // the remaining columns
 	Bytes    int64    `json:"bytes"`
-	Rows     int64    `json:"rows"` // puts and deletes of all segments, so at most that many
+	Rows     int64    `json:"rows"` // upper bound: puts and deletes in all segments
 }
 
 // Column is a column of a table.
@@ -200,14 +199,14 @@ type Column struct {
 	Type string `json:"type"`
 }
 
-// Rows is the reply of GET /v1/jobs/NAME/state/TABLE. With ?key= it has the rows of that key, and otherwise
-// ?limit= rows after the first ?skip=, in an order that stays the same for a checkpoint.
+// Rows is the reply of GET /v1/jobs/NAME/state/TABLE. ?key= selects one key. Otherwise ?limit= and
+// ?skip= page through the table, in an order that is stable within a checkpoint.
 type Rows struct {
 	Checkpoint uint64            `json:"checkpoint"`
 	Columns    []Column          `json:"columns"`
 	Rows       []json.RawMessage `json:"rows"` // an object for each row
-	// Strings replaces Rows if the request has ?format=text: a cell for each column, which ?key= accepts.
-	// Browsers round large integers in Rows.
+	// Strings replaces Rows for ?format=text, because browsers round large JSON integers. Each cell
+	// has the syntax that ?key= accepts.
 	Strings [][]string `json:"texts,omitempty"`
 	More    bool       `json:"more"` // the table has further rows
 }

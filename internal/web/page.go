@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// types has the content types of the page's files. Those of the standard library depend on the machine.
-var types = map[string]string{
+// contentTypes replaces package mime, whose table depends on the host.
+var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
@@ -20,14 +20,14 @@ var types = map[string]string{
 	".txt":  "text/plain; charset=utf-8",
 }
 
-// asset is a file of the page, ready to be sent.
+// asset is a static file with its compressed form and ETag.
 type asset struct {
-	plain, packed []byte
-	tag           string
+	plain, gzipped []byte
+	tag            string
 }
 
-// page serves the files of the page. Browsers ask each time whether theirs is current, so that a page never mixes
-// the files of two versions.
+// page serves the static files. Browsers must revalidate them on every load, so that they never mix
+// two versions.
 func page() http.Handler {
 	var cache sync.Map // by name
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -35,11 +35,11 @@ func page() http.Handler {
 		if name == "" {
 			name = "assets/index.html"
 		}
-		kind := types[path.Ext(name)]
+		kind := contentTypes[path.Ext(name)]
 		a, ok := cache.Load(name)
 		if !ok && kind != "" {
 			if body, err := assets.ReadFile(name); err == nil {
-				a, _ = cache.LoadOrStore(name, pack(body))
+				a, _ = cache.LoadOrStore(name, newAsset(body))
 				ok = true
 			}
 		}
@@ -51,13 +51,14 @@ func page() http.Handler {
 	})
 }
 
-// packs reports whether a client accepts compressed replies.
-func packs(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") }
+func acceptsGzip(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
+}
 
-func pack(body []byte) *asset {
+func newAsset(body []byte) *asset {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
-	_, _ = z.Write(body) // to memory
+	_, _ = z.Write(body) // writes to a buffer cannot fail
 	_ = z.Close()
 	return &asset{body, b.Bytes(), fmt.Sprintf(`"%x"`, sha256.Sum256(body))[:18] + `"`}
 }
@@ -73,9 +74,9 @@ func (a *asset) send(w http.ResponseWriter, r *http.Request, kind string) {
 		return
 	}
 	body := a.plain
-	if packs(r) {
+	if acceptsGzip(r) {
 		h.Set("Content-Encoding", "gzip")
-		body = a.packed
+		body = a.gzipped
 	}
-	_, _ = w.Write(body) // the client has gone
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }

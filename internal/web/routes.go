@@ -6,11 +6,11 @@ import (
 
 // New returns a server.
 func New(o Options) *Server {
-	s := &Server{opt: o, mux: http.NewServeMux(), views: map[string]*openView{}, plans: map[string]planKey{}}
+	s := &Server{opt: o, mux: http.NewServeMux(), views: map[string]*openView{}, plans: map[string]cachedPlan{}}
 	for pattern, reply := range map[string]func(*http.Request) (any, error){
 		"GET /v1/jobs":                     s.jobs,
 		"GET /v1/jobs/{job}":               s.job,
-		"GET /v1/jobs/{job}/shares":        s.shares,
+		"GET /v1/jobs/{job}/shares":        s.assignments,
 		"GET /v1/jobs/{job}/dead-letters":  s.deadLetters,
 		"GET /v1/jobs/{job}/state":         s.tables,
 		"GET /v1/jobs/{job}/state/{table}": s.rows,

@@ -33,29 +33,29 @@ type Control interface {
 // Options configure a Server.
 type Options struct {
 	Bucket objstore.Bucket
-	URL    string // of the bucket, for people
+	URL    string // the bucket's URL, for display
 	Job    string // the only job to show; empty: all jobs of the bucket
 	// Control returns the coordinator of a job, or nil if this process cannot reach it. It is called for each
 	// request, from any goroutine. May be nil.
 	Control func(job string) Control
-	// ReadToken is the token that replies need. Without one, only this machine gets replies.
+	// ReadToken authorizes reads. If it is unset, only loopback clients may read.
 	ReadToken secret.Token
-	// ControlToken is the token that actions need. Without one, there are none.
+	// ControlToken authorizes actions. If it is unset, actions are disabled.
 	ControlToken secret.Token
 	Clock        clock.Clock
 }
 
-// Server serves the page and its data. Close releases the state that it has read.
+// Server serves the UI and its API. The caller must call Close.
 type Server struct {
 	opt   Options
 	mux   *http.ServeMux
 	mu    sync.Mutex
 	views map[string]*openView
-	plans map[string]planKey
+	plans map[string]cachedPlan
 	names jobNames
 }
 
-// openView is the state of a job at its newest checkpoint.
+// openView is a cached view of a job's latest checkpoint.
 type openView struct {
 	mu   sync.Mutex
 	view *view.View
@@ -70,9 +70,9 @@ func (v *openView) close() {
 	}
 }
 
-// planKey is a plan with the fingerprint of the manifest that had it.
-type planKey struct {
-	of   string
+// cachedPlan is a decoded plan, keyed by run and fingerprint.
+type cachedPlan struct {
+	key  string
 	plan *plan.Plan
 }
 
@@ -93,7 +93,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// policy allows the page its own files, and nothing else.
+// policy is the Content Security Policy, which allows only same-origin resources.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"font-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
@@ -111,7 +111,7 @@ func (s *Server) Close() {
 func (s *Server) checked(reply func(*http.Request) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
-		err := s.allowed(r)
+		err := s.authorize(r)
 		if job := r.PathValue("job"); err == nil && job != "" {
 			if err = checkpoint.CheckName(job); err == nil && s.opt.Job != "" && job != s.opt.Job {
 				err = notFound("this process serves job %q only", s.opt.Job)
@@ -132,28 +132,28 @@ func (s *Server) checked(reply func(*http.Request) (any, error)) http.Handler {
 	})
 }
 
-// allowed checks whether a client may read, or act if the request changes something.
-func (s *Server) allowed(r *http.Request) error {
+// authorize checks the request's bearer token. Any method other than GET needs the control token.
+func (s *Server) authorize(r *http.Request) error {
 	headers := r.Header.Values("Authorization")
 	switch {
 	case r.Method != http.MethodGet && !s.opt.ControlToken.Set():
 		return forbidden("actions need a control token: start the process with $SABOT_TOKEN")
 	case r.Method != http.MethodGet && !s.opt.ControlToken.In(headers):
-		return errAct
+		return errControlToken
 	case r.Method != http.MethodGet, s.opt.ReadToken.In(headers), s.opt.ControlToken.In(headers):
 		return nil
 	case s.opt.ReadToken.Set():
 		return errToken
-	case !local(r):
+	case !isLoopback(r):
 		return forbidden("without a token, the page can only be read on the machine of the process, at 127.0.0.1 or " +
-			"localhost: for others, start the process with --http-token-file or $SABOT_HTTP_TOKEN")
+			"localhost: for remote access, start the process with --http-token-file or $SABOT_HTTP_TOKEN")
 	}
 	return nil
 }
 
-// local reports whether a request comes from this machine and was meant for it. The second part keeps the pages
-// of other sites out, whose names may lead to this machine.
-func local(r *http.Request) bool {
+// isLoopback reports whether both the peer address and the Host header are loopback. Checking the
+// header prevents DNS rebinding.
+func isLoopback(r *http.Request) bool {
 	from, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil || !net.ParseIP(from).IsLoopback() {
 		return false
@@ -166,10 +166,11 @@ func local(r *http.Request) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// send sends a reply as JSON. An error means that the client has gone.
+// send writes a JSON response. It ignores write errors, which mean that the client has
+// disconnected.
 func send(w http.ResponseWriter, r *http.Request, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
-	if !packs(r) {
+	if !acceptsGzip(r) {
 		w.WriteHeader(code)
 		_ = json.NewEncoder(w).Encode(body)
 		return
@@ -192,7 +193,8 @@ func (f *failure) Error() string { return f.text }
 var (
 	errToken = &failure{http.StatusUnauthorized,
 		"send the token of --http-token-file or $SABOT_HTTP_TOKEN in the header Authorization: Bearer TOKEN"}
-	errAct = &failure{http.StatusUnauthorized, "the control token is missing or wrong: it is that of --token-file or $SABOT_TOKEN"}
+	errControlToken = &failure{http.StatusUnauthorized,
+		"the control token is missing or wrong: use the token from --token-file or $SABOT_TOKEN"}
 )
 
 func forbidden(text string) error { return &failure{http.StatusForbidden, text} }

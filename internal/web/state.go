@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// fresh is how long a view is used before it moves to the newest checkpoint. A reader thus costs one small
-	// request to the bucket a second, however many keys it looks up.
-	fresh        = time.Second
+	// viewTTL is how long a view is used before it is refreshed. It limits manifest reads to one
+	// per second, regardless of the request rate.
+	viewTTL      = time.Second
 	defaultLimit = 100
 	maxLimit     = 10_000
 )
 
-// view returns a view of the newest checkpoint of a job, or of the one named at.
+// view returns a view of the checkpoint at, or of the latest checkpoint if at is empty.
 func (s *Server) view(ctx context.Context, job, at string) (*view.View, error) {
 	s.mu.Lock()
 	v := s.views[job]
@@ -38,7 +38,7 @@ func (s *Server) view(ctx context.Context, job, at string) (*view.View, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := s.opt.Clock.Now()
-	if v.view == nil || now.Sub(v.at) >= fresh {
+	if v.view == nil || now.Sub(v.at) >= viewTTL {
 		var err error
 		if v.view == nil {
 			v.view, err = view.Open(context.WithoutCancel(ctx), s.opt.Bucket, job, view.Follow())
@@ -87,11 +87,11 @@ func columnsOf(fields []arrow.Field) []Column {
 }
 
 func (s *Server) rows(r *http.Request) (any, error) {
-	limit, err := number(r, "limit", defaultLimit, 1, maxLimit)
+	limit, err := intParam(r, "limit", defaultLimit, 1, maxLimit)
 	if err != nil {
 		return nil, err
 	}
-	skip, err := number(r, "skip", 0, 0, math.MaxInt64)
+	skip, err := intParam(r, "skip", 0, 0, math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +121,7 @@ func (s *Server) rows(r *http.Request) (any, error) {
 		}
 		return out, out.add(view.RecordOf(rows), text)
 	}
+	// Without a key, scan the table. Reading past the limit shows whether there is another page.
 	for rec, err := range v.Batches(ctx, name) {
 		if err != nil {
 			return nil, err
@@ -144,8 +145,8 @@ func (s *Server) rows(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// number returns a parameter of a request.
-func number(r *http.Request, name string, otherwise, least, most int64) (int64, error) {
+// intParam parses an optional integer parameter and checks its range.
+func intParam(r *http.Request, name string, otherwise, least, most int64) (int64, error) {
 	text := r.FormValue(name)
 	if text == "" {
 		return otherwise, nil
@@ -157,13 +158,13 @@ func number(r *http.Request, name string, otherwise, least, most int64) (int64, 
 	return n, nil
 }
 
-// add adds rows of a table.
-func (r *Rows) add(rec arrow.RecordBatch, raw bool) error {
+// add appends the rows of rec, as strings or as JSON objects.
+func (r *Rows) add(rec arrow.RecordBatch, asStrings bool) error {
 	rec, err := view.ReadableRows(rec)
 	if err != nil {
 		return err
 	}
-	if raw {
+	if asStrings {
 		for i := range int(rec.NumRows()) {
 			row := make([]string, rec.NumCols())
 			for c := range row {

@@ -137,7 +137,7 @@ func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Man
 		if err != nil {
 			return err
 		}
-		copied, err := readable(ctx, t.Store, pin)
+		copied, err := readPinned(ctx, t.Store, pin)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-// Package status describes a running job for people and scripts, as sabot status and the web page show it.
+// Package status defines the job status that sabot status and the web UI display.
 package status
 
 // Job is the status of a job. Durations are in seconds, and unknown numbers are null.
@@ -16,7 +16,7 @@ type Job struct {
 	Watermark      *string     `json:"watermark"`
 	Ended          bool        `json:"ended"`
 	ExchangeBytes  int64       `json:"bytes_between_workers"`
-	Moving         bool        `json:"moving"` // shares are being reassigned
+	Moving         bool        `json:"moving"` // splits and partitions are being reassigned
 	Stuck          []string    `json:"stuck"`
 	Slow           []string    `json:"slow"`
 	Warnings       []string    `json:"warnings,omitempty"` // about input files
@@ -63,7 +63,7 @@ type Lane struct {
 	Throttled float64 `json:"throttled"`
 	Queue     float64 `json:"queue"`
 	Watermark *string `json:"watermark"`
-	// Operators has the share of the lane's time that each operator takes, without those behind it.
+	// Operators is each operator's fraction of the lane's time, excluding downstream operators.
 	Operators map[string]float64 `json:"operators,omitempty"`
 }
 
@@ -82,7 +82,7 @@ type Split struct {
 	Stalled   float64  `json:"still_seconds"` // time since its rows or watermark last changed
 }
 
-// Partition describes neighbouring partitions of a stage.
+// Partition describes a range of adjacent partitions in a stage.
 type Partition struct {
 	Stage      uint32  `json:"stage"`
 	Partition  int     `json:"partition"`  // number of the first partition

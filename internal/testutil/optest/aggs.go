@@ -15,7 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TestFilter is a condition as an expression and in Go. A row for which it fails is a dead letter.
+// TestFilter is a predicate, both as an expression and as Go code for the model. A row on which
+// evaluation fails becomes a dead letter.
 type TestFilter struct {
 	Expr  *plan.Expr
 	Holds func(r Row) (yes, fails bool)
@@ -74,7 +75,7 @@ func WindowInput(key arrow.DataType) *arrow.Schema {
 // xorAcc is the accumulator of xorAgg.
 type xorAcc struct{ N, Xor int64 }
 
-// xorAgg returns a user-defined aggregate whose values can be taken back.
+// xorAgg returns a user-defined aggregate that supports retractions and merging.
 func xorAgg(column string) sabot.Agg {
 	return sabot.Custom(column, sabot.Aggregator[int64, xorAcc, int64]{
 		Add:    func(a xorAcc, v int64) xorAcc { return xorAcc{a.N + 1, a.Xor ^ v} },
@@ -172,5 +173,5 @@ func (w *RowGenerator) Rows() []Row {
 
 var (
 	TimestampType = &arrow.TimestampType{Unit: arrow.Microsecond}
-	moneyType     = &arrow.Decimal128Type{Precision: 38, Scale: 2} // as the sum of a decimal
+	moneyType     = &arrow.Decimal128Type{Precision: 38, Scale: 2} // also the type of its sum
 )

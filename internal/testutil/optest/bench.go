@@ -25,7 +25,7 @@ func (d *Discard) Emit(b *batch.Batch) error {
 
 func (d *Discard) Late(b *batch.Batch) error { return d.Emit(b) }
 
-func (d *Discard) Dead(*batch.Batch, int, string) error { panic("a row was given up") }
+func (d *Discard) Dead(*batch.Batch, int, string) error { panic("unexpected dead letter") }
 
 func (d *Discard) DeadKey([]byte, base.Time, string) error { panic("unexpected dead timer") }
 
@@ -33,11 +33,12 @@ func (d *Discard) CountLate(int64) {}
 
 func (d *Discard) Dropped(int) {}
 
+// PerRow reports the benchmark's time per input row.
 func PerRow(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/BenchRows, "ns/row")
 }
 
-// BenchInput is rows of a key, an integer and a time, both as batches and as slices for a plain
+// BenchInput holds rows with a key, an integer and a time, as batches and as slices for a baseline
 // loop.
 type BenchInput struct {
 	Feed    *Feed
@@ -71,7 +72,7 @@ func (in *BenchInput) Watermark(k int) base.Time {
 	return base.Time(int64(k+1)*BenchBatch*in.span/BenchRows - in.jitter.Microseconds())
 }
 
-// NewBenchInput returns rows over some seconds, each up to jitter out of order.
+// NewBenchInput returns rows spread evenly over span, each up to jitter out of order.
 func NewBenchInput(b *testing.B, keyType arrow.DataType, keys int, span, jitter time.Duration) *BenchInput {
 	r := rand.New(rand.NewPCG(1, 9))
 	schema := arrow.NewSchema([]arrow.Field{{Name: "key", Type: keyType, Nullable: true},

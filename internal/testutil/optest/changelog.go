@@ -22,13 +22,13 @@ var ChangeSchema = arrow.NewSchema([]arrow.Field{
 	{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true},
 }, nil)
 
-// Changelog makes random changes: it inserts rows, and retracts some of those that are present.
+// Changelog generates random inserts, and retractions of previously inserted rows.
 type Changelog struct {
 	R       *rand.Rand
 	Present []Row
 	Keys    int
-	Times   int64 // the number of different event times
-	Since   int64 // the first one
+	Times   int64 // number of distinct event times
+	Since   int64 // earliest event time
 	Appends bool  // nothing is retracted
 	Dated   bool  // the key is the event time
 }
@@ -55,7 +55,7 @@ func (c *Changelog) Next() (row Row, sign int8) {
 	return row, 1
 }
 
-// Batch returns up to n changes as a batch, in which some other rows are not selected.
+// Batch returns up to n changes, interleaved with deselected rows.
 func (c *Changelog) Batch(f *Feed, n int, timed bool) *batch.Batch {
 	var rows []Row
 	var signs []int8
@@ -84,7 +84,7 @@ func (c *Changelog) Batch(f *Feed, n int, timed bool) *batch.Batch {
 	return b
 }
 
-// Tally is a Collector that adds up signed rows. Its keys are rows as text.
+// Tally is a Collector that consolidates a changelog into a multiset of formatted rows.
 type Tally struct {
 	Recorder
 	Timed bool
@@ -123,7 +123,7 @@ func (y *Tally) Emit(b *batch.Batch) error {
 	})
 }
 
-// Text returns the rows that are present, with their numbers.
+// Text returns the current rows with their multiplicities, sorted.
 func (y *Tally) Text() (out []string) {
 	for row, n := range y.Rows {
 		out = append(out, fmt.Sprint(row, " x", n))
@@ -136,7 +136,7 @@ func NewTally(t testing.TB, timed bool) *Tally {
 	return &Tally{Recorder: Recorder{T: t}, Timed: timed, Rows: map[string]int{}}
 }
 
-// TallyOf returns the number of each row of a list.
+// TallyOf returns the multiset of rows.
 func TallyOf(t testing.TB, rows []Row, timed bool) *Tally {
 	y := NewTally(t, timed)
 	for _, r := range rows {

@@ -30,14 +30,14 @@ type Disk struct {
 	version   int                         // increases with each change of refs
 	Watermark base.Time
 	Store     *objstate.Store
-	cut       uint64 // last frozen snapshot
+	snapshot  uint64 // last frozen snapshot
 	done      uint64 // last committed snapshot
 
-	folder  bool             // objects are opened, as in a folder; alternates between stores
+	folder  bool             // use the file driver's read path; alternates between restarts
 	Clock   func() time.Time // processing time; nil if nothing depends on it
 	Memory  *objstate.Memory // nil without a limit
 	Bounded bool             // there has been a limit at some time
-	other   *objstate.Store  // of another lane, which uses some of the memory; may be nil
+	other   *objstate.Store  // simulates another lane's memory use; may be nil
 	stats   objstate.Stats   // of earlier stores
 }
 
@@ -108,12 +108,12 @@ func (d *Disk) write(seg []byte) string {
 
 // Freeze freezes the store at a barrier. The returned function encodes and commits the snapshot; it may
 // be called later.
-func (d *Disk) Freeze(low base.Time) (commit func()) {
-	d.cut++
-	cut, f := d.cut, d.Store.Freeze(low, d.cut)
+func (d *Disk) Freeze(watermark base.Time) (commit func()) {
+	d.snapshot++
+	snapshot, f := d.snapshot, d.Store.Freeze(watermark, d.snapshot)
 	return func() {
 		d.t.Helper()
-		d.done = cut
+		d.done = snapshot
 		d.version++
 		if err := f.Encode(func(seg []byte, m objstate.Meta) error {
 			name := d.write(seg)
@@ -132,12 +132,12 @@ func (d *Disk) Freeze(low base.Time) (commit func()) {
 				p[x.Table] = slices.DeleteFunc(p[x.Table], func(r objstate.Ref) bool { return r.Period.Hi <= x.Before })
 			}
 		}
-		d.Watermark = low
+		d.Watermark = watermark
 	}
 }
 
-// compact merges a random run of references of one table and period in one partition, as if a
-// coordinator had scheduled the merge and folded its result.
+// compact merges a random run of references from one table, period and partition, as a committed
+// compaction would.
 func (d *Disk) compact(r *rand.Rand) {
 	p := d.Refs[r.IntN(len(d.Refs))]
 	tables := slices.Sorted(maps.Keys(p))
@@ -159,7 +159,7 @@ func (d *Disk) compact(r *rand.Rand) {
 	from := r.IntN(len(at))
 	run := at[from : from+1+r.IntN(len(at)-from)]
 	var in []objstate.Ref
-	clip := refs[run[0]].Bounds
+	bounds := refs[run[0]].Bounds
 	for k, i := range run {
 		if k > 0 && slices.ContainsFunc(refs[run[0]+1:i], func(x objstate.Ref) bool {
 			return x.Period != period && overlaps([]objstate.Ref{x}, refs[i], refs[i].Bounds)
@@ -168,9 +168,9 @@ func (d *Disk) compact(r *rand.Rand) {
 			break
 		}
 		in = append(in, refs[i])
-		clip = rowkey.Range{Lo: min(clip.Lo, refs[i].Bounds.Lo), Hi: max(clip.Hi, refs[i].Bounds.Hi)}
+		bounds = rowkey.Range{Lo: min(bounds.Lo, refs[i].Bounds.Lo), Hi: max(bounds.Hi, refs[i].Bounds.Hi)}
 	}
-	bottom := !overlaps(refs[:run[0]], in[0], clip)
+	bottom := !overlaps(refs[:run[0]], in[0], bounds)
 	m := objstate.Compaction{Inputs: in, Bottom: bottom, Clocks: objstate.Clocks{Event: d.Watermark, Wall: base.NoTime}}
 	if d.Clock != nil {
 		m.Clocks.Wall = base.TimeOf(d.Clock())
@@ -189,11 +189,12 @@ func (d *Disk) compact(r *rand.Rand) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
+	// The output takes the position of the oldest input, so that it cannot hide newer rows.
 	var out []objstate.Ref
 	for i, x := range refs {
 		if i == run[0] && info.Rows > 0 {
 			out = append(out, objstate.Ref{Object: d.write(seg), Length: int64(len(seg)), CRC: info.CRC, Period: period,
-				Bounds: clip, Rows: int64(info.Rows)})
+				Bounds: bounds, Rows: int64(info.Rows)})
 		}
 		if !slices.Contains(run, i) {
 			out = append(out, x)
@@ -212,9 +213,8 @@ func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
 	})
 }
 
-// repartition divides the lane's hash space into new partitions. It copies no state: each partition
-// gets the references that overlap it, clipped to its range. The operator must be opened again
-// afterwards.
+// repartition divides the hash space into n partitions by narrowing the bounds of references. The
+// operator must be reopened afterwards.
 func (d *Disk) repartition(n int) {
 	parts := rowkey.Even(n)
 	refs := make([]map[string][]objstate.Ref, n)
@@ -224,7 +224,7 @@ func (d *Disk) repartition(n int) {
 			for table, all := range from {
 				for _, r := range all {
 					if r.Bounds = r.Bounds.Intersect(to); !r.Bounds.Empty() {
-						refs[i][table] = joined(refs[i][table], r)
+						refs[i][table] = appendRef(refs[i][table], r)
 					}
 				}
 			}
@@ -234,9 +234,9 @@ func (d *Disk) repartition(n int) {
 	d.version++
 }
 
-// joined appends a reference. If the reference continues the clip of an existing one to the same
-// bytes, and nothing newer follows that, joined widens the clip instead.
-func joined(refs []objstate.Ref, r objstate.Ref) []objstate.Ref {
+// appendRef appends r, or coalesces it with an adjacent reference to the same segment if no newer
+// reference overlaps r.
+func appendRef(refs []objstate.Ref, r objstate.Ref) []objstate.Ref {
 	for i, l := range refs {
 		if l.Object == r.Object && l.Offset == r.Offset && l.Bounds.Hi == r.Bounds.Lo && !overlaps(refs[i+1:], r, r.Bounds) {
 			refs[i].Bounds.Hi = r.Bounds.Hi
@@ -259,9 +259,9 @@ func (d *Disk) save() (restore func()) {
 		}
 		return out
 	}
-	parts, refs, low := d.parts, clone(d.Refs), d.Watermark
+	parts, refs, watermark := d.parts, clone(d.Refs), d.Watermark
 	return func() {
-		d.parts, d.Refs, d.Watermark, d.done = parts, clone(refs), low, d.cut // snapshot numbers never go back
+		d.parts, d.Refs, d.Watermark, d.done = parts, clone(refs), watermark, d.snapshot // snapshot numbers never go back
 		d.version++
 	}
 }
@@ -273,8 +273,8 @@ func (d *Disk) Bound(limit int64) {
 	}
 }
 
-// press sets how much of the memory another lane uses, by a text that is never committed.
-func (d *Disk) press(bytes int64) {
+// setPressure makes another lane hold the given number of bytes in uncommitted state.
+func (d *Disk) setPressure(bytes int64) {
 	if d.Memory == nil {
 		return
 	}

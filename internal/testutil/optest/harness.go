@@ -68,7 +68,7 @@ func (f *Feed) Batch(rows []Row, sel []int32) *batch.Batch {
 	var out *batch.Batch
 	out = batch.New(f.Schema, b.Build(), len(rows), func() {
 		f.Open--
-		// The memory of batches is used again. An operator that still refers to it must fail.
+		// Poison the released memory, so that a use after release fails the test.
 		rand.Shuffle(len(out.Hashes), func(i, j int) { out.Hashes[i], out.Hashes[j] = out.Hashes[j], out.Hashes[i] })
 		clear(out.Keys.Bytes)
 		clear(out.Times)
@@ -83,7 +83,7 @@ func (f *Feed) Batch(rows []Row, sel []int32) *batch.Batch {
 	return out
 }
 
-// RandomSelection returns a random selection of n rows; in half of all cases nil, which selects all.
+// RandomSelection returns a random subset of n rows, or nil (all rows) with probability 1/2.
 func RandomSelection(r *rand.Rand, n int) []int32 {
 	if r.IntN(2) == 0 {
 		return nil
@@ -239,7 +239,7 @@ func Lines(rows []Row, sorted bool) []string {
 	return out
 }
 
-// Same fails the test if two lists of text differ.
+// Same fails the test if got and want differ.
 func Same(t testing.TB, what string, got, want []string) {
 	t.Helper()
 	if len(got) == 0 && len(want) == 0 {

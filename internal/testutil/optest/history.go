@@ -15,7 +15,7 @@ var (
 	oneSeed   = flag.Int64("operators.seed", -1, "run only the history with this seed; negative runs many")
 )
 
-// Seeds returns the seeds for a test; n is their number unless flags say otherwise.
+// Seeds returns a test's seeds: full by default, a tenth with -short, or as set by flags.
 func Seeds(full int) iter.Seq[uint64] {
 	n := uint64(full)
 	switch {
@@ -39,14 +39,14 @@ func Seeds(full int) iter.Seq[uint64] {
 
 // Rig is an operator together with its model.
 type Rig interface {
-	Open()                       // creates the operator from the committed state
-	Mark() (back func())         // back restores the model to its state at mark
-	Step(name string)            // runs a random step on both and compares the results
-	CurrentWatermark() base.Time // watermark
+	Open()               // creates the operator from the committed state
+	Mark() (back func()) // back restores the model to its state at mark
+	Step(name string)    // runs a random step on both and compares the results
+	CurrentWatermark() base.Time
 }
 
-// history runs a rig through everything that can happen between its steps: snapshots, which may be
-// committed late, restarts, compactions, repartitioning, savepoints and lack of memory.
+// history interleaves a Rig's steps with snapshots, delayed commits, restarts, compactions,
+// repartitioning, savepoints and memory pressure.
 type history struct {
 	Rig
 	r         *rand.Rand
@@ -66,8 +66,8 @@ func NewHistory(r *rand.Rand, d *Disk, rig Rig) *history {
 	return h
 }
 
-// limits are memory limits: too small for anything, enough to read a period whole but no
-// table, and larger ones.
+// limits are the memory limits to test: none, too small for anything, enough for a period but not
+// for a table, and two larger sizes.
 var limits = []int64{0, 1, 64 << 10, 1 << 20, 8 << 20}
 
 func (h *history) limit() {
@@ -109,7 +109,7 @@ func (h *history) event(name string) {
 			h.restart(back)
 		}
 	case x < 15 && h.disk.Memory != nil:
-		h.disk.press(h.disk.Memory.Limit() * h.r.Int64N(4) / 2)
+		h.disk.setPressure(h.disk.Memory.Limit() * h.r.Int64N(4) / 2)
 	default:
 		h.Step(name)
 	}
@@ -122,7 +122,7 @@ func (h *history) Commit() {
 	}
 }
 
-// restart creates the operator anew from the committed state.
+// restart reopens the operator from the committed state.
 func (h *history) restart(back func()) {
 	h.pending = nil
 	if h.r.IntN(2) == 0 {

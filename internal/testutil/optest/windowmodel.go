@@ -33,8 +33,8 @@ type modelWindow struct {
 }
 
 type modelRows struct {
-	rows []Row
-	pane int64
+	rows   []Row
+	firing int64
 }
 
 // Answer is the expected output of one batch or watermark.
@@ -61,7 +61,7 @@ func (m *WindowModel) Ends(t int64) (ends []int64) {
 	return ends
 }
 
-// start returns the start of the window with an end.
+// start returns the start of the window with the given end.
 func (m *WindowModel) start(end int64) int64 {
 	size := m.Spec.Size.Microseconds()
 	if m.Spec.Kind != plan.CumulatingWindow {
@@ -111,11 +111,11 @@ func (m *WindowModel) Batch(rows []Row) (a Answer) {
 	return a
 }
 
-func (m *WindowModel) Watermark(low base.Time) (a Answer) {
+func (m *WindowModel) Watermark(watermark base.Time) (a Answer) {
 	was := m.CurrentWatermark
-	m.CurrentWatermark = low
+	m.CurrentWatermark = watermark
 	for w := range m.wins {
-		if w.end <= int64(low) && (was == base.NoTime || w.end > int64(was)) {
+		if w.end <= int64(watermark) && (was == base.NoTime || w.end > int64(was)) {
 			a.Rows = append(a.Rows, m.Result(w))
 		}
 		if m.passed(w.end) {
@@ -139,7 +139,7 @@ func (m *WindowModel) overflows(live []modelWindow, r Row) bool {
 func (m *WindowModel) Overflow(rows []Row) bool {
 	for _, a := range m.Spec.Aggs {
 		if a.Func == plan.SumAgg || a.Func == plan.AvgAgg {
-			sum, _ := m.intSum(a.Column, counted(a, rows))
+			sum, _ := m.intSum(a.Column, filtered(a, rows))
 			fits := sum.IsInt64()
 			if m.in.Field(m.in.FieldIndices(a.Column)[0]).Type.ID() == arrow.DECIMAL128 {
 				fits = len(new(big.Int).Abs(sum).String()) <= 38
@@ -171,7 +171,7 @@ func (m *WindowModel) intSum(column string, rows []Row) (*big.Int, int) {
 	return sum, n
 }
 
-// Result returns the output row of a window and increments its pane.
+// Result returns a window's output row and counts the firing.
 func (m *WindowModel) Result(w modelWindow) Row {
 	x := m.wins[w]
 	out := Row{Time: w.end - 1, Vals: []any{w.key, m.start(w.end), w.end}}
@@ -179,14 +179,15 @@ func (m *WindowModel) Result(w modelWindow) Row {
 		out.Vals = append(out.Vals, m.Aggregate(a, x.rows))
 	}
 	if m.Spec.Lateness > 0 {
-		out.Vals = append(out.Vals, x.pane)
-		x.pane++
+		out.Vals = append(out.Vals, x.firing)
+		x.firing++
 	}
 	return out
 }
 
+// Aggregate computes a over rows.
 func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
-	rows = counted(a, rows)
+	rows = filtered(a, rows)
 	if a.Column == "" {
 		return int64(len(rows))
 	}
@@ -266,8 +267,8 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 	return best
 }
 
-// counted returns the rows that fulfil the condition of an aggregate.
-func counted(a sabot.Agg, rows []Row) []Row {
+// filtered returns the rows that pass a's filter.
+func filtered(a sabot.Agg, rows []Row) []Row {
 	if a.Filter == nil {
 		return rows
 	}

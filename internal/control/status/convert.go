@@ -34,7 +34,7 @@ func greater[N int64 | float64](known *N, x N) *N {
 	return &x
 }
 
-// Committed returns the status of a job as of a committed manifest, for jobs that no process runs.
+// Committed derives a status from a manifest, for use when no coordinator is reachable.
 func Committed(manifest *pb.Manifest, now time.Time) *Job {
 	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
 	for src, s := range checkpoint.Splits(manifest) {
@@ -87,13 +87,14 @@ func Of(r *controlpb.StatusReply) *Job {
 	for _, e := range r.Manifest.Exchanges {
 		s.ExchangeBytes += checkpoint.BytesOf(e)
 	}
-	of := map[uint32]int{} // by group
+	of := map[uint32]int{} // index into s.Workers, by group
 	for _, w := range r.Workers {
 		if w.HasGroup {
 			of[w.Group] = len(s.Workers)
 		}
 		s.Workers = append(s.Workers, workerOf(w))
 	}
+	// Attribute splits and partitions to the workers that own their groups.
 	for _, x := range r.Splits {
 		y := Split{
 			Source:    x.Source,
@@ -136,8 +137,7 @@ func Of(r *controlpb.StatusReply) *Job {
 	return s
 }
 
-// bytesOf returns the total length of the segments of a partition. Neighbouring partitions may
-// share some.
+// bytesOf returns the total size of a partition's segments, including shared segments.
 func bytesOf(p *pb.Partition) (n int64) {
 	for _, r := range p.Refs {
 		n += r.Length

@@ -12,24 +12,23 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// publish publishes an output. If it is there already, it must have the same rows.
+// publish publishes an output, and checks that republishing is idempotent.
 func (j *job) publish(run string, o *pb.OutputKey, rows []row) {
 	name := j.outputName(run, o)
-	if was, ok := j.outside[name]; ok {
+	if was, ok := j.sinkFiles[name]; ok {
 		if !slices.Equal(was, rows) && !j.voided(run, o.Number, name) {
 			j.fail("output %s is published again with different rows: %v, was %v", name, rows, was)
 		}
 		return
 	}
-	j.outside[name], j.wrote[name] = slices.Clone(rows), j.step
+	j.sinkFiles[name], j.wrote[name] = slices.Clone(rows), j.step
 	j.stats["published"]++
 }
 
-// valid returns the published outputs of a run by name, without those that a restore has announced
-// as repeated.
+// valid returns a run's published outputs by name, except for outputs that a restore has voided.
 func (j *job) valid(run string) map[string][]row {
 	out := map[string][]row{}
-	for name, rows := range j.outside {
+	for name, rows := range j.sinkFiles {
 		of, rest, _ := strings.Cut(name, "/")
 		var number uint64
 		if _, err := fmt.Sscanf(rest[strings.LastIndexByte(rest, '/')+1:], "%d", &number); err != nil {
@@ -53,21 +52,21 @@ func (j *job) voided(run string, number uint64, name string) bool {
 // published outputs will be repeated.
 func (j *job) history(old, manifest *pb.Manifest) {
 	// A restore starts all groups again in the next term, above the old epoch.
-	restores := old != nil && begins(manifest) && manifest.Epoch > old.Epoch && manifest.Term == old.Term+1
+	restores := old != nil && isRestart(manifest) && manifest.Epoch > old.Epoch && manifest.Term == old.Term+1
 	if !restores {
 		j.depart(old, manifest)
 	}
 	for _, p := range manifest.Pins {
-		if j.snaps[p.Id].manifest == nil && !p.Written {
-			j.snaps[p.Id] = snap{manifest, j.published(manifest), maps.Clone(j.gone.rows)}
+		if j.pinStates[p.Id].manifest == nil && !p.Written {
+			j.pinStates[p.Id] = pinState{manifest, j.published(manifest), maps.Clone(j.gone.rows)}
 		}
 	}
 	if !restores {
 		return
 	}
-	// Find the pin whose state the manifest has.
-	for _, id := range slices.Sorted(maps.Keys(j.snaps)) {
-		snap := j.snaps[id].manifest
+	// Find the pin that the manifest was restored from.
+	for _, id := range slices.Sorted(maps.Keys(j.pinStates)) {
+		snap := j.pinStates[id].manifest
 		if pin := checkpoint.PinOf(old, id); pin == nil || pin.Abandoned {
 			continue
 		}
@@ -84,16 +83,16 @@ func (j *job) history(old, manifest *pb.Manifest) {
 		if err != nil {
 			continue // the pin belongs to an earlier run
 		}
-		j.wentBack(old, rep)
-		j.gone.rows = maps.Clone(j.snaps[id].gone)
+		j.recordRestore(old, rep)
+		j.gone.rows = maps.Clone(j.pinStates[id].gone)
 		j.stats["restores"]++
-		j.note("restored pin %s of epoch %d", id, snap.Epoch)
+		j.tracef("restored pin %s of epoch %d", id, snap.Epoch)
 		return
 	}
-	j.fail("a root of term %d starts from a state that no pin has kept", manifest.Term)
+	j.fail("a manifest of term %d starts from a state that no pin has kept", manifest.Term)
 }
 
-// published returns the rows by sink of outputs that are published and that manifest no longer lists.
+// published returns, for each sink, the rows of published outputs that manifest no longer lists.
 func (j *job) published(manifest *pb.Manifest) map[string][]row {
 	rows := map[string][]row{}
 	listed := map[string]bool{}
@@ -125,8 +124,8 @@ func sameStage(ra, rb *pb.Manifest, a, b *pb.Stage) bool {
 	})
 }
 
-// wentBack records the outputs that a restore has announced as repeated.
-func (j *job) wentBack(old *pb.Manifest, rep checkpoint.Repeated) {
+// recordRestore records the outputs that a restore has announced as repeated.
+func (j *job) recordRestore(old *pb.Manifest, rep checkpoint.Repeated) {
 	v := voided{run: rep.Run, above: rep.Above, snapshots: rep.Snapshots, upTo: old.Epoch + 1, listed: map[string]bool{}}
 	for _, o := range rep.Open {
 		v.listed[j.outputName(rep.Run, o)] = true
@@ -134,8 +133,8 @@ func (j *job) wentBack(old *pb.Manifest, rep checkpoint.Repeated) {
 	j.void = append(j.void, v)
 }
 
-// where describes the state of all processes, for failures.
-func (j *job) where() string {
+// describe dumps the state of all processes for a failure message.
+func (j *job) describe() string {
 	if j.current == nil {
 		return "nothing has been committed"
 	}
@@ -146,7 +145,7 @@ func (j *job) where() string {
 		s += fmt.Sprintf(" %d", sp.Rows)
 	}
 	for _, g := range j.current.Groups {
-		s += fmt.Sprintf("; group %d gen %d cut %d ended %v", g.Id, g.Generation, g.Snapshot, g.Ended)
+		s += fmt.Sprintf("; group %d gen %d snapshot %d ended %v", g.Id, g.Generation, g.Snapshot, g.Ended)
 	}
 	for _, k := range j.workers {
 		s += fmt.Sprintf("; %s connected %v", k.name, k.conn != nil)
@@ -156,7 +155,7 @@ func (j *job) where() string {
 		}
 		if k.g != nil {
 			_, generation := k.g.ledger.Fence()
-			s += fmt.Sprintf(" group %d gen %d %v cutting %v hold %v", k.g.id, generation, k.g.pos, k.g.snapshotting(),
+			s += fmt.Sprintf(" group %d gen %d %v snapshotting %v hold %v", k.g.id, generation, k.g.pos, k.g.snapshotting(),
 				k.g.hold)
 		}
 	}
@@ -176,7 +175,7 @@ func (j *job) where() string {
 // leftovers returns the outputs of earlier runs that were published before the input of the current
 // run ended.
 func (j *job) leftovers() (names []string) {
-	for name := range j.outside {
+	for name := range j.sinkFiles {
 		if run, _, _ := strings.Cut(name, "/"); run != j.current.Run && run != "" && j.wrote[name] < j.endedAt {
 			names = append(names, name)
 		}
@@ -187,9 +186,9 @@ func (j *job) leftovers() (names []string) {
 
 // removeRuns deletes the published outputs of earlier runs.
 func (j *job) removeRuns(runs []string) {
-	for name := range j.outside {
+	for name := range j.sinkFiles {
 		if run, _, _ := strings.Cut(name, "/"); slices.Contains(runs, run) {
-			delete(j.outside, name)
+			delete(j.sinkFiles, name)
 		}
 	}
 }

@@ -8,33 +8,31 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/objstore"
 )
 
-// person acts as the user of a job: it creates and removes savepoints, clones and restores the job,
-// changes the number of partitions, and starts the job with --fresh.
-type person struct {
+// user simulates administrative commands: savepoints, clones, restores, rescaling and --fresh.
+type user struct {
 	j          *job
 	busy       bool         // inside a call
 	wantsFresh bool         // the next coordinator starts the job with --fresh
 	started    bool         // the job was started with --fresh; that happens once at most
 	restores   int          // number of restores
-	copied     *pb.Manifest // copy that was written before its pin, if the rule PinAfterCopy is switched off
+	copied     *pb.Manifest // copy that was written before its pin, if the rule PinAfterCopy is disabled
 	names      int          // number of savepoints
 	cloning    *cloning     // clone being created; nil: none
-	twin       *job         // the finished clone; nil: none
+	cloneJob   *job         // the finished clone; nil: none
 }
 
-// turn occasionally does one thing.
-func (p *person) turn() {
+// runStep occasionally issues a random command.
+func (p *user) runStep() {
 	j := p.j
-	if j.quiet || j.calm || p.busy || j.current == nil || !j.oneIn(12) {
+	if j.healed || j.scripted || p.busy || j.current == nil || !j.oneIn(12) {
 		return
 	}
 	p.busy = true
 	defer func() { p.busy = false }()
 	if p.cloning != nil {
-		p.cloned()
+		p.finishClone()
 		return
 	}
 	switch x := j.intn(9); {
@@ -54,7 +52,7 @@ func (p *person) turn() {
 	}
 }
 
-func (p *person) rescale(n int) {
+func (p *user) rescale(n int) {
 	if c := p.j.leader(); c != nil {
 		if err := c.m.Rescale(n, c.now()); err == nil {
 			p.j.stats["rescales asked for"]++
@@ -63,7 +61,7 @@ func (p *person) rescale(n int) {
 	}
 }
 
-func (p *person) savepoint() {
+func (p *user) savepoint() {
 	j := p.j
 	if j.rules[PinAfterCopy] {
 		p.pinAfterCopy()
@@ -79,13 +77,13 @@ func (p *person) savepoint() {
 
 // remove removes a random pin. It removes the pin of a clone only if the clone uses no object of
 // the job any more, as the command does.
-func (p *person) remove() {
+func (p *user) remove() {
 	j := p.j
 	if c := j.leader(); c != nil && len(j.current.Pins) > 0 {
 		pin := j.current.Pins[j.intn(len(j.current.Pins))]
 		if pin.Kind == pb.PinKind_CLONE {
-			if p.cloning != nil || p.twin == nil || p.twin.current == nil ||
-				len(checkpoint.Foreign(p.twin.current)) > 0 {
+			if p.cloning != nil || p.cloneJob == nil || p.cloneJob.current == nil ||
+				len(checkpoint.Foreign(p.cloneJob.current)) > 0 {
 				return
 			}
 			j.stats["pins of clones removed"]++
@@ -96,9 +94,8 @@ func (p *person) remove() {
 	}
 }
 
-// restore lets the job resume from a pin of the committed manifest. Like the command, it leads the job
-// for a moment.
-func (p *person) restore() {
+// restore rolls the job back to a pin. Like the real command, it briefly takes over the job.
+func (p *user) restore() {
 	j, s := p.j, newStore(p.j)
 	manifest, version, err := s.Read(context.Background())
 	if err != nil || manifest.FinishedUs != 0 {
@@ -118,17 +115,17 @@ func (p *person) restore() {
 			continue // the pin belongs to an earlier run
 		}
 		if _, err := checkpoint.EncodeManifest(body); err != nil {
-			j.fail("the root that restores pin %s is invalid: %v", pin.Id, err)
+			j.fail("the manifest that restores pin %s is invalid: %v", pin.Id, err)
 			return
 		}
-		j.unrestored(body, copied)
+		j.mutateRestore(body, copied)
 		_, _ = s.Commit(context.Background(), body, version) // the commit may fail, or take effect later
 		return
 	}
 }
 
-// unrestored changes a restored manifest as if the rules that are switched off did not exist.
-func (j *job) unrestored(body, copied *pb.Manifest) {
+// mutateRestore applies the active mutations to a restored manifest.
+func (j *job) mutateRestore(body, copied *pb.Manifest) {
 	if j.rules[KeepNumbers] {
 		for i, o := range body.Outputs {
 			o.Number = copied.Outputs[i].Number
@@ -144,9 +141,9 @@ func (j *job) unrestored(body, copied *pb.Manifest) {
 	}
 }
 
-// pinAfterCopy makes a savepoint in the wrong order. It first writes the copy. In a later turn it
-// commits the pin, with the objects that still exist.
-func (p *person) pinAfterCopy() {
+// pinAfterCopy creates a savepoint in the wrong order: it writes the copy first, and in a later
+// step pins the objects that still exist.
+func (p *user) pinAfterCopy() {
 	j, s := p.j, newStore(p.j)
 	if p.copied == nil {
 		c := proto.Clone(j.current).(*pb.Manifest)
@@ -177,7 +174,5 @@ func (p *person) pinAfterCopy() {
 	}
 	body.Pins = append(body.Pins, pin)
 	p.copied = nil
-	if _, err := s.Commit(context.Background(), body, version); err != nil && err != objstore.ErrConflict {
-		return
-	}
+	_, _ = s.Commit(context.Background(), body, version) // the commit may fail, or take effect later
 }

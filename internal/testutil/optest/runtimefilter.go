@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// Prefiltered returns the rows of a batch that a Chooser wants, or in half of all cases the whole batch, as if the
-// operator before it did not ask.
+// Prefiltered applies the operator's runtime filter to b, with probability 1/2.
 func Prefiltered(r *rand.Rand, f operator.Features, op operator.Operator, b *batch.Batch) *batch.Batch {
 	if !f.Has(operator.Prefilters) || r.IntN(2) == 0 {
 		return b
@@ -24,10 +23,10 @@ func Prefiltered(r *rand.Rand, f operator.Features, op operator.Operator, b *bat
 	return batch.Select(b, c.Prefilter(part, []int32{}))
 }
 
-// DropOnes is a Chooser that ignores the rows with a 1 in one column.
+// DropOnes is a runtime filter that drops rows whose value in Column is 1.
 type DropOnes struct {
 	Column int
-	Rest   []int // the other columns, which must be missing
+	Rest   []int // columns that must not have been materialized
 	T      testing.TB
 }
 

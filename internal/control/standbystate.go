@@ -14,14 +14,14 @@ import (
 // StandbyState is the state of a coordinator process that does not lead its job.
 type StandbyState struct {
 	Job     string
-	Leader  string        // description for people; empty: unknown
+	Leader  string        // human-readable; empty if unknown
 	Addrs   []string      // known addresses of the leader
-	Silent  time.Duration // since the leader's last sign of life
+	Silent  time.Duration // time since the leader's last heartbeat
 	Lease   time.Duration // how long the leader may be silent before this process takes over
-	Trouble string        // a request to the bucket that fails; empty: none
+	Trouble string        // the current bucket error, if any
 }
 
-// String describes the state in a sentence: who leads, or when this process takes over.
+// String names the leader, or explains when this process will take over.
 func (s StandbyState) String() string {
 	job := fmt.Sprintf("job %q", s.Job)
 	switch {
@@ -43,16 +43,16 @@ func (s StandbyState) String() string {
 		s.Leader, job, at, s.Silent.Round(100*time.Millisecond))
 }
 
-// StandbyError is the answer of a coordinator that does not lead its job.
+// StandbyError is a standby's response to any request that needs the leader.
 type StandbyError struct{ StandbyState }
 
 func (e *StandbyError) Error() string { return e.String() }
 
-// standsBy returns the StandbyError of this process as a gRPC status.
-func (s *Server) standsBy() error {
+// standbyError returns the StandbyError of this process as a gRPC status.
+func (s *Server) standbyError() error {
 	var now StandbyState
-	if s.standing != nil {
-		now = s.standing()
+	if s.standby != nil {
+		now = s.standby()
 	}
 	st := status.New(codes.Unavailable, now.String())
 	detailed, err := st.WithDetails(&controlpb.Standing{

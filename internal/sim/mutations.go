@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// apply is checkpoint.Apply without the rules that are switched off. To bypass a rule, it changes a
-// copy of the report, or restores the fields of the manifest that it has changed afterwards.
+// apply wraps checkpoint.Apply with the active mutations. It bypasses a check by editing a copy of
+// the report, or by temporarily editing the manifest.
 func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.ApplyOutcome {
 	off, g := c.j.rules, checkpoint.GroupOf(manifest, r.Group)
 	if g == nil {
@@ -49,8 +49,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 	if off[NoFloor] {
 		manifest.Floor = 0
 	}
-	// Apply compares the report with the fields changed above. They are restored below, also if the
-	// report is refused.
+	// The manifest fields edited above must be restored even if the report is refused.
 	c.compactions(manifest, x)
 	before, epoch := len(manifest.Objects), manifest.Epoch
 	apply := checkpoint.Apply
@@ -58,18 +57,16 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 		apply = applyNumbers
 	}
 	out := apply(manifest, x)
-	manifest.Term, manifest.Floor = term, floor
+	manifest.Term, manifest.Floor, g.Since = term, floor, since
 	if out.Reason != checkpoint.Applied {
-		g.Since = since
 		c.j.stats["refused"]++
 		c.j.stats["refused: "+out.Reason.String()]++
-		c.j.note("refused cut %d of group %d: %s", r.Snapshot, r.Group, out)
+		c.j.tracef("refused snapshot %d of group %d: %s", r.Snapshot, r.Group, out)
 		return out
 	}
-	g.Since = since
-	c.j.note("folded cut %d of group %d", r.Snapshot, r.Group)
+	c.j.tracef("applied snapshot %d of group %d", r.Snapshot, r.Group)
 	if len(r.Compactions) > 0 && len(manifest.Objects) != before {
-		c.j.stats["compactions folded"]++
+		c.j.stats["compactions applied"]++
 	}
 	for _, k := range r.Compactions {
 		if len(k.Outputs) > 0 && slices.Contains(out.Dropped, r.Objects[k.Outputs[0].Object].Key) {
@@ -77,7 +74,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 		}
 	}
 	if r.Snapshot < epoch {
-		c.j.stats["folded below the epoch"]++
+		c.j.stats["applied below the epoch"]++
 	}
 	if off[DropEarly] {
 		c.dropOutputs(manifest)
@@ -87,16 +84,16 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 
 // applyNumbers is checkpoint.Apply for outputs that are opened under the number of another snapshot.
 func applyNumbers(manifest *pb.Manifest, x *pb.Report) checkpoint.ApplyOutcome {
-	numbers := map[place]uint64{}
+	numbers := map[destination]uint64{}
 	for _, o := range x.Outputs {
 		if len(o.Schema) > 0 {
-			numbers[place{o.Key.Sink, o.Key.Range}] = o.Key.Number
+			numbers[destination{o.Key.Sink, o.Key.Range}] = o.Key.Number
 			o.Key.Number = x.Snapshot
 		}
 	}
 	out := checkpoint.Apply(manifest, x)
 	for _, o := range manifest.Outputs {
-		if n, ok := numbers[place{o.Sink, o.Range}]; ok && o.Number == x.Snapshot && out.Reason == checkpoint.Applied {
+		if n, ok := numbers[destination{o.Sink, o.Range}]; ok && o.Number == x.Snapshot && out.Reason == checkpoint.Applied {
 			o.Number = n
 		}
 	}
@@ -159,13 +156,9 @@ func dropInputs(manifest *pb.Manifest, x *pb.Report, k *pb.Compaction) (gone int
 
 // dropOutputs drops some outputs as soon as they are closed.
 func (c *coordinator) dropOutputs(manifest *pb.Manifest) {
-	var kept []*pb.Output
-	for _, o := range manifest.Outputs {
-		if !o.Closed || c.j.intn(3) > 0 {
-			kept = append(kept, o)
-		}
-	}
-	manifest.Outputs = kept
+	manifest.Outputs = slices.DeleteFunc(slices.Clone(manifest.Outputs), func(o *pb.Output) bool {
+		return o.Closed && c.j.intn(3) == 0
+	})
 }
 
 // finishEarly marks a manifest as finished when its input has ended, although outputs may still wait.
@@ -175,7 +168,7 @@ func (c *coordinator) finishEarly(body *pb.Manifest) {
 	}
 }
 
-// commit is Store.Commit without the rules that are switched off.
+// commit is Store.Commit with the active mutations.
 func (c *coordinator) commit(body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	ctx, off := context.Background(), c.j.rules
 	switch {
@@ -208,8 +201,7 @@ func (c *coordinator) commit(body *pb.Manifest, expected objstore.Version) (objs
 	return "", objstore.ErrAmbiguous
 }
 
-// commitAgain reads back the manifest like Store.Commit. Depending on the rule that is switched off, it
-// sends other bytes when it retries, or does not recognize its own manifest.
+// commitAgain implements the mutations OtherBytes and OwnNonce.
 func (c *coordinator) commitAgain(body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	ctx, off := context.Background(), c.j.rules
 	for range 50 {
@@ -231,13 +223,13 @@ func (c *coordinator) commitAgain(body *pb.Manifest, expected objstore.Version) 
 		case now.Nonce == body.Nonce && !off[OwnNonce]:
 			return at, nil
 		}
-		return "", base.WithKind(base.Fenced, errors.New("another root was committed"))
+		return "", base.WithKind(base.Fenced, errors.New("another manifest was committed"))
 	}
 	return "", base.WithKind(base.Retry, objstore.ErrAmbiguous)
 }
 
-// heldBack lowers the floor of a manifest to the last snapshot of each group that owns a share.
-func (c *coordinator) heldBack(body *pb.Manifest) {
+// holdFloor implements the mutation SilentHolds.
+func (c *coordinator) holdFloor(body *pb.Manifest) {
 	if !c.j.rules[SilentHolds] {
 		return
 	}
@@ -246,9 +238,9 @@ func (c *coordinator) heldBack(body *pb.Manifest) {
 	}
 }
 
-// widened widens all clips to the range of their partition if the number of partitions has changed.
-func (c *coordinator) widened(body *pb.Manifest) {
-	if !c.j.rules[WideClips] || len(stageParts(body, 1)) == len(stageParts(c.manifest, 1)) {
+// widenBounds implements the mutation WideBounds.
+func (c *coordinator) widenBounds(body *pb.Manifest) {
+	if !c.j.rules[WideBounds] || len(stageParts(body, 1)) == len(stageParts(c.manifest, 1)) {
 		return
 	}
 	for p, r := range checkpoint.References(body) {
@@ -256,7 +248,7 @@ func (c *coordinator) widened(body *pb.Manifest) {
 	}
 }
 
-// foreign returns the objects of other jobs that old names and manifest does not.
+// foreign returns the objects of other jobs that old references but manifest does not.
 func (c *coordinator) foreign(old, manifest *pb.Manifest) (keys []string) {
 	for _, k := range checkpoint.Garbage(old, manifest) {
 		if !strings.HasPrefix(k, c.j.paths.Prefix()) {
@@ -266,7 +258,7 @@ func (c *coordinator) foreign(old, manifest *pb.Manifest) (keys []string) {
 	return keys
 }
 
-// pinnedOnly returns the objects that only pins name.
+// pinnedOnly returns the objects that only pins reference.
 func pinnedOnly(manifest *pb.Manifest) []string {
 	c := proto.Clone(manifest).(*pb.Manifest)
 	checkpoint.DropPins(c, func(*pb.Pin) bool { return true })
@@ -274,7 +266,7 @@ func pinnedOnly(manifest *pb.Manifest) []string {
 }
 
 // sameContent returns the version that a conditional write must expect. If the rule NoNonce is
-// switched off, manifests with equal content have equal versions, as in a store that derives versions
+// disabled, manifests with equal content have equal versions, as in a store that derives versions
 // from the content.
 func (j *job) sameContent(key string, expected objstore.Version) objstore.Version {
 	if !j.rules[NoNonce] || key != j.paths.Current() {
@@ -302,9 +294,8 @@ func (j *job) sameContent(key string, expected objstore.Version) objstore.Versio
 	return expected
 }
 
-// undiscovered changes a manifest that is about to be committed as if the rules that are switched off
-// did not exist.
-func (c *coordinator) undiscovered(body *pb.Manifest) {
+// mutateSplits applies the mutations of split discovery to a manifest before its commit.
+func (c *coordinator) mutateSplits(body *pb.Manifest) {
 	off := c.j.rules
 	for _, sp := range slices.Clone(body.Sources[0].Splits) {
 		if off[EarlySuccessors] {
