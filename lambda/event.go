@@ -6,14 +6,14 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// event has the members by which the events of SQS, S3 and EventBridge can be told apart.
+// event holds the fields that distinguish SQS, S3 and EventBridge events.
 type event struct {
 	Records    []json.RawMessage
 	ID         string `json:"id"`
 	DetailType string `json:"detail-type"`
 }
 
-// record is a message of SQS or a notification of S3.
+// record is an SQS message or an S3 notification.
 type record struct {
 	Source    string `json:"eventSource"`
 	MessageID string `json:"messageId"`
@@ -26,11 +26,11 @@ type record struct {
 	}
 }
 
-// messagesOf returns the messages of an event, or none if it only wakes the function, as a schedule does.
-// The id of a message stays the same if AWS delivers it again.
+// messagesOf extracts an event's messages, with ids that are stable across redeliveries. Scheduled
+// and unrecognized events have no messages.
 func messagesOf(payload []byte) (messages []connectors.Message) {
 	var e event
-	if json.Unmarshal(payload, &e) != nil { // whoever invokes a function may send anything
+	if json.Unmarshal(payload, &e) != nil { // a payload can be anything
 		return nil
 	}
 	if e.DetailType != "" && e.DetailType != "Scheduled Event" {
@@ -43,7 +43,7 @@ func messagesOf(payload []byte) (messages []connectors.Message) {
 		}
 		switch r.Source {
 		case "aws:sqs":
-			if inner := messagesOf([]byte(r.Body)); len(inner) > 0 { // S3 or EventBridge has filled the queue
+			if inner := messagesOf([]byte(r.Body)); len(inner) > 0 { // an S3 or EventBridge event sent through SQS
 				messages = append(messages, inner...)
 				continue
 			}

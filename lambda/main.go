@@ -27,7 +27,7 @@ func Main[P any](build func(P) *sabot.Job, opts ...run.Option[P]) {
 		run.Main(build, opts...)
 		return
 	}
-	log.SetFlags(0) // the client library logs errors as JSON, which a time in front would spoil
+	log.SetFlags(0) // a timestamp prefix would break the runtime's JSON logs
 	if os.Getenv("SABOT_LOG_FORMAT") == "" {
 		_ = os.Setenv("SABOT_LOG_FORMAT", "json") // fails only for invalid names
 	}
@@ -39,19 +39,19 @@ func Main[P any](build func(P) *sabot.Job, opts ...run.Option[P]) {
 	f.serve()
 }
 
-// perProcessor is the memory in MB with which a function gets one processor.
-const perProcessor = 1769
+// megabytesPerCPU is the memory size at which Lambda grants one full virtual CPU.
+const megabytesPerCPU = 1769
 
 // function runs the invocations of a job in one process.
 type function struct {
 	job func() *sabot.Job
 	opt run.Options
-	err error // of the configuration; each invocation returns it, so that it shows where people look
+	err error // a configuration error; returned by every invocation, where users will see it
 
 	busy sync.Mutex // held during an invocation
 }
 
-// prepare sets the options that follow from the function's own configuration, and checks the others.
+// prepare rejects one-time flags, and derives defaults from the function's memory size.
 func (f *function) prepare() error {
 	if f.opt.Fresh {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_FRESH would start the job over at each invocation: "+
@@ -68,16 +68,16 @@ func (f *function) prepare() error {
 	if f.opt.Memory == 0 {
 		f.opt.Memory = int64(megabytes) << 20
 	}
-	if f.opt.Lanes == 0 && megabytes > 0 { // the machine shows more processors than the function may use
-		f.opt.Lanes = (megabytes + perProcessor - 1) / perProcessor
+	if f.opt.Lanes == 0 && megabytes > 0 { // the visible CPU count exceeds the function's quota
+		f.opt.Lanes = (megabytes + megabytesPerCPU - 1) / megabytesPerCPU
 	}
 	notices := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 	f.opt.Notice = func(text string) { notices.Info(text) }
 	return nil
 }
 
-// serve handles invocations until Lambda ends the process. SIGTERM announces that end, half a second
-// before: an invocation that is running then tries to take its last checkpoint.
+// serve handles invocations until shutdown. Lambda sends SIGTERM 500 ms ahead, which gives a
+// running invocation a chance to checkpoint.
 func (f *function) serve() {
 	ctx, stop := context.WithCancelCause(context.Background())
 	awslambda.StartWithOptions(f.invoke, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
@@ -87,15 +87,14 @@ func (f *function) serve() {
 	}))
 }
 
-// invoke handles one invocation.
 func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, error) {
 	f.busy.Lock()
 	defer f.busy.Unlock()
 	if f.err != nil {
 		return Reply{}, reported(f.err)
 	}
-	job, mail := f.job(), &connectors.Inbox{Messages: messagesOf(event)}
-	res, err := run.Invoke(connectors.WithInbox(ctx, mail), job, f.opt)
+	job, pushed := f.job(), &connectors.Inbox{Messages: messagesOf(event)}
+	res, err := run.Invoke(connectors.WithInbox(ctx, pushed), job, f.opt)
 	if err != nil {
 		return Reply{}, reported(err)
 	}
@@ -103,15 +102,15 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 	if err := reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.Committed); err != nil {
 		return Reply{}, reported(err)
 	}
-	if mail.Lost() {
+	if pushed.Lost() {
 		return Reply{}, reported(sabot.WithKind(sabot.Retry, fmt.Errorf(
 			"the invocation has ended (%s) before a checkpoint had the %d messages of the event: they must be sent again",
-			res.End, len(mail.Messages))))
+			res.End, len(pushed.Messages))))
 	}
 	return reply, nil
 }
 
-// reported returns an error as Lambda shows it, with its kind as the type.
+// reported converts an error to a Lambda error whose type is the error's kind.
 func reported(err error) error {
 	return messages.InvokeResponse_Error{Type: "Sabot." + sabot.KindOf(err).String(), Message: err.Error()}
 }

@@ -10,12 +10,12 @@ import (
 
 // Reply is the result of an invocation.
 type Reply struct {
-	Rows       int64             `json:"rows"`        // that the job has read so far, in all invocations
+	Rows       int64             `json:"rows"`        // rows read in all invocations
 	Epoch      uint64            `json:"epoch"`       // number of the last checkpoint
-	LagRows    int64             `json:"lag_rows"`    // rows that the invocation has left to the next one, as far as known
-	LagSeconds float64           `json:"lag_seconds"` // for how long the oldest of them has waited
-	Finished   bool              `json:"finished"`    // the input has ended for good
-	Why        run.InvocationEnd `json:"why"`         // reason why the invocation has ended
+	LagRows    int64             `json:"lag_rows"`    // known backlog
+	LagSeconds float64           `json:"lag_seconds"` // age of the backlog's oldest row
+	Finished   bool              `json:"finished"`    // the bounded input is exhausted
+	Why        run.InvocationEnd `json:"why"`         // why the invocation ended
 
 	LateRows       int64 `json:"late_rows"`        // in all invocations
 	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
@@ -42,8 +42,8 @@ func replyOf(res run.Result) Reply {
 	}
 }
 
-// record logs the reply as one line of JSON, from which CloudWatch also takes the metrics LagSeconds and
-// CommitAgeSeconds of the job. An invocation that was busy knows neither.
+// record logs the reply in CloudWatch's embedded metric format. An invocation that lost the job to
+// another process reports no metrics.
 func (r Reply) record(to io.Writer, job string, committed time.Time) error {
 	var metrics []cloudwatch.Metric
 	now := time.Now()

@@ -22,13 +22,12 @@ import (
 )
 
 const (
-	bucket   = "sabot" // has the job's state, its input and its output, in a folder each
+	bucket   = "sabot" // holds state, input and output
 	user     = "localstack"
 	password = "localstack-secret"
-	// timeout is that of the function.
-	timeout = time.Minute
-	// starting is how long a server may take until it answers.
-	starting = time.Minute
+	// timeout is the function's timeout.
+	timeout        = time.Minute
+	startupTimeout = time.Minute
 )
 
 func main() {
@@ -44,7 +43,7 @@ func main() {
 	}
 }
 
-// run starts everything, and ends it when ctx ends or one of the servers does.
+// run runs the stack until ctx is done or a server exits.
 func run(ctx context.Context, bootstrap string) error {
 	every, err := interval()
 	if err != nil {
@@ -76,6 +75,7 @@ func run(ctx context.Context, bootstrap string) error {
 	servers := &servers{ended: cancel}
 	defer servers.stop()
 
+	// The bucket must exist before the function starts.
 	if err := servers.start(program("SABOT_MINIO", "minio"),
 		[]string{"server", filepath.Join(dir, "s3"), "--address", store, "--quiet"},
 		"MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_BROWSER=off", "MINIO_UPDATE=off"); err != nil {
@@ -95,6 +95,7 @@ func run(ctx context.Context, bootstrap string) error {
 		"SABOT_CACHE_DIR="+filepath.Join(dir, "cache")); err != nil {
 		return err
 	}
+	// Print the addresses only after the first invocation, so that they signal readiness.
 	s := schedule{every: every, url: "http://" + functions + "/2015-03-31/functions/function/invocations"}
 	if err := s.begin(ctx); err != nil {
 		return err
@@ -105,7 +106,7 @@ func run(ctx context.Context, bootstrap string) error {
 	return s.run(ctx)
 }
 
-// interval returns the time between two ticks of the schedule: EVERY seconds, or 5.
+// interval reads the schedule's period from EVERY, in seconds.
 func interval() (time.Duration, error) {
 	text := os.Getenv("EVERY")
 	if text == "" {
@@ -118,7 +119,7 @@ func interval() (time.Duration, error) {
 	return time.Duration(seconds * float64(time.Second)), nil
 }
 
-// program returns the path of a server: the value of a variable, or the program that make has installed.
+// program returns a server's path from an environment variable, defaulting to .tools.
 func program(variable, name string) string {
 	if path := os.Getenv(variable); path != "" {
 		return path
@@ -134,7 +135,7 @@ func createBucket(ctx context.Context, endpoint string) error {
 	}
 	defer b.Close()
 	for began := time.Now(); ; {
-		if err = b.Create(ctx); err == nil || time.Since(began) > starting {
+		if err = b.Create(ctx); err == nil || time.Since(began) > startupTimeout {
 			return err
 		}
 		select {

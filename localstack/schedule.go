@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// schedule invokes a function at an interval, as EventBridge Scheduler does. Only one invocation runs at
-// a time, as with a reserved concurrency of 1: ticks that come during an invocation are left out.
+// schedule emulates EventBridge Scheduler with a reserved concurrency of 1.
 type schedule struct {
 	every time.Duration
 	url   string
@@ -21,7 +20,7 @@ type schedule struct {
 func (s schedule) begin(ctx context.Context) error {
 	for began := time.Now(); ; {
 		err := s.invoke(ctx)
-		if err == nil || time.Since(began) > starting {
+		if err == nil || time.Since(began) > startupTimeout {
 			return err
 		}
 		select {
@@ -32,7 +31,7 @@ func (s schedule) begin(ctx context.Context) error {
 	}
 }
 
-// run takes invocations until ctx ends.
+// run invokes the function periodically until ctx is done.
 func (s schedule) run(ctx context.Context) error {
 	ticks := time.NewTicker(s.every)
 	defer ticks.Stop()
@@ -48,7 +47,6 @@ func (s schedule) run(ctx context.Context) error {
 	}
 }
 
-// invoke invokes the function.
 func (s schedule) invoke(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout+grace)
 	defer cancel()
@@ -56,11 +54,11 @@ func (s schedule) invoke(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	_, err = io.Copy(io.Discard, answer.Body) // the function logs the same
+	defer response.Body.Close()
+	_, err = io.Copy(io.Discard, response.Body) // the function logs its reply
 	return err
 }

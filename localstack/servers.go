@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// grace is how long a server may take to end.
+// grace is the time between SIGTERM and SIGKILL.
 const grace = 5 * time.Second
 
-// servers are the programs that the stack consists of.
+// servers supervises the stack's child processes.
 type servers struct {
-	ended   context.CancelCauseFunc // called when one of them ends
+	ended   context.CancelCauseFunc // called when any child exits
 	running []*exec.Cmd
 	done    sync.WaitGroup
 }
 
-// start starts a program with more variables in its environment.
+// start starts a program with additional environment variables.
 func (s *servers) start(path string, args []string, more ...string) error {
 	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), more...)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
-	// In a group of its own, it does not get the terminal's interrupt, and ends with its own children.
+	// A separate process group shields the child from Ctrl-C, and lets stop signal its descendants.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", filepath.Base(path), err)
@@ -39,7 +39,7 @@ func (s *servers) start(path string, args []string, more ...string) error {
 	return nil
 }
 
-// stop ends all programs, the last one first.
+// stop terminates the children in reverse start order.
 func (s *servers) stop() {
 	gone := make(chan struct{})
 	for i := len(s.running) - 1; i >= 0; i-- {

@@ -70,10 +70,9 @@ func (s immediate[T]) Write(ctx context.Context, b arrow.RecordBatch) error {
 	return s.call(ctx, func() error { return s.f(ctx, rows) })
 }
 
-// Committed returns a committed sink that calls f for each output. F sees only rows of committed
-// checkpoints, and a repeated call has the same id and the same rows. If f is idempotent by id,
-// every row therefore takes effect exactly once. Errors are retried with backoff, unless they are
-// marked with sabot.Permanent.
+// Committed returns a sink that calls f for each committed output. A retry passes the same id and
+// the same rows, so rows take effect exactly once if f is idempotent by id. Errors are retried with
+// backoff unless they are marked with sabot.Permanent.
 func Committed[T any](f func(ctx context.Context, id connectors.OutputID, rows []T) error,
 	opts ...Option) connectors.Sink {
 	return committed[T]{newGate(opts), f}

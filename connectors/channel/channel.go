@@ -46,7 +46,7 @@ type Source[T any] struct {
 	started  chan struct{} // closed once first is known
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced when there is room for more rows
+	changed chan struct{} // closed and replaced when capacity is freed
 	rows    []T           // uncommitted rows
 	first   int64         // number of rows[0], counted from the start of the run
 	known   bool          // the job has opened the source, so first is valid
@@ -54,10 +54,10 @@ type Source[T any] struct {
 	wake    func() // wakes the engine; nil if no reader is open
 }
 
-// New returns a source with room for DefaultCapacity uncommitted rows.
+// New returns a source that buffers up to DefaultCapacity uncommitted rows.
 func New[T any]() *Source[T] { return NewSize[T](DefaultCapacity) }
 
-// NewSize returns a source with room for the given number of uncommitted rows, at least one.
+// NewSize is like New, with a capacity in rows. The minimum is 1.
 func NewSize[T any](capacity int) *Source[T] {
 	return &Source[T]{capacity: max(1, capacity), started: make(chan struct{}), changed: make(chan struct{})}
 }
@@ -129,7 +129,7 @@ func (s *Source[T]) Open(
 	if err != nil {
 		return nil, err
 	}
-	next, err := number(at)
+	next, err := parsePosition(at)
 	if err != nil {
 		return nil, err
 	}
@@ -145,9 +145,9 @@ func (s *Source[T]) Open(
 				"create a new source and send from the row that its Start returns",
 			next, s.first, s.first+int64(len(s.rows))))
 	}
-	r := &reader[T]{s: s, schema: schema, encoder: e, next: next, most: env.MaxRows}
-	if r.most == 0 {
-		r.most = 8192
+	r := &reader[T]{s: s, schema: schema, encoder: e, next: next, maxRows: env.MaxRows}
+	if r.maxRows == 0 {
+		r.maxRows = 8192
 	}
 	for _, f := range schema.Fields() {
 		idx := e.Schema().FieldIndices(f.Name)
@@ -160,7 +160,7 @@ func (s *Source[T]) Open(
 	return r, nil
 }
 
-func number(at connectors.Position) (int64, error) {
+func parsePosition(at connectors.Position) (int64, error) {
 	if at == "" {
 		return 0, nil
 	}
@@ -171,7 +171,7 @@ func number(at connectors.Position) (int64, error) {
 	return n, nil
 }
 
-// committed drops the rows before number n and wakes senders that wait for room.
+// committed drops the rows before number n and wakes blocked senders.
 func (s *Source[T]) committed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,12 +192,12 @@ type reader[T any] struct {
 	columns []int // indexes in the encoder's schema
 	encoder *structs.Encoder[T]
 	next    int64
-	most    int
+	maxRows int
 }
 
 // Committed implements connectors.CommitListener.
 func (r *reader[T]) Committed(p connectors.Position) {
-	if n, err := number(p); err == nil {
+	if n, err := parsePosition(p); err == nil {
 		r.s.committed(n)
 	}
 }
@@ -218,7 +218,7 @@ func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := r.next - s.first
-	rows := s.rows[from:min(int64(len(s.rows)), from+int64(r.most))]
+	rows := s.rows[from:min(int64(len(s.rows)), from+int64(r.maxRows))]
 	if len(rows) == 0 {
 		if s.closed {
 			return connectors.Chunk{}, io.EOF

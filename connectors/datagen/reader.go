@@ -23,8 +23,8 @@ type reader struct {
 	schema   *arrow.Schema
 	columns  []string
 	split    int64
-	rows     int64 // number of rows of the split; 0: unbounded
-	most     int
+	rows     int64 // total rows in the split; 0: unbounded
+	maxRows  int
 	now      func() time.Time
 	interval time.Duration // 0: no rate
 
@@ -35,8 +35,7 @@ type reader struct {
 	timer *time.Timer // fires when the next rows are due; nil until first needed
 }
 
-// batchDelay is how long due rows are held back, so that the rows of a high rate come in batches.
-// If rows are due less often than that, they are produced one by one without a delay.
+// batchDelay is the linger time that batches rows at high rates. At low rates there is no delay.
 const batchDelay = time.Millisecond
 
 // Notify implements connectors.Notifier.
@@ -103,16 +102,16 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
 	}
-	n := int64(r.most)
+	n := int64(r.maxRows)
 	if r.s.Rows > 0 {
 		if n = min(n, r.rows-r.next); n <= 0 {
 			return connectors.Chunk{}, io.EOF
 		}
 	}
 	if r.interval > 0 {
-		late, ripe := r.now().UnixNano()-r.due, max(0, int64(batchDelay-r.interval))
-		if late < ripe {
-			r.wakeAfter(time.Duration(ripe - late))
+		late, linger := r.now().UnixNano()-r.due, max(0, int64(batchDelay-r.interval))
+		if late < linger {
+			r.wakeAfter(time.Duration(linger - late))
 			return connectors.Chunk{After: r.before()}, nil
 		}
 		n = min(n, late/int64(r.interval)+1)
@@ -127,7 +126,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	return c, nil
 }
 
-// before returns the position to report if nothing was read. Before the first row it is empty.
+// before returns the position for an empty chunk, which is "" until the first row.
 func (r *reader) before() connectors.Position {
 	if r.next == 0 {
 		return ""
@@ -157,7 +156,7 @@ func (r *reader) build(n int) arrow.RecordBatch {
 	return array.NewRecordBatch(r.schema, cols, int64(n))
 }
 
-// number returns the number in the source of the i-th row from the current position.
+// number returns the global row number of the i-th row from the current position.
 func (r *reader) number(i int) int64 { return (r.next+int64(i))*int64(r.s.Splits) + r.split }
 
 // created returns when the i-th row from the current position is due, in microseconds.

@@ -43,28 +43,28 @@ func (s Source) All() iter.Seq[Row] {
 
 // generator computes the columns of a row from its number.
 type generator struct {
-	seed           uint64
-	start, step    int64 // microseconds
-	disorder       uint64
-	keys           uint64
-	skewed         bool
-	power, extent  float64 // parameters of the inverse distribution of the keys
-	logarithmic    bool
-	greatestOfKeys int64
+	seed          uint64
+	start, step   int64 // microseconds
+	disorder      uint64
+	keys          uint64
+	skewed        bool
+	power, extent float64 // parameters of the inverse distribution of the keys
+	logarithmic   bool
+	maxKey        int64
 }
 
 func newGenerator(s Source) generator {
 	g := generator{
-		seed:           mix(s.Seed + 0x9e3779b97f4a7c15),
-		start:          s.Start.UnixMicro(),
-		step:           s.Step.Microseconds(),
-		disorder:       uint64(s.Disorder.Microseconds()),
-		keys:           uint64(s.Keys),
-		skewed:         s.Skew > 0,
-		greatestOfKeys: s.Keys - 1,
+		seed:     mix(s.Seed + 0x9e3779b97f4a7c15),
+		start:    s.Start.UnixMicro(),
+		step:     s.Step.Microseconds(),
+		disorder: uint64(s.Disorder.Microseconds()),
+		keys:     uint64(s.Keys),
+		skewed:   s.Skew > 0,
+		maxKey:   s.Keys - 1,
 	}
-	// The keys have the density 1/x^s over x from 1 to Keys+1, because its inverse has a closed
-	// form. Key k is x rounded down, minus one.
+	// Approximate a Zipf distribution by inverse transform sampling of the density 1/x^s on [1,
+	// Keys+1]. The key is floor(x)-1.
 	n := float64(s.Keys) + 1
 	if g.logarithmic = math.Abs(s.Skew-1) < 1e-9; g.logarithmic {
 		g.extent = math.Log(n)
@@ -90,7 +90,7 @@ func below(h, salt, n uint64) uint64 {
 	return hi
 }
 
-// jitter returns by how many microseconds the event time of a row is early.
+// jitter returns the microseconds to subtract from a row's event time.
 func (g *generator) jitter(h uint64) int64 {
 	if g.disorder == 0 {
 		return 0
@@ -113,7 +113,7 @@ func (g *generator) key(h uint64) int64 {
 	} else {
 		x = math.Pow(1+u*g.extent, g.power)
 	}
-	return min(g.greatestOfKeys, max(0, int64(x)-1))
+	return min(g.maxKey, max(0, int64(x)-1))
 }
 
 const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_"

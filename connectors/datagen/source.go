@@ -14,25 +14,22 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Source is a connectors.Source of generated rows. The zero value produces rows without end, as fast as
-// the job reads them.
+// Source generates rows. The zero value is unbounded and has no rate limit.
 type Source struct {
 	Seed   uint64
-	Rows   int64     // rows of all splits; 0: unbounded
-	Splits int       // 0: 1
-	Rate   float64   // rows per second of all splits; 0: no limit. A resumed run may change it
-	Begin  time.Time // when the first row is due; zero: when a run first opens the split. Only with a Rate
-	// Start is the event time of row 0. If it is zero, event times are the times at which rows are
-	// due, or start with the year 2020 if there is no Rate.
+	Rows   int64     // total across splits; 0: unbounded
+	Splits int       // defaults to 1
+	Rate   float64   // total rows per second; 0: unlimited. May change on resume
+	Begin  time.Time // with Rate: when the first row is due; defaults to the first Open
+	// Start is the event time of row 0. If it is zero, event times follow the wall clock when Rate
+	// is set, and otherwise begin in 2020.
 	Start time.Time
-	// Step is the event time between two rows, in whole microseconds. 0: the interval that follows
-	// from Rate, or a millisecond without one.
+	// Step is the event time between rows, in whole microseconds. It defaults to 1/Rate, or 1 ms.
 	Step time.Duration
-	// Disorder is how much earlier an event time may be than in a regular sequence. The job's
-	// MaxDelay must be at least as long.
+	// Disorder bounds how far event times are out of order. The job's MaxDelay must cover it.
 	Disorder time.Duration
-	Keys     int64   // 0: 1000
-	Skew     float64 // 0: all keys are equally frequent; s: key k has a share of about 1/(k+1)^s
+	Keys     int64   // defaults to 1000
+	Skew     float64 // Zipf exponent of the keys; 0: uniform
 	Bytes    int     // length of payload; 0: no such column
 }
 
@@ -40,13 +37,12 @@ type Source struct {
 var defaultStart = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const (
-	defaultKeys = 1000
-	defaultStep = time.Millisecond
-	defaultMax  = 8192    // rows per chunk
-	mostBytes   = 4 << 20 // payload bytes per chunk
+	defaultKeys   = 1000
+	defaultStep   = time.Millisecond
+	defaultMax    = 8192    // rows per chunk
+	maxChunkBytes = 4 << 20 // payload bytes per chunk
 )
 
-// withDefaults returns s with zero values replaced by their defaults.
 func (s Source) withDefaults() Source {
 	if s.Splits == 0 {
 		s.Splits = 1
@@ -80,29 +76,28 @@ func (s Source) interval() time.Duration {
 // check reports all invalid fields.
 func (s Source) check() error {
 	var bad []error
-	say := func(wrong bool, format string, args ...any) {
+	reject := func(wrong bool, format string, args ...any) {
 		if wrong {
 			bad = append(bad, fmt.Errorf("datagen: "+format, args...))
 		}
 	}
-	say(s.Rows < 0, "Rows is %d; use 0 for an unbounded source", s.Rows)
-	say(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
-	say(s.Rate < 0 || math.IsNaN(s.Rate) || math.IsInf(s.Rate, 0),
+	reject(s.Rows < 0, "Rows is %d; use 0 for an unbounded source", s.Rows)
+	reject(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
+	reject(s.Rate < 0 || math.IsNaN(s.Rate) || math.IsInf(s.Rate, 0),
 		"Rate is %v rows per second; use 0 for no limit", s.Rate)
-	say(s.Rate > 0 && (s.interval() < 1 || float64(s.Splits)/s.Rate > 1e8),
+	reject(s.Rate > 0 && (s.interval() < 1 || float64(s.Splits)/s.Rate > 1e8),
 		"Rate is %v rows per second over %d splits, which makes a row due every %s; use another rate",
 		s.Rate, s.Splits, s.interval())
-	say(s.Rate == 0 && !s.Begin.IsZero(), "Begin is set without Rate: it is the time at which the first row is due")
-	say(s.Step < 0 || s.Step%time.Microsecond != 0 && !s.live(), "Step is %s; it must be whole microseconds", s.Step)
-	say(s.Disorder < 0, "Disorder is %s; it must not be negative", s.Disorder)
-	say(s.Keys < 0, "Keys is %d; it must not be negative", s.Keys)
-	say(s.Skew < 0 || math.IsNaN(s.Skew) || s.Skew > 10, "Skew is %v; it must be 0 to 10", s.Skew)
-	say(s.Bytes < 0 || s.Bytes > 1<<20, "Bytes is %d; it must be 0 to 1048576", s.Bytes)
+	reject(s.Rate == 0 && !s.Begin.IsZero(), "Begin is set without Rate: it is the time at which the first row is due")
+	reject(s.Step < 0 || s.Step%time.Microsecond != 0 && !s.live(), "Step is %s; it must be whole microseconds", s.Step)
+	reject(s.Disorder < 0, "Disorder is %s; it must not be negative", s.Disorder)
+	reject(s.Keys < 0, "Keys is %d; it must not be negative", s.Keys)
+	reject(s.Skew < 0 || math.IsNaN(s.Skew) || s.Skew > 10, "Skew is %v; it must be 0 to 10", s.Skew)
+	reject(s.Bytes < 0 || s.Bytes > 1<<20, "Bytes is %d; it must be 0 to 1048576", s.Bytes)
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
-// Identity implements connectors.Identifier. It names everything that the rows depend on. Rate is not
-// among it: another Rate produces the same rows at other times.
+// Identity implements connectors.Identifier. It omits Rate, which changes only the pacing.
 func (s Source) Identity() string {
 	s = s.withDefaults()
 	start := "live"
@@ -154,12 +149,12 @@ func (s Source) Open(
 		return nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("datagen: there is no split %q: Splits is %d", split.ID, s.Splits))
 	}
-	r := &reader{s: s, schema: schema, split: int64(n), most: env.MaxRows, now: env.Now, interval: s.interval()}
-	if r.most <= 0 {
-		r.most = defaultMax
+	r := &reader{s: s, schema: schema, split: int64(n), maxRows: env.MaxRows, now: env.Now, interval: s.interval()}
+	if r.maxRows <= 0 {
+		r.maxRows = defaultMax
 	}
 	if s.Bytes > 0 {
-		r.most = min(r.most, max(1, mostBytes/s.Bytes))
+		r.maxRows = min(r.maxRows, max(1, maxChunkBytes/s.Bytes))
 	}
 	if r.now == nil {
 		r.now = time.Now

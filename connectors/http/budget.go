@@ -27,7 +27,7 @@ type reservation struct {
 	bytes  int64
 }
 
-// acquire waits until n more bytes are available. It returns errFull if they do not become so in time.
+// acquire waits until n more bytes are available. It returns errFull on timeout.
 func (r *reservation) acquire(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, budgetWait)
 	defer cancel()

@@ -25,10 +25,10 @@ type delivery struct {
 	offset   int // rows in earlier batches
 	part     int // number of the next request
 	messages formats.Messages
-	origins  []origin // of the messages of the next request
+	origins  []origin // parallel to messages
 }
 
-// origin is the row of a message. It holds a reference to the batch, for a dead letter.
+// origin locates a message's row. It retains the batch in case the row becomes a dead letter.
 type origin struct {
 	batch       arrow.RecordBatch
 	offset, row int

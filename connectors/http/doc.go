@@ -1,15 +1,14 @@
-// Package http receives rows by HTTP requests, such as webhooks, and sends rows by HTTP requests.
+// Package http receives rows from POST requests, such as webhooks, and sends rows as POST requests.
 //
 //	job.Source("orders", http.Source{Listen: ":8080", Path: "/orders", Like: order{}})
 //	totals.Sink("totals", http.Sink{URL: "https://example.com/totals"})
 //
-// A request is answered once a checkpoint has committed its rows. Whoever sends it therefore needs
-// to keep it only until the answer: if the job fails before, there is no answer or one with status
-// 503, and the request must be sent again. Requests that carry an id are recognized when they come
-// again.
+// Requests cannot be replayed, so the [Source] uses group commit: it acknowledges a request only
+// after a checkpoint has committed the rows. The sender must retry after status 503 or a lost
+// connection. Retries are deduplicated by idempotency key, as in Stripe's API. The hashes of recent
+// keys are part of the source's position, so they commit atomically with the rows.
 //
-// A function (package lambda) does not listen. Its sources read the messages that it is invoked with, in
-// the same way: whoever sends them keeps them until they are committed.
+// On AWS Lambda the source does not listen. It reads the messages of the invocation's event.
 //
-// A Sink sends each request at least once, always with the same Idempotency-Key.
+// The [Sink] delivers at least once, and a retried request keeps its Idempotency-Key.
 package http

@@ -19,7 +19,7 @@ var (
 	errIDs    = errors.New("the job cannot remember more request ids until some expire (id_retention)")
 )
 
-// statusError is the reason why a request is refused, with the status code of the response.
+// statusError rejects a request with an HTTP status.
 type statusError struct {
 	status int
 	reason string
@@ -31,7 +31,6 @@ func refusal(status int, format string, args ...any) error {
 	return &statusError{status, fmt.Sprintf(format, args...)}
 }
 
-// handler answers requests.
 type handler struct {
 	inbox     *inbox
 	budget    *budget

@@ -35,7 +35,7 @@ func digestOf(id string) (d digest) {
 // it counts ids by generation, and expires one generation at a time.
 type idLog struct {
 	step    time.Duration    // length of a generation
-	started time.Time        // of the current generation
+	started time.Time        // start of the current generation
 	counts  [generations]int // ids by generation, current first
 	digests []byte           // oldest first
 	index   map[digest]bool

@@ -22,33 +22,32 @@ import (
 
 var wall = clock.Real()
 
-// inbox holds requests from their arrival until a checkpoint has committed their rows. It
-// implements all of connectors.Reader but Close.
+// inbox holds requests from arrival until commit. It implements connectors.Reader, except Close.
 type inbox struct {
 	schema       *arrow.Schema
-	most         int  // rows of a chunk, and of a request
-	id, received int  // columns for the id and the time of a request, or -1
+	maxRows      int  // per chunk, and so per request
+	id, received int  // indexes of the metadata columns, or -1
 	json         bool // a body may have several objects
 	log          *slog.Logger
 
-	mu      sync.Mutex
-	wake    func()
-	closed  bool
-	decoder formats.Decoder
-	build   *batch.Builder // rows of the requests that have not been cut into chunks
-	count   int            // of these rows
-	uncut   []*request
-	chunks  []chunk             // not yet read
-	open    []*request          // accepted and not yet committed, in order
-	last    int64               // number of the last request
-	read    int64               // number of the last one that was read
-	ids     *idLog              // of the requests that were read
-	pending map[digest]*request // the open requests that have an id
-	unknown map[string]int64    // unknown fields of the uncut requests
-	warned  bool                // errIDs has been logged
+	mu       sync.Mutex
+	wake     func()
+	closed   bool
+	decoder  formats.Decoder
+	build    *batch.Builder // rows of the buffered requests
+	count    int            // rows in build
+	buffered []*request
+	chunks   []chunk             // not yet read
+	open     []*request          // accepted and not yet committed, in order
+	last     int64               // number of the last accepted request
+	read     int64               // number of the last request returned by Read
+	ids      *idLog              // ids of the requests returned by Read
+	pending  map[digest]*request // the open requests that have an id
+	unknown  map[string]int64    // unknown fields of the buffered requests
+	warned   bool                // errIDs has been logged
 }
 
-// request is a request that waits for its rows to be committed.
+// request is an accepted request that awaits its commit.
 type request struct {
 	number int64
 	id     digest // zero if the request has none
@@ -59,7 +58,7 @@ type request struct {
 	ok     bool          // the rows are committed
 }
 
-// chunk has the rows of whole requests, up to the one with the number last.
+// chunk holds whole requests, so that a checkpoint never splits a request.
 type chunk struct {
 	rows    arrow.RecordBatch // nil if all of the requests are bad
 	bad     []connectors.BadRecord
@@ -68,16 +67,16 @@ type chunk struct {
 	last    int64
 }
 
-// accept adds the rows of a request, all or none, and resizes the reservation to their size. If a
-// request with the same id has been accepted before, accept returns that request, or nil if it has been
-// committed. The reservation is nil for mail, which is already in memory and gets no backpressure.
+// accept adds a request's rows atomically, and resizes the reservation to fit them. For a duplicate
+// id it returns the original request, or nil if that is committed. Lambda events pass a nil
+// reservation, because they are already in memory.
 func (b *inbox) accept(ctx context.Context, id string, body []byte, memory *reservation) (*request, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
 		return nil, errClosed
 	}
-	if r, ok := b.before(id); ok {
+	if r, ok := b.duplicate(id); ok {
 		return r, nil
 	}
 	now := wall.Now()
@@ -110,7 +109,7 @@ func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Tim
 	messages := [][]byte{body}
 	if b.json {
 		var err error
-		if messages, err = splitJSON(body, b.most); err != nil {
+		if messages, err = splitJSON(body, b.maxRows); err != nil {
 			return 0, err
 		}
 	}
@@ -141,9 +140,9 @@ func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Tim
 	return len(messages), nil
 }
 
-// before returns the request that has been accepted with an id, or nil if it has been committed. ok is
-// false if there is none. The caller holds the lock.
-func (b *inbox) before(id string) (r *request, ok bool) {
+// duplicate reports whether an id was already accepted, and returns its request if that is still
+// uncommitted. The caller holds the lock.
+func (b *inbox) duplicate(id string) (r *request, ok bool) {
 	if id == "" {
 		return nil, false
 	}
@@ -152,21 +151,21 @@ func (b *inbox) before(id string) (r *request, ok bool) {
 	return r, ok || b.ids.index[d]
 }
 
-// reject adds a record that cannot be read, for the dead letters, unless it has been added before.
+// reject queues a dead letter, unless its id is a duplicate.
 func (b *inbox) reject(id string, bad connectors.BadRecord) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, ok := b.before(id); ok {
+	if _, ok := b.duplicate(id); ok {
 		return
 	}
 	b.add(id, &request{bad: []connectors.BadRecord{bad}, since: wall.Now()})
 }
 
-// add numbers a request. The caller holds the lock.
+// add assigns a sequence number and queues the request. The caller holds the lock.
 func (b *inbox) add(id string, r *request) *request {
 	b.last++
 	r.number, r.done = b.last, make(chan struct{})
-	b.open, b.uncut = append(b.open, r), append(b.uncut, r)
+	b.open, b.buffered = append(b.open, r), append(b.buffered, r)
 	if id != "" {
 		r.id = digestOf(id)
 		b.pending[r.id] = r
@@ -191,7 +190,7 @@ func (b *inbox) Notify(wake func()) {
 	b.wake = wake
 }
 
-// Read implements connectors.Reader. A chunk has whole requests.
+// Read implements connectors.Reader.
 func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
@@ -199,7 +198,7 @@ func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.chunks) == 0 {
-		b.cut()
+		b.flush()
 	}
 	if len(b.chunks) == 0 {
 		return connectors.Chunk{}, nil
@@ -213,9 +212,9 @@ func (b *inbox) Read(ctx context.Context) (connectors.Chunk, error) {
 	return connectors.Chunk{Rows: c.rows, Bad: c.bad, Unknown: c.unknown, After: b.ids.position(c.last)}, nil
 }
 
-// cut makes chunks of the rows in the builder.
-func (b *inbox) cut() {
-	if len(b.uncut) == 0 {
+// flush splits the buffered rows into chunks at request boundaries.
+func (b *inbox) flush() {
+	if len(b.buffered) == 0 {
 		return
 	}
 	columns := b.build.Build()
@@ -226,13 +225,13 @@ func (b *inbox) cut() {
 	}
 	from, to := 0, 0
 	c := chunk{unknown: b.unknown}
-	for i, r := range b.uncut {
+	for i, r := range b.buffered {
 		to += r.rows
 		c.bad, c.last = append(c.bad, r.bad...), r.number
 		if r.id != (digest{}) {
 			c.ids = append(c.ids, r.id)
 		}
-		if i+1 == len(b.uncut) || to+b.uncut[i+1].rows-from > b.most {
+		if i+1 == len(b.buffered) || to+b.buffered[i+1].rows-from > b.maxRows {
 			if to > from {
 				c.rows = all.NewSlice(int64(from), int64(to))
 			}
@@ -240,15 +239,15 @@ func (b *inbox) cut() {
 			from, c = to, chunk{}
 		}
 	}
-	b.uncut, b.count, b.unknown = nil, 0, map[string]int64{}
+	b.buffered, b.count, b.unknown = nil, 0, map[string]int64{}
 }
 
-// Committed implements connectors.CommitListener. It answers the requests up to the position.
+// Committed implements connectors.CommitListener. It acknowledges requests up to the position.
 func (b *inbox) Committed(at connectors.Position) {
 	text, _, _ := strings.Cut(string(at), ":")
 	number, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return // the beginning
+		return // the initial position is empty
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -280,7 +279,7 @@ func (b *inbox) Lag() connectors.Lag {
 	return out
 }
 
-// close refuses all further requests, and those whose rows have not been committed.
+// close fails all uncommitted and future requests.
 func (b *inbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -293,5 +292,5 @@ func (b *inbox) close() {
 			c.rows.Release()
 		}
 	}
-	b.open, b.uncut, b.chunks = nil, nil, nil
+	b.open, b.buffered, b.chunks = nil, nil, nil
 }

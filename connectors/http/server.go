@@ -20,17 +20,16 @@ const (
 	connectionBytes = 32 << 10 // estimated memory of a connection: buffers, headers and stacks
 )
 
-// server is the reader of a source: an inbox with the HTTP server that fills it.
+// server is a reader whose inbox is filled by an HTTP server.
 type server struct {
 	*inbox
 	http   *http.Server
 	served chan error
 }
 
-// farewell is how long a closing server waits for its last answers to be sent.
-const farewell = 5 * time.Second
+// shutdownTimeout bounds the wait for final responses to be sent.
+const shutdownTimeout = 5 * time.Second
 
-// serve starts to listen.
 func serve(ctx context.Context, s Source, h *handler) (connectors.Reader, error) {
 	var config tls.Config
 	if s.CertFile != "" {
@@ -55,16 +54,16 @@ func serve(ctx context.Context, s Source, h *handler) (connectors.Reader, error)
 	return out, nil
 }
 
-// Close implements connectors.Reader. Requests that have no answer yet must be sent again.
+// Close implements connectors.Reader. Uncommitted requests get status 503.
 func (s *server) Close() error {
 	if s.http == nil {
 		return nil
 	}
 	s.inbox.close()
-	ctx, cancel := context.WithTimeout(context.Background(), farewell)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	if err := s.http.Shutdown(ctx); err != nil {
-		_ = s.http.Close() // the clients do not take their answers
+		_ = s.http.Close() // some clients are not reading their responses
 	}
 	err := <-s.served
 	s.http = nil

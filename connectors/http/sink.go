@@ -24,24 +24,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
-// Sink sends the rows of each output by POST requests, one after another, until the receiver has
-// accepted all of them. A request is sent at least once, and always with the same header
-// Idempotency-Key, by which the receiver can recognize it.
+// Sink sends each output as sequential POST requests. Delivery is at least once, and a retried
+// request keeps its Idempotency-Key header.
 //
-// After status 400, 413 or 422, the rows are sent again in halves, and a single row that is still
-// rejected becomes a dead letter. Only redirects with status 307 or 308 to the same server are followed.
+// After status 400, 413 or 422, the sink bisects the request, and each rejected row becomes a dead
+// letter. It follows only 307 and 308 redirects to the same server.
 type Sink struct {
 	URL    string
-	Format formats.Format // nil: JSON
-	// Rows is the number of rows in a request. With JSON, they are a list, or the object itself if
-	// Rows is 1. 0: 500 with JSON, and 1 with other formats.
+	Format formats.Format // defaults to JSON
+	// Rows limits the rows per request. JSON defaults to 500 and sends an array, or a bare object
+	// if Rows is 1. Other formats send one row per request.
 	Rows int
 	// Headers are sent with every request.
 	Headers map[string]string
 	// TokenFile names a file whose content is sent as "Authorization: Bearer TOKEN". It is read
 	// for every output.
 	TokenFile string
-	Timeout   time.Duration // of a request; 0: 30 s
+	Timeout   time.Duration // per request; defaults to 30 s
 }
 
 const defaultRows = 500
@@ -65,7 +64,7 @@ func (s Sink) rows() int {
 	return max(1, s.Rows)
 }
 
-// Identity implements connectors.Identifier. The URL may have a secret in its path or query.
+// Identity implements connectors.Identifier. It omits the path and query, which may hold secrets.
 func (s Sink) Identity() string {
 	u, err := url.Parse(s.URL)
 	if err != nil {
@@ -77,17 +76,16 @@ func (s Sink) Identity() string {
 // String returns the identity, which has no secrets.
 func (s Sink) String() string { return s.Identity() }
 
-// GoString does the same for %#v.
+// GoString hides secrets from %#v.
 func (s Sink) GoString() string { return s.Identity() }
 
 // Ordered implements connectors.Ordered, so that rows arrive in order.
 func (s Sink) Ordered() {}
 
-// Relocatable implements connectors.Relocatable, so that waiting rows can follow a receiver that has moved.
+// Relocatable implements connectors.Relocatable, so that pending outputs survive a change of URL.
 func (s Sink) Relocatable() {}
 
-// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows
-// arrive soon.
+// Roll implements connectors.Roller. It rolls at every checkpoint, for low latency.
 func (s Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
 // Check implements connectors.Checker. It sends nothing.
@@ -142,8 +140,8 @@ func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array
 	return s.PublishOrReject(ctx, id, rows, nil)
 }
 
-// PublishOrReject implements connectors.RejectingSink. The division into requests depends only on the
-// rows, so that each request is the same at every attempt.
+// PublishOrReject implements connectors.RejectingSink. Batching depends only on the rows, so every
+// attempt sends identical requests.
 func (s Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows array.RecordReader,
 	reject connectors.RejectFunc) error {
 	token, err := s.token()
@@ -167,8 +165,8 @@ func (s Sink) PublishOrReject(ctx context.Context, id connectors.OutputID, rows 
 	return d.flush(ctx)
 }
 
-// send sends one request. Throttling and server faults are errors to retry. Any other failure is
-// permanent, and wraps errRejected if the status blames the body.
+// send sends one request. Throttling and server errors are retryable. Any other failure status is
+// permanent, and wraps errRejected if it blames the body.
 func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.Timeout, 30*time.Second))
 	defer cancel()
@@ -187,28 +185,28 @@ func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	r.Header.Set("Idempotency-Key", key)
-	answer, err := (&http.Client{CheckRedirect: redirect.Check}).Do(r)
+	response, err := (&http.Client{CheckRedirect: redirect.Check}).Do(r)
 	if err != nil {
 		if u := (*url.Error)(nil); errors.As(err, &u) {
-			err = u.Err // without the URL, which may have a secret
+			err = u.Err // strip the URL, which may hold a secret
 		}
 		if errors.Is(err, redirect.ErrRefused) {
 			err = sabot.Permanent(fmt.Errorf("%w; the rows are kept", err))
 		}
 		return fmt.Errorf("send rows to %s: %w", s.Identity(), err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, 64<<10)) // so that the connection can be used again
-	switch code := answer.StatusCode; {
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, 64<<10)) // drain the body to reuse the connection
+	switch code := response.StatusCode; {
 	case code >= 200 && code < 300:
-		return nil // whatever becomes of the rest of the answer
+		return nil // even if reading the body failed
 	case code == http.StatusBadRequest, code == http.StatusRequestEntityTooLarge, code == http.StatusUnprocessableEntity:
-		return sabot.Permanent(fmt.Errorf("%w: %s: %.200q", errRejected, answer.Status, bytes.TrimSpace(text)))
+		return sabot.Permanent(fmt.Errorf("%w: %s: %.200q", errRejected, response.Status, bytes.TrimSpace(text)))
 	case code >= 500, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout,
 		code == http.StatusConflict,
 		code == http.StatusTooEarly:
-		return errors.Join(fmt.Errorf("send rows to %s: %s", s.Identity(), answer.Status), err)
+		return errors.Join(fmt.Errorf("send rows to %s: %s", s.Identity(), response.Status), err)
 	}
 	return sabot.Permanent(fmt.Errorf("send rows to %s: %s: %.200q; the rows are kept: correct the cause and start the job again",
-		s.Identity(), answer.Status, strings.TrimSpace(string(text))))
+		s.Identity(), response.Status, strings.TrimSpace(string(text))))
 }

@@ -22,28 +22,28 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
-// Columns that a Source adds to those of the messages.
+// Metadata columns that a Source adds.
 const (
 	IDColumn       = "_id"       // the id of the request, if it has one
 	ReceivedColumn = "_received" // when the request arrived
 )
 
-// Source receives rows by POST requests. The worker that has the source's only split listens.
+// Source receives rows from POST requests. It has one split, so only one worker listens.
 type Source struct {
-	Listen    string         // address, such as 127.0.0.1:8080, or :8080 for all addresses; not used by a function
-	Path      string         // of the requests; empty: /
-	Format    formats.Format // of the requests' bodies; nil: JSON
-	Schema    *arrow.Schema  // columns; nil: Like or, if the format has a schema, all of its columns
-	Like      any            // like Schema, but a struct or a pointer to one; its fields are the columns
-	TokenFile string         // file with the token that requests must carry as "Authorization: Bearer TOKEN"; empty: none
-	CertFile  string         // certificates in PEM, to listen with TLS; empty: without TLS
+	Listen    string         // such as 127.0.0.1:8080 or :8080; ignored on Lambda
+	Path      string         // defaults to /
+	Format    formats.Format // body format; defaults to JSON
+	Schema    *arrow.Schema  // defaults to the fields of Like, then to the format's schema
+	Like      any            // a struct, or a pointer to one, whose fields are the columns
+	TokenFile string         // optional; holds the bearer token that requests must carry
+	CertFile  string         // PEM certificate chain; enables TLS
 	KeyFile   string         // the certificate's key
-	// IDHeader is the header with the id of a request. Empty: Idempotency-Key or Webhook-Id.
+	// IDHeader names the request id header. It defaults to Idempotency-Key, then Webhook-Id.
 	IDHeader string
-	// IDRetention is the minimum time for which a retry with the same id is recognized; 0: 15 minutes.
-	// The source accepts at most 250,000 ids in that time.
+	// IDRetention is the deduplication window, 15 minutes by default. The source accepts at most
+	// 250,000 ids per window.
 	IDRetention time.Duration
-	MaxBody     int64 // bytes of the largest body that is accepted, after decompression; 0: 16 MiB
+	MaxBody     int64 // body limit in bytes, after decompression; defaults to 16 MiB
 }
 
 const defaultBody = 16 << 20
@@ -84,8 +84,8 @@ func (s Source) topic() (formats.Topic, error) {
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	var bad []error
-	if mail := connectors.InboxFrom(ctx); mail != nil {
-		mail.Subscribe()
+	if event := connectors.InboxFrom(ctx); event != nil {
+		event.Subscribe()
 	} else if _, _, err := net.SplitHostPort(s.Listen); err != nil {
 		bad = append(bad, invalid("the address to listen on is %q, not one such as 127.0.0.1:8080", s.Listen))
 	}
@@ -114,7 +114,7 @@ func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, 
 		return nil, nil, err
 	}
 	fields := schema.Fields()
-	for _, f := range added {
+	for _, f := range metadataColumns {
 		if !schema.HasField(f.Name) {
 			fields = append(fields, f)
 		}
@@ -122,12 +122,12 @@ func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, 
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), []connectors.Split{{ID: "inbox"}}, nil
 }
 
-var added = []arrow.Field{
+var metadataColumns = []arrow.Field{
 	{Name: IDColumn, Type: arrow.BinaryTypes.String, Nullable: true},
 	{Name: ReceivedColumn, Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 }
 
-// Open implements connectors.Source. It starts to listen, unless the process was called with its messages.
+// Open implements connectors.Source. It starts listening, except on Lambda.
 func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	topic, err := s.topic()
@@ -154,6 +154,7 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if b.decoder, err = s.format().NewDecoder(ctx, topic, columns); err != nil {
 		return nil, err
 	}
+	// Restore the committed ids before accepting requests, or a retry could be counted twice.
 	if b.last, err = b.ids.restore(at); err != nil {
 		return nil, err
 	}
@@ -168,8 +169,8 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 	if s.IDHeader != "" {
 		h.idHeaders = []string{s.IDHeader}
 	}
-	if mail := connectors.InboxFrom(ctx); mail != nil {
-		return openMail(ctx, h, mail)
+	if event := connectors.InboxFrom(ctx); event != nil {
+		return openEvent(ctx, h, event)
 	}
 	if h.token, err = secret.Read(s.TokenFile); err != nil {
 		return nil, err
@@ -181,7 +182,7 @@ func (s Source) newInbox(env connectors.Env, schema *arrow.Schema) *inbox {
 	_, isJSON := s.format().(formats.JSON)
 	return &inbox{
 		schema:   schema,
-		most:     cmp.Or(env.MaxRows, 8192),
+		maxRows:  cmp.Or(env.MaxRows, 8192),
 		id:       -1,
 		received: -1,
 		json:     isJSON,

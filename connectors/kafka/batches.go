@@ -12,14 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Positions in the header of a record batch of format 2, the only one since Kafka 0.11. Numbers
-// are big-endian.
+// Byte offsets of the big-endian header fields of a v2 record batch (Kafka 0.11 and later).
 const (
 	atBaseOffset = 0
-	atLength     = 8 // of everything after this field
+	atLength     = 8 // counts the bytes after this field
 	atLeader     = 12
 	atFormat     = 16
-	atChecksum   = 17 // of everything after this field
+	atChecksum   = 17 // covers the bytes after this field
 	atAttributes = 21
 	atLastDelta  = 23 // offset of the last record, relative to the base offset
 	atBaseTime   = 27 // in milliseconds
@@ -29,20 +28,20 @@ const (
 	headerSize   = 61
 )
 
-// Bits of a batch's attributes.
+// Batch attribute bits.
 const (
 	compressionBits = 0x07
-	appendTimeBit   = 0x08 // the broker's time of the append replaces the times of all records
+	appendTimeBit   = 0x08 // LogAppendTime: the broker's timestamp overrides record timestamps
 	transactionBit  = 0x10
-	controlBit      = 0x20 // the batch holds a marker that ends a transaction
+	controlBit      = 0x20 // the batch holds a transaction marker
 )
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errDamaged = errors.New("a record batch is damaged")
+	errCorrupt = errors.New("a record batch is damaged")
 )
 
-// header is a record batch whose header is complete.
+// header is a record batch of at least headerSize bytes.
 type header []byte
 
 func (h header) baseOffset() int64  { return int64(binary.BigEndian.Uint64(h[atBaseOffset:])) }
@@ -53,15 +52,14 @@ func (h header) maxTime() int64     { return int64(binary.BigEndian.Uint64(h[atM
 func (h header) producer() int64    { return int64(binary.BigEndian.Uint64(h[atProducer:])) }
 func (h header) count() int         { return int(int32(binary.BigEndian.Uint32(h[atCount:]))) }
 
-// after returns the offset that follows the batch. Compaction may have removed its last records,
-// but not their offsets.
+// after returns the offset that follows the batch, even if compaction has removed its last records.
 func (h header) after() int64 {
 	return h.baseOffset() + int64(int32(binary.BigEndian.Uint32(h[atLastDelta:]))) + 1
 }
 
-// cutBatch returns the first batch of fetched data and the rest. The batch is nil if the broker has
-// cut it off, which may happen to the last one of a response.
-func cutBatch(data []byte) (batch header, rest []byte, err error) {
+// splitBatch splits the first batch off fetched data. It returns nil for a truncated batch, which a
+// broker may send at the end of a response.
+func splitBatch(data []byte) (batch header, rest []byte, err error) {
 	if len(data) < headerSize {
 		return nil, nil, nil
 	}
@@ -71,7 +69,7 @@ func cutBatch(data []byte) (batch header, rest []byte, err error) {
 	}
 	size := atLeader + int(int32(binary.BigEndian.Uint32(data[atLength:])))
 	if size < headerSize {
-		return nil, nil, errDamaged
+		return nil, nil, errCorrupt
 	}
 	if size > len(data) {
 		return nil, nil, nil
@@ -79,24 +77,24 @@ func cutBatch(data []byte) (batch header, rest []byte, err error) {
 	return header(data[:size:size]), data[size:], nil
 }
 
-// record is one record. Its slices are valid until the next call of next.
+// record is a view of one record. Its slices are valid until the iterator advances.
 type record struct {
 	offset     int64
 	ms         int64  // timestamp
 	key, value []byte // nil: null
-	headers    []byte // as stored, for eachHeader
+	headers    []byte // still encoded; see eachHeader
 	nHeaders   int
 }
 
-// records iterates over the records of fetched data. Records of aborted transactions and the
-// markers of transactions are left out, but next's offset moves past them.
+// records iterates over fetched data. It skips aborted transactions and transaction markers, but
+// advances its offset past them.
 type records struct {
-	data     []byte // batches that have not been begun
-	at       int64  // offset that follows everything read so far
-	epoch    int32  // leader epoch of the batch before at; -1 if unknown
-	aborted  []kmsg.FetchResponseTopicPartitionAbortedTransaction
-	aborting map[int64]bool // producers in an aborted transaction
-	unpack   *unpacker
+	data       []byte // remaining batches
+	at         int64  // next offset to read
+	epoch      int32  // leader epoch of the batch before at; -1 if unknown
+	aborted    []kmsg.FetchResponseTopicPartitionAbortedTransaction
+	aborting   map[int64]bool // producers in an aborted transaction
+	decompress *decompressor
 
 	// The current batch.
 	batch header
@@ -104,36 +102,36 @@ type records struct {
 	left  int
 }
 
-// unpacker decompresses one batch at a time into memory that it reuses.
-type unpacker struct {
+// decompressor reuses one buffer, so each batch invalidates the previous batch.
+type decompressor struct {
 	kgo.Decompressor
 	buf []byte
 }
 
-func newUnpacker() *unpacker {
-	u := &unpacker{}
+func newDecompressor() *decompressor {
+	u := &decompressor{}
 	u.Decompressor = kgo.DefaultDecompressor(u)
 	return u
 }
 
 // GetDecompressBytes implements kgo.PoolDecompressBytes.
-func (u *unpacker) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return u.buf[:0] }
+func (u *decompressor) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return u.buf[:0] }
 
 // PutDecompressBytes implements kgo.PoolDecompressBytes.
-func (u *unpacker) PutDecompressBytes([]byte) {}
+func (u *decompressor) PutDecompressBytes([]byte) {}
 
-func newRecords(data fetched, unpack *unpacker) *records {
+func newRecords(data fetched, decompress *decompressor) *records {
 	aborted := slices.Clone(data.aborted)
 	slices.SortFunc(aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset) // not every broker sorts them
 	})
 	return &records{
-		data:     data.records,
-		at:       data.from,
-		epoch:    data.epoch,
-		aborted:  aborted,
-		aborting: map[int64]bool{},
-		unpack:   unpack,
+		data:       data.records,
+		at:         data.from,
+		epoch:      data.epoch,
+		aborted:    aborted,
+		aborting:   map[int64]bool{},
+		decompress: decompress,
 	}
 }
 
@@ -155,7 +153,7 @@ func (r *records) next(rec *record) (bool, error) {
 			r.at, r.epoch = max(r.at, r.batch.after()), r.batch.leaderEpoch()
 			r.batch = nil
 		}
-		batch, rest, err := cutBatch(r.data)
+		batch, rest, err := splitBatch(r.data)
 		if err != nil || batch == nil {
 			return false, err
 		}
@@ -166,13 +164,15 @@ func (r *records) next(rec *record) (bool, error) {
 	}
 }
 
-// begin makes batch the current one. If its records do not count, it is left empty.
+// begin verifies and decompresses a batch. Skipped batches are treated as empty.
 func (r *records) begin(batch header) error {
 	if crc32.Checksum(batch[atAttributes:], castagnoli) != binary.BigEndian.Uint32(batch[atChecksum:]) {
-		return errDamaged
+		return errCorrupt
 	}
 	r.batch, r.left = batch, 0
 	attributes := batch.attributes()
+	// The broker lists where each aborted transaction starts. From there, all batches of that
+	// producer are aborted until its next marker.
 	if attributes&transactionBit != 0 {
 		for len(r.aborted) > 0 && r.aborted[0].FirstOffset < batch.after() {
 			r.aborting[r.aborted[0].ProducerID] = true
@@ -189,13 +189,13 @@ func (r *records) begin(batch header) error {
 	body := []byte(batch[headerSize:])
 	if codec := attributes & compressionBits; codec != 0 {
 		var err error
-		if body, err = r.unpack.Decompress(body, kgo.CompressionCodecType(codec)); err != nil {
+		if body, err = r.decompress.Decompress(body, kgo.CompressionCodecType(codec)); err != nil {
 			return fmt.Errorf("decompress a record batch: %w", err)
 		}
-		r.unpack.buf = body
+		r.decompress.buf = body
 	}
 	if batch.count() < 0 {
-		return errDamaged
+		return errCorrupt
 	}
 	r.body, r.left = fields{data: body}, batch.count()
 	return nil
@@ -206,7 +206,7 @@ func (r *records) begin(batch header) error {
 func (r *records) record(rec *record) error {
 	f := fields{data: r.body.bytes()}
 	if r.body.bad || len(f.data) == 0 {
-		return errDamaged
+		return errCorrupt
 	}
 	f.data = f.data[1:]
 	rec.ms = r.batch.baseTime() + f.number()
@@ -219,7 +219,7 @@ func (r *records) record(rec *record) error {
 	rec.nHeaders = int(f.number())
 	rec.headers = f.data
 	if f.bad || rec.nHeaders < 0 || rec.nHeaders > len(f.data) {
-		return errDamaged
+		return errCorrupt
 	}
 	return nil
 }
@@ -230,15 +230,14 @@ func (rec *record) eachHeader(f func(name, value []byte)) error {
 	for range rec.nHeaders {
 		name, value := h.bytes(), h.bytes()
 		if h.bad {
-			return errDamaged
+			return errCorrupt
 		}
 		f(name, value)
 	}
 	return nil
 }
 
-// fields reads the variable-length fields of a record. After an error bad is set, and all further
-// values are zero.
+// fields reads a record's varint-encoded fields. Errors are sticky: later reads return zero.
 type fields struct {
 	data []byte
 	bad  bool

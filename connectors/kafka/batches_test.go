@@ -76,7 +76,7 @@ func describe(offset, ms int64, key, value []byte, headers []kgo.RecordHeader) s
 }
 
 // From any offset, the records are the same as with franz-go.
-func TestRecordsAreThoseOfFranzGo(t *testing.T) {
+func TestRecordsMatchFranzGo(t *testing.T) {
 	brokers := fake(t)
 	writeVaried(t, brokers)
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
@@ -94,7 +94,7 @@ func TestRecordsAreThoseOfFranzGo(t *testing.T) {
 			want = append(want, describe(r.Offset, r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers))
 		}
 		data := fetched{from: offset, records: part.RecordBatches, aborted: part.AbortedTransactions}
-		records := newRecords(data, newUnpacker())
+		records := newRecords(data, newDecompressor())
 		var rec record
 		for {
 			ok, err := records.next(&rec)
@@ -131,7 +131,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(append(bytes.Clone(data), data[:30]...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		seal(data)
-		records := newRecords(fetched{records: data}, newUnpacker())
+		records := newRecords(fetched{records: data}, newDecompressor())
 		var rec record
 		for range 1000 {
 			ok, err := records.next(&rec)
@@ -145,7 +145,7 @@ func FuzzRecords(f *testing.F) {
 
 // seal corrects the checksum of the first batch, so that the fuzzer gets past it.
 func seal(data []byte) {
-	if batch, _, err := cutBatch(data); err == nil && batch != nil {
+	if batch, _, err := splitBatch(data); err == nil && batch != nil {
 		binary.BigEndian.PutUint32(batch[atChecksum:], crc32.Checksum(batch[atAttributes:], castagnoli))
 	}
 }
@@ -165,10 +165,10 @@ func BenchmarkRecords(b *testing.B) {
 	data := batch.AppendTo(nil)
 	seal(data)
 	b.Run("records", func(b *testing.B) {
-		unpack := newUnpacker()
+		decompress := newDecompressor()
 		var rec record
 		for b.Loop() {
-			records := newRecords(fetched{records: data}, unpack)
+			records := newRecords(fetched{records: data}, decompress)
 			rows := 0
 			for ok, err := records.next(&rec); ok; ok, err = records.next(&rec) {
 				if err != nil {

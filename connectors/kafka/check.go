@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Check implements connectors.Checker. It creates the topic if the user wants that.
+// Check implements connectors.Checker. If Create is set, it creates a missing topic.
 func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema) error {
 	s.log.Store(env.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -24,10 +24,10 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 	if err := s.checkTopic(ctx, rows); err != nil {
 		return err
 	}
-	return checked(s.checkTransactions(ctx, env))
+	return startupError(s.checkTransactions(ctx, env))
 }
 
-// checkTopic checks the options and the topic, which is all that an immediate sink needs.
+// checkTopic validates the options, the encoding and the topic. Immediate sinks need no more.
 func (s *Sink) checkTopic(ctx context.Context, rows *arrow.Schema) error {
 	if err := invalid(s.validate(rows)); err != nil {
 		return err
@@ -43,6 +43,7 @@ func (s *Sink) checkTopic(ctx context.Context, rows *arrow.Schema) error {
 	if err := s.connection().ping(ctx, client); err != nil {
 		return err
 	}
+	// Request the authorized operations too, to detect a missing ACL without writing a record.
 	admin := kadm.NewClient(client)
 	topics, err := admin.ListTopics(kadm.WithAuthorizedOps(ctx), s.Topic)
 	t := topics[s.Topic]
@@ -57,13 +58,13 @@ func (s *Sink) checkTopic(ctx context.Context, rows *arrow.Schema) error {
 			"or create it:\n  kafka-topics.sh --bootstrap-server %s --create --topic %s%s", s.Topic, s.Brokers[0], s.Topic,
 			s.createOptions())
 	case err != nil:
-		err = fmt.Errorf("look up topic %q: %w", s.Topic, explain(err, rightTopic, s.Topic))
+		err = fmt.Errorf("look up topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))
 	case len(t.AuthorizedOperations) > 0 && !slices.Contains(t.AuthorizedOperations, kmsg.ACLOperationWrite):
-		err = denied(rightTopicWrite, s.Topic)
+		err = denied(permWrite, s.Topic)
 	case s.Compacted:
 		err = checkCompacted(ctx, admin, s.Topic)
 	}
-	return checked(err)
+	return startupError(err)
 }
 
 func (s *Sink) createOptions() string {
@@ -90,17 +91,16 @@ func (s *Sink) create(ctx context.Context, admin *kadm.Client) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("create topic %q: %w %s", s.Topic, explain(err, rightTopicCreate, s.Topic), resp.ErrMessage)
+		return fmt.Errorf("create topic %q: %w %s", s.Topic, explain(err, permCreate, s.Topic), resp.ErrMessage)
 	}
 	return nil
 }
 
-// checkCompacted returns an error if the topic keeps all records, because a record without a value
-// would delete nothing there.
+// checkCompacted rejects a topic without compaction, where tombstones would delete nothing.
 func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error {
 	configs, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil || len(configs) != 1 || configs[0].Err != nil {
-		return nil // the user may lack the right to see the configuration, which the sink does not need
+		return nil // the DescribeConfigs permission is optional
 	}
 	for _, c := range configs[0].Configs {
 		if c.Key == "cleanup.policy" && c.Value != nil && !strings.Contains(*c.Value, "compact") {
@@ -111,7 +111,7 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 	return nil
 }
 
-// checkTransactions checks the rights that publishing needs, with a transaction that is aborted.
+// checkTransactions tests the permissions for publishing by aborting an empty transaction.
 func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error {
 	name := "sabot." + env.Job + "/check"
 	client, err := s.connection().dial(nil, kgo.TransactionalID(name), kgo.TransactionTimeout(transactionTimeout))
@@ -121,7 +121,7 @@ func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error 
 	defer client.Close()
 	producer, epoch, err := client.ProducerID(ctx)
 	if err != nil {
-		return fmt.Errorf("begin a transaction: %w", explain(err, rightTransaction, name))
+		return fmt.Errorf("begin a transaction: %w", explain(err, permTransaction, name))
 	}
 	p := &publisher{client: client, txn: name, group: name}
 	if err := p.end(ctx, producer, epoch, nil, aborted); err != nil {

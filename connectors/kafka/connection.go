@@ -22,29 +22,27 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// transactionTimeout is the time after which a broker aborts the transaction of a publisher that
-// has died and has no successor. Until then, consumers that read only committed records wait.
+// transactionTimeout bounds how long a crashed publisher can block read_committed consumers.
 const transactionTimeout = time.Minute
 
-// longTransactionTimeout applies to the retry of an output that needs longer. It is the most that
-// brokers allow by default (transaction.max.timeout.ms).
+// longTransactionTimeout is used to retry an output that timed out. It equals the brokers' default
+// transaction.max.timeout.ms.
 const longTransactionTimeout = 15 * time.Minute
 
-// TLS encrypts connections. The zero value checks the brokers' certificates with the system's
-// authorities.
+// TLS configures encryption. The zero value verifies brokers against the system's CAs.
 type TLS struct {
-	CA         string // PEM file with the authorities that sign the brokers' certificates; empty: the system's
-	Cert, Key  string // PEM files with the client's certificate and key; empty: none
-	ServerName string // name in the brokers' certificates; empty: the host of each broker
-	Insecure   bool   // accepts any certificate: for tests only
+	CA         string // PEM file of CA certificates; defaults to the system's
+	Cert, Key  string // optional PEM files for client authentication
+	ServerName string // name to verify; defaults to each broker's host
+	Insecure   bool   // skips verification; for tests only
 }
 
-// SASL names the user and the mechanism by which it authenticates.
+// SASL configures authentication.
 type SASL struct {
-	Mechanism    Mechanism // empty: SCRAM-SHA-512
+	Mechanism    Mechanism // defaults to SCRAM-SHA-512
 	User         string
 	Password     string
-	PasswordFile string // file with the password, read at every connection; instead of Password
+	PasswordFile string // replaces Password; read for every connection
 }
 
 // Mechanism is a SASL mechanism.
@@ -63,59 +61,58 @@ func (s SASL) String() string {
 	return fmt.Sprintf("%s (%s)", s.User, cmp.Or(s.Mechanism, ScramSHA512))
 }
 
-// GoString does the same for %#v.
+// GoString hides the password from %#v.
 func (s SASL) GoString() string { return s.String() }
 
-// connection has the options that all sources and sinks share.
+// connection holds the options common to sources and sinks.
 type connection struct {
 	brokers []string
 	tls     *TLS
 	sasl    *SASL
 }
 
-// validate returns the mistakes in the options.
-func (c connection) validate() (wrong []string) {
+func (c connection) validate() (problems []string) {
 	if len(c.brokers) == 0 {
-		wrong = append(wrong, `there are no brokers: name one or more of the cluster, such as "127.0.0.1:9092"`)
+		problems = append(problems, `there are no brokers: name one or more of the cluster, such as "127.0.0.1:9092"`)
 	}
 	for _, b := range c.brokers {
 		if _, port, err := net.SplitHostPort(b); err != nil || port == "" {
-			wrong = append(wrong, fmt.Sprintf("broker %q must be host:port, such as 127.0.0.1:9092", b))
+			problems = append(problems, fmt.Sprintf("broker %q must be host:port, such as 127.0.0.1:9092", b))
 		}
 	}
 	if t := c.tls; t != nil {
 		if _, err := t.config(); err != nil {
-			wrong = append(wrong, "tls: "+err.Error())
+			problems = append(problems, "tls: "+err.Error())
 		}
 	}
 	if s := c.sasl; s != nil {
 		switch s.Mechanism {
 		case "", Plain, ScramSHA256, ScramSHA512, OAuthBearer:
 		default:
-			wrong = append(wrong, fmt.Sprintf("sasl: unknown mechanism %q: use %s, %s, %s or %s", s.Mechanism, Plain,
+			problems = append(problems, fmt.Sprintf("sasl: unknown mechanism %q: use %s, %s, %s or %s", s.Mechanism, Plain,
 				ScramSHA256, ScramSHA512, OAuthBearer))
 		}
 		if s.User == "" && s.Mechanism != OAuthBearer {
-			wrong = append(wrong, "sasl: the user is empty")
+			problems = append(problems, "sasl: the user is empty")
 		}
 		if (s.Password == "") == (s.PasswordFile == "") {
-			wrong = append(wrong, "sasl: set either a password or a password file")
+			problems = append(problems, "sasl: set either a password or a password file")
 		} else if _, err := s.password(); err != nil {
-			wrong = append(wrong, "sasl: "+err.Error())
+			problems = append(problems, "sasl: "+err.Error())
 		}
 	}
-	return wrong
+	return problems
 }
 
-// invalid returns an error of kind Invalid that lists mistakes, or nil if there are none.
-func invalid(wrong []string) error {
-	switch len(wrong) {
+// invalid combines validation messages into one Invalid error, or nil if there are none.
+func invalid(problems []string) error {
+	switch len(problems) {
 	case 0:
 		return nil
 	case 1:
-		return sabot.WithKind(sabot.Invalid, errors.New(wrong[0]))
+		return sabot.WithKind(sabot.Invalid, errors.New(problems[0]))
 	}
-	return sabot.WithKind(sabot.Invalid, errors.New("several options are wrong:\n  "+strings.Join(wrong, "\n  ")))
+	return sabot.WithKind(sabot.Invalid, errors.New("several options are wrong:\n  "+strings.Join(problems, "\n  ")))
 }
 
 func (t *TLS) config() (*tls.Config, error) {
@@ -177,7 +174,7 @@ func (s *SASL) scram(context.Context) (scram.Auth, error) {
 	return scram.Auth{User: s.User, Pass: password}, err
 }
 
-// dial returns a client with more options. It connects when it is used first.
+// dial returns a client that connects lazily. The logger may be nil.
 func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error) {
 	if err := invalid(c.validate()); err != nil {
 		return nil, err
@@ -207,17 +204,16 @@ func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error)
 	return client, nil
 }
 
-// ping checks that a broker answers and accepts the user.
+// ping checks connectivity and authentication.
 func (c connection) ping(ctx context.Context, client *kgo.Client) error {
 	if err := client.Ping(ctx); err != nil {
-		return checked(fmt.Errorf("connect to Kafka at %s: %w", strings.Join(c.brokers, ", "),
-			explain(err, rightTopic, "*")))
+		return startupError(fmt.Errorf("connect to Kafka at %s: %w", strings.Join(c.brokers, ", "),
+			explain(err, permDescribe, "*")))
 	}
 	return nil
 }
 
-// logger passes the client's errors on. Its warnings are about single connections, which it opens
-// again.
+// logger forwards franz-go's errors, but not its warnings about connections that it reopens.
 type logger struct{ to *slog.Logger }
 
 // Level implements kgo.Logger.

@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// Columns with other parts of a record than its value. A source has the ones that the user declares.
+// Metadata columns. A source provides them only if its schema declares them.
 const (
-	KeyColumn       = "_key"       // of any type: binary as it is, others read from the key's text
+	KeyColumn       = "_key"       // any type; parsed from the key's text unless it is binary
 	HeadersColumn   = "_headers"   // string: a JSON object
 	TimestampColumn = "_timestamp" // timestamp: set by the producer or, for some topics, by the broker
 	TopicColumn     = "_topic"     // string
@@ -24,7 +24,7 @@ const (
 	OffsetColumn    = "_offset"    // int64
 )
 
-// recordTypes has the types of the columns from the record; nil means any.
+// recordTypes holds the required type of each metadata column; nil allows any type.
 var recordTypes = map[string]arrow.DataType{
 	KeyColumn:       nil,
 	HeadersColumn:   arrow.BinaryTypes.String,
@@ -34,9 +34,9 @@ var recordTypes = map[string]arrow.DataType{
 	OffsetColumn:    arrow.PrimitiveTypes.Int64,
 }
 
-// divide returns the declared columns that come from the value, nil if there are none, and those
-// that come from the record. It also returns the mistakes in the latter.
-func divide(declared *arrow.Schema) (value *arrow.Schema, record []arrow.Field, wrong []string) {
+// splitColumns separates value columns from metadata columns, and checks the metadata types. The
+// value schema is nil if it would be empty.
+func splitColumns(declared *arrow.Schema) (value *arrow.Schema, record []arrow.Field, problems []string) {
 	if declared == nil {
 		return nil, nil, nil
 	}
@@ -48,21 +48,21 @@ func divide(declared *arrow.Schema) (value *arrow.Schema, record []arrow.Field, 
 			fields = append(fields, f)
 			continue
 		case t != nil && t.ID() != f.Type.ID():
-			wrong = append(wrong, fmt.Sprintf("column %q has type %s, but must be %s", f.Name, f.Type, t))
+			problems = append(problems, fmt.Sprintf("column %q has type %s, but must be %s", f.Name, f.Type, t))
 		}
 		record = append(record, f)
 	}
 	if len(fields) > 0 {
 		value = arrow.NewSchema(fields, nil)
 	}
-	return value, record, wrong
+	return value, record, problems
 }
 
 // decoder appends records to the columns of a reader.
 type decoder struct {
 	value formats.Decoder
 	key   formats.Decoder // nil: the column is not read
-	// Positions of the columns from the record; -1: not read.
+	// Builder indexes of the metadata columns, or -1 if unused.
 	headers, timestamp, topic, partition, offset int
 
 	topicName string
@@ -119,7 +119,7 @@ func (d *decoder) append(ctx context.Context, to *batch.Builder, rec *record) er
 		}
 	}
 	if d.headers >= 0 {
-		text, err := headersText(rec)
+		text, err := headersJSON(rec)
 		if err != nil {
 			return err
 		}
@@ -140,9 +140,9 @@ func (d *decoder) append(ctx context.Context, to *batch.Builder, rec *record) er
 	return nil
 }
 
-// headersText returns the headers of a record as a JSON object. A value that is not text is in
-// base64. If a name occurs more than once, its last value counts, as in most clients.
-func headersText(rec *record) ([]byte, error) {
+// headersJSON returns a record's headers as a JSON object. Values that are not UTF-8 are
+// base64-encoded. For a repeated name the last value wins, as in most clients.
+func headersJSON(rec *record) ([]byte, error) {
 	if rec.nHeaders == 0 {
 		return []byte("{}"), nil
 	}

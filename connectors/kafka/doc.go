@@ -1,28 +1,28 @@
 // Package kafka reads and writes Kafka topics.
 //
-// A [Source] reads each partition of its topics as a split, with exact positions. A [Sink]
-// publishes every row exactly once, even if the processes of a job crash or freeze. An [Immediate] sink
-// writes rows within milliseconds, each at least once.
-//
 //	orders := job.Source("orders", kafka.Source{
 //		Brokers: []string{"127.0.0.1:9092"},
 //		Topic:   "orders",
 //		Like:    Order{},
 //	}, sabot.EventTime("at", sabot.MaxDelay(5*time.Second)))
 //
-// # How publishing is exactly once
+// # Reading
 //
-// Rows are in the job's bucket when they are published, so an output can be published again from
-// the beginning. Each output is one short transaction, which also commits the output's number as the
-// offset of a consumer group that belongs to the range of keys:
+// Each partition of a [Source] is a split, and its position is "OFFSET/LEADER_EPOCH". The epoch
+// lets the broker detect log truncation (KIP-320). Positions live in checkpoints; the source never
+// joins a consumer group. One fetcher per process queues raw record batches (fetcher.go), and each
+// lane decodes its partitions straight into Arrow columns (reader.go).
 //
-//	open        InitProducerID("sabot.JOB/SINK/RANGE")              fences earlier publishers
-//	            OffsetFetch("sabot.JOB/RUN/SINK/RANGE")             the number published last
-//	publish(n)  nothing, if n has been published; otherwise in one transaction:
-//	            Produce(rows), TxnOffsetCommit(n)
+// # Publishing exactly once
 //
-// A publisher that died has either committed both, and then its successor skips the output, or
-// neither. One that was frozen and continues is refused by the brokers.
+// A [Sink] is a transactional outbox: rows are committed to the bucket first, so publishing can
+// always be retried. Each output is one Kafka transaction (KIP-98), which also stores the output's
+// number as a consumer group offset:
 //
-// The package does not create topics unless it is told to, and takes no part in consumer groups.
+//	open        InitProducerID("sabot.JOB/SINK/RANGE")    fences earlier publishers
+//	            OffsetFetch("sabot.JOB/RUN/SINK/RANGE")   reads the last published number
+//	publish(n)  Produce(rows), TxnOffsetCommit(n)         skipped if n was already published
+//
+// The rows and the number commit atomically, so a successor knows whether to skip the output, and
+// the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
 package kafka

@@ -12,8 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// OpColumn is the column by which a row says that it deletes its key in a compacted topic: its value
-// is then OpDelete.
+// In a compacted topic, a row whose OpColumn is OpDelete becomes a tombstone.
 const (
 	OpColumn = connectors.OpColumn
 	OpDelete = connectors.OpDelete
@@ -24,13 +23,12 @@ type encoder struct {
 	topic        string
 	value, key   formats.Encoder
 	values, keys projection
-	op           int  // position of OpColumn, if it is applied; otherwise -1
-	debezium     bool // values are changes of rows
+	op           int  // index of OpColumn, or -1 for an append-only sink
+	debezium     bool // wrap values in Debezium change events
 	compacted    bool
 	truncate     func() error // applies connectors.OpTruncate; nil: such rows are skipped
 }
 
-// projection is a selection of the columns of a batch.
 type projection struct {
 	schema  *arrow.Schema
 	columns []int
@@ -53,19 +51,18 @@ func (p projection) of(rows arrow.RecordBatch) arrow.RecordBatch {
 	return array.NewRecordBatch(p.schema, cols, rows.NumRows())
 }
 
-// newEncoder returns the encoder of a sink for rows of a schema. Errors of kind Invalid say which
-// column the format cannot hold.
+// newEncoder returns an Invalid error if the format cannot represent a column.
 func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, error) {
 	e := &encoder{topic: s.Topic, op: -1, debezium: s.Debezium, compacted: s.Compacted}
 	var values, keys []int
 	for i, f := range rows.Fields() {
-		if s.changes() && f.Name == OpColumn {
+		if s.upserts() && f.Name == OpColumn {
 			e.op = i
 			continue
 		}
 		values = append(values, i)
 	}
-	// The check at a job's first start has found missing columns, but the key may have changed since.
+	// The key was checked at the job's first start, but may have been changed since.
 	if err := invalid(s.checkKey(rows)); err != nil {
 		return nil, err
 	}
@@ -87,7 +84,7 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 	return e, nil
 }
 
-// records passes the records of all rows to send. The records keep their memory until they are sent.
+// records encodes a batch and passes each record to send, which may retain it.
 func (e *encoder) records(ctx context.Context, rows arrow.RecordBatch, send func(*kgo.Record)) error {
 	if e.op < 0 {
 		return e.encode(ctx, rows, false, send)
@@ -118,7 +115,7 @@ func sameKind(a, b string) bool {
 	return (a == OpDelete) == (b == OpDelete) && (a == connectors.OpTruncate) == (b == connectors.OpTruncate)
 }
 
-// encode sends the records of rows that all write, or all delete.
+// encode handles a run of upserts or a run of deletes.
 func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bool, send func(*kgo.Record)) error {
 	keys, err := encodeAll(ctx, e.key, e.keys, rows)
 	var values *formats.Messages
@@ -138,18 +135,18 @@ func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bo
 			r.Value = values.At(i)
 		}
 		if e.debezium {
-			r.Value = change(connectors.OpAt(rows, e.op, i), r.Value)
+			r.Value = debeziumEvent(connectors.OpAt(rows, e.op, i), r.Value)
 		}
 		send(r)
-		if e.debezium && deletes && e.compacted { // so that the broker can forget the key
+		if e.debezium && deletes && e.compacted { // a tombstone lets compaction drop the key
 			send(&kgo.Record{Key: r.Key})
 		}
 	}
 	return nil
 }
 
-// change returns a row, which is a JSON object, as a change in the form of Debezium.
-func change(op string, row []byte) []byte {
+// debeziumEvent wraps a JSON row in a Debezium change event.
+func debeziumEvent(op string, row []byte) []byte {
 	switch op {
 	case OpDelete:
 		return fmt.Appendf(nil, `{"before":%s,"after":null,"op":"d"}`, row)

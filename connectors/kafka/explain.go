@@ -13,28 +13,27 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// right is a right that a user needs on the brokers.
-type right struct {
-	operation string // as kafka-acls.sh calls it
-	resource  string // for people
-	option    string // of kafka-acls.sh
+// permission is a Kafka ACL.
+type permission struct {
+	operation string // as named by kafka-acls.sh
+	resource  string // for messages
+	option    string // the kafka-acls.sh flag for the resource
 }
 
 var (
-	rightTopic       = right{"Describe", "topic", "--topic"}
-	rightTopicRead   = right{"Read", "topic", "--topic"}
-	rightTopicWrite  = right{"Write", "topic", "--topic"}
-	rightTopicCreate = right{"Create", "topic", "--topic"}
-	rightTransaction = right{"Write", "transactional id", "--transactional-id"}
-	rightGroup       = right{"Read", "group", "--group"}
+	permDescribe    = permission{"Describe", "topic", "--topic"}
+	permRead        = permission{"Read", "topic", "--topic"}
+	permWrite       = permission{"Write", "topic", "--topic"}
+	permCreate      = permission{"Create", "topic", "--topic"}
+	permTransaction = permission{"Write", "transactional id", "--transactional-id"}
+	permGroup       = permission{"Read", "group", "--group"}
 )
 
-// refusals are the errors of brokers for a missing right.
-var refusals = []error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+var authErrors = []error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 	kerr.TransactionalIDAuthorizationFailed}
 
-func refused(err error) bool {
-	for _, r := range refusals {
+func isDenied(err error) bool {
+	for _, r := range authErrors {
 		if errors.Is(err, r) {
 			return true
 		}
@@ -42,11 +41,11 @@ func refused(err error) bool {
 	return false
 }
 
-// denied returns the error for a missing right, with the command that grants it.
-func denied(r right, name string) error {
+// denied returns the error for a missing permission, with the command that grants it.
+func denied(r permission, name string) error {
 	pattern := name
 	prefixed := ""
-	if strings.HasPrefix(name, "sabot.") { // there is one for each range, so the right must cover all of them
+	if strings.HasPrefix(name, "sabot.") { // each key range has its own name, so grant the prefix
 		pattern, prefixed = "sabot.", " --resource-pattern-type prefixed"
 	}
 	return fmt.Errorf("the user lacks the right %s on %s %q; this command grants it:\n"+
@@ -54,14 +53,13 @@ func denied(r right, name string) error {
 		r.operation, r.resource, name, r.operation, r.option, pattern, prefixed)
 }
 
-// explain adds the remedy to an error of a broker. The right is the one that
-// the request needed, on the resource with the given name. The result has no kind: at the start of a
-// job it is the user's mistake, but later the same error may be over in a moment.
-func explain(err error, r right, name string) error {
+// explain adds a remedy to a broker error, given the permission that the request needed on the
+// named resource. It assigns no kind: an error that is fatal at startup may be transient later.
+func explain(err error, r permission, name string) error {
 	switch {
 	case err == nil:
 		return nil
-	case refused(err):
+	case isDenied(err):
 		return denied(r, name)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return errNoTopic
@@ -80,19 +78,16 @@ func explain(err error, r right, name string) error {
 	return err
 }
 
-// errNoTopic is the error for a topic that does not exist, or that the user may not see.
 var errNoTopic = errors.New("the topic does not exist, or the user lacks the right to see it")
 
-// unreachable reports whether no broker has answered, so that nothing is known about the options or
-// the topic.
+// unreachable reports whether err is a network failure rather than a broker's response.
 func unreachable(err error) bool {
 	var network net.Error
 	return errors.As(err, &network) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF)
 }
 
-// checked gives the error of a check its kind: Retry if no broker has answered, and otherwise
-// Invalid.
-func checked(err error) error {
+// startupError classifies a failed check: Retry if the brokers are unreachable, otherwise Invalid.
+func startupError(err error) error {
 	if unreachable(err) {
 		return sabot.WithKind(sabot.Retry, err)
 	}

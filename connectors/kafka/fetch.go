@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// loop fetches all partitions that a broker leads.
+// loop long-polls one broker for all partitions that it leads.
 func (f *fetcher) loop(ctx context.Context, broker int32, l *loop) {
 	for backoff := time.Duration(0); ctx.Err() == nil; {
 		req, in, full := f.request(broker)
@@ -21,42 +21,42 @@ func (f *fetcher) loop(ctx context.Context, broker int32, l *loop) {
 			continue
 		}
 		req.MaxWaitMillis = int32(fetchWait / time.Millisecond)
-		if full { // its reader may make room at any time
+		if full { // poll briefly, so that a paused partition can rejoin soon
 			req.MaxWaitMillis = 5
 		}
-		resp, err := f.ask(ctx, broker, l, req)
+		resp, err := f.send(ctx, broker, l, req)
 		if err == nil {
 			backoff = 0
 			f.accept(ctx, resp, in)
 			continue
 		}
-		if errors.Is(err, errRecalled) {
+		if errors.Is(err, errSuperseded) {
 			continue
 		}
-		// The broker may be gone, and others lead its partitions.
+		// The broker may be down, in which case its partitions get new leaders.
 		f.warn(ctx, "a broker does not answer", err)
-		f.disown(in)
+		f.clearLeaders(in)
 		backoff = min(max(20*time.Millisecond, 2*backoff), 2*time.Second)
 		pause(ctx, backoff, nil)
 	}
 }
 
-// errRecalled is the error of a request that has been given up for a new one.
-var errRecalled = errors.New("the request was recalled")
+// errSuperseded means that a fetch was canceled to add a partition.
+var errSuperseded = errors.New("the request was recalled")
 
-// ask sends a request to a broker.
-func (f *fetcher) ask(ctx context.Context, broker int32, l *loop, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	held, recall := context.WithCancel(ctx)
-	defer recall()
+// send runs a fetch that assignLeader can cancel.
+func (f *fetcher) send(ctx context.Context, broker int32, l *loop, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	held, cancelFetch := context.WithCancel(ctx)
+	defer cancelFetch()
 	f.mu.Lock()
-	l.recall = recall
+	l.cancelFetch = cancelFetch
 	f.mu.Unlock()
 	answer, err := f.client.Broker(int(broker)).Request(held, req)
 	f.mu.Lock()
-	l.recall = nil
+	l.cancelFetch = nil
 	f.mu.Unlock()
 	if err != nil && held.Err() != nil {
-		return nil, errRecalled
+		return nil, errSuperseded
 	}
 	if err != nil {
 		return nil, err
@@ -65,8 +65,8 @@ func (f *fetcher) ask(ctx context.Context, broker int32, l *loop, req *kmsg.Fetc
 	return resp, kerr.ErrorForCode(resp.ErrorCode)
 }
 
-// asked has the partitions in a request. Responses have either the names or the ids of topics.
-type asked struct {
+// requested indexes the partitions of a fetch. Responses identify topics by either name or id.
+type requested struct {
 	names      map[[16]byte]string
 	partitions map[address]*partition
 }
@@ -76,25 +76,26 @@ type address struct {
 	number int32
 }
 
-// request returns a request for the partitions of a broker that have room for more data. Full
-// reports whether there are others.
-func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in asked, full bool) {
+// request builds a fetch for a broker's partitions. It omits partitions under backpressure, and
+// sets full if there were any.
+func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in requested, full bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	room := min(max(fetchMemory/(2*max(1, len(f.partitions))), fetchLeast), fetchMost)
-	in = asked{map[[16]byte]string{}, map[address]*partition{}}
+	// A partition can hold almost a full quota when another quota arrives, hence the factor 2.
+	quota := min(max(fetchMemory/(2*max(1, len(f.partitions))), minPartitionBytes), maxPartitionBytes)
+	in = requested{map[[16]byte]string{}, map[address]*partition{}}
 	req = kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.MaxBytes, req.SessionEpoch = 1, fetchAnswer, -1
+	req.MinBytes, req.MaxBytes, req.SessionEpoch = 1, maxResponseBytes, -1
 	if f.committed {
 		req.IsolationLevel = 1
 	}
 	topics := map[string]int{}
-	for p := range f.partitions { // in random order, so that no partition is always the last one
+	for p := range f.partitions { // random order prevents starvation
 		at := address{p.topic, p.number}
 		if p.leader != broker || p.err != nil || in.partitions[at] != nil {
 			continue
 		}
-		if p.queued >= room {
+		if p.queuedBytes >= quota {
 			full = true
 			continue
 		}
@@ -109,27 +110,26 @@ func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in asked, full 
 			req.Topics = append(req.Topics, t)
 		}
 		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.number, p.next, int32(room)
-		// With the epoch of the last record, the broker notices that its log has been truncated and
-		// continued with other records.
+		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.number, p.next, int32(quota)
+		// The last record's epoch lets the broker detect that the log has diverged.
 		rp.CurrentLeaderEpoch, rp.LastFetchedEpoch = p.leaderEpoch, p.epoch
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, rp)
 	}
 	return req, in, full
 }
 
-// disown makes locate find the leaders of partitions anew.
-func (f *fetcher) disown(in asked) {
+// clearLeaders makes resolveLeaders look up the partitions again.
+func (f *fetcher) clearLeaders(in requested) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range in.partitions {
 		p.leader = -1
 	}
-	poke(f.homeless)
+	signal(f.leaderless)
 }
 
-// accept queues the data of a response.
-func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in asked) {
+// accept queues a response's data and handles per-partition errors.
+func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in requested) {
 	type loss struct {
 		p    *partition
 		next int64
@@ -156,23 +156,24 @@ func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in asked
 				p.accept(rp, f.committed, f.now())
 			case errors.Is(err, kerr.OffsetOutOfRange):
 				losses = append(losses, loss{p, p.next})
-			case refused(err):
-				p.fail(denied(rightTopicRead, p.topic))
-			default: // the partition has moved, or is about to
+			case isDenied(err):
+				p.fail(denied(permRead, p.topic))
+			default: // leadership is moving
 				p.leader = -1
-				poke(f.homeless)
+				signal(f.leaderless)
 			}
 		}
 	}
 	f.mu.Unlock()
+	// Diagnosing a loss takes more requests, so do it without the lock.
 	for _, l := range losses {
 		f.outOfRange(ctx, l.p, l.next)
 	}
 }
 
-// accept queues the data of a partition and moves its position to the end of the last whole batch.
+// accept queues the complete batches and advances the fetch offset past them.
 func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool, now time.Time) {
-	p.end, p.answered = rp.HighWatermark, now
+	p.end, p.lastResponse = rp.HighWatermark, now
 	if committed && rp.LastStableOffset >= 0 {
 		p.end = rp.LastStableOffset
 	}
@@ -180,7 +181,7 @@ func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool,
 	data := fetched{from: p.next, epoch: p.epoch, aborted: rp.AbortedTransactions}
 	rest := rp.RecordBatches
 	for {
-		batch, after, err := cutBatch(rest)
+		batch, after, err := splitBatch(rest)
 		if err != nil {
 			p.fail(err)
 			return
@@ -193,13 +194,12 @@ func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool,
 	}
 	if data.records = rp.RecordBatches[:len(rp.RecordBatches)-len(rest)]; len(data.records) > 0 {
 		p.queue = append(p.queue, data)
-		p.queued += len(data.records)
+		p.queuedBytes += len(data.records)
 		p.notify()
 	}
 }
 
-// outOfRange finds out why a broker has no record at an offset, and ends the partition with a
-// *connectors.Lost.
+// outOfRange fails a partition with a *connectors.Lost that says where reading can resume.
 func (f *fetcher) outOfRange(ctx context.Context, p *partition, offset int64) {
 	admin := kadm.NewClient(f.client)
 	starts, err := admin.ListStartOffsets(ctx, p.topic)
@@ -223,7 +223,7 @@ func (f *fetcher) outOfRange(ctx context.Context, p *partition, offset int64) {
 	switch {
 	case offset < start.Offset:
 		lost.Next, lost.Rows = position(start.Offset, -1), start.Offset-offset
-	case offset > end.Offset: // the log was truncated, because a broker without the last records became the leader
+	case offset > end.Offset: // an unclean leader election truncated the log
 		lost.Next = position(end.Offset, -1)
 	}
 	p.fail(lost)

@@ -16,27 +16,26 @@ import (
 )
 
 const (
-	fetchWait   = 500 * time.Millisecond // how long a broker holds a request while there is nothing new
-	fetchMemory = 64 << 20               // for the fetched data of all partitions
-	fetchMost   = 2 << 20                // of one partition in one response
-	fetchLeast  = 64 << 10
-	fetchAnswer = 16 << 20 // of all partitions in one response
-	// openPatience is how long the first reader of a topic waits for a broker. Others can be read
-	// meanwhile only by other lanes.
-	openPatience = 3 * time.Second
+	fetchWait         = 500 * time.Millisecond // long-poll duration
+	fetchMemory       = 64 << 20               // bytes queued across all partitions
+	maxPartitionBytes = 2 << 20                // per response
+	minPartitionBytes = 64 << 10
+	maxResponseBytes  = 16 << 20
+	// metadataTimeout bounds the topic lookup in Open, which blocks the lane.
+	metadataTimeout = 3 * time.Second
 )
 
-// fetcher fetches the partitions of one source for all of its readers in this process. It has one
-// loop for each broker, with one request at a time for all partitions that the broker leads.
+// fetcher serves all readers of one source in a process. It runs one goroutine per broker, each
+// with one request in flight.
 //
-// The consumer of franz-go is not used, because it does not report where a partition continues
-// after an aborted transaction, and without that a reader does not know that nothing is left.
+// We cannot use franz-go's consumer: it does not report the offset after an aborted transaction, so
+// a reader could not tell that it has caught up.
 type fetcher struct {
 	client    *kgo.Client
-	committed bool // leave out records of transactions that are open or aborted
+	committed bool // read_committed isolation
 	log       *slog.Logger
 	now       func() time.Time
-	group     *group // receives the positions of checkpoints
+	group     *group // reports checkpointed offsets
 	begin     func(broker int32, l *loop)
 	stop      context.CancelFunc
 	running   sync.WaitGroup
@@ -44,42 +43,42 @@ type fetcher struct {
 	mu         sync.Mutex
 	partitions map[*partition]struct{}
 	loops      map[int32]*loop // by broker
-	homeless   chan struct{}   // a value makes locate look for partitions without a leader
+	leaderless chan struct{}   // wakes resolveLeaders
 	topics     map[string]lookup
-	warned     map[string]time.Time // when each message was logged last
-	failure    error                // of the last request that failed
+	warned     map[string]time.Time // for rate-limiting log messages
+	failure    error                // the most recent request error
 }
 
-// lookup is the answer to a look-up of a topic.
+// lookup is cached topic metadata.
 type lookup struct {
 	kadm.TopicDetail
 	at time.Time
 }
 
-// loop is the loop that sends requests to one broker.
+// loop controls one broker's fetch goroutine.
 type loop struct {
-	changed chan struct{}      // a value makes it look at the partitions again
-	recall  context.CancelFunc // ends the request that the broker holds; nil: there is none
+	changed     chan struct{}      // wakes the goroutine
+	cancelFetch context.CancelFunc // nil unless a fetch is in flight
 }
 
-// partition is a partition that a reader has open. The mutex of the fetcher guards its fields.
+// partition is the fetch state of an open partition, guarded by the fetcher's mutex.
 type partition struct {
 	topic  string
 	id     [16]byte
 	number int32
 
-	leader      int32 // broker, or -1 while it is not known
+	leader      int32 // broker id, or -1 if unknown
 	leaderEpoch int32
 
-	next        int64     // offset to fetch next
-	epoch       int32     // leader epoch of the record before next; -1: unknown
-	queue       []fetched // data that the reader has not taken yet
-	queued      int
-	end         int64     // offset after the last record, committed or not; -1: unknown
-	uncommitted bool      // an open transaction hides the records from end on
-	answered    time.Time // when end was known last; at first, when the reader was opened
-	err         error     // for the reader, after everything in the queue
-	wake        func()
+	next         int64     // offset to fetch next
+	epoch        int32     // leader epoch of the record before next; -1: unknown
+	queue        []fetched // data that the reader has not taken yet
+	queuedBytes  int
+	end          int64     // end offset at the source's isolation level; -1: unknown
+	uncommitted  bool      // an open transaction hides the records from end on
+	lastResponse time.Time // initially the time of Open
+	err          error     // returned once the queue is drained
+	wake         func()
 }
 
 // fetched is data from one response.
@@ -87,7 +86,7 @@ type fetched struct {
 	from    int64
 	epoch   int32 // leader epoch of the record before from
 	records []byte
-	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // nil for a reader that wants uncommitted records
+	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // nil for read_uncommitted
 }
 
 func newFetcher(client *kgo.Client, committed bool, group *group, env connectors.Env) *fetcher {
@@ -101,12 +100,12 @@ func newFetcher(client *kgo.Client, committed bool, group *group, env connectors
 		stop:       cancel,
 		partitions: map[*partition]struct{}{},
 		loops:      map[int32]*loop{},
-		homeless:   make(chan struct{}, 1),
+		leaderless: make(chan struct{}, 1),
 		topics:     map[string]lookup{},
 		warned:     map[string]time.Time{},
 	}
 	f.begin = func(broker int32, l *loop) { f.running.Go(func() { f.loop(ctx, broker, l) }) }
-	f.running.Go(func() { f.locate(ctx) })
+	f.running.Go(func() { f.resolveLeaders(ctx) })
 	f.running.Go(func() { group.run(ctx) })
 	return f
 }
@@ -119,9 +118,9 @@ func (f *fetcher) Close() error {
 	return nil
 }
 
-// topic looks up a topic. The readers of its partitions open one after another and share the answer.
-// While no broker can be reached, the answer has only the id of the version that the reader expects:
-// locate then finds the partitions later, and the job need not restart until it does.
+// topic returns topic metadata, cached briefly because readers open in quick succession. During an
+// outage it returns only the expected topic id, and resolveLeaders finds the leaders later. This
+// avoids a restart loop.
 func (f *fetcher) topic(ctx context.Context, name, version string) (kadm.TopicDetail, error) {
 	f.mu.Lock()
 	known, ok := f.topics[name]
@@ -129,7 +128,7 @@ func (f *fetcher) topic(ctx context.Context, name, version string) (kadm.TopicDe
 	if ok && f.now().Sub(known.at) < 10*time.Second {
 		return known.TopicDetail, nil
 	}
-	short, cancel := context.WithTimeout(ctx, openPatience)
+	short, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	t, err := lookUp(short, f.client, name)
 	if err != nil && ctx.Err() == nil && unreachable(err) {
@@ -144,15 +143,15 @@ func (f *fetcher) topic(ctx context.Context, name, version string) (kadm.TopicDe
 	return t, err
 }
 
-// poke sends to a channel of capacity one unless it is full.
-func poke(c chan struct{}) {
+// signal sends without blocking.
+func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// pause waits until the time has passed, something is sent to c, or the context ends.
+// pause sleeps until d has passed, c is signaled or ctx is done.
 func pause(ctx context.Context, d time.Duration, c <-chan struct{}) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -163,13 +162,13 @@ func pause(ctx context.Context, d time.Duration, c <-chan struct{}) {
 	}
 }
 
-// add begins to fetch a partition of a topic that has just been looked up.
+// add starts fetching a partition.
 func (f *fetcher) add(p *partition, t kadm.TopicDetail) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p.leader, p.leaderEpoch, p.end, p.answered = -1, -1, -1, f.now()
+	p.leader, p.leaderEpoch, p.end, p.lastResponse = -1, -1, -1, f.now()
 	f.partitions[p] = struct{}{}
-	f.lead(p, t)
+	f.assignLeader(p, t)
 }
 
 func (f *fetcher) remove(p *partition) {
@@ -178,8 +177,7 @@ func (f *fetcher) remove(p *partition) {
 	delete(f.partitions, p)
 }
 
-// take returns the oldest fetched data of a partition. If there is none, it returns the error that
-// has ended the partition, if any.
+// take dequeues fetched data. If the queue is empty, it returns the partition's error, if any.
 func (f *fetcher) take(p *partition) (fetched, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -189,33 +187,32 @@ func (f *fetcher) take(p *partition) (fetched, bool, error) {
 	data := p.queue[0]
 	p.queue[0] = fetched{}
 	p.queue = p.queue[1:]
-	p.queued -= len(data.records)
+	p.queuedBytes -= len(data.records)
 	if l := f.loops[p.leader]; l != nil {
-		poke(l.changed)
+		signal(l.changed)
 	}
 	return data, true, nil
 }
 
-// end returns the offset after the last record of a partition, committed or not. It is not known
-// while the partition cannot be reached.
+// end returns a partition's end offset, and whether an open transaction hides later records. The
+// offset is unknown while the partition is unreachable.
 func (f *fetcher) end(p *partition) (offset int64, uncommitted, known bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// While the queue is full, brokers are not asked, but then there is more to read in any case.
-	known = p.end >= 0 && (len(p.queue) > 0 || p.leader >= 0 && f.now().Sub(p.answered) < answerExpiry)
+	// Under backpressure the offset goes stale, but then the reader is certainly behind.
+	known = p.end >= 0 && (len(p.queue) > 0 || p.leader >= 0 && f.now().Sub(p.lastResponse) < responseExpiry)
 	return p.end, p.uncommitted, known
 }
 
-// locate finds the leaders of partitions that have none. A partition loses its leader when a broker
-// refuses to serve it or does not answer.
-func (f *fetcher) locate(ctx context.Context) {
+// resolveLeaders refreshes metadata whenever a partition has no known leader.
+func (f *fetcher) resolveLeaders(ctx context.Context) {
 	admin := kadm.NewClient(f.client)
 	var wait time.Duration
 	var last time.Time
 	for ctx.Err() == nil {
-		topics := f.lost()
+		topics := f.leaderlessTopics()
 		if len(topics) == 0 {
-			pause(ctx, time.Hour, f.homeless)
+			pause(ctx, time.Hour, f.leaderless)
 			continue
 		}
 		if time.Since(last) > 10*time.Second {
@@ -226,28 +223,27 @@ func (f *fetcher) locate(ctx context.Context) {
 		if err != nil {
 			f.warn(ctx, "cannot look up the leaders of partitions", err)
 		}
-		f.found(found)
-		// Partitions may lose their leaders again at once, or still have none.
+		f.updateLeaders(found)
+		// Back off: an election may still be in progress.
 		pause(ctx, wait, nil)
 		wait = min(max(10*time.Millisecond, 2*wait), 2*time.Second)
 	}
 }
 
-// trouble returns the error because of which a partition cannot be read, and the time of its last
-// answer, or nil.
+// trouble returns the time of the last response and the cause, if a partition is unreachable.
 func (f *fetcher) trouble(p *partition) (since time.Time, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(p.queue) > 0 || p.err != nil || f.now().Sub(p.answered) < answerExpiry {
+	if len(p.queue) > 0 || p.err != nil || f.now().Sub(p.lastResponse) < responseExpiry {
 		return time.Time{}, nil
 	}
 	if f.failure == nil {
-		return p.answered, fmt.Errorf("no broker leads partition %d of topic %q", p.number, p.topic)
+		return p.lastResponse, fmt.Errorf("no broker leads partition %d of topic %q", p.number, p.topic)
 	}
-	return p.answered, f.failure
+	return p.lastResponse, f.failure
 }
 
-// warn logs an error that is tried again, once a minute while it lasts.
+// warn records a retryable error, and logs each message at most once a minute.
 func (f *fetcher) warn(ctx context.Context, msg string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -260,8 +256,7 @@ func (f *fetcher) warn(ctx context.Context, msg string, err error) {
 	}
 }
 
-// lost returns the topics of partitions without a leader.
-func (f *fetcher) lost() (topics []string) {
+func (f *fetcher) leaderlessTopics() (topics []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for p := range f.partitions {
@@ -272,28 +267,26 @@ func (f *fetcher) lost() (topics []string) {
 	return topics
 }
 
-// found records the leaders of partitions that have none.
-func (f *fetcher) found(topics kadm.TopicDetails) {
+func (f *fetcher) updateLeaders(topics kadm.TopicDetails) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for p := range f.partitions {
 		if t, ok := topics[p.topic]; ok && p.leader < 0 {
-			f.lead(p, t)
+			f.assignLeader(p, t)
 		}
 	}
 }
 
-// lead hands a partition to the loop of its leader.
-func (f *fetcher) lead(p *partition, t kadm.TopicDetail) {
-	if refused(t.Err) {
-		p.fail(denied(rightTopic, p.topic))
+// assignLeader hands a partition to its leader's loop. The caller holds the mutex.
+func (f *fetcher) assignLeader(p *partition, t kadm.TopicDetail) {
+	if isDenied(t.Err) {
+		p.fail(denied(permDescribe, p.topic))
 		return
 	}
-	// A topic that was deleted, or created again with another id, has no leader for this partition. The
-	// next discovery reports the loss.
+	// A deleted or recreated topic stays leaderless until discovery reports the loss.
 	d, ok := t.Partitions[p.number]
 	if !ok || d.Leader < 0 || t.ID != p.id {
-		poke(f.homeless)
+		signal(f.leaderless)
 		return
 	}
 	p.leader, p.leaderEpoch = d.Leader, d.LeaderEpoch
@@ -303,13 +296,13 @@ func (f *fetcher) lead(p *partition, t kadm.TopicDetail) {
 		f.loops[d.Leader] = l
 		f.begin(d.Leader, l)
 	}
-	poke(l.changed)
-	if l.recall != nil { // the next request includes the partition
-		l.recall()
+	signal(l.changed)
+	if l.cancelFetch != nil { // restart the fetch to include this partition
+		l.cancelFetch()
 	}
 }
 
-// fail ends a partition with an error for its reader.
+// fail records the partition's first error and wakes its reader.
 func (p *partition) fail(err error) {
 	if p.err == nil {
 		p.err = err

@@ -10,11 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// commitInterval is the shortest time between two commits of offsets.
+// commitInterval is the minimum time between offset commits.
 const commitInterval = 5 * time.Second
 
-// group commits the positions of checkpoints as the offsets of a consumer group, for tools that show
-// how far consumers are. Jobs never read them.
+// group mirrors checkpointed positions to a consumer group, only for lag monitoring tools.
 type group struct {
 	name  string
 	admin *kadm.Client
@@ -34,16 +33,16 @@ func (g *group) commit(topic string, partition int32, offset int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.offsets.AddOffset(topic, partition, offset, -1)
-	poke(g.changed)
+	signal(g.changed)
 }
 
-// run commits offsets until the context ends, and then the last ones.
+// run commits offsets until ctx is done, and then flushes once more.
 func (g *group) run(ctx context.Context) {
 	logged := ""
 	for ended := false; !ended; pause(ctx, commitInterval, nil) {
 		select {
 		case <-g.changed:
-			pause(ctx, 100*time.Millisecond, nil) // the other readers learn of the same checkpoint
+			pause(ctx, 100*time.Millisecond, nil) // wait for the other partitions of this checkpoint
 		case <-ctx.Done():
 		}
 		ended = ctx.Err() != nil
@@ -55,7 +54,7 @@ func (g *group) run(ctx context.Context) {
 			continue
 		}
 		short, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
-		err := explain(g.admin.CommitAllOffsets(short, g.name, offsets), rightGroup, g.name)
+		err := explain(g.admin.CommitAllOffsets(short, g.name, offsets), permGroup, g.name)
 		cancel()
 		if err != nil && err.Error() != logged && g.log != nil {
 			g.log.Warn("kafka: cannot commit offsets for monitoring; the job does not need them", "group", g.name, "error", err)

@@ -11,9 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Immediate writes rows to a topic as soon as they are produced, milliseconds after their input. A
-// row may be there more than once after a failure, and rows may be there that no checkpoint commits.
-// It has the options of Sink and, like that, is used by pointer.
+// Immediate writes rows without waiting for a checkpoint. After a failure the topic may contain
+// duplicates, and rows that were never committed. It has the options of [Sink]; use it by pointer.
 type Immediate Sink
 
 // Identity implements connectors.Identifier.
@@ -36,8 +35,8 @@ func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]conn
 	return refused, err
 }
 
-// Write implements connectors.ImmediateSink. It returns when the brokers have stored the rows, so a
-// checkpoint never commits the input of a row that is not there.
+// Write implements connectors.ImmediateSink. It waits for acknowledgments, so that no checkpoint
+// can pass an unwritten row.
 func (s *Immediate) Write(ctx context.Context, rows arrow.RecordBatch) error {
 	client, err := s.open()
 	if err != nil {
@@ -78,7 +77,7 @@ func (s *Immediate) open() (*kgo.Client, error) {
 	return s.client, nil
 }
 
-// Close closes the connections. The sink may be used again, and then opens new ones.
+// Close closes the connections. The sink reconnects if it is used again.
 func (s *Immediate) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -310,21 +310,21 @@ func exactlyOnce(t *testing.T, brokers []string, disturb disturb) {
 	t.Helper()
 	got, sent := relayed(t, brokers, disturb)
 	next := make([]int64, len(sent))
-	wrong := 0
+	problems := 0
 	for _, r := range got {
 		var w, n int64
 		if _, err := fmt.Sscanf(string(r.Value), `{"writer":%d,"n":%d}`, &w, &n); err != nil {
 			t.Fatalf("%s: %v", r.Value, err)
 		}
 		if n != next[w] {
-			if wrong++; wrong < 10 {
+			if problems++; problems < 10 {
 				t.Errorf("writer %d: row %d follows row %d", w, n, next[w]-1)
 			}
 		}
 		next[w] = n + 1
 	}
-	if int64(len(got)) != total(sent) || wrong > 0 {
-		t.Errorf("the topic has %d rows, want %d; %d are out of order", len(got), total(sent), wrong)
+	if int64(len(got)) != total(sent) || problems > 0 {
+		t.Errorf("the topic has %d rows, want %d; %d are out of order", len(got), total(sent), problems)
 	}
 	t.Logf("%d rows", total(sent))
 }

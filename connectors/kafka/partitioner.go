@@ -2,9 +2,8 @@ package kafka
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// nullIsKey is a partitioner that sends all records without a key to one partition, like those of any other
-// key. Partitioners otherwise distribute them, and readers would get the changes of the row whose key is
-// null in the wrong order.
+// nullIsKey hashes a null key like any other key. The default partitioner would spread such
+// records, which would reorder the changes to the null key.
 type nullIsKey struct{ kgo.Partitioner }
 
 // ForTopic implements kgo.Partitioner.

@@ -19,13 +19,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// idHeader is the name of a header with the output's id, on the first record of each output.
+// idHeader carries the output's id on its first record.
 const idHeader = "sabot-output"
 
-// publisher publishes the outputs of one range in order, each in one transaction. The transaction
-// also commits the output's number, as the offset of a consumer group that belongs to the range. A
-// publisher is valid until another one of the same range opens: from then on every transaction
-// fails, and the caller has to open a new one.
+// publisher publishes the outputs of one key range in order, one transaction each. Opening another
+// publisher for the range fences it permanently.
 type publisher struct {
 	client  *kgo.Client
 	txn     string // transactional id
@@ -33,10 +31,9 @@ type publisher struct {
 	topic   string
 	topicID [16]byte
 	last    int64 // number of the last published output; -1 if there is none
-	// doubtful is set if last may be too low, so that outputs have to be looked for in the topic.
-	doubtful bool
-	// disconnected is set once a connection has ended. If that was because a broker died, the last transaction may have
-	// to be settled, which the next publisher does.
+	// lastMayBeStale means that outputs after last must be searched for in the topic.
+	lastMayBeStale bool
+	// disconnected forces a new publisher: after a broker crash, a transaction may need recovery.
 	disconnected atomic.Bool
 	search       func(context.Context, connectors.OutputID) (bool, error)
 	test         *hooks
@@ -45,13 +42,13 @@ type publisher struct {
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
 func (p *publisher) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { p.disconnected.Store(true) }
 
-// hooks let tests stop a publisher as if its process had died, and break its rule.
+// hooks inject crashes and protocol violations in tests.
 type hooks struct {
-	reached      func(step) error // its error is returned, and nothing is cleaned up
-	ignoreNumber bool             // publish an output even if its number has been published
+	reached      func(step) error // an error stops the publisher without cleanup
+	ignoreNumber bool             // disable deduplication
 }
 
-// step is a point at which a publisher can be stopped.
+// step is a crash point.
 type step int
 
 const (
@@ -62,12 +59,11 @@ const (
 	afterCommit
 	steps
 
-	// While a publisher settles the last transaction.
+	// Crash points in recoverTransaction.
 	outcomeStored
 	partitionsAdded
 )
 
-// at reports that a step has been reached.
 func (h *hooks) at(s step) error {
 	if h == nil || h.reached == nil {
 		return nil
@@ -75,19 +71,17 @@ func (h *hooks) at(s step) error {
 	return h.reached(s)
 }
 
-// transactionalID returns the name that the publishers of a range share. It leaves out the run, so
-// that a new run fences the processes of an earlier one.
+// transactionalID omits the run id, so that a new run fences the processes of an earlier run.
 func transactionalID(o connectors.OutputID) string {
 	return "sabot." + o.Job + "/" + o.Sink + "/" + o.Range
 }
 
-// numberGroup returns the consumer group whose offset is the number of the last published output.
-// Numbers may start over in another run, so they are kept by run.
+// numberGroup names the consumer group that stores the last published output number. It includes
+// the run id, because numbering may restart in a new run.
 func numberGroup(o connectors.OutputID) string {
 	return "sabot." + o.Job + "/" + o.Run + "/" + o.Sink + "/" + o.Range
 }
 
-// openPublisher opens the publisher of a range.
 func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeout time.Duration) (*publisher, error) {
 	p := &publisher{
 		txn:    transactionalID(id),
@@ -103,7 +97,7 @@ func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeou
 	p.client, err = s.connection().dial(s.log.Load(), append(s.producer(l.batch),
 		kgo.TransactionalID(p.txn),
 		kgo.TransactionTimeout(timeout),
-		kgo.ConnIdleTimeout(idleRange/2), // less than that of brokers
+		kgo.ConnIdleTimeout(idleRange/2), // shorter than the brokers' idle timeout
 		kgo.WithHooks(p),
 	)...)
 	if err != nil {
@@ -116,33 +110,32 @@ func (s *Sink) openPublisher(ctx context.Context, id connectors.OutputID, timeou
 	return p, nil
 }
 
-// open fences all earlier publishers of the range and then reads the number of the last published output. A number
-// read before fencing could be out of date when it is used.
+// open fences earlier publishers and then reads the last output number. In the other order, a
+// zombie could still advance the number.
 func (p *publisher) open(ctx context.Context) error {
 	t, err := lookUp(ctx, p.client, p.topic)
 	if err != nil {
 		return err
 	}
 	p.topicID = t.ID // zero if the brokers are older than version 2.8
-	if err := p.settle(ctx, t.Partitions.Numbers()); err != nil {
+	if err := p.recoverTransaction(ctx, t.Partitions.Numbers()); err != nil {
 		return fmt.Errorf("end the last transaction of transactional id %q: %w", p.txn, err)
 	}
-	// ProducerID makes the broker abort the transaction that an earlier publisher has left open, or waits until the one
-	// that is being committed is visible.
+	// ProducerID aborts a predecessor's open transaction, or waits for its commit to complete.
 	if _, _, err := p.client.ProducerID(ctx); err != nil {
-		return fmt.Errorf("begin as transactional id %q: %w", p.txn, explain(err, rightTransaction, p.txn))
+		return fmt.Errorf("begin as transactional id %q: %w", p.txn, explain(err, permTransaction, p.txn))
 	}
 	return p.readLast(ctx)
 }
 
-// lookUp returns the description of a topic.
+// lookUp returns a topic's metadata.
 func lookUp(ctx context.Context, client *kgo.Client, topic string) (kadm.TopicDetail, error) {
 	topics, err := kadm.NewClient(client).ListTopics(ctx, topic)
 	if err == nil {
 		err = topics[topic].Err
 	}
 	if err != nil {
-		return kadm.TopicDetail{}, fmt.Errorf("look up topic %q: %w", topic, explain(err, rightTopic, topic))
+		return kadm.TopicDetail{}, fmt.Errorf("look up topic %q: %w", topic, explain(err, permDescribe, topic))
 	}
 	return topics[topic], nil
 }
@@ -154,7 +147,7 @@ func (p *publisher) readLast(ctx context.Context) error {
 		return err
 	}, kerr.UnstableOffsetCommit)
 	if err != nil {
-		return fmt.Errorf("read the last output's number from group %q: %w", p.group, explain(err, rightGroup, p.group))
+		return fmt.Errorf("read the last output's number from group %q: %w", p.group, explain(err, permGroup, p.group))
 	}
 	return nil
 }
@@ -162,7 +155,7 @@ func (p *publisher) readLast(ctx context.Context) error {
 // readNumber returns the committed offset of the group, or -1.
 func (p *publisher) readNumber(ctx context.Context) (int64, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable = true // refuse to answer while a transaction that changes the offset is undecided
+	req.RequireStable = true // fail while a transaction on the offset is pending
 
 	// Versions up to 7 of the request use these fields.
 	t := kmsg.NewOffsetFetchRequestTopic()
@@ -200,15 +193,14 @@ func (p *publisher) readNumber(ctx context.Context) (int64, error) {
 	return offset, nil
 }
 
-// publish writes an output and its number in one transaction, unless it has been published before.
-// Produce passes all records of the output to its argument. After an error the publisher is of no
-// further use.
+// publish writes an output unless it was already published. The produce function yields the
+// records. After an error the publisher must be abandoned.
 func (p *publisher) publish(ctx context.Context, id connectors.OutputID, produce func(func(*kgo.Record)) error) error {
 	number := int64(id.Number)
 	if number <= p.last && (p.test == nil || !p.test.ignoreNumber) {
 		return nil
 	}
-	if p.doubts(id) {
+	if p.needsSearch(id) {
 		if there, err := p.search(ctx, id); there || err != nil {
 			return err
 		}
@@ -216,6 +208,8 @@ func (p *publisher) publish(ctx context.Context, id connectors.OutputID, produce
 	if err := p.test.at(beforeTransaction); err != nil {
 		return err
 	}
+	// The rows and the number must be in the same transaction, or a crash between them would
+	// duplicate or lose the output.
 	if err := p.client.BeginTransaction(); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
@@ -241,7 +235,7 @@ func (p *publisher) publish(ctx context.Context, id connectors.OutputID, produce
 	if err := p.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return fmt.Errorf("commit the transaction: %w", err)
 	}
-	p.last, p.doubtful = number, false
+	p.last, p.lastMayBeStale = number, false
 	return p.test.at(afterCommit)
 }
 
@@ -257,8 +251,7 @@ func (p *publisher) commitEmpty(ctx context.Context) error {
 	return p.endTransaction(ctx, producer, epoch, committed)
 }
 
-// produce sends the records of an output and waits until the brokers have stored them. It returns
-// their number.
+// produce sends an output's records, waits for acknowledgments and returns the record count.
 func (p *publisher) produce(ctx context.Context, id connectors.OutputID, each func(func(*kgo.Record)) error) (
 	int, error) {
 	n := 0
@@ -307,8 +300,7 @@ func (f *firstError) get() error {
 	return f.err
 }
 
-// produceError explains why a record was refused. If the same record would be refused again, the
-// error stops the job.
+// produceError explains a produce failure, and marks it permanent if a retry cannot succeed.
 func produceError(r *kgo.Record, err error) error {
 	if errors.Is(err, kerr.MessageTooLarge) {
 		return sabot.Permanent(fmt.Errorf("a record with a key of %d and a value of %d bytes is too large for topic %q: "+
@@ -320,7 +312,7 @@ func produceError(r *kgo.Record, err error) error {
 		return sabot.Permanent(fmt.Errorf("topic %q refuses a record: %w; a compacted topic needs a key (key: [...])",
 			r.Topic, err))
 	}
-	return fmt.Errorf("write to topic %q: %w", r.Topic, explain(err, rightTopicWrite, r.Topic))
+	return fmt.Errorf("write to topic %q: %w", r.Topic, explain(err, permWrite, r.Topic))
 }
 
 // writeNumber adds the output's number to the open transaction, as the offset of the range's group.
@@ -336,7 +328,7 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 		err = kerr.ErrorForCode(added.ErrorCode)
 	}
 	if err != nil {
-		return explain(err, rightGroup, p.group)
+		return explain(err, permGroup, p.group)
 	}
 
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
@@ -354,20 +346,20 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	for _, t := range committed.Topics {
 		for _, part := range t.Partitions {
 			if err := kerr.ErrorForCode(part.ErrorCode); err != nil {
-				return explain(err, rightGroup, p.group)
+				return explain(err, permGroup, p.group)
 			}
 		}
 	}
 	return nil
 }
 
-// abandon closes the publisher. It first tries to abort an open transaction, so that consumers need
-// not wait for its timeout; the next publisher of the range would abort it too.
+// abandon closes the publisher after a best-effort abort, which unblocks consumers sooner than the
+// timeout or the next publisher would.
 func (p *publisher) abandon() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if p.client.AbortBufferedRecords(ctx) == nil {
-		_ = p.client.EndTransaction(ctx, kgo.TryAbort) // a publisher that was fenced cannot abort anything
+		_ = p.client.EndTransaction(ctx, kgo.TryAbort) // fails if the publisher was fenced
 	}
 	p.client.Close()
 }

@@ -19,14 +19,13 @@ import (
 )
 
 const (
-	defaultRows = 8192 // most rows of a chunk, if the engine does not say
-	// answerExpiry is the age at which a broker's answer no longer proves that nothing is left. The
-	// broker of a partition without new records answers at least every fetchWait.
-	answerExpiry = 2 * time.Second
+	defaultRows = 8192 // chunk size if the engine sets none
+	// responseExpiry is how long a response proves that the reader has caught up. Even an idle
+	// broker responds every fetchWait.
+	responseExpiry = 2 * time.Second
 )
 
-// position returns the position before the record with an offset. The leader epoch of the record
-// before it, if known, lets a broker notice that its log was truncated and has other records now.
+// position encodes the next offset and the previous record's leader epoch, or -1 if unknown.
 func position(offset int64, epoch int32) connectors.Position {
 	return connectors.Position(strconv.FormatInt(offset, 10) + "/" + strconv.FormatInt(int64(epoch), 10))
 }
@@ -44,20 +43,19 @@ func parsePosition(at connectors.Position) (offset int64, epoch int32, err error
 	return offset, int32(e), nil
 }
 
-// reader reads one partition. Records are decompressed and decoded in Read, on the lane of the
-// reader.
+// reader reads one partition. Decompression and decoding happen in Read, on the lane's goroutine.
 type reader struct {
 	fetcher   *fetcher
 	partition *partition
-	release   func() error // closes the fetcher if no other reader shares it
+	release   func() error // closes an unshared fetcher
 	now       func() time.Time
 
-	schema   *arrow.Schema
-	build    *batch.Builder
-	decode   *decoder
-	unpack   *unpacker
-	maxRows  int
-	skipNull bool // leave out records without a value
+	schema     *arrow.Schema
+	build      *batch.Builder
+	decode     *decoder
+	decompress *decompressor
+	maxRows    int
+	skipNull   bool // skip tombstones
 
 	records *records     // data taken from the fetcher; nil: none
 	offset  atomic.Int64 // of the next record
@@ -78,7 +76,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		return connectors.Chunk{}, err
 	}
 	var chunk connectors.Chunk
-	rows, raw := 0, 0 // raw: bytes of bad records, which take memory too
+	rows, raw := 0, 0 // raw counts the bytes of bad records
 	var rec record
 	for rows+len(chunk.Bad) < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes {
 		ok, err := r.next(&rec)
@@ -86,7 +84,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			break // the next call returns the error again
 		}
 		if err != nil {
-			return connectors.Chunk{}, r.place(err)
+			return connectors.Chunk{}, r.wrap(err)
 		}
 		if !ok {
 			break
@@ -94,6 +92,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if rec.value == nil && r.skipNull {
 			continue
 		}
+		// A record that fails to decode becomes a dead letter. Roll back its partial row.
 		err = r.decode.append(ctx, r.build, &rec)
 		if bad := formats.AsBad(err); bad != nil {
 			r.build.Truncate(rows)
@@ -103,11 +102,12 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			continue
 		}
 		if err != nil {
-			return connectors.Chunk{}, r.place(err)
+			return connectors.Chunk{}, r.wrap(err)
 		}
 		r.ms.Store(rec.ms)
 		rows++
 	}
+	// The position advances even without rows, for example past transaction markers.
 	chunk.After = position(r.offset.Load(), r.epoch)
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
@@ -120,8 +120,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	return chunk, nil
 }
 
-// next returns the next record, or false if there is none at the moment. The position also moves
-// past records that a reader does not see, such as those of aborted transactions.
+// next reads a record, or returns false if none is queued.
 func (r *reader) next(rec *record) (bool, error) {
 	for {
 		if r.records == nil {
@@ -129,7 +128,7 @@ func (r *reader) next(rec *record) (bool, error) {
 			if !ok {
 				return false, err
 			}
-			r.records = newRecords(data, r.unpack)
+			r.records = newRecords(data, r.decompress)
 		}
 		ok, err := r.records.next(rec)
 		if err != nil {
@@ -146,8 +145,8 @@ func (r *reader) next(rec *record) (bool, error) {
 	}
 }
 
-// place names the partition in an error.
-func (r *reader) place(err error) error {
+// wrap adds the topic and partition to an error.
+func (r *reader) wrap(err error) error {
 	return fmt.Errorf("topic %q, partition %d: %w", r.partition.topic, r.partition.number, err)
 }
 
@@ -162,7 +161,7 @@ func (r *reader) Lag() connectors.Lag {
 		return connectors.Lag{Uncommitted: uncommitted}
 	}
 	lag := connectors.Lag{Rows: rows, Bytes: -1, Behind: -1, Uncommitted: uncommitted}
-	if ms := r.ms.Load(); ms > 0 { // the next record is hardly older than the last one
+	if ms := r.ms.Load(); ms > 0 { // approximates the next record's age
 		lag.Behind = max(0, r.now().Sub(time.UnixMilli(ms)))
 	}
 	return lag

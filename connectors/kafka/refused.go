@@ -17,33 +17,30 @@ import (
 )
 
 const (
-	// batchOverhead is room for everything in a batch of one record besides its key and value: the
-	// headers of the batch, and the record's header with the id of the output.
+	// batchOverhead reserves bytes for the batch header and idHeader.
 	batchOverhead = 1 << 10
-	// limitsAge is how long the limits of a topic are used before they are looked up again.
-	limitsAge = time.Minute
-	// growth is how much longer the text of a value can be as part of a message: JSON writes some
-	// characters as six.
-	growth = 6
+	// limitsTTL is how long a topic's limits are cached.
+	limitsTTL = time.Minute
+	// maxExpansion is the worst case for JSON escaping: one byte becomes six.
+	maxExpansion = 6
 )
 
-// limits decides which records a topic accepts.
+// limits describes the records that a topic accepts.
 type limits struct {
-	batch    int  // most bytes of a batch, before compression
+	batch    int  // maximum uncompressed bytes
 	needsKey bool // the topic is compacted
 	at       time.Time
 }
 
-// record returns the most bytes that the key and the value of a record can have together.
+// record returns the maximum combined size of a key and a value.
 func (l limits) record() int { return l.batch - batchOverhead }
 
-// limits returns the limits of the topic. The user may lack the right to see the topic's
-// configuration, which the sink does not need; the options then have to be right.
+// limits returns the topic's limits. Without the DescribeConfigs permission, it trusts the options.
 func (s *Sink) limits(ctx context.Context) (limits, error) {
 	s.mu.Lock()
 	known := s.known
 	s.mu.Unlock()
-	if !known.at.IsZero() && time.Since(known.at) < limitsAge {
+	if !known.at.IsZero() && time.Since(known.at) < limitsTTL {
 		return known, nil
 	}
 	client, err := s.connection().dial(s.log.Load())
@@ -52,8 +49,8 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 	}
 	defer client.Close()
 	configs, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, s.Topic)
-	if err != nil && !refused(err) {
-		return limits{}, fmt.Errorf("look up the limits of topic %q: %w", s.Topic, explain(err, rightTopic, s.Topic))
+	if err != nil && !isDenied(err) {
+		return limits{}, fmt.Errorf("look up the limits of topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))
 	}
 	known = limits{batch: s.maxBytes() + batchOverhead, needsKey: s.Compacted, at: time.Now()}
 	for _, topic := range configs {
@@ -76,21 +73,21 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 
 func (s *Sink) maxBytes() int { return cmp.Or(s.MaxBytes, 1_000_000) }
 
-// Refused implements connectors.Refuser. It finds the rows that the format cannot encode, records
-// that are too large for the topic, and records without a key for a compacted one.
+// Refused implements connectors.Refuser. It refuses unencodable rows, oversized records, and null
+// keys in a compacted topic.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	l, err := s.limits(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if holdsAll(s.format()) && holdsAll(s.keyFormat()) && !s.doubtful(l, rows) {
+	if schemaless(s.format()) && schemaless(s.keyFormat()) && !s.mayReject(l, rows) {
 		return nil, nil
 	}
 	encode, err := newEncoder(ctx, s, rows.Schema())
 	if err != nil {
 		return nil, err
 	}
-	// Bisect the batch, so that a few bad rows do not cost one call of the encoder for every row.
+	// Bisect the batch, which finds a few bad rows without encoding each row separately.
 	var found []connectors.Refusal
 	var search func(from, to int64) error
 	search = func(from, to int64) error {
@@ -111,8 +108,8 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 	return found, err
 }
 
-// holdsAll reports whether a format has no schema that could reject a value.
-func holdsAll(f formats.Format) bool {
+// schemaless reports whether a format accepts every value.
+func schemaless(f formats.Format) bool {
 	switch f.(type) {
 	case formats.JSON, formats.CSV, formats.Raw:
 		return true
@@ -134,10 +131,9 @@ func (s *Sink) rejects(l limits, r *kgo.Record) *formats.Bad {
 	return nil
 }
 
-// doubtful reports whether the topic might reject a row of a batch. It usually cannot, so that no
-// row has to be encoded twice.
-func (s *Sink) doubtful(l limits, rows arrow.RecordBatch) bool {
-	const other = 64 // most bytes of a value that is not a string, with its separators
+// mayReject is a conservative test that lets most batches skip trial encoding.
+func (s *Sink) mayReject(l limits, rows arrow.RecordBatch) bool {
+	const other = 64 // bounds a non-string value and its separators
 	size := 0
 	for i, f := range rows.Schema().Fields() {
 		if l.needsKey && len(s.Key) == 1 && f.Name == s.Key[0] && rows.Column(i).NullN() > 0 {
@@ -150,7 +146,7 @@ func (s *Sink) doubtful(l limits, rows arrow.RecordBatch) bool {
 				longest = max(longest, ends[i+1]-ends[i])
 			}
 		}
-		size += growth*(len(f.Name)+int(longest)) + other
+		size += maxExpansion*(len(f.Name)+int(longest)) + other
 	}
-	return 2*size > l.record() // the columns of the key are in the value as well
+	return 2*size > l.record() // key columns are encoded twice
 }

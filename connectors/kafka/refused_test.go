@@ -35,11 +35,11 @@ func sized(char string, lengths ...int) arrow.RecordBatch {
 
 // The sink refuses exactly those rows that the brokers would refuse: all others can be published.
 func TestRefused(t *testing.T) {
-	t.Run("kfake", func(t *testing.T) { refused(t, cluster(t, 1).ListenAddrs()) })
-	t.Run("Apache Kafka", func(t *testing.T) { refused(t, []string{apacheKafka(t).Addr}) })
+	t.Run("kfake", func(t *testing.T) { isDenied(t, cluster(t, 1).ListenAddrs()) })
+	t.Run("Apache Kafka", func(t *testing.T) { isDenied(t, []string{apacheKafka(t).Addr}) })
 }
 
-func refused(t *testing.T, brokers []string) {
+func isDenied(t *testing.T, brokers []string) {
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(brokers...))
 	if err != nil {
 		t.Fatal(err)

@@ -11,21 +11,20 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// searchAge is the age of an output from which a missing number may mean that the brokers have
-// forgotten it (offsets.retention.minutes). Before that, it means that the range has published
-// nothing yet.
+// searchAge is the shortest offset retention that we support. For a younger output, a missing
+// number proves that the range has published nothing.
 const searchAge = time.Hour
 
-// doubts reports whether an output may be in the topic although its number is higher than the last one:
-// the job was down for so long that the number has expired, or the brokers have lost it.
-func (p *publisher) doubts(id connectors.OutputID) bool {
+// needsSearch reports whether the stored output number may have expired or been lost, so that only
+// the topic can tell whether the output was published.
+func (p *publisher) needsSearch(id connectors.OutputID) bool {
 	if p.test != nil && p.test.ignoreNumber {
 		return false
 	}
-	return p.doubtful || p.last < 0 && !id.Opened.IsZero() && time.Since(id.Opened) > searchAge
+	return p.lastMayBeStale || p.last < 0 && !id.Opened.IsZero() && time.Since(id.Opened) > searchAge
 }
 
-// published searches the topic for an output.
+// published scans the topic's committed records for the output's idHeader.
 func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, error) {
 	client, err := s.connection().dial(s.log.Load())
 	if err != nil {
@@ -33,7 +32,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	// Clocks may differ, so begin a little before the output was opened.
+	// Start early to allow for clock skew.
 	starts, err := admin.ListOffsetsAfterMilli(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), s.Topic)
 	if err == nil {
 		err = starts.Error()
@@ -43,7 +42,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 		ends, err = visibleEnds(ctx, admin, s.Topic)
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, rightTopicRead, s.Topic))
+		return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, permRead, s.Topic))
 	}
 	from := map[int32]kgo.Offset{}
 	left := map[int32]int64{}
@@ -56,6 +55,8 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 	if len(left) == 0 {
 		return false, nil
 	}
+	// Keep control records: a partition usually ends with a transaction marker, and without it we
+	// would never see the end offset.
 	consumer, err := s.connection().dial(s.log.Load(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: from}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
@@ -68,7 +69,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 	for !found && len(left) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, rightTopicRead, s.Topic))
+			return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, permRead, s.Topic))
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			for _, h := range r.Headers {
@@ -82,9 +83,8 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 	return found, nil
 }
 
-// visibleEnds returns the offsets up to which consumers see committed records. An open transaction hides the records that
-// have been committed after it began, so visibleEnds waits until the transactions that are open now have ended. Brokers
-// abort them after transactionTimeout.
+// visibleEnds returns the last stable offsets. It first waits for currently open transactions to
+// end, because they hide any records committed after their start.
 func visibleEnds(ctx context.Context, admin *kadm.Client, topic string) (kadm.ListedOffsets, error) {
 	written, err := listed(admin.ListEndOffsets(ctx, topic))
 	if err != nil {

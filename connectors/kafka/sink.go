@@ -18,33 +18,29 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// Sink publishes rows as records of a topic, each exactly once for consumers that read only
-// committed records. It keeps connections between outputs, so use it by pointer.
+// Sink publishes rows to a topic, exactly once for read_committed consumers. It keeps connections
+// open between outputs, so use it by pointer.
 type Sink struct {
-	Brokers []string // host:port of one or more brokers, by which the others are found
+	Brokers []string // bootstrap brokers, as host:port
 	TLS     *TLS     // nil: connections are not encrypted
 	SASL    *SASL    // nil: no authentication
 
 	Topic string
-	// Key has the columns of the records' keys. Records with the same key are in one partition, in
-	// order. Empty: records have no key.
+	// Key lists the columns of the record key, if any. Records with equal keys stay in order.
 	Key       []string
-	Format    formats.Format // of the values; nil: formats.JSON
-	KeyFormat formats.Format // of the keys; nil: formats.Raw for one column, and otherwise Format
+	Format    formats.Format // value format; defaults to JSON
+	KeyFormat formats.Format // defaults to formats.Raw for one column, otherwise to Format
 
-	// Compacted says that the topic keeps only the last record of each key. A row whose column _op is
-	// "delete" becomes a record without a value, which deletes its key; the column itself is not
-	// written. It needs a Key.
+	// Compacted declares that the topic is compacted, and requires Key. A row whose _op is "delete"
+	// becomes a tombstone. The _op column is not written.
 	Compacted bool
-	// Debezium writes changes of rows in Debezium's format: before, after, and op, which is c
-	// (created), u (updated) or d (deleted). It takes results that change, and needs a Key and the format JSON.
-	// In a Compacted topic, a second record without a value follows a deletion, as Debezium's do.
+	// Debezium writes a changelog as Debezium events: before, after and op (c, u or d). It requires
+	// Key and JSON. In a compacted topic, a tombstone follows each delete event.
 	Debezium bool
 
-	Compression Compression // empty: None
-	// MaxBytes is the most bytes that the key and the value of a record have together, before
-	// compression; 0: 1,000,000, as topics allow by default. Larger rows become dead letters, and so do
-	// those that are too large for the topic.
+	Compression Compression // defaults to None
+	// MaxBytes limits the uncompressed key and value of a record, and defaults to 1,000,000. Rows
+	// that exceed this limit or the topic's limit become dead letters.
 	MaxBytes int
 
 	Create *NewTopic // creates the topic if it does not exist; nil: a missing topic is an error
@@ -53,21 +49,21 @@ type Sink struct {
 	test *hooks // nil outside of tests
 
 	mu     sync.Mutex
-	ranges map[string]*rangePublisher // by the group of their number
-	client *kgo.Client                // of an Immediate
-	known  limits                     // of the topic, as looked up last
+	ranges map[string]*rangePublisher // by numberGroup
+	client *kgo.Client                // used only by Immediate
+	known  limits                     // cached
 }
 
 // NewTopic describes a topic that a sink creates.
 type NewTopic struct {
-	Partitions  int // 0: as the brokers are configured
-	Replication int // copies of each partition; 0: as the brokers are configured
+	Partitions  int // 0 uses the broker default
+	Replication int // replication factor; 0 uses the broker default
 }
 
-// Compression is the compression of record batches.
+// Compression is a codec for record batches.
 type Compression string
 
-// The compressions.
+// Supported codecs.
 const (
 	None   Compression = "none"
 	Gzip   Compression = "gzip"
@@ -79,17 +75,16 @@ const (
 var codecs = map[Compression]kgo.CompressionCodec{"": kgo.NoCompression(), None: kgo.NoCompression(),
 	Gzip: kgo.GzipCompression(), Snappy: kgo.SnappyCompression(), LZ4: kgo.Lz4Compression(), Zstd: kgo.ZstdCompression()}
 
-// rangePublisher has the publisher of a range while there is one.
+// rangePublisher caches a key range's publisher between outputs.
 type rangePublisher struct {
-	used time.Time // guarded by the mutex of the sink
+	used time.Time // guarded by the sink's mutex
 
 	mu        sync.Mutex // held while an output is published
 	publisher *publisher
-	slow      bool // the last attempt outlasted its transaction
+	slow      bool // the last attempt exceeded the transaction timeout
 }
 
-// idleRange is the time after which the connections of a range without outputs are closed. When
-// workers come or go, outputs have other ranges than before.
+// idleRange is how long an unused publisher stays open. Rescaling leaves ranges unused.
 const idleRange = 10 * time.Minute
 
 func (r *rangePublisher) close() {
@@ -118,10 +113,10 @@ func (s *Sink) keyFormat() formats.Format {
 	return s.format()
 }
 
-// producer returns the options for writing to the topic in batches of at most the given size.
+// producer returns client options for record batches of at most maxBatch bytes.
 func (s *Sink) producer(maxBatch int) []kgo.Opt {
-	partitioner := kgo.StickyKeyPartitioner(nil) // as in the Java client, so that keys stay where they are
-	if s.changes() {
+	partitioner := kgo.StickyKeyPartitioner(nil) // hashes keys like the Java client
+	if s.upserts() {
 		partitioner = nullIsKey{partitioner}
 	}
 	return []kgo.Opt{
@@ -137,23 +132,21 @@ func (s *Sink) producer(maxBatch int) []kgo.Opt {
 // Identity implements connectors.Identifier.
 func (s *Sink) Identity() string { return "kafka " + s.Topic }
 
-// changes reports whether records replace and delete rows: in a compacted topic, or for readers of Debezium's.
-func (s *Sink) changes() bool { return s.Compacted || s.Debezium }
+// upserts reports whether the sink accepts a changelog.
+func (s *Sink) upserts() bool { return s.Compacted || s.Debezium }
 
 // UpsertKey implements connectors.UpsertSink.
 func (s *Sink) UpsertKey() []string {
-	if !s.changes() {
+	if !s.upserts() {
 		return nil
 	}
 	return s.Key
 }
 
-// Ordered implements connectors.Ordered. The topic remembers the number of a range's last output
-// only, and consumers expect the rows of a key in order.
+// Ordered implements connectors.Ordered. Deduplication by the last output number requires order.
 func (s *Sink) Ordered() {}
 
-// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows are
-// visible soon and transactions are short.
+// Roll implements connectors.Roller. Rolling at every checkpoint keeps transactions short.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
 // Publish implements connectors.Sink.
@@ -175,6 +168,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	if r.publisher != nil && r.publisher.disconnected.Load() {
 		r.close()
 	}
+	// A long timeout blocks consumers after a crash, so it is used for one retry only.
 	timeout := transactionTimeout
 	if r.slow {
 		timeout, r.slow = longTransactionTimeout, false
@@ -200,6 +194,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 		}
 		return rows.Err()
 	})
+	// After an error the transaction's outcome is unknown. The next publisher determines it.
 	if err != nil {
 		r.publisher.abandon()
 		r.publisher = nil
@@ -212,7 +207,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	return nil
 }
 
-// rangeOf returns the range of an output, which keeps its publisher from one output to the next.
+// rangeOf returns the entry for an output's key range, and evicts idle entries.
 func (s *Sink) rangeOf(id connectors.OutputID) *rangePublisher {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -237,7 +232,7 @@ func (s *Sink) rangeOf(id connectors.OutputID) *rangePublisher {
 	return r
 }
 
-// Close closes the connections. The sink may be used again, and then opens new ones.
+// Close closes the connections. The sink reconnects if it is used again.
 func (s *Sink) Close() error {
 	s.mu.Lock()
 	ranges := s.ranges
@@ -251,46 +246,45 @@ func (s *Sink) Close() error {
 	return nil
 }
 
-// validate returns the mistakes in the options for rows of a schema.
-func (s *Sink) validate(rows *arrow.Schema) (wrong []string) {
-	wrong = s.connection().validate()
+func (s *Sink) validate(rows *arrow.Schema) (problems []string) {
+	problems = s.connection().validate()
 	if s.Topic == "" {
-		wrong = append(wrong, "the topic is empty")
+		problems = append(problems, "the topic is empty")
 	}
 	if _, ok := codecs[s.Compression]; !ok {
-		wrong = append(wrong, fmt.Sprintf("unknown compression %q: use none, gzip, snappy, lz4 or zstd", s.Compression))
+		problems = append(problems, fmt.Sprintf("unknown compression %q: use none, gzip, snappy, lz4 or zstd", s.Compression))
 	}
 	if s.Compacted && len(s.Key) == 0 {
-		wrong = append(wrong, "a compacted topic needs a key")
+		problems = append(problems, "a compacted topic needs a key")
 	}
 	if s.Debezium && len(s.Key) == 0 {
-		wrong = append(wrong, "debezium needs a key")
+		problems = append(problems, "debezium needs a key")
 	}
 	if _, ok := s.format().(formats.JSON); s.Debezium && !ok {
-		wrong = append(wrong, "debezium needs the format json")
+		problems = append(problems, "debezium needs the format json")
 	}
 	if s.MaxBytes < 0 {
-		wrong = append(wrong, "max_bytes is negative")
+		problems = append(problems, "max_bytes is negative")
 	}
-	wrong = append(wrong, s.checkKey(rows)...)
+	problems = append(problems, s.checkKey(rows)...)
 	for _, f := range []formats.Format{s.format(), s.keyFormat()} {
 		if err := f.Validate(); err != nil {
-			wrong = append(wrong, err.Error())
+			problems = append(problems, err.Error())
 		}
 	}
-	return wrong
+	return problems
 }
 
-// checkKey returns the columns of the key that the rows do not have.
-func (s *Sink) checkKey(rows *arrow.Schema) (wrong []string) {
+// checkKey returns a message for each missing key column.
+func (s *Sink) checkKey(rows *arrow.Schema) (problems []string) {
 	names := make([]string, rows.NumFields())
 	for i, f := range rows.Fields() {
 		names[i] = f.Name
 	}
 	for _, k := range s.Key {
 		if !slices.Contains(names, k) {
-			wrong = append(wrong, fmt.Sprintf("key: the rows have no column %q; they have %s", k, strings.Join(names, ", ")))
+			problems = append(problems, fmt.Sprintf("key: the rows have no column %q; they have %s", k, strings.Join(names, ", ")))
 		}
 	}
-	return wrong
+	return problems
 }

@@ -29,22 +29,22 @@ import (
 
 // Source reads the records of one or more topics. Each partition is a split.
 type Source struct {
-	Brokers []string // host:port of one or more brokers, by which the others are found
+	Brokers []string // bootstrap brokers, as host:port
 	TLS     *TLS     // nil: connections are not encrypted
 	SASL    *SASL    // nil: no authentication
 
-	Topic   string // or Pattern
-	Pattern string // regular expression: all topics whose whole name matches, also those created later
+	Topic   string // set either Topic or Pattern
+	Pattern string // regular expression for whole topic names; also matches future topics
 
-	Format formats.Format // of the values; nil: formats.JSON
-	Schema *arrow.Schema  // columns; nil: Like or, if the format has a schema, all of its columns
-	Like   any            // like Schema, but a struct or a pointer to one; its fields are the columns
+	Format formats.Format // value format; defaults to JSON
+	Schema *arrow.Schema  // defaults to the fields of Like, then to the format's schema
+	Like   any            // a struct, or a pointer to one, whose fields are the columns
 
 	Start          Start         // where a new run begins; the zero value is Earliest
-	Uncommitted    bool          // read records of transactions that are open or aborted, too
-	SkipTombstones bool          // leave out records without a value, which are rows of nulls otherwise
-	Group          string        // consumer group that shows the job's progress; empty: sabot-<job>
-	DiscoverEvery  time.Duration // how often to look for new partitions and topics; 0: every 30 s
+	Uncommitted    bool          // also read open and aborted transactions
+	SkipTombstones bool          // by default, a tombstone is a row of nulls
+	Group          string        // consumer group for lag monitoring; defaults to sabot-JOB
+	DiscoverEvery  time.Duration // interval for finding new partitions and topics; defaults to 30 s
 }
 
 // startTimeout limits how long a job's start waits for brokers.
@@ -59,8 +59,7 @@ func (s Source) format() formats.Format {
 	return s.Format
 }
 
-// Identity implements connectors.Identifier. The ids of topics identify the cluster, so brokers may
-// change.
+// Identity implements connectors.Identifier. Brokers may change: topic ids identify the cluster.
 func (s Source) Identity() string { return "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/") }
 
 // Every implements connectors.Discoverer.
@@ -78,28 +77,27 @@ func (s Source) declared() (*arrow.Schema, error) {
 	return structs.Schema(t)
 }
 
-// validate returns the mistakes in the options.
-func (s Source) validate() (wrong []string) {
-	wrong = s.connection().validate()
+func (s Source) validate() (problems []string) {
+	problems = s.connection().validate()
 	if (s.Topic == "") == (s.Pattern == "") {
-		wrong = append(wrong, "set either a topic or a pattern")
+		problems = append(problems, "set either a topic or a pattern")
 	}
 	if _, err := regexp.Compile(s.Pattern); err != nil {
-		wrong = append(wrong, fmt.Sprintf("pattern: %v", err))
+		problems = append(problems, fmt.Sprintf("pattern: %v", err))
 	}
 	if s.Pattern != "" && s.Start.offsets != nil {
-		wrong = append(wrong, "start: offsets need a topic, not a pattern")
+		problems = append(problems, "start: offsets need a topic, not a pattern")
 	}
 	schema, err := s.declared()
 	if err != nil {
-		wrong = append(wrong, err.Error())
+		problems = append(problems, err.Error())
 	}
-	_, _, columns := divide(schema)
-	wrong = append(wrong, columns...)
+	_, _, columns := splitColumns(schema)
+	problems = append(problems, columns...)
 	if err := s.format().Validate(); err != nil {
-		wrong = append(wrong, err.Error())
+		problems = append(problems, err.Error())
 	}
-	return wrong
+	return problems
 }
 
 // Describe implements connectors.Source.
@@ -119,14 +117,15 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	}
 	topics, err := s.topics(ctx, client, nil)
 	if err != nil {
-		return nil, nil, checked(err)
+		return nil, nil, startupError(err)
 	}
 	schema, err := s.columns(ctx, topics.Names()[0])
 	if err != nil {
 		return nil, nil, err
 	}
+	// Resolve Start only once per run: "latest" moves, and old offsets expire.
 	splits := splitsOf(topics)
-	if env.Known != nil { // the starting point was resolved at the run's first start, and may be gone since
+	if env.Known != nil {
 		for i := range splits {
 			for _, k := range env.Known.Splits {
 				if k.ID == splits[i].ID {
@@ -138,7 +137,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	}
 	starts, err := s.Start.resolve(ctx, kadm.NewClient(client), !s.Uncommitted, topics.Names())
 	if err != nil {
-		return nil, nil, checked(fmt.Errorf("look up where the partitions begin: %w", err))
+		return nil, nil, startupError(fmt.Errorf("look up where the partitions begin: %w", err))
 	}
 	for i := range splits {
 		topic, number, _ := partitionOf(splits[i].ID)
@@ -148,14 +147,13 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	return schema, splits, nil
 }
 
-// columns returns the columns of the source: those of the records' values, followed by those that
-// the user has declared of the records themselves.
+// columns returns the value columns followed by the declared metadata columns.
 func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error) {
 	declared, err := s.declared()
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, err)
 	}
-	value, record, _ := divide(declared)
+	value, record, _ := splitColumns(declared)
 	described, err := s.format().Describe(ctx, formats.Topic{Name: topic, Columns: value})
 	if err != nil {
 		return nil, err
@@ -163,18 +161,19 @@ func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error
 	return batch.NormalizeSchema(arrow.NewSchema(slices.Concat(described.Fields(), record), nil)), nil
 }
 
-// topics returns the topics of the source. Topics of known splits that no longer exist are left out;
-// that the user may not see a topic is an error.
+// topics returns the metadata of the source's topics. If known is not nil, deleted topics are
+// omitted. A missing permission is always an error.
 func (s Source) topics(ctx context.Context, client *kgo.Client, known []connectors.Split) (kadm.TopicDetails, error) {
 	names := []string{s.Topic}
 	if s.Pattern != "" {
 		all, err := kadm.NewClient(client).ListTopics(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("list the topics: %w", explain(err, rightTopic, "*"))
+			return nil, fmt.Errorf("list the topics: %w", explain(err, permDescribe, "*"))
 		}
 		whole := regexp.MustCompile("^(?:" + s.Pattern + ")$")
 		names = slices.DeleteFunc(all.Names(), func(n string) bool { return !whole.MatchString(n) })
-		// The list leaves out topics that the user may not see, so ask for the known ones by name.
+		// A listing hides unauthorized topics. Request known topics by name, so that a revoked
+		// permission is not mistaken for a deletion.
 		for _, split := range known {
 			if topic, _, _ := partitionOf(split.ID); !slices.Contains(names, topic) {
 				names = append(names, topic)
@@ -186,7 +185,7 @@ func (s Source) topics(ctx context.Context, client *kgo.Client, known []connecto
 	}
 	found, err := kadm.NewClient(client).ListTopics(kadm.WithAuthorizedOps(ctx), names...)
 	if err != nil {
-		return nil, fmt.Errorf("look up topic %s: %w", strings.Join(names, ", "), explain(err, rightTopic, names[0]))
+		return nil, fmt.Errorf("look up topic %s: %w", strings.Join(names, ", "), explain(err, permDescribe, names[0]))
 	}
 	for _, name := range names {
 		t := found[name]
@@ -198,15 +197,15 @@ func (s Source) topics(ctx context.Context, client *kgo.Client, known []connecto
 			return nil, fmt.Errorf("topic %q does not exist; this command creates it:\n"+
 				"  kafka-topics.sh --bootstrap-server %s --create --topic %s", name, s.Brokers[0], name)
 		case t.Err != nil:
-			return nil, fmt.Errorf("look up topic %q: %w", name, explain(t.Err, rightTopic, name))
+			return nil, fmt.Errorf("look up topic %q: %w", name, explain(t.Err, permDescribe, name))
 		case len(t.AuthorizedOperations) > 0 && !slices.Contains(t.AuthorizedOperations, kmsg.ACLOperationRead):
-			return nil, denied(rightTopicRead, name)
+			return nil, denied(permRead, name)
 		}
 	}
 	return found, nil
 }
 
-// splitsOf returns the partitions of topics, as read from their beginning.
+// splitsOf returns one split per partition, starting at offset 0.
 func splitsOf(topics kadm.TopicDetails) (splits []connectors.Split) {
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
@@ -220,9 +219,9 @@ func splitsOf(topics kadm.TopicDetails) (splits []connectors.Split) {
 	return splits
 }
 
-// partitionOf returns the topic and the number of a split.
+// partitionOf parses a split id, TOPIC/PARTITION.
 func partitionOf(id connectors.SplitID) (topic string, number int32, err error) {
-	topic, text, _ := strings.Cut(string(id), "/") // names of topics have no slash
+	topic, text, _ := strings.Cut(string(id), "/") // topic names cannot contain a slash
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
 		return "", 0, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid split %q of a Kafka source", id))
@@ -230,8 +229,7 @@ func partitionOf(id connectors.SplitID) (topic string, number int32, err error) 
 	return topic, int32(n), nil
 }
 
-// versionOf returns a topic's id as Kafka's tools show it. A topic that is deleted and created again
-// has another one.
+// versionOf formats a topic id as Kafka's tools do. Recreating a topic changes its id.
 func versionOf(id [16]byte) string {
 	if id == ([16]byte{}) {
 		return "" // the brokers are older than version 2.8
@@ -239,7 +237,7 @@ func versionOf(id [16]byte) string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
-// idOf returns the topic's id for a version.
+// idOf is the inverse of versionOf.
 func idOf(version string) (id [16]byte) {
 	if b, err := base64.RawURLEncoding.DecodeString(version); err == nil {
 		copy(id[:], b)
@@ -256,8 +254,8 @@ func (s Source) Discover(ctx context.Context, env connectors.Env, known []connec
 	defer release()
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	// A broker that has just started may not know every topic yet, and a missing partition stops the
-	// job. It is therefore missing only if it stays so for a while.
+	// A missing partition stops the job, but a restarted broker may have incomplete metadata. Retry
+	// for a few seconds before reporting a loss.
 	for attempt := 0; ; attempt++ {
 		topics, err := s.topics(ctx, f.client, append([]connectors.Split{}, known...))
 		if err != nil {
@@ -274,8 +272,8 @@ func (s Source) Discover(ctx context.Context, env connectors.Env, known []connec
 	}
 }
 
-// fetcher returns the fetcher that all readers of the source in this process share. Outside of an
-// engine there is one for each reader. Release closes that one, and does nothing to a shared one.
+// fetcher returns the process's shared fetcher. Outside the engine it creates a private fetcher,
+// which release closes.
 func (s Source) fetcher(env connectors.Env) (f *fetcher, release func() error, err error) {
 	open := func() (io.Closer, error) {
 		client, err := s.connection().dial(env.Log)
@@ -314,24 +312,25 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 		return nil, err
 	}
 	r := &reader{
-		fetcher:  f,
-		release:  release,
-		now:      env.Now,
-		schema:   schema,
-		build:    batch.NewBuilder(schema),
-		unpack:   newUnpacker(),
-		maxRows:  cmp.Or(env.MaxRows, defaultRows),
-		skipNull: s.SkipTombstones,
-		epoch:    epoch,
+		fetcher:    f,
+		release:    release,
+		now:        env.Now,
+		schema:     schema,
+		build:      batch.NewBuilder(schema),
+		decompress: newDecompressor(),
+		maxRows:    cmp.Or(env.MaxRows, defaultRows),
+		skipNull:   s.SkipTombstones,
+		epoch:      epoch,
 	}
 	r.offset.Store(offset)
+	// Offsets are meaningless in a recreated topic.
 	t, err := f.topic(ctx, topic, split.Version)
 	if err == nil && versionOf(t.ID) != split.Version {
 		err = sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("topic %q was deleted and created again since the job began to read it", topic))
 	}
 	if err == nil {
-		value, _, _ := divide(schema)
+		value, _, _ := splitColumns(schema)
 		messages := formats.Topic{Name: topic, Columns: value, Known: env.Columns}
 		r.decode, err = newDecoder(ctx, s.format(), messages, number, schema)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Start is where a new run begins to read the partitions that exist at its first start. Partitions
-// that are added later are always read from their beginning. The zero value is Earliest.
+// Start selects the initial offsets of a new run. Partitions added later are always read from the
+// beginning. The zero value is Earliest.
 type Start struct {
 	latest  bool
 	since   time.Time
@@ -51,6 +51,7 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 	if err != nil || s.offsets == nil {
 		return found, err
 	}
+	// Reject out-of-range offsets now, rather than report them as data loss later.
 	ends, err := admin.ListEndOffsets(ctx, topics...)
 	if err == nil {
 		err = ends.Error()
@@ -58,18 +59,18 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 	if err != nil {
 		return nil, err
 	}
-	var wrong []string
+	var problems []string
 	for number, offset := range s.offsets {
 		first, ok := found.Lookup(topics[0], number)
 		end, _ := ends.Lookup(topics[0], number)
 		if !ok {
-			wrong = append(wrong, fmt.Sprintf("start names partition %d, which topic %q does not have", number, topics[0]))
+			problems = append(problems, fmt.Sprintf("start names partition %d, which topic %q does not have", number, topics[0]))
 		} else if offset < first.Offset || offset > end.Offset {
-			wrong = append(wrong, fmt.Sprintf("start names offset %d of partition %d, which has the offsets %d to %d", offset,
+			problems = append(problems, fmt.Sprintf("start names offset %d of partition %d, which has the offsets %d to %d", offset,
 				number, first.Offset, end.Offset))
 		}
 		first.Offset = offset
 		found[topics[0]][number] = first
 	}
-	return found, invalid(wrong)
+	return found, invalid(problems)
 }

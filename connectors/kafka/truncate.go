@@ -37,7 +37,7 @@ func (s *Sink) Empty(ctx context.Context) (bool, error) {
 			return false, nil
 		}
 	}
-	return err == nil, explain(err, rightTopic, s.Topic)
+	return err == nil, explain(err, permDescribe, s.Topic)
 }
 
 // maxSeenBytes bounds the set of keys that a truncation has deleted. A key that is evicted from
@@ -71,18 +71,18 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 		}
 		var event struct{ After *json.RawMessage }
 		if s.Debezium && json.Unmarshal(r.Value, &event) == nil && event.After != nil {
-			emit(change(OpDelete, *event.After))
+			emit(debeziumEvent(OpDelete, *event.After))
 		}
 		emit(nil)
 	})
 	if err != nil {
-		return fmt.Errorf("read the keys to delete: %w", explain(err, rightTopicRead, s.Topic))
+		return fmt.Errorf("read the keys to delete: %w", explain(err, permRead, s.Topic))
 	}
 	return nil
 }
 
-// scanTopic calls visit for every record that is in a topic now, committed or not.
-func scanTopic(ctx context.Context, client *kgo.Client, topic string, visit func(*kgo.Record)) error {
+// scanTopic yields every record currently in a topic, committed or not.
+func scanTopic(ctx context.Context, client *kgo.Client, topic string, yield func(*kgo.Record)) error {
 	t, err := lookUp(ctx, client, topic)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func scanTopic(ctx context.Context, client *kgo.Client, topic string, visit func
 			}
 			for _, r := range part.Records {
 				if r.Offset < end.Offset {
-					visit(r)
+					yield(r)
 				}
 			}
 			if after <= next && resp.HighWatermark >= end.Offset {

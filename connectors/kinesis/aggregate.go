@@ -9,17 +9,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// message is the data of one row.
+// message is one user record.
 type message struct {
 	key  string
 	data []byte
 }
 
-// aggregateMagic begins a record that packs several messages. A protobuf message and its MD5
-// checksum follow.
+// aggregateMagic starts an aggregated record of the Kinesis Producer Library (KPL). A Protobuf
+// message and its MD5 checksum follow.
 var aggregateMagic = []byte{0xF3, 0x89, 0x9A, 0xC2}
 
-// hashRange is the range of hash keys of a shard, both ends included.
+// hashRange is a shard's inclusive range of hash keys.
 type hashRange struct{ from, to [16]byte }
 
 func parseRange(text string) (r hashRange, err error) {
@@ -41,11 +41,11 @@ func (r hashRange) contains(hash [16]byte) bool {
 	return bytes.Compare(r.from[:], hash[:]) <= 0 && bytes.Compare(hash[:], r.to[:]) <= 0
 }
 
-// unpack appends the messages of a record to out. A record that is not packed is one message.
+// deaggregate appends a record's messages to out. A plain record is one message.
 //
-// A producer packs messages for the shard that it expects. After a shard has been divided, some of
-// them may be in the wrong one. The producer sends these again, so they are left out here.
-func unpack(out []message, key string, data []byte, shard hashRange) []message {
+// After a reshard, an aggregated record may hold messages outside the shard's range. The KPL
+// resends such messages, so they are dropped here.
+func deaggregate(out []message, key string, data []byte, shard hashRange) []message {
 	body, packed := bytes.CutPrefix(data, aggregateMagic)
 	if !packed || len(body) < md5.Size {
 		return append(out, message{key, data})
@@ -54,6 +54,7 @@ func unpack(out []message, key string, data []byte, shard hashRange) []message {
 	if md5.Sum(body) != [md5.Size]byte(sum) {
 		return append(out, message{key, data})
 	}
+	// The envelope has a table of partition keys, a table of explicit hash keys, and the messages.
 	var keys, hashes []string
 	var records [][]byte
 	if !fields(body, func(number protowire.Number, value []byte, _ uint64) {
@@ -68,6 +69,7 @@ func unpack(out []message, key string, data []byte, shard hashRange) []message {
 	}) {
 		return append(out, message{key, data})
 	}
+	// Each message refers to the tables by index.
 	for _, r := range records {
 		m, keyAt, hashAt := message{}, uint64(0), -1
 		if !fields(r, func(number protowire.Number, value []byte, n uint64) {
@@ -96,8 +98,7 @@ func unpack(out []message, key string, data []byte, shard hashRange) []message {
 	return out
 }
 
-// fields calls f for each field of a protobuf message with its bytes or its number. It reports
-// whether the message is valid.
+// fields calls f for each bytes or varint field, and reports whether the Protobuf message is valid.
 func fields(b []byte, f func(protowire.Number, []byte, uint64)) bool {
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)

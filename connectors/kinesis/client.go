@@ -14,11 +14,10 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// stream is the address of a stream: its name or ARN, its region, and the endpoint of a server
-// that is not Amazon's.
+// stream addresses a stream by name or ARN. The region and endpoint are optional.
 type stream struct{ name, region, endpoint string }
 
-// client returns a client with the credentials that the environment provides.
+// client uses the default AWS credential chain.
 func (s stream) client(ctx context.Context) (*kinesis.Client, error) {
 	c, err := config.LoadDefaultConfig(ctx, func(o *config.LoadOptions) error {
 		if s.region != "" {
@@ -55,7 +54,7 @@ func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
 }
 
-// failed returns the error of a request with its kind. It names the right that is missing.
+// failed classifies a request error, and names the IAM action if permission was denied.
 func (s stream) failed(doing, action string, err error) error {
 	var api smithy.APIError
 	if !errors.As(err, &api) {

@@ -1,13 +1,12 @@
-// Package kinesis reads and writes streams of Amazon Kinesis.
+// Package kinesis reads and writes Amazon Kinesis data streams.
 //
 //	job.Source("clicks", kinesis.Source{Stream: "clicks", Like: click{}})
-//	totals.Sink("totals", kinesis.Sink{Stream: "totals", Key: []string{"page"}})
+//	totals.Sink("totals", &kinesis.Sink{Stream: "totals", Key: []string{"page"}})
 //
-// Each shard is a split. When a shard is divided or merged, its children are read after its end,
-// so the rows of a key stay in order. Records that producers have packed together (the aggregated
-// records of the Kinesis Producer Library) are unpacked. A reader asks for records, or Kinesis pushes
-// them to it (enhanced fan-out).
+// Each shard is a split. As in the Kinesis Client Library, a child shard is read only after its
+// parents have ended, which keeps each key in order across resharding. A position is a sequence
+// number plus an index into the next aggregated record. One goroutine per shard polls or subscribes
+// (enhanced fan-out) into a bounded queue.
 //
-// Kinesis has no transactions, so a Sink delivers at least once. Every row carries an id that stays
-// the same when it is sent again.
+// Kinesis has no transactions, so a [Sink] delivers at least once, with a stable id on each row.
 package kinesis

@@ -97,7 +97,7 @@ func (f *fakeStream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		answer(map[string]any{"__type": code, "message": "refused by the test"})
 	}
-	asked, exists := f.consumers[in.ConsumerName]
+	requested, exists := f.consumers[in.ConsumerName]
 	switch action {
 	case "DescribeStreamSummary":
 		answer(map[string]any{"StreamDescriptionSummary": map[string]any{"StreamARN": fakeARN, "RetentionPeriodHours": 24,
@@ -111,7 +111,7 @@ func (f *fakeStream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		f.consumers[in.ConsumerName]++
 		status := "CREATING"
-		if asked > 0 {
+		if requested > 0 {
 			status = "ACTIVE"
 		}
 		answer(map[string]any{"ConsumerDescription": map[string]any{"ConsumerARN": fakeARN + "/consumer/" + in.ConsumerName,

@@ -18,17 +18,15 @@ import (
 )
 
 const (
-	// longestSilence is how long a subscription may send nothing. Kinesis also sends events without
-	// records, so the connection is broken then.
-	longestSilence = 35 * time.Second
-	// takeover is how long Kinesis refuses a second subscription to a shard. A job that was killed and
-	// starts again has to wait for it.
+	// heartbeatTimeout detects a broken subscription. Kinesis sends events even for an idle shard.
+	heartbeatTimeout = 35 * time.Second
+	// takeover is how long Kinesis refuses a second subscription to a shard, as after a restart.
 	takeover = 5 * time.Second
 )
 
-var errSilent = fmt.Errorf("the connection to Kinesis has been silent for %s", longestSilence)
+var errSilent = fmt.Errorf("the connection to Kinesis has been silent for %s", heartbeatTimeout)
 
-// consumer is a registered consumer of a stream, to which Kinesis pushes records.
+// consumer is a registered enhanced fan-out consumer.
 type consumer struct {
 	stream stream
 	name   string
@@ -38,13 +36,12 @@ type consumer struct {
 	arn string // empty: not looked up yet
 }
 
-// consumer returns the consumer of a source with enhanced fan-out.
 func (s Source) consumer(job string) *consumer {
 	return &consumer{stream: s.stream(), name: cmp.Or(s.Consumer, "sabot-"+job), create: s.Create}
 }
 
-// lookUp returns the ARN of the consumer. An error of kind Retry means that it is not ready yet. Only one
-// reader at a time asks, because Kinesis allows few such requests.
+// lookUp returns the consumer's ARN, or a Retry error until the consumer is active. Calls are
+// serialized, because the API has a low rate limit.
 func (c *consumer) lookUp(ctx context.Context, client *kinesis.Client) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,8 +70,8 @@ func (c *consumer) notReady() error {
 	return sabot.WithKind(sabot.Retry, fmt.Errorf("the consumer %s of stream %s is not ready yet", c.name, c.stream.name))
 }
 
-// register creates the consumer if the user wants that. It always returns an error, because a new
-// consumer takes a few seconds to become ready.
+// register creates the consumer, if allowed. It always returns an error, because activation takes a
+// few seconds.
 func (c *consumer) register(ctx context.Context, client *kinesis.Client, arn string) error {
 	if !c.create {
 		return invalid("stream %s has no consumer %s. Let the source register it (create: true in a job file, Create in Go), "+
@@ -115,11 +112,10 @@ func (s stream) arn(ctx context.Context, c *kinesis.Client) (string, error) {
 	return aws.ToString(out.StreamDescriptionSummary.StreamARN), nil
 }
 
-// subscribe is what run is to a source without enhanced fan-out. A subscription ends after five minutes,
-// and the next one continues behind it.
+// subscribe is the fan-out counterpart of run. Subscriptions expire every five minutes.
 func (f *fetcher) subscribe(ctx context.Context, at position) error {
-	well := wall.Now() // when the last subscription ended as it should
-	for next := well; ; {
+	lastHealthy := wall.Now()
+	for next := lastHealthy; ; {
 		if err := f.await(ctx, max(0, next.Sub(wall.Now()))); err != nil {
 			return err
 		}
@@ -130,7 +126,7 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 		}
 		switch {
 		case err == nil:
-			well = wall.Now()
+			lastHealthy = wall.Now()
 			continue
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -140,18 +136,18 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 		f.mu.Lock()
 		f.known = false
 		f.mu.Unlock()
-		if f.log != nil && wall.Now().Sub(well) > 2*takeover {
+		if f.log != nil && wall.Now().Sub(lastHealthy) > 2*takeover {
 			f.log.Warn("reading from Kinesis failed, trying again", "shard", f.shard, "error", err)
 		}
 	}
 }
 
-// receive makes one subscription and moves at behind everything that it has received. It returns nil
-// when the subscription has expired, and io.EOF at the end of the shard.
+// receive runs one subscription and advances at. It returns nil on expiry, and io.EOF at the end of
+// the shard.
 func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	broken := time.AfterFunc(longestSilence, func() { cancel(errSilent) })
+	broken := time.AfterFunc(heartbeatTimeout, func() { cancel(errSilent) })
 	defer broken.Stop()
 	from := &types.StartingPosition{}
 	from.Type, from.SequenceNumber, from.Timestamp = at.iterator()
@@ -167,23 +163,23 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 		if !ok {
 			continue
 		}
-		f.answered(wall.Now(), time.Duration(aws.ToInt64(m.Value.MillisBehindLatest))*time.Millisecond)
+		f.recordLag(wall.Now(), time.Duration(aws.ToInt64(m.Value.MillisBehindLatest))*time.Millisecond)
 		f.put(m.Value.Records, nil)
 		if len(m.Value.ChildShards) > 0 || m.Value.ContinuationSequenceNumber == nil {
 			return io.EOF
 		}
 		at.sequence = *m.Value.ContinuationSequenceNumber
-		// While the job has no room, Kinesis has to wait. It may end the subscription, which is then renewed.
+		// Backpressure is not a broken connection, so suspend the heartbeat timer while waiting.
 		broken.Stop()
 		if err := f.await(ctx, 0); err != nil {
 			return err
 		}
-		broken.Reset(longestSilence)
+		broken.Reset(heartbeatTimeout)
 	}
 	return f.interrupted(ctx, events.Err())
 }
 
-// interrupted returns the error with which a subscription ends, or nil if it has expired.
+// interrupted explains why a subscription ended. It returns nil for normal expiry.
 func (f *fetcher) interrupted(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

@@ -17,36 +17,36 @@ import (
 )
 
 const (
-	mostQueued = 16 << 20               // size of the records that wait for the job
-	leastPause = 250 * time.Millisecond // Kinesis allows five requests per second and shard, for all readers together
+	maxQueuedBytes  = 16 << 20
+	minPollInterval = 250 * time.Millisecond // a shard allows five reads per second in total
 )
 
-// fetcher reads the records of a shard in a goroutine, because a lane must not wait for Kinesis.
+// fetcher prefetches a shard in its own goroutine, so that the lane never blocks on Kinesis.
 type fetcher struct {
 	client *kinesis.Client
 	stream stream
 	shard  string
 	poll   time.Duration
 	log    *slog.Logger // may be nil
-	// consumer is the one to which Kinesis pushes the records; nil: the fetcher asks for them.
+	// consumer is nil unless the source uses enhanced fan-out.
 	consumer *consumer
 	cancel   context.CancelFunc
 	done     chan struct{}
-	room     chan struct{} // signalled when the job has taken records
+	dequeued chan struct{} // signaled when the reader takes a record
 
-	mu      sync.Mutex
-	wake    func()
-	records []types.Record
-	bytes   int
-	err     error // io.EOF at the end of the shard
-	known   bool  // the last request had an answer
-	behind  time.Duration
-	asked   time.Time // when it was sent
+	mu        sync.Mutex
+	wake      func()
+	records   []types.Record
+	bytes     int
+	err       error // io.EOF at the end of the shard
+	known     bool  // the last request succeeded
+	behind    time.Duration
+	requested time.Time // when the last successful request was sent
 }
 
-// checkKept returns a Lost error if the stream may have removed records that follow the position.
-func (f *fetcher) checkKept(ctx context.Context, at position) error {
-	const shortest = 24 * time.Hour // that a stream keeps its records
+// checkRetention returns a Lost error if records after the position may have expired.
+func (f *fetcher) checkRetention(ctx context.Context, at position) error {
+	const shortest = 24 * time.Hour // the minimum retention of any stream
 	age := wall.Now().Sub(time.UnixMilli(at.until))
 	if at.until == 0 || age < shortest {
 		return nil
@@ -76,20 +76,21 @@ func (f *fetcher) stop() {
 	<-f.done
 }
 
-// run reads until the end of the shard, an error that no retry can repair, or stop.
+// run polls until the shard ends, a permanent error occurs, or ctx is done.
 func (f *fetcher) run(ctx context.Context, at position) error {
 	var iterator *string
 	for wait := time.Duration(0); ; {
 		if err := f.await(ctx, wait); err != nil {
 			return err
 		}
+		// Iterators expire after five minutes, so backpressure can force a new one.
 		if iterator == nil {
 			name, arn := f.stream.id()
 			in := &kinesis.GetShardIteratorInput{StreamName: name, StreamARN: arn, ShardId: &f.shard}
 			in.ShardIteratorType, in.StartingSequenceNumber, in.Timestamp = at.iterator()
 			out, err := f.client.GetShardIterator(ctx, in)
 			if err != nil {
-				if err := f.missed(ctx, "GetShardIterator", err); err != nil {
+				if err := f.handleFailure(ctx, "GetShardIterator", err); err != nil {
 					return err
 				}
 				wait = time.Second
@@ -97,15 +98,15 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 			}
 			iterator = out.ShardIterator
 		}
-		asked := wall.Now()
+		requested := wall.Now()
 		_, arn := f.stream.id()
 		out, err := f.client.GetRecords(ctx, &kinesis.GetRecordsInput{ShardIterator: iterator, StreamARN: arn})
 		if expired := (*types.ExpiredIteratorException)(nil); errors.As(err, &expired) {
-			iterator, wait = nil, leastPause
+			iterator, wait = nil, minPollInterval
 			continue
 		}
 		if err != nil {
-			if err := f.missed(ctx, "GetRecords", err); err != nil {
+			if err := f.handleFailure(ctx, "GetRecords", err); err != nil {
 				return err
 			}
 			wait = time.Second
@@ -114,40 +115,41 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 		if n := len(out.Records); n > 0 {
 			at.sequence = aws.ToString(out.Records[n-1].SequenceNumber)
 		}
-		f.answered(asked, time.Duration(aws.ToInt64(out.MillisBehindLatest))*time.Millisecond)
+		f.recordLag(requested, time.Duration(aws.ToInt64(out.MillisBehindLatest))*time.Millisecond)
 		f.put(out.Records, nil)
 		if out.NextShardIterator == nil {
 			return io.EOF
 		}
+		// Poll faster while catching up.
 		iterator, wait = out.NextShardIterator, f.poll
 		if aws.ToInt64(out.MillisBehindLatest) > 0 {
-			wait = leastPause
+			wait = minPollInterval
 		}
 	}
 }
 
-// await waits for a time, and until there is room for more records.
+// await sleeps for d, and then until the queue is below its limit.
 func (f *fetcher) await(ctx context.Context, d time.Duration) error {
 	if err := wall.Sleep(ctx, d); err != nil {
 		return err
 	}
 	for {
 		f.mu.Lock()
-		full := f.bytes > mostQueued
+		full := f.bytes > maxQueuedBytes
 		f.mu.Unlock()
 		if !full {
 			return ctx.Err()
 		}
 		select {
-		case <-f.room:
+		case <-f.dequeued:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// missed handles a failed request. It returns an error if no retry can help.
-func (f *fetcher) missed(ctx context.Context, action string, err error) error {
+// handleFailure logs a retryable error, and returns any other error.
+func (f *fetcher) handleFailure(ctx context.Context, action string, err error) error {
 	f.mu.Lock()
 	f.known = false
 	f.mu.Unlock()
@@ -164,13 +166,13 @@ func (f *fetcher) missed(ctx context.Context, action string, err error) error {
 	return nil
 }
 
-func (f *fetcher) answered(asked time.Time, behind time.Duration) {
+func (f *fetcher) recordLag(requested time.Time, behind time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.known, f.asked, f.behind = true, asked, behind
+	f.known, f.requested, f.behind = true, requested, behind
 }
 
-// put adds records, or the reason for which there will be no more.
+// put queues records, or the error that ends the shard.
 func (f *fetcher) put(records []types.Record, err error) {
 	f.mu.Lock()
 	for _, r := range records {
@@ -197,23 +199,22 @@ func (f *fetcher) next() (*types.Record, error) {
 	f.records = f.records[1:]
 	f.bytes -= len(r.Data)
 	select {
-	case f.room <- struct{}{}:
+	case f.dequeued <- struct{}{}:
 	default:
 	}
 	return &r, nil
 }
 
-// caughtUp returns a time before which every record has been taken, or zero.
+// caughtUp returns a time up to which the reader has taken all records, or zero if unknown.
 func (f *fetcher) caughtUp() time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.known || f.behind > 0 || len(f.records) > 0 {
 		return time.Time{}
 	}
-	return f.asked
+	return f.requested
 }
 
-// lag returns how much is left after the records that were taken.
 func (f *fetcher) lag() connectors.Lag {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -269,7 +269,7 @@ func TestPackedRecords(t *testing.T) {
 	}
 	record := pack([]string{"a", "b"}, "1", "2", "3")
 	want := []message{{"a", []byte("1")}, {"b", []byte("2")}, {"a", []byte("3")}}
-	if got := unpack(nil, "x", record, all); fmt.Sprint(got) != fmt.Sprint(want) {
+	if got := deaggregate(nil, "x", record, all); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("messages %q, want %q", got, want)
 	}
 	// MD5 of a begins with 0c, and of b with 92.
@@ -277,11 +277,11 @@ func TestPackedRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := unpack(nil, "x", record, lower); len(got) != 2 || got[1].key != "a" {
+	if got := deaggregate(nil, "x", record, lower); len(got) != 2 || got[1].key != "a" {
 		t.Errorf("messages of the lower half are %q, want those of a", got)
 	}
 	record[10]++
-	if got := unpack(nil, "x", record, all); len(got) != 1 || got[0].key != "x" {
+	if got := deaggregate(nil, "x", record, all); len(got) != 1 || got[0].key != "x" {
 		t.Errorf("a damaged record gives %q, want one message", got)
 	}
 
@@ -333,7 +333,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(pack([]string{"a"}, "1", "2")[4:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		sum := md5.Sum(body)
-		unpack(nil, "x", slices.Concat(aggregateMagic, body, sum[:]), all)
+		deaggregate(nil, "x", slices.Concat(aggregateMagic, body, sum[:]), all)
 	})
 }
 
@@ -430,7 +430,7 @@ func TestStart(t *testing.T) {
 
 func TestUnknownFieldsAreNamed(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
-	r := &reader{schema: schema, build: batch.NewBuilder(schema), most: 1, record: &types.Record{}}
+	r := &reader{schema: schema, build: batch.NewBuilder(schema), maxRows: 1, record: &types.Record{}}
 	r.messages = []message{{data: []byte(`{"n":1,"coupon":2}`)}}
 	if err := r.prepare(t.Context(), Source{Like: click{}}, []string{"n"}); err != nil {
 		t.Fatal(err)

@@ -12,13 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// position is a place in a shard: "SEQUENCE/PART/START/UNTIL", with times in milliseconds.
+// position is encoded as "SEQUENCE/PART/START/UNTIL", with times in Unix milliseconds.
 type position struct {
-	sequence string // of the last record that was read to its end; empty: none
-	part     int    // number of messages that were read of the next record
-	start    int64  // time from which on records are read if there is no sequence; 0: the beginning
-	// until is the time up to which everything that has arrived is read, or 0. It shows whether
-	// the stream may have removed records that the job has not read.
+	sequence string // the last fully read record, or ""
+	part     int    // messages already read from the next record
+	start    int64  // start time if there is no sequence; 0 is the trim horizon
+	// until is the arrival time up to which all records were read, or 0. Comparing it with the
+	// retention period detects data loss.
 	until int64
 }
 
@@ -46,7 +46,7 @@ func decodePosition(at connectors.Position) (p position, err error) {
 	return p, nil
 }
 
-// iterator returns where Kinesis has to begin.
+// iterator converts the position to shard iterator parameters.
 func (p position) iterator() (kind types.ShardIteratorType, sequence *string, at *time.Time) {
 	switch {
 	case p.sequence != "":

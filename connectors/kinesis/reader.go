@@ -15,25 +15,25 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// quietInterval is how often the position moves while no records arrive. It has to move, because it
-// shows whether the stream still has everything after it.
+// quietInterval is how often an idle shard's position advances. Otherwise a long idle period would
+// look like data loss after a restart.
 const quietInterval = 10 * time.Minute
 
-const mostText = 1 << 20 // of a chunk
+const maxChunkBytes = 1 << 20
 
 // reader implements connectors.Reader.
 type reader struct {
-	fetcher *fetcher
-	hashes  hashRange
-	schema  *arrow.Schema
-	build   *batch.Builder
-	decoder formats.Decoder
-	added   []formats.Column // that the source fills itself
-	most    int
+	fetcher  *fetcher
+	hashes   hashRange
+	schema   *arrow.Schema
+	build    *batch.Builder
+	decoder  formats.Decoder
+	metadata []formats.Column // columns that the reader fills itself
+	maxRows  int
 
 	at       position
-	told     time.Time     // when the position was last returned
-	record   *types.Record // with messages that have not been decoded
+	reported time.Time     // when the position was last returned
+	record   *types.Record // the partly decoded record, or nil
 	messages []message
 }
 
@@ -60,7 +60,8 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	var c connectors.Chunk
 	rows, moved := 0, false
-	for rows+len(c.Bad) < r.most && r.build.StringBytes() < mostText {
+	// Once the position has moved, errors are deferred to the next call so that no rows are lost.
+	for rows+len(c.Bad) < r.maxRows && r.build.StringBytes() < maxChunkBytes {
 		if r.record == nil {
 			record, err := r.fetcher.next()
 			if err != nil && !moved {
@@ -69,7 +70,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			if record == nil {
 				break
 			}
-			r.record, r.messages = record, unpack(r.messages[:0], aws.ToString(record.PartitionKey), record.Data,
+			r.record, r.messages = record, deaggregate(r.messages[:0], aws.ToString(record.PartitionKey), record.Data,
 				r.hashes)
 		}
 		if r.at.part < len(r.messages) {
@@ -98,9 +99,10 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			r.record = nil
 		}
 	}
+	// An idle shard reports a position only occasionally, because each one causes a commit.
 	if !moved {
 		t := r.fetcher.caughtUp()
-		if t.IsZero() || wall.Now().Sub(r.told) < quietInterval {
+		if t.IsZero() || wall.Now().Sub(r.reported) < quietInterval {
 			return connectors.Chunk{}, nil
 		}
 		r.at.until = t.UnixMilli()
@@ -110,7 +112,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 
 // chunk completes a chunk with the rows in the builder and the position after them.
 func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
-	r.told, c.After = wall.Now(), r.at.encode()
+	r.reported, c.After = wall.Now(), r.at.encode()
 	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {
 		columns := r.build.Build()
@@ -122,7 +124,7 @@ func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
 	return c
 }
 
-// place describes where the current message is, for people.
+// place locates the current message, for errors.
 func (r *reader) place() string {
 	return fmt.Sprintf("message %d of record %s in %s", r.at.part+1, aws.ToString(r.record.SequenceNumber),
 		r.fetcher.shard)
@@ -132,7 +134,7 @@ func (r *reader) decode(ctx context.Context, m message) error {
 	if err := r.decoder.Decode(ctx, r.build, m.data); err != nil {
 		return err
 	}
-	for _, c := range r.added {
+	for _, c := range r.metadata {
 		switch c.Name {
 		case KeyColumn:
 			r.build.AppendString(c.At, m.key)

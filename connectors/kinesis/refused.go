@@ -24,11 +24,12 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 	if err != nil {
 		return nil, err
 	}
-	const step = 64                                                       // rows per call: after a bad row, the rest of a step is prepared again
-	ids := slices.Repeat([]string{strings.Repeat("0", longestKey)}, step) // the real ids are not known yet
+	const step = 64
+	ids := slices.Repeat([]string{strings.Repeat("0", maxKeyLength)}, step) // the real ids are not known yet
 	var refused []connectors.Refusal
 	var messages formats.Messages
 	limit := 0 // looked up for the first large record
+	// The encoder stops at the first bad row, and we resume after it. Small steps bound the rework.
 	for row, n := 0, int(rows.NumRows()); row < n; {
 		part := rows.NewSlice(int64(row), int64(min(row+step, n)))
 		messages.Reset()
@@ -39,7 +40,7 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 			return nil, err
 		}
 		for i := range messages.Len() {
-			size := len(messages.At(i)) + longestKey
+			size := len(messages.At(i)) + maxKeyLength
 			if size > defaultRecordBytes && limit == 0 {
 				if limit, err = s.recordLimit(ctx); err != nil {
 					return nil, err

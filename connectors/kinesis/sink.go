@@ -22,20 +22,18 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// IDColumn is the column that a Sink adds to the rows: an id that stays the same when a row is sent
-// again. Consumers can remove duplicates by it.
+// IDColumn is the stable row id that a Sink adds, so that consumers can deduplicate.
 const IDColumn = "_id"
 
 // Sink writes rows to a stream, each at least once. It keeps its client, so use it by pointer.
 type Sink struct {
 	Stream, Region, Endpoint string // as in Source
 	Format                   formats.Format
-	// Key has the columns whose values are the partition key. Rows with the same key go to the same
-	// shard. Without a key, rows are spread evenly.
+	// Key lists the columns of the partition key. Without a key, rows are spread evenly.
 	Key []string
-	// NoID leaves out IDColumn.
+	// NoID omits IDColumn.
 	NoID bool
-	// Create creates the stream, with capacity on demand, if it does not exist.
+	// Create creates a missing stream in on-demand mode.
 	Create bool
 
 	mu     sync.Mutex
@@ -44,9 +42,9 @@ type Sink struct {
 
 // Limits of PutRecords.
 const (
-	mostRecords = 500
-	mostBytes   = 5 << 20
-	longestKey  = 256
+	maxRecords      = 500
+	maxRequestBytes = 5 << 20
+	maxKeyLength    = 256
 )
 
 func (s *Sink) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} }
@@ -54,12 +52,10 @@ func (s *Sink) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} }
 // Identity implements connectors.Identifier.
 func (s *Sink) Identity() string { return "kinesis " + s.Stream }
 
-// Ordered implements connectors.Ordered, so that outputs arrive in order. Within an output, Kinesis
-// may refuse some rows at first, which then arrive after others.
+// Ordered implements connectors.Ordered. Throttling can still reorder the rows within an output.
 func (s *Sink) Ordered() {}
 
-// Roll implements connectors.Roller. An output is closed at every checkpoint, so that its rows
-// arrive soon.
+// Roll implements connectors.Roller. It rolls at every checkpoint, for low latency.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
 func (s *Sink) format() formats.Format {
@@ -162,6 +158,7 @@ func (s *Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows arra
 	p := put{sink: s, client: c}
 	for row := 0; rows.Next(); {
 		rec := rows.RecordBatch()
+		// Ids derive from the output and the row number, so a retry produces the same ids.
 		ids := make([]string, rec.NumRows())
 		for i := range ids {
 			ids[i] = id.String() + "-" + strconv.Itoa(row+i)
@@ -200,23 +197,23 @@ func (s *Sink) encode(ctx context.Context, e formats.Encoder, to *formats.Messag
 	return e.Encode(ctx, to, all)
 }
 
-// key returns the partition key of a row. A long one is replaced by its hash.
+// key returns a row's partition key. Empty and oversized keys are hashed.
 func (s *Sink) key(rec arrow.RecordBatch, row int, id string) string {
 	if len(s.Key) == 0 {
-		return id[max(0, len(id)-longestKey):]
+		return id[max(0, len(id)-maxKeyLength):]
 	}
 	parts := make([]string, len(s.Key))
 	for i, k := range s.Key {
 		parts[i] = rec.Column(rec.Schema().FieldIndices(k)[0]).ValueStr(row)
 	}
 	key := strings.Join(parts, "|")
-	if key == "" || len(key) > longestKey {
+	if key == "" || len(key) > maxKeyLength {
 		return fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
 	}
 	return key
 }
 
-// put collects records for requests.
+// put batches records for PutRecords.
 type put struct {
 	sink    *Sink
 	client  *kinesis.Client
@@ -226,7 +223,7 @@ type put struct {
 
 func (p *put) add(ctx context.Context, key string, data []byte) error {
 	size := len(key) + len(data)
-	if len(p.entries) == mostRecords || len(p.entries) > 0 && p.bytes+size > mostBytes {
+	if len(p.entries) == maxRecords || len(p.entries) > 0 && p.bytes+size > maxRequestBytes {
 		if err := p.flush(ctx); err != nil {
 			return err
 		}
@@ -236,7 +233,7 @@ func (p *put) add(ctx context.Context, key string, data []byte) error {
 	return nil
 }
 
-// flush sends the records. Kinesis may accept some of them only; the others are sent again.
+// flush sends the batch, and retries partial failures with exponential backoff.
 func (p *put) flush(ctx context.Context) error {
 	for wait := 50 * time.Millisecond; len(p.entries) > 0; wait = min(2*wait, 5*time.Second) {
 		name, arn := p.sink.stream().id()

@@ -22,30 +22,29 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// Columns that a Source adds to those of the messages.
+// Metadata columns that a Source adds.
 const (
 	KeyColumn       = "_key"       // the record's partition key
 	TimestampColumn = "_timestamp" // when the record arrived in the stream
 	ShardColumn     = "_shard"
-	SequenceColumn  = "_sequence" // the record's sequence number, as text
+	SequenceColumn  = "_sequence" // the record's sequence number, as a string
 )
 
-// Source reads a stream. Credentials come from the environment, as for the AWS command line.
+// Source reads a stream, with credentials from the default AWS chain.
 type Source struct {
 	Stream   string         // name or ARN
-	Region   string         // empty: as the environment says
-	Endpoint string         // of a server other than Amazon's; empty: none
-	Format   formats.Format // of the records' data; nil: JSON
-	Schema   *arrow.Schema  // columns; nil: Like or, if the format has a schema, all of its columns
-	Like     any            // like Schema, but a struct or a pointer to one; its fields are the columns
-	// Start is where a job begins at its first start: Earliest, Latest, or a time as in
-	// 2026-01-02T15:04:05Z. Empty: Earliest.
+	Region   string         // defaults to the AWS configuration
+	Endpoint string         // optional URL of a compatible server
+	Format   formats.Format // defaults to JSON
+	Schema   *arrow.Schema  // defaults to the fields of Like, then to the format's schema
+	Like     any            // a struct, or a pointer to one, whose fields are the columns
+	// Start is where a new run begins: Earliest (the default), Latest or an RFC 3339 time.
 	Start string
-	Poll  time.Duration // time between requests for the new records of a shard; 0: 500 ms
-	// FanOut lets Kinesis push the records to a consumer that is registered with the stream. The consumer
-	// has 2 MB/s of each shard for itself, and costs money for as long as it exists.
+	Poll  time.Duration // poll interval of an idle shard; defaults to 500 ms
+	// FanOut enables enhanced fan-out. The consumer gets a dedicated 2 MB/s per shard, and is
+	// billed for as long as it is registered.
 	FanOut   bool
-	Consumer string // name of the consumer for FanOut, which no other job may use; empty: sabot-<job>
+	Consumer string // must be unique to the job; defaults to sabot-JOB
 	Create   bool   // register the consumer if it does not exist
 }
 
@@ -55,8 +54,6 @@ const (
 	Latest   = "latest"
 )
 
-// wall is the clock of the process. Positions contain times only to tell whether the stream still
-// has the next record.
 var wall = clock.Real()
 
 func (s Source) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} }
@@ -87,13 +84,12 @@ func (s Source) topic() (formats.Topic, error) {
 	return t, nil
 }
 
-// start returns the first position of every shard of a stream that keeps its records for a time. The
-// position also shows whether records have expired when a shard is first read, which may be much
-// later: see sabot.Then.
-func (s Source) start(kept time.Duration) (connectors.Position, error) {
+// start returns the initial position of all shards. It sets until, because with sabot.Then a shard
+// may first be read after its records have expired.
+func (s Source) start(retention time.Duration) (connectors.Position, error) {
 	now := wall.Now()
 	switch s.Start {
-	case "", Earliest: // whatever there is then
+	case "", Earliest:
 		return "", nil
 	case Latest:
 		return position{start: now.UnixMilli(), until: now.UnixMilli()}.encode(), nil
@@ -103,13 +99,13 @@ func (s Source) start(kept time.Duration) (connectors.Position, error) {
 		return "", invalid("the start %q is neither earliest, latest nor a time such as 2026-01-02T15:04:05Z", s.Start)
 	}
 	p := position{start: t.UnixMilli()}
-	if now.Sub(t) < kept {
+	if now.Sub(t) < retention {
 		p.until = p.start
 	}
 	return p.encode(), nil
 }
 
-var added = []arrow.Field{
+var metadataColumns = []arrow.Field{
 	{Name: KeyColumn, Type: arrow.BinaryTypes.String, Nullable: true},
 	{Name: TimestampColumn, Type: &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}, Nullable: true},
 	{Name: ShardColumn, Type: arrow.BinaryTypes.String, Nullable: true},
@@ -139,19 +135,19 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		return nil, nil, err
 	}
 	fields := schema.Fields()
-	for _, f := range added {
+	for _, f := range metadataColumns {
 		if !schema.HasField(f.Name) {
 			fields = append(fields, f)
 		}
 	}
-	splits, kept, err := s.shards(ctx)
+	splits, retention, err := s.shards(ctx)
 	if err == nil && s.FanOut {
 		err = s.checkConsumer(ctx, env.Job)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	start, err := s.start(kept)
+	start, err := s.start(retention)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -161,7 +157,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), splits, nil
 }
 
-// Discover implements connectors.Discoverer. The children of a shard are read from their beginning.
+// Discover implements connectors.Discoverer. Child shards are read from the beginning.
 func (s Source) Discover(ctx context.Context, _ connectors.Env, _ []connectors.Split) ([]connectors.Split, error) {
 	splits, _, err := s.shards(ctx)
 	return splits, err
@@ -170,11 +166,9 @@ func (s Source) Discover(ctx context.Context, _ connectors.Env, _ []connectors.S
 // Every implements connectors.Discoverer.
 func (s Source) Every() time.Duration { return 0 }
 
-// shards returns a split for every shard that the stream still has, and for how long the stream keeps
-// its records. The version of a split names
-// the stream's time of creation, which distinguishes streams of one name, and the hash keys of the
-// shard.
-func (s Source) shards(ctx context.Context) (splits []connectors.Split, kept time.Duration, err error) {
+// shards returns one split per shard, and the retention period. A split's version holds the
+// stream's creation time, which reveals a recreated stream, and the shard's hash range.
+func (s Source) shards(ctx context.Context) (splits []connectors.Split, retention time.Duration, err error) {
 	c, err := s.stream().client(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -205,6 +199,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, kept tim
 				aws.ToString(sh.HashKeyRange.EndingHashKey)),
 			Bounded: sh.SequenceNumberRange != nil && sh.SequenceNumberRange.EndingSequenceNumber != nil,
 		}
+		// A child waits for its parents, unless they have expired.
 		for _, parent := range []*string{sh.ParentShardId, sh.AdjacentParentShardId} {
 			if parent != nil && slices.ContainsFunc(shards,
 				func(o types.Shard) bool { return aws.ToString(o.ShardId) == *parent }) {
@@ -215,7 +210,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, kept tim
 	return splits, time.Duration(hours) * time.Hour, nil
 }
 
-// shared has what the readers of a process share, see connectors.Env.SharedClient. It has nothing to close.
+// shared holds the clients common to all readers in a process.
 type shared struct {
 	*kinesis.Client
 	consumer *consumer // nil without enhanced fan-out
@@ -259,19 +254,20 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 		shard:    string(split.ID),
 		poll:     cmp.Or(s.Poll, 500*time.Millisecond),
 		log:      env.Log,
-		room:     make(chan struct{}, 1),
+		dequeued: make(chan struct{}, 1),
 	}
-	if err := f.checkKept(ctx, from); err != nil {
+	// Kinesis silently skips expired records, so check for a gap before reading.
+	if err := f.checkRetention(ctx, from); err != nil {
 		return nil, err
 	}
 	r := &reader{
-		fetcher: f,
-		hashes:  hashes,
-		schema:  schema,
-		build:   batch.NewBuilder(schema),
-		most:    cmp.Or(env.MaxRows, 8192),
-		at:      from,
-		told:    wall.Now(),
+		fetcher:  f,
+		hashes:   hashes,
+		schema:   schema,
+		build:    batch.NewBuilder(schema),
+		maxRows:  cmp.Or(env.MaxRows, 8192),
+		at:       from,
+		reported: wall.Now(),
 	}
 	if err := r.prepare(ctx, s, env.Columns); err != nil {
 		return nil, err
@@ -295,7 +291,7 @@ func (r *reader) prepare(ctx context.Context, s Source, known []string) error {
 		if declared.HasField(c.Name) {
 			columns = append(columns, c)
 		} else {
-			r.added = append(r.added, c)
+			r.metadata = append(r.metadata, c)
 		}
 	}
 	topic.Known = known

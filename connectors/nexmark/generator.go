@@ -19,21 +19,21 @@ func newGenerator(s Source) *generator {
 	return &generator{seed: random(s.Seed + 1), timeline: newTimeline(s), prices: prices(), words: words()}
 }
 
-// random returns 64 bits that look random for consecutive values of x.
+// random hashes a counter to 64 pseudorandom bits.
 func random(x uint64) uint64 {
 	x *= 0x9e3779b97f4a7c15
 	hi, lo := bits.Mul64(x, x^0xd6e8feb86659fd93)
 	return hi ^ lo
 }
 
-// draw returns the random bits from which one column of an event is made.
+// draw returns the random bits for one column of an event.
 func (g *generator) draw(event int64, column uint64) uint64 {
 	return random(g.seed + uint64(event) + column<<56)
 }
 
-// The columns that are drawn. Values that belong together, such as channel and url, share one.
+// Independent random streams. Correlated columns, such as channel and url, use the same stream.
 const (
-	drawTrade uint64 = iota
+	drawSwap uint64 = iota
 	drawAuction
 	drawBidder
 	drawPrice
@@ -65,12 +65,11 @@ func near(h uint64, n int64) int64 {
 	return below(hi, n)
 }
 
-// timeline assigns event times. Each event has a slot of its own, which is its number unless it has
-// traded slots with another event of the same block.
+// timeline gives each event a unique time slot: its number, unless it swaps within its block.
 type timeline struct {
 	start int64 // microseconds since 1970
 	slot  int64 // nanoseconds between two slots, at least 1000, so that times are unique
-	block uint  // binary logarithm of the number of slots in a block
+	block uint  // log2 of the slots per block
 }
 
 func newTimeline(s Source) timeline {
@@ -81,15 +80,14 @@ func newTimeline(s Source) timeline {
 	return t
 }
 
-// slotOf returns the slot of an event. All events of a block that trade do so over the same distance,
-// which differs from block to block.
+// slotOf returns an event's slot. A per-block XOR mask pairs events, so swaps form a permutation.
 func (g *generator) slotOf(event int64) int64 {
 	if g.timeline.block == 0 {
 		return event
 	}
-	distance := int64(g.draw(event>>g.timeline.block, drawTrade)>>(64-g.timeline.block)) | 1
+	distance := int64(g.draw(event>>g.timeline.block, drawSwap)>>(64-g.timeline.block)) | 1
 	partner := event ^ distance
-	if g.draw(min(event, partner), drawTrade)%4 == 0 {
+	if g.draw(min(event, partner), drawSwap)%4 == 0 {
 		return partner
 	}
 	return event
@@ -98,12 +96,11 @@ func (g *generator) slotOf(event int64) int64 {
 // at returns the time of a slot.
 func (t timeline) at(slot int64) int64 { return t.start + slot*t.slot/1000 }
 
-// dateTime returns the event time of an event.
 func (g *generator) dateTime(event int64) int64 { return g.timeline.at(g.slotOf(event)) }
 
 const priceSteps = 1 << 12
 
-// prices returns the round prices, in even steps of their logarithm.
+// prices returns logarithmically spaced price points.
 var prices = sync.OnceValue(func() []int64 {
 	out := make([]int64, priceSteps+1)
 	for i := range out {
@@ -112,13 +109,13 @@ var prices = sync.OnceValue(func() []int64 {
 	return out
 })
 
-// price returns an amount from 100 to 100,000,000. Small ones are as frequent as large ones: each
-// power of ten has as many. A quarter of the prices are round, so that bids with equal prices meet.
+// price returns a log-uniform amount from 100 to 100,000,000. A quarter are exact price points, to
+// produce ties.
 func (g *generator) price(h uint64) int64 {
 	step, part := h>>52, h&0xffffffff
-	low := g.prices[step]
+	floor := g.prices[step]
 	if h>>32&3 == 0 {
-		return low
+		return floor
 	}
-	return low + int64(uint64(g.prices[step+1]-low)*part>>32)
+	return floor + int64(uint64(g.prices[step+1]-floor)*part>>32)
 }

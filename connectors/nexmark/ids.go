@@ -1,16 +1,14 @@
 package nexmark
 
-// Ids of persons and of auctions start at 1000. The one before each full hundred is never given to
-// anybody, but bids and auctions refer to it nevertheless.
+// Ids start at 1000. Ids ending in 99 are never assigned, but are still referenced.
 const (
 	firstID = 1000
-	used    = 99 // of a hundred
+	used    = 99 // per hundred ids
 )
 
-// idOf returns the place of the n-th person or auction among all ids.
+// idOf returns the n-th assigned id, relative to firstID.
 func idOf(n int64) int64 { return n + n/used }
 
-// personID and auctionID return the ids of events.
 func personID(_ *generator, event int64) int64 { return firstID + idOf(event/groupSize) }
 
 func auctionID(_ *generator, event int64) int64 {
@@ -18,13 +16,12 @@ func auctionID(_ *generator, event int64) int64 {
 }
 
 const (
-	active   = 1000   // most references are to one of this many latest ids
-	soon     = 3      // or to one of this many that are next
-	distance = 10_000 // a few are to any id within this distance, before or after the latest one
+	active   = 1000   // most references go to this many recent ids
+	soon     = 3      // or to this many upcoming ids
+	distance = 10_000 // a few go this far in either direction
 )
 
-// refer returns the id of a person or an auction for an event that refers to one. Newest is the place
-// of the latest id.
+// refer picks a foreign key near the newest id, which is relative to firstID.
 func refer(h uint64, newest int64) int64 {
 	if h&0xff == 0 {
 		id := newest - distance + below(h, 2*distance)
@@ -33,36 +30,35 @@ func refer(h uint64, newest int64) int64 {
 	return firstID + newest + soon - near(h, min(active, newest+1)+soon)
 }
 
-// hot reports whether an event refers to the hot id of the moment instead.
+// hot reports whether an event references the hot id.
 func hot(h uint64) bool { return h&0x100 == 0 }
 
-// hundred returns the hot id of the moment: the first of the latest hundred.
-func hundred(newest int64) int64 { return firstID + newest/100*100 }
+// hotID returns the first id of the current hundred.
+func hotID(newest int64) int64 { return firstID + newest/100*100 }
 
 // bidAuction returns the auction on which an event bids.
 func (g *generator) bidAuction(event int64) int64 {
 	h, newest := g.draw(event, drawAuction), idOf(event/groupSize*auctions+auctions-1)
 	if hot(h) {
-		return hundred(newest)
+		return hotID(newest)
 	}
 	return refer(h, newest)
 }
 
-// bidder returns the person who bids. The hot bidder is not the hot seller, because a join of the two
-// would have a row for every pair of the thousands of bids and hundreds of auctions.
+// bidder picks a bid's person. The hot bidder differs from the hot seller, or joining them would
+// produce quadratic output.
 func (g *generator) bidder(event int64) int64 {
 	h, newest := g.draw(event, drawBidder), idOf(event/groupSize)
 	if hot(h) {
-		return hundred(newest) + 1
+		return hotID(newest) + 1
 	}
 	return refer(h, newest)
 }
 
-// seller returns the person who opens an auction.
 func (g *generator) seller(event int64) int64 {
 	h, newest := g.draw(event, drawSeller), idOf(event/groupSize)
 	if hot(h) {
-		return hundred(newest)
+		return hotID(newest)
 	}
 	return refer(h, newest)
 }

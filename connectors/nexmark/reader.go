@@ -19,14 +19,14 @@ const (
 
 // reader generates the rows of one split.
 type reader struct {
-	gen     *generator
-	schema  *arrow.Schema
-	columns []column
-	share   share
-	most    int
-	next    int64 // row
+	gen      *generator
+	schema   *arrow.Schema
+	columns  []column
+	assigned assignment
+	maxRows  int
+	next     int64 // row
 
-	events []int64 // numbers of the events of a chunk, reused
+	events []int64 // scratch: the event numbers of a chunk
 }
 
 // Read implements connectors.Reader.
@@ -34,7 +34,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
 	}
-	n := min(int64(r.most), r.share.rows-r.next)
+	n := min(int64(r.maxRows), r.assigned.rows-r.next)
 	if n <= 0 {
 		return connectors.Chunk{}, io.EOF
 	}
@@ -42,7 +42,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		r.events = make([]int64, n)
 	}
 	events := r.events[:n]
-	r.share.events(events, r.next)
+	r.assigned.events(events, r.next)
 	cols := make([]arrow.Array, len(r.columns))
 	for i, c := range r.columns {
 		cols[i] = c.build(r.gen, events)
@@ -52,15 +52,14 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	return connectors.Chunk{
 		Rows:  array.NewRecordBatch(r.schema, cols, n),
 		After: connectors.Position(strconv.FormatInt(r.next, 10)),
-		Done:  float64(r.next) / float64(r.share.rows),
+		Done:  float64(r.next) / float64(r.assigned.rows),
 	}, nil
 }
 
 // Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }
 
-// column is a column of a table. It has either numbers or text, which depend on the event's number
-// alone.
+// column generates either numbers or strings from event numbers.
 type column struct {
 	name   string
 	kind   arrow.DataType
@@ -81,7 +80,6 @@ func text(name string, bytes int, of func(*generator, int64, []byte) []byte) col
 	return column{name: name, kind: arrow.BinaryTypes.String, bytes: bytes, text: of}
 }
 
-// build returns the values of the events.
 func (c column) build(g *generator, events []int64) arrow.Array {
 	buffers := []*memory.Buffer{nil}
 	if c.text != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// SideKeys is the number by which query 13 divides an auction to find its row in the side input.
+// SideKeys is the modulus that maps an auction id to a side input key in query 13.
 const SideKeys = 10_000
 
 // SideInput returns the small table that query 13 joins with the bids: a key and a value. One in ten keys

@@ -25,27 +25,25 @@ const (
 	Bids     Table = "bid"
 )
 
-// MaxDelay is the default of Source.OutOfOrder, and the delay for which the queries of Nexmark wait.
+// MaxDelay is the default for Source.OutOfOrder, and the watermark delay of the queries.
 const MaxDelay = 4 * time.Second
 
-// Source is a connectors.Source of one table. Several sources with the same fields, except for Table and
-// Splits, have tables that fit together.
+// Source generates one table. Sources that differ only in Table and Splits can be joined.
 type Source struct {
 	Table  Table
-	Events int64 // of all three tables; 0: unbounded
+	Events int64 // total across all three tables; 0: unbounded
 	Seed   uint64
-	Splits int     // 0: 1
-	Rate   float64 // events of all tables per second of event time, at most a million; 0: 10,000
-	// OutOfOrder limits how late a row comes, measured in event time: always by less than this. 0: MaxDelay;
-	// negative: rows come in the order of their event times.
+	Splits int     // defaults to 1
+	Rate   float64 // events per second of event time, up to a million; defaults to 10,000
+	// OutOfOrder is an exclusive bound on event time disorder. It defaults to MaxDelay. A negative
+	// value produces ordered rows.
 	OutOfOrder time.Duration
-	Start      time.Time // event time at which the data begins; zero: 2024-01-01
+	Start      time.Time // first event time; defaults to 2024-01-01
 }
 
-// mostEvents keeps event times and ids far from an overflow.
-const mostEvents = 1 << 50
+// maxEvents keeps event times and ids from overflowing.
+const maxEvents = 1 << 50
 
-// withDefaults returns s with zero values replaced by their defaults.
 func (s Source) withDefaults() Source {
 	if s.Splits == 0 {
 		s.Splits = 1
@@ -65,19 +63,19 @@ func (s Source) withDefaults() Source {
 // check reports all invalid fields.
 func (s Source) check() error {
 	var bad []error
-	say := func(wrong bool, format string, args ...any) {
+	reject := func(wrong bool, format string, args ...any) {
 		if wrong {
 			bad = append(bad, fmt.Errorf("nexmark: "+format, args...))
 		}
 	}
-	say(columnsOf[s.Table] == nil, "Table is %q; it must be %s, %s or %s", s.Table, Persons, Auctions, Bids)
-	say(s.Events < 0 || s.Events > mostEvents, "Events is %d; it must be 0 (unbounded) to %d", s.Events, int64(mostEvents))
-	say(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
-	say(!(s.Rate >= 1e-4 && s.Rate <= 1e6),
+	reject(columnsOf[s.Table] == nil, "Table is %q; it must be %s, %s or %s", s.Table, Persons, Auctions, Bids)
+	reject(s.Events < 0 || s.Events > maxEvents, "Events is %d; it must be 0 (unbounded) to %d", s.Events, int64(maxEvents))
+	reject(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
+	reject(!(s.Rate >= 1e-4 && s.Rate <= 1e6),
 		"Rate is %v events per second; it must be 0.0001 to 1000000, so that each event has a time of its own", s.Rate)
 	if len(bad) == 0 && s.Events > 0 {
 		span := float64(s.Events) / s.Rate
-		say(span > 100*365*86400, "%d events at %v per second take more than a hundred years of event time; use a higher Rate",
+		reject(span > 100*365*86400, "%d events at %v per second take more than a hundred years of event time; use a higher Rate",
 			s.Events, s.Rate)
 	}
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
@@ -124,9 +122,9 @@ func (s Source) Open(
 		return nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("nexmark: there is no split %q: Splits is %d", split.ID, s.Splits))
 	}
-	r := &reader{gen: newGenerator(s), schema: schema, share: newShare(s, number), most: env.MaxRows}
-	if r.most <= 0 {
-		r.most = defaultRows
+	r := &reader{gen: newGenerator(s), schema: schema, assigned: newAssignment(s, number), maxRows: env.MaxRows}
+	if r.maxRows <= 0 {
+		r.maxRows = defaultRows
 	}
 	rowBytes := 0
 	for _, f := range schema.Fields() {
@@ -137,7 +135,7 @@ func (s Source) Open(
 		r.columns = append(r.columns, columnsOf[s.Table][i])
 		rowBytes += columnsOf[s.Table][i].bytes
 	}
-	r.most = min(r.most, max(1, chunkBytes/max(1, rowBytes)))
+	r.maxRows = min(r.maxRows, max(1, chunkBytes/max(1, rowBytes)))
 	if at != "" {
 		if r.next, err = strconv.ParseInt(string(at), 10, 64); err != nil || r.next < 0 {
 			return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("nexmark: invalid position %q of split %s", at, split.ID))
@@ -146,44 +144,44 @@ func (s Source) Open(
 	return r, nil
 }
 
-// Of 50 consecutive events, the first is a person, the next three are auctions, and the others bids.
+// Each group of 50 events has one person, then the auctions, then the bids.
 const (
 	groupSize = 50
 	auctions  = 3
 	bids      = groupSize - 1 - auctions
 )
 
-// share is the part of a table that one split has: every n-th group of 50 events.
-type share struct {
-	first, width  int64 // of the table's events in a group
+// assignment is one split's part of a table. Groups are assigned round-robin.
+type assignment struct {
+	first, width  int64 // the table's range within a group
 	split, splits int64
 	rows          int64
 }
 
-func newShare(s Source, split int) share {
-	sh := share{split: int64(split), splits: int64(s.Splits)}
+func newAssignment(s Source, split int) assignment {
+	a := assignment{split: int64(split), splits: int64(s.Splits)}
 	switch s.Table {
 	case Persons:
-		sh.first, sh.width = 0, 1
+		a.first, a.width = 0, 1
 	case Auctions:
-		sh.first, sh.width = 1, auctions
+		a.first, a.width = 1, auctions
 	case Bids:
-		sh.first, sh.width = 1+auctions, bids
+		a.first, a.width = 1+auctions, bids
 	}
 	if s.Events == 0 {
-		sh.rows = math.MaxInt64
-		return sh
+		a.rows = math.MaxInt64
+		return a
 	}
 	whole, rest := s.Events/groupSize, s.Events%groupSize
-	sh.rows = (whole - sh.split + sh.splits - 1) / sh.splits * sh.width
-	if whole%sh.splits == sh.split {
-		sh.rows += min(sh.width, max(0, rest-sh.first))
+	a.rows = (whole - a.split + a.splits - 1) / a.splits * a.width
+	if whole%a.splits == a.split {
+		a.rows += min(a.width, max(0, rest-a.first))
 	}
-	return sh
+	return a
 }
 
-// events fills dst with the numbers of the events of consecutive rows.
-func (s share) events(dst []int64, row int64) {
+// events fills dst with the event numbers of consecutive rows.
+func (s assignment) events(dst []int64, row int64) {
 	group, in := row/s.width, row%s.width
 	next := (group*s.splits+s.split)*groupSize + s.first
 	for i := range dst {

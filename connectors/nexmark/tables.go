@@ -2,7 +2,7 @@ package nexmark
 
 import "strconv"
 
-// columnsOf has the columns of each table, in the order of its schema.
+// columnsOf lists each table's columns in schema order.
 var columnsOf = map[Table][]column{
 	Persons: {
 		number("id", personID),
@@ -39,13 +39,12 @@ var columnsOf = map[Table][]column{
 
 func (g *generator) initialBid(event int64) int64 { return g.price(g.draw(event, drawFirstBid)) }
 
-// longest is the time between the begin and the end of an auction, as a number of events.
-const longest = 30_000
+// maxAuctionLength is measured in events.
+const maxAuctionLength = 30_000
 
-// expires returns the end of an auction. It is the time of another event, so that now and then a bid
-// comes at the last moment that counts.
+// expires returns an auction's end. It is another event's time, so some bids hit it exactly.
 func (g *generator) expires(event int64) int64 {
-	return g.timeline.at(g.slotOf(event) + 1 + near(g.draw(event, drawLife), longest))
+	return g.timeline.at(g.slotOf(event) + 1 + near(g.draw(event, drawLife), maxAuctionLength))
 }
 
 var (

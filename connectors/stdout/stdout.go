@@ -1,5 +1,4 @@
-// Package stdout prints the rows of a stream as they are produced, to inspect it during
-// development.
+// Package stdout prints rows as they are produced, for debugging.
 package stdout
 
 import (

@@ -15,10 +15,10 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/files"
 )
 
-// user is the ID of the user and group that run the program. Other minimal images use the same.
+// user is the non-root UID and GID, as in distroless images.
 const user = 65532
 
-// zones is the path of the time zones, where the environment variable ZONEINFO points.
+// zones is the path of the time zone database, for ZONEINFO.
 const zones = "usr/share/zoneinfo.zip"
 
 // base returns the files that a static program expects: root certificates, time zones, a user, and
@@ -45,8 +45,7 @@ func base() ([]files.File, error) {
 	}, nil
 }
 
-// certificates returns Mozilla's root certificates in PEM format. Certificates that
-// Mozilla trusts only under conditions are left out, because a PEM file cannot express conditions.
+// certificates returns Mozilla's roots as PEM, except roots with constraints, which PEM would lose.
 func certificates() []byte {
 	var b bytes.Buffer
 	for root := range bundle.Roots() {
@@ -57,7 +56,7 @@ func certificates() []byte {
 	return b.Bytes()
 }
 
-// timeZones returns the time zones that belong to the Go toolchain.
+// timeZones returns the Go toolchain's time zone database.
 func timeZones() ([]byte, error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {

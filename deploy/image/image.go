@@ -1,12 +1,8 @@
-// Package image makes container images from static Go programs, without Docker and without a base
-// image from elsewhere.
+// Package image builds reproducible OCI images from static Go programs, without Docker.
 //
-// An image has two layers: files that every program needs, and the program with the licenses of its
-// modules. Its bytes depend only on
-// the program and the Go toolchain, so the same commit always has the same digest. The program runs as
-// user 65532 in the folder /data, which is the only one that a job without a bucket writes to.
-//
-// The programs for several platforms form one index. Each has an SBOM that refers to its image.
+// An image has two layers: common system files, and the program with its licenses. Its digest
+// depends only on the program and the Go toolchain. The program runs as user 65532 in /data. A
+// multi-platform index holds the images, and each image has an SBOM attached as a referrer.
 package image
 
 import (
@@ -29,7 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/sbom"
 )
 
-// Image is a program for one or several platforms.
+// Image is a multi-platform container image.
 type Image struct {
 	Name  string
 	Index v1.ImageIndex
@@ -51,7 +47,7 @@ func New(name string, programs ...program.Program) (*Image, error) {
 		if err != nil {
 			return nil, fmt.Errorf("make the image of %s: %w", p.Path, err)
 		}
-		list, err := bill(p, one)
+		list, err := sbomArtifact(p, one)
 		if err != nil {
 			return nil, fmt.Errorf("make the SBOM of %s: %w", p.Path, err)
 		}
@@ -92,6 +88,7 @@ func single(name string, p program.Program, common []files.File) (v1.Image, erro
 	if image, err = mutate.AppendLayers(image, layers...); err != nil {
 		return nil, err
 	}
+	// Use the commit time instead of the build time, to keep the digest reproducible.
 	config, err := image.ConfigFile()
 	if err != nil {
 		return nil, err
@@ -128,8 +125,8 @@ func layer(content []files.File, p program.Program) (v1.Layer, error) {
 	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
-// bill returns an artifact with the SBOM of a program, which refers to the program's image.
-func bill(p program.Program, of v1.Image) (v1.Image, error) {
+// sbomArtifact wraps a program's SBOM in an OCI artifact whose subject is the image.
+func sbomArtifact(p program.Program, of v1.Image) (v1.Image, error) {
 	text, err := sbom.Of(p)
 	if err != nil {
 		return nil, err

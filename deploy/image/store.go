@@ -15,8 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// Write writes the image as an OCI layout with the tag latest. It replaces an earlier layout, and
-// nothing else.
+// Write writes an OCI layout tagged latest. An existing directory must be empty or hold a layout.
 func (i *Image) Write(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "oci-layout")); err == nil {
 		if err := os.RemoveAll(dir); err != nil {

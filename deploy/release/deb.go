@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// deb returns a Debian package: an ar archive with the version of the format, the description and the
-// files. Its format is described in the manual page deb(5).
+// deb builds a Debian package, which is an ar archive with three members. See deb(5).
 func deb(version string, p program.Program, installed []files.File) ([]byte, error) {
 	size := 0
 	paths := slices.Clone(installed)

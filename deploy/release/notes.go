@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// notes returns the section of a version in CHANGELOG.md. Builds between two releases, whose version
-// ends with a commit, have the section of unreleased changes.
+// notes returns a version's section of CHANGELOG.md. Prereleases fall back to "Unreleased".
 func notes(changelog, version string) ([]byte, error) {
 	for _, heading := range []string{"\n## " + version, "\n## Unreleased"} {
 		if heading == "\n## Unreleased" && !strings.Contains(version, "-") {

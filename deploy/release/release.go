@@ -1,7 +1,5 @@
-// Package release makes the files of a release from the sabot program for several platforms: archives
-// with checksums and SBOMs, packages of Debian and Red Hat, a Homebrew formula, the Helm chart and the
-// notes. Their bytes depend only on the commit and the Go toolchain, so everyone can build a release
-// again and compare the checksums.
+// Package release builds reproducible release artifacts: archives, checksums, SBOMs, deb and rpm
+// packages, a Homebrew formula, the Helm chart and release notes.
 package release
 
 import (
@@ -23,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/sbom"
 )
 
-// Facts about Sabot for its packages.
+// Package metadata.
 const (
 	name        = "sabot"
 	homepage    = "https://github.com/sabot-stream/sabot"
@@ -40,8 +38,7 @@ type Release struct {
 	files   map[string][]byte
 }
 
-// New makes the release in memory. The programs must have the same version; root is the folder of the
-// repository.
+// New builds a release in memory from the repository at root. The programs' versions must match.
 func New(root string, programs []program.Program) (*Release, error) {
 	if len(programs) == 0 {
 		return nil, errors.New("a release needs a program")
@@ -62,6 +59,7 @@ func New(root string, programs []program.Program) (*Release, error) {
 		}
 		archives[p.OS+"/"+p.Arch] = archive
 	}
+	// The formula and SHA256SUMS contain checksums of other artifacts, so order matters.
 	formula, err := r.formula(archives)
 	if err != nil {
 		return nil, fmt.Errorf("make the Homebrew formula: %w", err)
@@ -119,7 +117,7 @@ func (r *Release) add(p program.Program) (string, error) {
 	return base + ".tar.gz", err
 }
 
-// installed returns the files that a package of a Linux distribution installs.
+// installed returns the contents of the deb and rpm packages.
 func (r *Release) installed(executable []byte, legal []files.File) ([]files.File, error) {
 	unit, err := r.read("deploy/systemd/sabot@.service")
 	if err != nil {
@@ -146,7 +144,7 @@ func (r *Release) installed(executable []byte, legal []files.File) ([]files.File
 	}, nil
 }
 
-// read returns files of the repository without their folders.
+// read loads repository files under their base names.
 func (r *Release) read(paths ...string) (all []files.File, err error) {
 	for _, path := range paths {
 		body, err := os.ReadFile(filepath.Join(r.root, path))
@@ -197,7 +195,7 @@ func versioned(chart []byte, version string) []byte {
 	return []byte(strings.Join(lines, ""))
 }
 
-// checksums returns the list in the format of the command sha256sum.
+// checksums lists all artifacts in sha256sum format.
 func (r *Release) checksums() []byte {
 	var b bytes.Buffer
 	for _, file := range slices.Sorted(maps.Keys(r.files)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// architectures maps Go's names to those of Red Hat.
+// architectures maps GOARCH to RPM architectures.
 var architectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 
 // rpm returns a package for Red Hat, Fedora and SUSE.
@@ -31,7 +31,7 @@ func rpm(version string, p program.Program, installed []files.File) ([]byte, err
 		URL:         homepage,
 		Licence:     license,
 		Packager:    maintainer,
-		BuildHost:   "localhost", // not the name of this machine
+		BuildHost:   "localhost", // for reproducibility
 		BuildTime:   p.Time,
 		Compressor:  "gzip:9",
 	})
@@ -40,7 +40,7 @@ func rpm(version string, p program.Program, installed []files.File) ([]byte, err
 	}
 	for _, f := range installed {
 		if f.Mode.IsDir() && f.Path != "etc/sabot" {
-			continue // the distribution has them
+			continue // the distribution owns these directories
 		}
 		mode := uint(f.Mode.Perm())
 		if f.Mode.IsDir() {

@@ -38,8 +38,8 @@ func flights(p params) *sabot.Job {
 	return job
 }
 
-// leastFlights is the minimum number of flights for an airport to be listed.
-const leastFlights = 100
+// minFlights is the minimum number of flights for an airport to be listed.
+const minFlights = 100
 
 // mostDelayed prints the airports with the highest mean delay, computed from the published Parquet
 // files.
@@ -50,6 +50,7 @@ func mostDelayed(ctx context.Context, p params, w io.Writer) error {
 		delay   float64 // total
 		worst   int64
 	}
+	// The job publishes hourly means, so weight each mean by its flight count.
 	airports := map[string]*airport{}
 	err := show.Batches(ctx, p.Output, func(rec arrow.RecordBatch) error {
 		column := func(name string) arrow.Array { return rec.Column(rec.Schema().FieldIndices(name)[0]) }
@@ -78,7 +79,7 @@ func mostDelayed(ctx context.Context, p params, w io.Writer) error {
 	}
 	var list []*airport
 	for _, a := range airports {
-		if a.flights >= leastFlights {
+		if a.flights >= minFlights {
 			list = append(list, a)
 		}
 	}
@@ -90,7 +91,7 @@ func mostDelayed(ctx context.Context, p params, w io.Writer) error {
 	for _, a := range list[:min(10, len(list))] {
 		rows = append(rows, []any{a.name, a.flights, fmt.Sprintf("%.1f", mean(a)), a.worst})
 	}
-	show.Table(w, fmt.Sprintf("The most delayed airports with at least %d flights, from %s:", leastFlights, p.Output),
+	show.Table(w, fmt.Sprintf("The most delayed airports with at least %d flights, from %s:", minFlights, p.Output),
 		[]any{"airport", "flights", "mean delay (min)", "worst (min)"}, rows)
 	return nil
 }

@@ -1,7 +1,6 @@
-// Command live adds up the sales of some shops while they happen: orders arrive in a Kafka topic,
-// and each shop's total of every five seconds goes to another one, exactly once. It needs no Kafka,
-// because it brings an in-process broker along. Kill it, start it again, and look whether anything is
-// missing or counted twice.
+// Command live aggregates orders from one Kafka topic into five-second totals per shop in another,
+// exactly once. It embeds a broker, so it needs no Kafka installation. Kill and restart it to see
+// that no order is lost or counted twice.
 package main
 
 import (
@@ -34,7 +33,6 @@ const (
 	window      = 5 * time.Second
 )
 
-// sales is the job.
 func sales(brokers []string) *sabot.Job {
 	job := sabot.NewJob("sales")
 	job.Source("orders", kafka.Source{Brokers: brokers, Topic: ordersTopic, Like: order{}},
@@ -61,7 +59,7 @@ func main() {
 	}
 }
 
-// live runs the job, and beside it everything that the job needs and that shows its results.
+// live runs the job together with a broker, an order generator and a results display.
 func live(ctx context.Context, brokers []string, folder string, rate int, every time.Duration) error {
 	if len(brokers) == 0 {
 		broker, err := startBroker(filepath.Join(folder, "broker"))
@@ -91,7 +89,7 @@ func live(ctx context.Context, brokers []string, folder string, rate int, every 
 		fmt.Println("Stopped. Run the same command again to resume.")
 		return nil
 	}
-	if cause := context.Cause(ctx); cause != nil { // one of the two has failed
+	if cause := context.Cause(ctx); cause != nil { // the generator or the display failed
 		return cause
 	}
 	return err

@@ -72,14 +72,14 @@ func (s *shops) sell(ctx context.Context, rate int) error {
 			continue
 		}
 		at := time.Now()
-		shop := names[min(rand.IntN(len(names)), rand.IntN(len(names)))] // the first ones sell more
+		shop := names[min(rand.IntN(len(names)), rand.IntN(len(names)))] // skewed toward the first shops
 		id := strconv.FormatInt(at.UnixNano(), 10)
 		value, err := json.Marshal(map[string]any{"id": id, "at": at, "shop": shop, "cents": 100 + rand.IntN(9900)})
 		if err != nil {
 			return err
 		}
-		// The key spreads orders over all partitions. Without keys, the client would fill one for a while,
-		// and windows would wait for the others.
+		// Keys spread orders over all partitions. The sticky partitioner would leave some
+		// partitions idle, which holds back the watermark.
 		s.client.Produce(ctx, &kgo.Record{Topic: ordersTopic, Key: []byte(id), Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
 				select {

@@ -28,8 +28,8 @@ type total struct {
 type ledger struct {
 	orders  map[time.Time]int64 // by window, as in the topic orders
 	counted map[time.Time]int64 // by window, as in the topic totals
-	last    map[string]total    // of each shop
-	sales   map[string]int64    // of each shop, in cents, since the beginning
+	last    map[string]total    // by shop
+	sales   map[string]int64    // cumulative cents by shop
 }
 
 func newLedger() *ledger {
@@ -57,8 +57,7 @@ func (l *ledger) add(r *kgo.Record) error {
 	return nil
 }
 
-// verdict says whether every order is counted once. A window that has just ended may still lack the
-// totals of some shops.
+// verdict reports whether every order was counted once. Recent windows may still be incomplete.
 func (l *ledger) verdict(now time.Time) string {
 	var windows, right, missing, twice int64
 	for start, n := range l.orders {
@@ -121,7 +120,7 @@ func (s *shops) watch(ctx context.Context, w *os.File, every time.Duration) erro
 	return nil
 }
 
-// draw prints the table. On a terminal it replaces the one before.
+// draw prints the table, clearing the screen first on a terminal.
 func (l *ledger) draw(w *os.File, now time.Time) error {
 	var out bytes.Buffer
 	if term.IsTerminal(int(w.Fd())) {

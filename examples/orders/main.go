@@ -1,5 +1,4 @@
-// Command orders joins the orders of a Kafka topic with the payments of another one, and keeps a
-// PostgreSQL table with one row for each order.
+// Command orders joins orders and payments from two Kafka topics into a PostgreSQL table.
 package main
 
 import (
@@ -12,7 +11,7 @@ import (
 )
 
 const (
-	paymentTerm = 30 * time.Minute    // after it, an order without a payment is overdue
+	paymentTerm = 30 * time.Minute    // an unpaid order is overdue after this long
 	forget      = 30 * 24 * time.Hour // how long one side waits for the other
 )
 
@@ -36,8 +35,7 @@ type payment struct {
 	Method  string
 }
 
-// sale is a row of the table. An order fills some of its columns and a payment the others, so both
-// can be rows of one stream.
+// sale is a row of the table. Orders and payments each fill some columns, so they fit one stream.
 type sale struct {
 	OrderID   string
 	Customer  *string
@@ -56,8 +54,7 @@ func fromPayment(p payment) (sale, error) {
 	return sale{OrderID: p.OrderID, Method: &p.Method, PaidAt: &p.At}, nil
 }
 
-// join merges the order and the payment with the same id, whichever comes first. It emits the row at
-// every change, and the table keeps the latest one.
+// join merges an order and its payment, in either arrival order. Each change is an upsert.
 func join(p *sabot.Proc[string, sale, sale]) {
 	state := sabot.NewValue[sale](p, "sale", sabot.TTL(forget))
 	update := func(s sale) {

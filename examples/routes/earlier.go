@@ -6,9 +6,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// resumeEarlier declares the state in which earlier versions of this job put the flights in order: they
-// kept each flight in a map, and set a timer for it. Their buckets can therefore resume. The timers that
-// they have set still fire, and pass the flights on to next.
+// resumeEarlier lets buckets from earlier versions of this job resume. Earlier versions sorted
+// flights with a map and timers, so pending timers must still pass their flights to next.
 func resumeEarlier(p *sabot.Proc[route, flight, spell], next func(at time.Time) (first bool)) {
 	pending := sabot.NewMap[time.Time, int64](p, "pending")
 	p.Timer("release", sabot.ByEventTime, func(at time.Time) error {

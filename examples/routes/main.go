@@ -33,8 +33,7 @@ type flight struct {
 	Date time.Time
 }
 
-// spell is a period without flights. The last one of a route has no end, because the input ends
-// first.
+// spell is a period without flights. A route's last spell is open-ended.
 type spell struct {
 	Origin, Destination string
 	QuietFrom           time.Time
@@ -42,8 +41,7 @@ type spell struct {
 	GapMinutes          *int64
 }
 
-// spells compares each flight of a route with the one before it. Flights come in the order of their
-// event times.
+// spells compares each flight with the route's previous flight. Rows arrive in event time order.
 func spells(p *sabot.Proc[route, flight, spell]) {
 	last := sabot.NewValue[time.Time](p, "last")
 	next := func(at time.Time) (first bool) {
@@ -84,7 +82,7 @@ func build(in connectors.Source, out connectors.Sink) *sabot.Job {
 
 // longest prints the longest quiet spells, computed from the published Parquet files.
 func longest(ctx context.Context, p params, w io.Writer) error {
-	const most = 10
+	const limit = 10
 	longer := func(a, b spell) int {
 		return cmp.Or(cmp.Compare(*b.GapMinutes, *a.GapMinutes), cmp.Compare(a.Origin, b.Origin),
 			cmp.Compare(a.Destination, b.Destination))
@@ -95,8 +93,8 @@ func longest(ctx context.Context, p params, w io.Writer) error {
 		gaps := rec.Column(rec.Schema().FieldIndices("gap_minutes")[0]).(*array.Int64)
 		n += gaps.Len() - gaps.NullN()
 		for i, gap := range gaps.Int64Values() {
-			if gaps.IsNull(i) || len(top) == most && gap < *top[most-1].GapMinutes {
-				continue // most rows are too short, so they are not read whole
+			if gaps.IsNull(i) || len(top) == limit && gap < *top[limit-1].GapMinutes {
+				continue // skip decoding rows that cannot make the list
 			}
 			row := rec.NewSlice(int64(i), int64(i)+1)
 			rows, err := sabot.Rows[spell](row)
@@ -106,7 +104,7 @@ func longest(ctx context.Context, p params, w io.Writer) error {
 			}
 			at, _ := slices.BinarySearchFunc(top, rows[0], longer)
 			top = slices.Insert(top, at, rows[0])
-			top = top[:min(most, len(top))]
+			top = top[:min(limit, len(top))]
 		}
 		return nil
 	})

@@ -14,8 +14,7 @@ import (
 
 var timestamp = &arrow.TimestampType{Unit: arrow.Microsecond}
 
-// columnType returns the type of column that holds the values of a schema without loss. Values
-// without such a type become JSON.
+// columnType returns the lossless column type for a schema. Complex types become JSON strings.
 func columnType(s *schema) arrow.DataType {
 	switch s.kind {
 	case boolean:
@@ -63,8 +62,7 @@ func columnType(s *schema) arrow.DataType {
 // read appends the next value of a message to a column.
 type read func(to *batch.Builder, in *input)
 
-// reader returns the function that reads values of a schema into a column, or an error if the
-// column cannot hold them.
+// reader compiles the conversion from an Avro type to a column, or fails if they are incompatible.
 func reader(s *schema, c formats.Column) (read, error) {
 	id := c.Type.ID()
 	switch {
@@ -73,10 +71,10 @@ func reader(s *schema, c formats.Column) (read, error) {
 	case s.kind == null:
 		return func(to *batch.Builder, in *input) { appendNull(to, in, &c) }, nil
 	case id == arrow.STRING:
-		return textReader(s, c.At), nil
+		return stringReader(s, c.At), nil
 	case s.kind == str && id == arrow.BINARY: // Avro widens strings to bytes
 		return func(to *batch.Builder, in *input) { to.AppendBytes(c.At, in.bytes()) }, nil
-	case s.kind == str: // as in JSON, a string has the text form of the column's type
+	case s.kind == str: // as in JSON, parse the string as the column's type
 		return func(to *batch.Builder, in *input) {
 			if b := in.text(); in.err == nil {
 				if err := formats.AppendText(to, &c, b); err != nil {
@@ -146,19 +144,19 @@ func unionReader(s *schema, c formats.Column) (read, error) {
 }
 
 func integerReader(c formats.Column) read {
-	low, high := int64(math.MinInt64), int64(math.MaxInt64)
+	lo, hi := int64(math.MinInt64), int64(math.MaxInt64)
 	bits, unsigned := c.Type.(arrow.FixedWidthDataType).BitWidth(), arrow.IsUnsignedInteger(c.Type.ID())
 	switch {
 	case unsigned && bits < 64:
-		low, high = 0, 1<<bits-1
+		lo, hi = 0, 1<<bits-1
 	case unsigned:
-		low = 0
+		lo = 0
 	case bits < 64:
-		low, high = -1<<(bits-1), 1<<(bits-1)-1
+		lo, hi = -1<<(bits-1), 1<<(bits-1)-1
 	}
 	return func(to *batch.Builder, in *input) {
 		v := in.long()
-		if v < low || v > high {
+		if v < lo || v > hi {
 			in.fail(formats.BadValue(c.Name, "column %q: %d is not a valid %s", c.Name, v, c.Type))
 		}
 		to.AppendInt(c.At, v)
@@ -181,9 +179,9 @@ func decimalReader(s *schema, c formats.Column) read {
 	}
 }
 
-// textReader reads values of any type into a text column: strings and symbols as they are, times in
-// RFC 3339, and all others as JSON.
-func textReader(s *schema, at int) read {
+// stringReader reads any type into a string column: strings and symbols verbatim, timestamps as RFC
+// 3339, and other values as JSON.
+func stringReader(s *schema, at int) read {
 	switch {
 	case s.kind == str:
 		return func(to *batch.Builder, in *input) { to.AppendBytes(at, in.text()) }
@@ -225,8 +223,7 @@ func (in *input) micros(s *schema) int64 {
 	return v
 }
 
-// decimal reads an unscaled decimal: a big-endian integer, or an int or long. Ok reports whether it
-// has at most 128 bits.
+// decimal reads an unscaled big-endian decimal, int or long, and reports whether it fits 128 bits.
 func (in *input) decimal(s *schema) (v decimal.Num, ok bool) {
 	if s.kind == integer || s.kind == long {
 		return decimal128.FromI64(in.long()), true
@@ -243,9 +240,9 @@ func (in *input) decimal(s *schema) (v decimal.Num, ok bool) {
 	if len(b) > 16 || len(b) == 16 && (b[0] >= 0x80) != negative {
 		return v, false
 	}
-	high, low := int64(int8(sign)), uint64(int64(int8(sign)))
+	hi, lo := int64(int8(sign)), uint64(int64(int8(sign)))
 	for _, x := range b {
-		high, low = high<<8|int64(low>>56), low<<8|uint64(x)
+		hi, lo = hi<<8|int64(lo>>56), lo<<8|uint64(x)
 	}
-	return decimal128.New(high, low), true
+	return decimal128.New(hi, lo), true
 }

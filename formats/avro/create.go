@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// schemaText returns the schema of rows with these columns, under the name of the topic. A key of a
-// single column is not wrapped in a record, as other producers do it.
+// schemaText generates a record schema. By convention, a single-column key is a bare value instead.
 func schemaText(t formats.Topic, rows *arrow.Schema) string {
 	var s any
 	if t.Key && rows.NumFields() == 1 {
@@ -30,7 +29,7 @@ func schemaText(t formats.Topic, rows *arrow.Schema) string {
 	return string(text)
 }
 
-// nameOf returns the name of a topic without the characters that Avro does not allow in names.
+// nameOf converts a topic name to a valid Avro name.
 func nameOf(t formats.Topic) string {
 	name := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
@@ -44,7 +43,7 @@ func nameOf(t formats.Topic) string {
 	return name
 }
 
-// typeOf returns the type for the values of a column.
+// typeOf maps a column type to an Avro type.
 func typeOf(t arrow.DataType) any {
 	switch t := t.(type) {
 	case *arrow.BooleanType:

@@ -103,8 +103,8 @@ func (d *decoder) planFor(s *schema, wanted func(string) (*field, error)) (*plan
 	return newPlan(s.asRecord(name), d.columns, d.topic.Known, wanted)
 }
 
-// firstField returns the field with a name from the first version of the subject that has it.
-// Versions never change, so a row gets the same default whenever it is read.
+// firstField returns a field from the oldest version of the subject that has it. Versions are
+// immutable, so a replay uses the same default.
 func (d *decoder) firstField(ctx context.Context, name string) (*field, error) {
 	subject := d.format.subject(d.topic)
 	versions, err := d.format.Registry.Versions(ctx, subject)

@@ -1,10 +1,10 @@
-// Package avro decodes and encodes Avro messages, with schemas from a registry or from the user.
+// Package avro converts between Avro messages and Arrow columns. Schemas come from a registry or
+// from the user, and are parsed by github.com/twmb/avro.
 //
-// A message with a registered schema is decoded by a plan made from that schema, the writer's, and
-// the columns that the job uses. When producers change their schema, nothing has to be done: fields
-// that the source lacks are skipped and counted, and columns that a message lacks get the default
-// of their field, or are null.
+// Decoding follows the Avro specification's schema resolution, with the job's columns as the reader
+// schema. Each writer schema is compiled once into a plan that appends straight to the columns.
+// Unknown fields are skipped and counted, and missing fields get their default or null.
 //
-// Times and decimals become columns of these types. Arrays, maps, records and unions of several
-// types become text columns with JSON.
+// Temporal and decimal logical types map to column types. Arrays, maps, records and mixed unions
+// become JSON strings.
 package avro

@@ -43,8 +43,7 @@ func (e *encoder) Encode(_ context.Context, to *formats.Messages, rows arrow.Rec
 // write appends the value of a row.
 type write func(dst []byte, i int) ([]byte, error)
 
-// writersOf returns a function for each field of a record. Fields without a column have their
-// default.
+// writersOf returns one writer per record field. A field without a column gets its default.
 func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 	for _, f := range rows.Schema().Fields() {
 		if s.field(f.Name) == nil {
@@ -56,7 +55,7 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 	for k, f := range s.fields {
 		at := rows.Schema().FieldIndices(f.name)
 		if len(at) == 0 {
-			initial, err := initialOf(&f)
+			initial, err := defaultOrNull(&f)
 			if err != nil {
 				return nil, err
 			}
@@ -71,8 +70,7 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 	return out, nil
 }
 
-// initialOf returns the encoded default of a field, or a null if it allows one.
-func initialOf(f *field) ([]byte, error) {
+func defaultOrNull(f *field) ([]byte, error) {
 	if f.def.HasDefault {
 		return f.encodeDefault()
 	}
@@ -82,7 +80,7 @@ func initialOf(f *field) ([]byte, error) {
 	return nil, fmt.Errorf("the rows have no column %q, which the Avro schema requires", f.name)
 }
 
-// writer returns the function that writes the values of a column as a type.
+// writer compiles the conversion from a column to an Avro type.
 func writer(s *schema, c arrow.Array) (write, error) {
 	if s.kind == union {
 		return unionWriter(s, c)

@@ -16,16 +16,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Format is the Avro format. Its schema comes from a registry or from the user.
+// Format is the Avro format. Set exactly one of Registry, Schema and SchemaFile.
 type Format struct {
-	// Registry has the schemas, and messages begin with a schema's id.
+	// Registry selects Confluent's wire format, in which each message starts with a schema id.
 	Registry *registry.Client
-	Subject  string // in the registry; empty: TOPIC-value or TOPIC-key
-	Create   bool   // a sink registers a schema for its columns, instead of using the latest one
+	Subject  string // defaults to TOPIC-value or TOPIC-key
+	Create   bool   // a sink registers its own schema instead of using the latest
 
-	// Schema is the schema of all messages, as JSON. They have no header then.
+	// Schema is the JSON schema of messages without a header.
 	Schema     string
-	SchemaFile string // a file with it, instead of Schema
+	SchemaFile string // like Schema, but read from a file
 }
 
 // Validate implements formats.Format.
@@ -62,10 +62,10 @@ func (f Format) subject(t formats.Topic) string {
 	return t.Name + "-value"
 }
 
-// latest returns the schema that the user has given, or the newest one of the subject with its id.
+// latest returns the configured schema, or the subject's newest schema and its id.
 func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, error) {
 	if f.Registry == nil {
-		s, err := f.own()
+		s, err := f.configured()
 		return s, 0, err
 	}
 	r, err := f.Registry.Latest(ctx, f.subject(t))
@@ -82,7 +82,7 @@ func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, erro
 	return s, r.ID, err
 }
 
-func (f Format) own() (*schema, error) {
+func (f Format) configured() (*schema, error) {
 	text := f.Schema
 	if f.SchemaFile != "" {
 		b, err := os.ReadFile(f.SchemaFile)
@@ -95,8 +95,7 @@ func (f Format) own() (*schema, error) {
 	return s, base.WithKind(base.Invalid, err)
 }
 
-// load parses a registered schema with those that it refers to. The error is a *formats.Bad if that
-// is impossible.
+// load parses a registered schema and its references. An unusable schema is a *formats.Bad.
 func (f Format) load(ctx context.Context, r registry.Schema) (*schema, error) {
 	if r.Type != registry.Avro {
 		return nil, &formats.Bad{Reason: fmt.Sprintf("schema %d is of type %s, not Avro", r.ID, r.Type)}
@@ -112,7 +111,7 @@ func (f Format) load(ctx context.Context, r registry.Schema) (*schema, error) {
 	return s, nil
 }
 
-// references returns the schemas that a schema refers to, each after those that it needs.
+// references returns a schema's transitive references in dependency order.
 func (f Format) references(ctx context.Context, r registry.Schema, seen map[string]bool) (texts []string, err error) {
 	for _, ref := range r.References {
 		if seen[ref.Name] {
@@ -154,7 +153,7 @@ func (f Format) NewDecoder(_ context.Context, t formats.Topic, columns []formats
 	if f.Registry != nil {
 		return d, nil
 	}
-	s, err := f.own()
+	s, err := f.configured()
 	if err != nil {
 		return nil, err
 	}
@@ -191,6 +190,6 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	defer none.Release()
 	empty := none.NewRecordBatch()
 	defer empty.Release()
-	_, err = writersOf(e.s, empty) // which finds columns that do not fit before the job starts
+	_, err = writersOf(e.s, empty) // find type mismatches before the job starts
 	return e, base.WithKind(base.Invalid, err)
 }

@@ -9,17 +9,16 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// maxDepth is how deep the values of a message may be nested.
+// maxDepth limits nesting, to protect the stack.
 const maxDepth = 300
 
-// input is a message that is being decoded. After the first mistake nothing more is read from it,
-// and all values are zero.
+// input is a cursor over a message. Errors are sticky: later reads return zero values.
 type input struct {
 	m     []byte
 	at    int
 	depth int
 	err   error
-	buf   []byte // for values that become text
+	buf   []byte // scratch for JSON
 }
 
 func (in *input) fail(err error) {
@@ -45,11 +44,11 @@ func (in *input) long() int64 {
 		}
 		shift += 7
 	}
-	return in.longest()
+	return in.longSlow()
 }
 
-// longest reads a number of ten bytes.
-func (in *input) longest() int64 {
+// longSlow handles ten-byte and malformed varints.
+func (in *input) longSlow() int64 {
 	u, n := binary.Uvarint(in.m[in.at:])
 	if n <= 0 {
 		in.invalid("there is no valid number at byte %d of %d", in.at, len(in.m))
@@ -102,7 +101,7 @@ func (in *input) double() float64 {
 	return 0
 }
 
-// branch reads which type of a union follows.
+// branch reads a union's branch index.
 func (in *input) branch(s *schema) int {
 	k := in.long()
 	if k < 0 || k >= int64(len(s.branches)) {
@@ -123,15 +122,15 @@ func (in *input) symbol(s *schema) string {
 	return s.symbols[k]
 }
 
-// each calls read for each item of an array or a map. Items may take no bytes at all, so the length
-// of the message also bounds their number.
+// each calls read for each item of an array or map. Items can be zero bytes long, so we cap a
+// block's count at the message length to bound the work.
 func (in *input) each(read func()) {
 	if in.depth++; in.depth > maxDepth {
 		in.invalid("its values are nested deeper than %d levels", maxDepth)
 	}
 	for in.err == nil {
 		n := in.long()
-		if n < 0 { // its size follows
+		if n < 0 { // the block's byte size follows
 			n = -n
 			in.long()
 		}
@@ -148,7 +147,6 @@ func (in *input) each(read func()) {
 	in.depth--
 }
 
-// skip skips a value.
 func (in *input) skip(s *schema) {
 	switch s.kind {
 	case null:

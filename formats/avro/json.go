@@ -14,8 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// appendJSON reads a value and appends it as JSON, in the form that rows have in files of JSON
-// lines.
+// appendJSON transcodes a value to JSON, with the same conventions as JSON Lines output.
 func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	switch {
 	case s.logical == "decimal":

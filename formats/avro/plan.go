@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// plan decodes the messages of one schema into the columns of a decoder. It is made once per
-// schema.
+// plan is a compiled decoder for one writer schema.
 type plan struct {
 	steps   []step
 	missing []constant // columns that the schema lacks
@@ -19,24 +18,23 @@ type plan struct {
 	count   int64      // messages with them since the last call of UnknownFields
 }
 
-// step reads one field of the writer's schema. The usual types have a code, so that most fields
-// need no call through a pointer.
+// step reads one field. Common types have an opcode, which avoids an indirect call.
 type step struct {
-	code     code
-	optional bool // a union of null and the type of the code
-	null     byte // encoded branch of the null
+	op       opcode
+	optional bool // a union of null and one other type
+	null     byte // the null branch's encoded index
 	at       int  // position of the column in the builder
 	s        *schema
-	read     read // for others
+	read     read // for opCall
 }
 
-type code uint8
+type opcode uint8
 
 const (
-	others code = iota
-	skipped
-	int64s
-	texts
+	opCall opcode = iota
+	opSkip
+	opInt64
+	opString
 )
 
 // constant is a column with the same value in every row.
@@ -46,11 +44,12 @@ type constant struct {
 	value  []byte
 }
 
-// newPlan makes a plan. Wanted returns the field of the reader's schema with a name, or nil. A
-// column that the messages lack may have another name there, and has a default otherwise.
+// newPlan resolves a writer schema against the columns. The function wanted returns the reader's
+// field for a column, or nil, and supplies aliases and defaults.
 func newPlan(s *schema, columns []formats.Column, known []string, wanted func(name string) (*field, error)) (
 	*plan, error) {
 	p := &plan{}
+	// Match each column by name, then by alias. Unmatched columns become constants.
 	columnOf := map[*field]formats.Column{}
 	for _, c := range columns {
 		if f := s.field(c.Name); f != nil {
@@ -73,11 +72,12 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 		}
 		p.missing = append(p.missing, missing)
 	}
+	// The encoding has no field tags, so every writer field needs a step, if only to skip it.
 	for i := range s.fields {
 		f := &s.fields[i]
 		c, ok := columnOf[f]
 		if !ok {
-			p.steps = append(p.steps, step{code: skipped, s: f.t})
+			p.steps = append(p.steps, step{op: opSkip, s: f.t})
 			if known != nil && !slices.Contains(known, f.name) {
 				p.unknown = append(p.unknown, f.name)
 			}
@@ -99,16 +99,16 @@ func stepOf(s *schema, c formats.Column) (step, error) {
 				continue
 			}
 			st, err := stepOf(s.branches[1-i], c)
-			st.optional, st.null = true, byte(2*i) // a long is encoded as twice its value
+			st.optional, st.null = true, byte(2*i) // zigzag encoding
 			return st, err
 		}
 	}
 	st := step{at: c.At, s: s}
 	switch {
 	case s.kind == long && c.Type.ID() == arrow.INT64:
-		st.code = int64s
+		st.op = opInt64
 	case s.kind == str && c.Type.ID() == arrow.STRING:
-		st.code = texts
+		st.op = opString
 	default:
 		var err error
 		if st.read, err = reader(s, c); err != nil {
@@ -146,16 +146,16 @@ func (p *plan) decode(to *batch.Builder, in *input) error {
 				continue
 			}
 		}
-		switch st.code {
-		case int64s:
+		switch st.op {
+		case opInt64:
 			to.AppendInt(st.at, in.long())
-		case texts:
+		case opString:
 			b := in.bytes()
 			if !text.ValidUTF8(b) {
 				in.invalid("the string that ends at byte %d is not valid UTF-8", in.at)
 			}
 			to.AppendBytes(st.at, b)
-		case skipped:
+		case opSkip:
 			in.skip(st.s)
 		default:
 			st.read(to, in)
@@ -164,9 +164,11 @@ func (p *plan) decode(to *batch.Builder, in *input) error {
 			return in.err
 		}
 	}
+	// Trailing bytes usually mean that the message has a different schema.
 	if in.err == nil && in.at < len(in.m) {
 		in.invalid("it is longer than the schema says: %d bytes remain", len(in.m)-in.at)
 	}
+	// Defaults are stored encoded, so they take the same conversions as real values.
 	for i := range p.missing {
 		m := &p.missing[i]
 		if m.read == nil {

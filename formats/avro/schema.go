@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/avro"
 )
 
-// kind is a type of the Avro specification.
+// kind is an Avro type name.
 type kind string
 
 const (
@@ -134,7 +134,7 @@ var logicalTypes = []string{
 	"local-timestamp-millis", "local-timestamp-micros", "local-timestamp-nanos",
 }
 
-// field returns a field by its name or, if there is none, by one of the aliases.
+// field looks up a field by name, then by each alias. It returns nil if there is no match.
 func (s *schema) field(name string, aliases ...string) *field {
 	for _, n := range append([]string{name}, aliases...) {
 		for i := range s.fields {
@@ -146,8 +146,7 @@ func (s *schema) field(name string, aliases ...string) *field {
 	return nil
 }
 
-// asRecord returns a record for messages of any type. A value that is not a record becomes its only
-// field, which does not change the encoding.
+// asRecord wraps any other type in a single-field record, which has the same encoding.
 func (s *schema) asRecord(name string) *schema {
 	if s.kind == record {
 		return s

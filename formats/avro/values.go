@@ -19,15 +19,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// valueWriter returns the function that writes the values of a column, which are not null, as a
-// type other than a union.
+// valueWriter compiles a writer for non-null values of a non-union type.
 func valueWriter(s *schema, c arrow.Array) (write, error) {
-	misfit := fmt.Errorf("its type is %s, but the Avro schema has %s", c.DataType(), s)
+	mismatch := fmt.Errorf("its type is %s, but the Avro schema has %s", c.DataType(), s)
 	switch s.kind {
 	case null:
-		return nil, misfit
+		return nil, mismatch
 	case str:
-		return textWriter(c), nil
+		return stringWriter(c), nil
 	case boolean:
 		if c, ok := c.(*array.Boolean); ok {
 			return func(dst []byte, i int) ([]byte, error) {
@@ -74,28 +73,28 @@ func valueWriter(s *schema, c arrow.Array) (write, error) {
 			return w, nil
 		}
 	}
-	return nil, misfit
+	return nil, mismatch
 }
 
-// textWriter writes values of any type as text.
-func textWriter(c arrow.Array) write {
+// stringWriter formats any column type as a string.
+func stringWriter(c arrow.Array) write {
 	if c, ok := c.(*array.String); ok {
 		return func(dst []byte, i int) ([]byte, error) {
 			v := c.Value(i)
 			return append(binary.AppendVarint(dst, int64(len(v))), v...), nil
 		}
 	}
-	texts := text.PlainFormatter(c)
+	format := text.PlainFormatter(c)
 	var buf []byte
 	return func(dst []byte, i int) ([]byte, error) {
 		var err error
-		buf, err = texts(buf[:0], i)
+		buf, err = format(buf[:0], i)
 		return append(binary.AppendVarint(dst, int64(len(buf))), buf...), err
 	}
 }
 
-// longOf returns the values of a column as they are encoded, or nil if the type does not fit. Ok is
-// false for values that an int64 does not hold.
+// longOf returns an accessor that converts to the schema's unit and reports whether the value fits.
+// It returns nil if the types are incompatible.
 func longOf(s *schema, c arrow.Array) func(i int) (v int64, ok bool) {
 	switch c := c.(type) {
 	case *array.Timestamp:
@@ -143,7 +142,7 @@ func doubleOf(c arrow.Array) func(i int) float64 {
 	return nil
 }
 
-// blobWriter writes bytes, decimals and UUIDs, or returns nil if the type of the column does not fit.
+// blobWriter writes bytes, decimals and UUIDs. It returns nil for an incompatible column.
 func blobWriter(s *schema, c arrow.Array) write {
 	var value func(i int) ([]byte, error)
 	switch c := c.(type) {
@@ -198,7 +197,7 @@ func decimalBytes(s *schema, c *array.Decimal128) func(i int) ([]byte, error) {
 		}
 		b := binary.BigEndian.AppendUint64(nil, uint64(v.HighBits()))
 		b = binary.BigEndian.AppendUint64(b, v.LowBits())
-		for len(b) > 1 && b[0] == byte(int8(b[1])>>7) { // the first byte only repeats the sign
+		for len(b) > 1 && b[0] == byte(int8(b[1])>>7) { // trim sign extension
 			b = b[1:]
 		}
 		return b, nil

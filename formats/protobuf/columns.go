@@ -24,7 +24,7 @@ var wireTypes = map[protoreflect.Kind]protowire.Type{
 	protoreflect.BytesKind:    protowire.BytesType,
 	protoreflect.MessageKind:  protowire.BytesType,
 	protoreflect.GroupKind:    protowire.StartGroupType,
-} // all others are varints, which are 0
+} // other kinds use the zero value, varint
 
 var scalarTypes = map[protoreflect.Kind]arrow.DataType{
 	protoreflect.BoolKind:     arrow.FixedWidthTypes.Boolean,
@@ -43,7 +43,7 @@ var scalarTypes = map[protoreflect.Kind]arrow.DataType{
 	protoreflect.BytesKind:    arrow.BinaryTypes.Binary,
 }
 
-// columnType returns the type of column that holds the values of a field without loss.
+// columnType returns the lossless column type for a field.
 func columnType(f protoreflect.FieldDescriptor) arrow.DataType {
 	if f.IsList() || f.IsMap() {
 		return arrow.BinaryTypes.String
@@ -73,8 +73,7 @@ func scalarOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return nil
 }
 
-// reader returns the function that appends the values of a field to a column, or an error if the
-// column cannot hold them.
+// reader compiles the conversion from a field to a column, or fails if they are incompatible.
 func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 	if isTimestamp(f) && c.Type.ID() == arrow.TIMESTAMP {
 		return timestampReader(c), nil
@@ -90,7 +89,7 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", f.Number())
 			}
-			return formats.AppendText(to, &c, b) // as in JSON, a string has the text form of the column's type
+			return formats.AppendText(to, &c, b) // as in JSON, parse the string as the column's type
 		}, nil
 	case id == arrow.BINARY && k == protoreflect.BytesKind:
 		return func(to *batch.Builder, _ uint64, b []byte) error {
@@ -116,7 +115,7 @@ func reader(f protoreflect.FieldDescriptor, c formats.Column) (read, error) {
 				return nil
 			}, nil
 		}
-		return func(to *batch.Builder, v uint64, _ []byte) error { // which checks whether the value fits
+		return func(to *batch.Builder, v uint64, _ []byte) error { // parsing checks the range
 			return formats.AppendText(to, &c, appendScalar(nil, f, valueOf(f, v)))
 		}, nil
 	}
@@ -180,7 +179,7 @@ func unwrap(to *batch.Builder, s protoreflect.FieldDescriptor, value read, b []b
 	return value(to, number, text)
 }
 
-// integerOf returns an integer from its encoding.
+// integerOf decodes an integer's wire value.
 func integerOf(k protoreflect.Kind, v uint64) int64 {
 	switch k {
 	case protoreflect.Sint32Kind:
@@ -202,7 +201,7 @@ func floatOf(k protoreflect.Kind, v uint64) float64 {
 	return math.Float64frombits(v)
 }
 
-// valueOf returns a number from its encoding.
+// valueOf decodes a numeric wire value.
 func valueOf(f protoreflect.FieldDescriptor, v uint64) protoreflect.Value {
 	switch k := f.Kind(); k {
 	case protoreflect.BoolKind:
@@ -218,7 +217,7 @@ func valueOf(f protoreflect.FieldDescriptor, v uint64) protoreflect.Value {
 	}
 }
 
-// constant returns a function that appends the default of a field, which only proto2 has.
+// constant returns a reader that appends a proto2 field's explicit default.
 func constant(f protoreflect.FieldDescriptor, value read) (read, error) {
 	v := f.Default()
 	var number uint64

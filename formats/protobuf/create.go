@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// created returns a message type for rows with these columns, and its schema in the language of
-// Protobuf. All fields are optional, so that a null differs from 0.
-func created(t formats.Topic, rows *arrow.Schema) (protoreflect.MessageDescriptor, string, error) {
+// generate derives a message type from columns, as a descriptor and as .proto source. Fields are
+// optional, to distinguish null from zero.
+func generate(t formats.Topic, rows *arrow.Schema) (protoreflect.MessageDescriptor, string, error) {
 	name := nameOf(t)
 	m := &descriptorpb.DescriptorProto{Name: &name}
 	text := "syntax = \"proto3\";\n\nimport \"google/protobuf/timestamp.proto\";\n\nmessage " + name + " {\n"
@@ -23,6 +23,7 @@ func created(t formats.Topic, rows *arrow.Schema) (protoreflect.MessageDescripto
 		if !protoreflect.Name(c.Name).IsValid() {
 			return nil, "", fmt.Errorf("column %q cannot be a Protobuf field: rename it with a select", c.Name)
 		}
+		// proto3 represents an optional field as a synthetic oneof.
 		f := &descriptorpb.FieldDescriptorProto{
 			Name:           &c.Name,
 			Number:         proto.Int32(int32(i + 1)),
@@ -67,7 +68,7 @@ func nameOf(t formats.Topic) string {
 	return name.String()
 }
 
-// typeOf returns the type for the values of a column. Dates and decimals are text.
+// typeOf maps a column type to a field type. Types without an equivalent become strings.
 func typeOf(t arrow.DataType) descriptorpb.FieldDescriptorProto_Type {
 	switch t.ID() {
 	case arrow.BOOL:

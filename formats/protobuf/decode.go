@@ -55,9 +55,8 @@ func (d *decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 	return d.plan.decode(to, message[size:])
 }
 
-// headerSize returns the size of the header, or -1 if there is none. After the schema's id come the
-// positions of the message type within its file, as signed varints with their number before them.
-// The usual first message is a single 0.
+// headerSize returns the header's length without allocating, or -1 if it is invalid. The schema id
+// is followed by the message type's index path: a count and indexes, as zigzag varints.
 func headerSize(m []byte) int {
 	_, rest, ok := registry.Header(m)
 	if !ok {

@@ -1,8 +1,9 @@
-// Package protobuf decodes and encodes Protobuf messages. Their descriptors come from a registry,
-// from a file that protoc has written, or from generated code.
+// Package protobuf converts between Protobuf messages and Arrow columns. Descriptors come from a
+// registry, a protoc descriptor set or generated code.
 //
-// Fields are columns with their names. Timestamps and wrappers of numbers and strings become
-// columns of their types, and enums become text. Other messages, repeated fields and maps become
-// text columns with JSON. A field that a message lacks has its default, or is null if the schema
-// distinguishes the two, as it does for "optional" fields.
+// The decoder is table-driven: each message type is compiled into a table from field number to
+// column, and scalars go from the wire straight into columns. Timestamps and wrappers are
+// unwrapped, and enums become strings. Other messages, repeated fields and maps take a slower path
+// through dynamicpb and become JSON strings. An absent field is null if it has explicit presence
+// and no declared default.
 package protobuf

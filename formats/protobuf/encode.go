@@ -34,17 +34,17 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	defer none.Release()
 	empty := none.NewRecordBatch()
 	defer empty.Release()
-	_, err = writersOf(m, empty) // which finds columns that do not fit before the job starts
+	_, err = writersOf(m, empty) // find type mismatches before the job starts
 	return e, base.WithKind(base.Invalid, err)
 }
 
-// output returns the type of the messages of a sink, and the id of its schema.
+// output returns a sink's message type and schema id.
 func (f Format) output(ctx context.Context, t formats.Topic, rows *arrow.Schema) (
 	protoreflect.MessageDescriptor, int, error) {
 	if !f.Create {
 		return f.message(ctx, t)
 	}
-	m, text, err := created(t, rows)
+	m, text, err := generate(t, rows)
 	if err != nil {
 		return nil, 0, base.WithKind(base.Invalid, err)
 	}

@@ -15,17 +15,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Format is the Protobuf format.
+// Format is the Protobuf format. Set exactly one of Registry, Descriptors and Type.
 type Format struct {
-	// Registry has the schemas, and messages begin with a schema's id.
+	// Registry selects Confluent's wire format, in which each message starts with a schema id.
 	Registry *registry.Client
-	Subject  string // in the registry; empty: TOPIC-value or TOPIC-key
-	Create   bool   // a sink registers a schema for its columns, instead of using the latest one
+	Subject  string // defaults to TOPIC-value or TOPIC-key
+	Create   bool   // a sink registers its own schema instead of using the latest
 
-	// Descriptors is a file of descriptors with all imports, which protoc writes. Messages have no
-	// header then. The error of Validate has the command.
+	// Descriptors names the output of protoc --include_imports --descriptor_set_out, for messages
+	// without a header.
 	Descriptors string
-	Message     string // name of the message type, including its package; empty: the only one of the schema
+	Message     string // fully qualified type name; optional if the schema has only one
 
 	// Type is the descriptor of a generated message, instead of Descriptors.
 	Type protoreflect.MessageDescriptor
@@ -62,8 +62,7 @@ func (f Format) subject(t formats.Topic) string {
 	return t.Name + "-value"
 }
 
-// message returns the type that the user has given, or the one of the subject's newest version with
-// its id.
+// message returns the configured message type, and its schema id if it comes from a registry.
 func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.MessageDescriptor, int, error) {
 	switch {
 	case f.Type != nil:
@@ -87,7 +86,7 @@ func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.Mess
 	return d, r.ID, base.WithKind(base.Invalid, err)
 }
 
-// invalidIfBad gives errors about a schema itself, and not about the way to it, the kind Invalid.
+// invalidIfBad marks an unusable schema as Invalid. Transport errors keep their kind.
 func invalidIfBad(err error) error {
 	if formats.AsBad(err) != nil {
 		return base.WithKind(base.Invalid, err)
@@ -95,8 +94,7 @@ func invalidIfBad(err error) error {
 	return err
 }
 
-// choose returns the message type that the user has named, or the only one that is not part of
-// another.
+// choose returns the type named by Message, or else the only top-level type.
 func (f Format) choose(all []protoreflect.MessageDescriptor) (protoreflect.MessageDescriptor, error) {
 	var names []string
 	var outer []protoreflect.MessageDescriptor

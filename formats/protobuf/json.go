@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 )
 
-// appendField appends the value of a field as JSON, in the form that rows have in files of JSON
-// lines. This differs from Protobuf's own JSON, which writes 64-bit integers as strings.
+// appendField appends a field as JSON, with the conventions of JSON Lines output. Unlike protojson,
+// it writes 64-bit integers as numbers.
 func appendField(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
 	switch {
 	case f.IsMap():
@@ -51,7 +51,6 @@ func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map, d
 	return append(dst, '}')
 }
 
-// appendValue appends one value.
 func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
 	switch f.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
@@ -68,7 +67,7 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 	return appendScalar(dst, f, v)
 }
 
-// appendScalar appends a number, a boolean or the name of a symbol as text.
+// appendScalar formats a number, boolean or enum name without quotes.
 func appendScalar(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch x := v.Interface().(type) {
 	case bool:
@@ -94,8 +93,7 @@ func appendScalar(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Val
 	return append(dst, "null"...) // there are no others
 }
 
-// appendMessage appends a message as an object with the fields that it has. Timestamps and wrappers
-// are single values.
+// appendMessage appends a message's present fields. Timestamps and wrappers become scalars.
 func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
 	fields := m.Descriptor().Fields()
 	if m.Descriptor().FullName() == "google.protobuf.Timestamp" {

@@ -15,37 +15,37 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// maxDepth is how deep values and imports may be nested.
+// maxDepth limits the nesting of message types and imports.
 const maxDepth = 100
 
-// plan decodes the messages of one type into the columns of a decoder. It is made once per type.
+// plan is a compiled decoder for one message type.
 type plan struct {
 	message protoreflect.MessageDescriptor
 	small   [64]*entry // fields by number
 	large   map[protowire.Number]*entry
 	entries []*entry // one per column
-	nested  bool     // some columns need the whole message
+	nested  bool     // some column needs dynamicpb
 	unknown []string // fields that the source lacks
 	count   int64    // messages with them since the last call of UnknownFields
 }
 
-// entry is a field that has a column.
+// entry binds a column to a field.
 type entry struct {
 	column formats.Column
 	field  protoreflect.FieldDescriptor // nil if the type lacks it
 	wire   protowire.Type
-	code   code
-	read   read // for others
-	absent read // appends the value of a message without the field; nil: null
+	op     opcode
+	read   read // for opCall
+	absent read // appends the default; nil appends null
 }
 
-type code uint8
+type opcode uint8
 
 const (
-	others code = iota
-	int64s
-	texts
-	nested // repeated fields, maps and messages, which become JSON
+	opCall opcode = iota
+	opInt64
+	opString
+	opJSON // repeated fields, maps and messages, which become JSON
 )
 
 // read appends a value, which is a number or bytes.
@@ -65,7 +65,7 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known [
 		if err := e.resolve(); err != nil {
 			return nil, err
 		}
-		p.nested = p.nested || e.code == nested
+		p.nested = p.nested || e.op == opJSON
 		if n := e.field.Number(); int(n) < len(p.small) {
 			p.small[n] = e
 		} else {
@@ -103,16 +103,16 @@ func (e *entry) resolve() error {
 			return formats.BadValue(e.column.Name, "column %q is %s, but its values are JSON; declare it as string",
 				e.column.Name, e.column.Type)
 		}
-		e.code = nested
+		e.op = opJSON
 		return nil
 	case id == arrow.INT64 && (f.Kind() == protoreflect.Int64Kind || f.Kind() == protoreflect.Int32Kind):
-		e.code = int64s
+		e.op = opInt64
 	case id == arrow.STRING && f.Kind() == protoreflect.StringKind:
-		e.code = texts
+		e.op = opString
 	}
 	var err error
 	if e.read, err = reader(f, e.column); err == nil && !f.HasPresence() {
-		e.absent = e.read // of 0, which is also the encoding of false, "" and the first symbol
+		e.absent = e.read // a zero wire value is every type's implicit default
 	} else if err == nil && f.HasDefault() {
 		e.absent, err = constant(f, e.read)
 	}
@@ -129,6 +129,8 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 	if len(p.entries) > 0 {
 		row = to.ColumnLen(p.entries[0].column.At)
 	}
+	// Fields arrive in any order, and may repeat or be absent. A column's length shows whether it
+	// already has this row's value.
 	for at := 0; at < len(m); {
 		tag, n := binary.Uvarint(m[at:])
 		number, wire := protowire.Number(tag>>3), protowire.Type(tag&7)
@@ -142,7 +144,7 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 		} else {
 			e = p.large[number]
 		}
-		if e == nil || e.wire != wire || e.code == nested {
+		if e == nil || e.wire != wire || e.op == opJSON {
 			if n = protowire.ConsumeFieldValue(number, wire, m[at:]); n < 0 {
 				return invalid("field %d at byte %d of %d ends too early, or has an unknown type", number, at, len(m))
 			}
@@ -154,13 +156,13 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 			return invalid("field %d at byte %d of %d ends too early", number, at, len(m))
 		}
 		at = end
-		if to.ColumnLen(e.column.At) > row { // of several values, the last one counts
+		if to.ColumnLen(e.column.At) > row { // the last value wins
 			to.TruncateColumn(e.column.At, row)
 		}
-		switch e.code {
-		case int64s:
+		switch e.op {
+		case opInt64:
 			to.AppendInt(e.column.At, int64(value))
-		case texts:
+		case opString:
 			if !text.ValidUTF8(b) {
 				return invalid("field %d is not valid UTF-8", number)
 			}
@@ -174,7 +176,7 @@ func (p *plan) decode(to *batch.Builder, m []byte) error {
 	return p.complete(to, m, row)
 }
 
-// scalar reads the value of a field: a number, or bytes. The end is negative if it is not whole.
+// scalar reads a numeric or length-delimited value. It returns a negative end if m is truncated.
 func scalar(m []byte, at int, wire protowire.Type) (number uint64, b []byte, end int) {
 	switch wire {
 	case protowire.Fixed32Type:
@@ -214,7 +216,7 @@ func (p *plan) skim(m []byte) error {
 	return nil
 }
 
-// complete appends the columns that the message has not filled.
+// complete fills nested columns and the columns of absent fields.
 func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
 	var whole *dynamicpb.Message
 	if p.nested {
@@ -229,7 +231,7 @@ func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
 		}
 		var err error
 		switch {
-		case e.code == nested && (!e.field.HasPresence() || whole.Has(e.field)):
+		case e.op == opJSON && (!e.field.HasPresence() || whole.Has(e.field)):
 			text := appendField(nil, e.field, whole.Get(e.field), 0)
 			if text[0] == '"' { // a time, which has no escapes
 				text = text[1 : len(text)-1]

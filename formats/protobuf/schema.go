@@ -25,7 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/registry"
 )
 
-// fromFile returns the message type from the file of descriptors.
+// fromFile loads the message type from a descriptor set.
 func (f Format) fromFile() (protoreflect.MessageDescriptor, error) {
 	b, err := os.ReadFile(f.Descriptors)
 	if err != nil {
@@ -53,14 +53,12 @@ func (f Format) fromFile() (protoreflect.MessageDescriptor, error) {
 	return f.choose(allMessages(main))
 }
 
-// registered returns the file of a registered schema. The error is a *formats.Bad if it cannot be
-// used.
+// registered loads a registered schema. An unusable schema is a *formats.Bad.
 func (f Format) registered(ctx context.Context, id int) (protoreflect.FileDescriptor, error) {
 	return f.load(ctx, id, fmt.Sprintf("schema-%d.proto", id), &protoregistry.Files{}, 0)
 }
 
-// load adds a schema to files, after those that it imports, under the name by which others import
-// it.
+// load adds a schema to files under its import path.
 func (f Format) load(ctx context.Context, id int, name string, files *protoregistry.Files, depth int) (
 	protoreflect.FileDescriptor, error) {
 	r, err := f.Registry.Serialized(ctx, id)
@@ -81,6 +79,7 @@ func (f Format) load(ctx context.Context, id int, name string, files *protoregis
 			Remedy: "give protobuf a file of descriptors instead of a registry",
 		}
 	}
+	// Imports must be registered before the file that uses them.
 	for _, ref := range r.References {
 		if _, err := files.FindFileByPath(ref.Name); err == nil {
 			continue
@@ -104,8 +103,8 @@ func (f Format) load(ctx context.Context, id int, name string, files *protoregis
 	return d, nil
 }
 
-// newFile adds a file to those that it may import. Some files are imported only for the options of
-// fields, so a missing one is an error only when a column needs it, see unresolved.
+// newFile links and registers a file. Many imports only supply field options, so a missing import
+// is an error only if a column needs it; see unresolved.
 func newFile(file *descriptorpb.FileDescriptorProto, files *protoregistry.Files) (protoreflect.FileDescriptor, error) {
 	d, err := protodesc.FileOptions{AllowUnresolvable: true}.New(file, resolver{files})
 	if err != nil {
@@ -114,7 +113,7 @@ func newFile(file *descriptorpb.FileDescriptorProto, files *protoregistry.Files)
 	return d, files.RegisterFile(d)
 }
 
-// unresolved returns a message type that values of m contain but the schema does not, or nil.
+// unresolved returns an undefined message type reachable from m, or nil.
 func unresolved(m protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) protoreflect.MessageDescriptor {
 	if m == nil || seen[m.FullName()] {
 		return nil
@@ -131,7 +130,7 @@ func unresolved(m protoreflect.MessageDescriptor, seen map[protoreflect.FullName
 	return nil
 }
 
-// resolver finds the schemas of the registry, and the files that come with Protobuf.
+// resolver falls back to the well-known types.
 type resolver struct{ files *protoregistry.Files }
 
 // FindFileByPath implements protodesc.Resolver.
@@ -150,7 +149,7 @@ func (r resolver) FindDescriptorByName(name protoreflect.FullName) (protoreflect
 	return protoregistry.GlobalFiles.FindDescriptorByName(name)
 }
 
-// allMessages returns the messages of a file, with those that are part of others.
+// allMessages returns a file's message types, including nested types.
 func allMessages(parent interface {
 	Messages() protoreflect.MessageDescriptors
 }) (all []protoreflect.MessageDescriptor) {

@@ -14,8 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// writer returns the function that writes the values of a column, which are not null, as a field.
-// It returns nil if the types do not fit.
+// writer compiles a writer for a column's non-null values. It returns nil for incompatible types.
 func writer(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	if f.IsList() || f.IsMap() {
 		return nil
@@ -56,11 +55,11 @@ func message(f protoreflect.FieldDescriptor, fields write) write {
 func valueWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 	switch f.Kind() {
 	case protoreflect.StringKind:
-		texts := text.PlainFormatter(c)
+		format := text.PlainFormatter(c)
 		var buf []byte
 		return func(dst []byte, i int) ([]byte, error) {
 			var err error
-			buf, err = texts(buf[:0], i)
+			buf, err = format(buf[:0], i)
 			return protowire.AppendBytes(dst, buf), err
 		}
 	case protoreflect.BytesKind:
@@ -115,18 +114,18 @@ func integerWriter(k protoreflect.Kind, c arrow.Array) write {
 		return nil
 	}
 	values := vector.Of(c)
-	low, high := int64(0), uint64(math.MaxUint64)
+	lo, hi := int64(0), uint64(math.MaxUint64)
 	switch scalarTypes[k].ID() {
 	case arrow.INT32:
-		low, high = math.MinInt32, math.MaxInt32
+		lo, hi = math.MinInt32, math.MaxInt32
 	case arrow.INT64:
-		low, high = math.MinInt64, math.MaxInt64
+		lo, hi = math.MinInt64, math.MaxInt64
 	case arrow.UINT32:
-		high = math.MaxUint32
+		hi = math.MaxUint32
 	}
 	return func(dst []byte, i int) ([]byte, error) {
 		v, negative := uint64(values.Ints[i]), values.Ints[i] < 0 && values.Layout == types.Int
-		if negative && int64(v) < low || !negative && v > high {
+		if negative && int64(v) < lo || !negative && v > hi {
 			return dst, fmt.Errorf("%s does not fit %s", c.ValueStr(i), k)
 		}
 		switch wireTypes[k] {

@@ -1,6 +1,6 @@
-// Package registry is a client of schema registries with Confluent's API: those of Confluent,
-// Redpanda, Karapace and Apicurio.
+// Package registry is a caching client for Confluent's schema registry API, which Redpanda,
+// Karapace and Apicurio also serve. It wraps franz-go's sr package.
 //
-// Messages with a registered schema begin with a byte 0 and the schema's id, see [Header]. A schema
-// with an id never changes, so a [Client] asks for each only once.
+// A message starts with a zero byte and a four-byte schema id; see [Header]. Ids and versions are
+// immutable, so a [Client] fetches each schema once.
 package registry

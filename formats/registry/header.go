@@ -5,8 +5,7 @@ import "encoding/binary"
 // HeaderSize is the size of a message's header.
 const HeaderSize = 5
 
-// Header returns the id of the schema with which a message is encoded, and the rest of the message.
-// Ok is false if the message does not begin with a header.
+// Header splits a message into its schema id and payload, and reports whether the header is valid.
 func Header(message []byte) (id int, rest []byte, ok bool) {
 	if len(message) < HeaderSize || message[0] != 0 {
 		return 0, nil, false

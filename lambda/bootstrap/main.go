@@ -1,5 +1,5 @@
-// Command bootstrap runs a job file as an AWS Lambda function. SABOT_JOB_FILE names the file: a path in
-// the function's package, or the URL of an object. Elsewhere, it is the command line of that job.
+// Command bootstrap runs a job file on AWS Lambda. SABOT_JOB_FILE is a path in the deployment zip,
+// or an object URL. Outside Lambda, it runs the job from the command line.
 package main
 
 import (

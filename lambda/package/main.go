@@ -1,9 +1,8 @@
-// Command package builds a job for AWS Lambda and writes the zip file to deploy: the program as
-// bootstrap, for the runtime provided.al2023, and further files beside it. It works in any module:
+// Command package builds a deployment zip for Lambda's provided.al2023 runtime, in any module:
 //
 //	go run github.com/sabot-stream/sabot/lambda/package -arch arm64 .
 //
-// Without a package, it packs lambda/bootstrap, which runs job files.
+// The default package is lambda/bootstrap, which runs job files.
 package main
 
 import (
@@ -20,14 +19,13 @@ import (
 	"strings"
 )
 
-// jobFiles is the function for job files.
-const jobFiles = "github.com/sabot-stream/sabot/lambda/bootstrap"
+const defaultPackage = "github.com/sabot-stream/sabot/lambda/bootstrap"
 
-// largest is the size of the largest zip file that Lambda takes without a detour through a bucket.
-const largest = 50 << 20
+// maxZipBytes is Lambda's limit for direct uploads.
+const maxZipBytes = 50 << 20
 
 func main() {
-	var p parcel
+	var p archive
 	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "processors of the function: arm64 or amd64")
 	flag.StringVar(&p.to, "o", "", "zip `file` to write (default bin/lambda/NAME.zip)")
 	files := flag.String("files", "", "further `files` to pack, such as a job file, separated by spaces")
@@ -41,8 +39,8 @@ func main() {
 	fmt.Printf("%s: %.1f MB for linux/%s\n", p.to, float64(size)/1e6, p.arch)
 }
 
-// parcel is a zip file to write.
-type parcel struct {
+// archive describes the zip file to build.
+type archive struct {
 	program string // Go package
 	arch    string
 	files   []string
@@ -50,7 +48,7 @@ type parcel struct {
 }
 
 // write builds the program and packs it. It returns the size of the zip file.
-func (p *parcel) write() (size int64, err error) {
+func (p *archive) write() (size int64, err error) {
 	if p.arch != "amd64" && p.arch != "arm64" {
 		return 0, fmt.Errorf("there are no functions for processors of type %q: use -arch arm64 or amd64", p.arch)
 	}
@@ -76,15 +74,15 @@ func (p *parcel) write() (size int64, err error) {
 	if size, err = pack(p.to, append([]string{bootstrap}, p.files...)); err != nil {
 		return 0, fmt.Errorf("write %s: %w", p.to, err)
 	}
-	if size > largest {
+	if size > maxZipBytes {
 		return 0, fmt.Errorf("%s has %d MB, and Lambda takes at most %d: deploy it as a container image",
-			p.to, size>>20, largest>>20)
+			p.to, size>>20, maxZipBytes>>20)
 	}
 	return size, nil
 }
 
-// name returns the name of the zip file: the last part of the package's path, also for ".".
-func (p *parcel) name() (string, error) {
+// name derives the zip file's name from the package directory.
+func (p *archive) name() (string, error) {
 	if p.program == "" {
 		return "sabot", nil
 	}
@@ -92,20 +90,19 @@ func (p *parcel) name() (string, error) {
 	return filepath.Base(path), err
 }
 
-func (p *parcel) build(to string) error {
+func (p *archive) build(to string) error {
 	// These flags match Sabot's Makefile. The tags omit large libraries that jobs do not use.
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s",
-		"-tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc", "-o", to, cmp.Or(p.program, jobFiles))
+		"-tags=disable_grpc_modules,arrow_json_stdlib,lambda.norpc", "-o", to, cmp.Or(p.program, defaultPackage))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+p.arch)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("build %s: %w", cmp.Or(p.program, jobFiles), err)
+		return fmt.Errorf("build %s: %w", cmp.Or(p.program, defaultPackage), err)
 	}
 	return nil
 }
 
-// pack writes files to the top of a zip file. Equal files give equal bytes, so Terraform deploys only
-// changed functions.
+// pack writes a flat, reproducible zip file, so that Terraform redeploys only changed functions.
 func pack(to string, files []string) (size int64, err error) {
 	out, err := os.Create(to)
 	if err != nil {

@@ -12,8 +12,8 @@ type Aggregate struct {
 	Name     string // in lower case
 	Distinct bool
 	Args     []string    // columns
-	Computed []plan.Expr // those of Args that are expressions: the rows need them as columns, which have their text as names
-	Numbers  []float64   // arguments behind the columns
+	Computed []plan.Expr // the expressions among Args, named by their source text
+	Numbers  []float64   // constant arguments after the columns
 	Where    *plan.Expr  // nil: all rows
 }
 
@@ -58,13 +58,12 @@ func ParseAggregate(text string) (a Aggregate, err error) {
 	return a, nil
 }
 
-// arguments parses what follows the opening parenthesis of an aggregate, up to the closing one.
-// arguments parses the arguments of an aggregate, which has the given text.
+// arguments parses an aggregate's arguments and closing parenthesis. The text is the whole input.
 func (p *parser) arguments(a *Aggregate, text string) error {
 	if p.take("*") {
 		return p.expect(")")
 	}
-	// A column may be called distinct. The keyword is followed by a column.
+	// "distinct" is a keyword only if an operand follows. Otherwise it is a column name.
 	if t := p.tokens[min(p.at+1, len(p.tokens)-1)]; t.kind != symbol && t.kind != end || t.text == "(" {
 		a.Distinct = p.take("distinct")
 	}
@@ -87,7 +86,7 @@ func (p *parser) arguments(a *Aggregate, text string) error {
 			return t.errorf("expected a number, not %s", t)
 		}
 		if after := p.tokens[min(p.at+1, len(p.tokens)-1)]; t.kind == word && (after.text == "," || after.text == ")") {
-			a.Args = append(a.Args, p.next().text) // a column, also one that is called true or null
+			a.Args = append(a.Args, p.next().text) // a column, even if named true or null
 			continue
 		}
 		e, err := p.expr(0)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// days is the part of a duration that package time does not know.
+// days matches a leading day count, which time.ParseDuration does not support.
 var days = regexp.MustCompile(`^(\d{1,5})d`)
 
 // Duration parses a duration such as 90s, 1h30m or 7d. A day has 24 hours.

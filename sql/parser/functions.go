@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// function returns a call. The functions listed here take literal arguments or have operations of
-// their own.
+// function builds a call. Special forms take literal arguments or have their own plan operation.
 func function(name string, args []plan.Expr) (plan.Expr, error) {
 	want := map[string]int{"cast": 2, "truncate": 2, "extract": 2, "time": 1}
 	if n, ok := want[name]; ok && len(args) != n {
@@ -58,7 +57,7 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 	return plan.Call(name, all...), nil // package kernel checks the name and the arguments
 }
 
-// literal returns the text of an argument that must be a text literal.
+// literal returns the value of an argument that must be a string literal.
 func literal(e plan.Expr) (string, error) {
 	if e.Op != plan.OpLit || e.Lit.Kind != "string" {
 		return "", errors.New("this argument must be text in quotes")

@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// interval parses the rest of an interval of SQL: '1 day', '1 day 12 hours' or 3 hours. It may also be a duration
-// as elsewhere in job files, such as '1h30m'.
+// interval parses an interval literal after its keyword: '1 day 12 hours', 3 hours or '1h30m'.
 func (p *parser) interval() (plan.Expr, error) {
 	t := p.next()
 	length := t.text

@@ -41,7 +41,7 @@ var symbols = map[string]bool{
 	"(": true, ")": true, ",": true,
 }
 
-// scan divides an expression into tokens. The last one is always an end.
+// scan tokenizes an expression. The last token always has the kind end.
 func scan(s string) ([]token, error) {
 	var out []token
 	for i := 0; i < len(s); {

@@ -73,7 +73,7 @@ func (p *provider) UpgradeResourceState(_ context.Context, r *tfprotov6.UpgradeR
 	return &tfprotov6.UpgradeResourceStateResponse{UpgradedState: &state}, err
 }
 
-// ReadResource finds every resource as it was applied.
+// ReadResource reports no drift.
 func (p *provider) ReadResource(_ context.Context, r *tfprotov6.ReadResourceRequest) (
 	*tfprotov6.ReadResourceResponse, error) {
 	return &tfprotov6.ReadResourceResponse{NewState: r.CurrentState}, nil

@@ -18,7 +18,7 @@ func equal(s *tfprotov6.Schema, a, b *tfprotov6.DynamicValue) (bool, error) {
 	return err == nil && x.Equal(y), err
 }
 
-// complete returns a resource in which value has provided each computed attribute that was null or unknown.
+// complete fills a resource's null or unknown computed attributes by calling value.
 func complete(s *tfprotov6.Schema, raw *tfprotov6.DynamicValue, value func(*tfprotov6.SchemaAttribute) tftypes.Value) (
 	*tfprotov6.DynamicValue, error) {
 	t := s.ValueType()
@@ -46,8 +46,7 @@ var known = map[string]string{
 	"aws_region.region":              "us-east-1",
 }
 
-// invent returns a function that makes up values for computed attributes. They differ between resources,
-// because they depend on the configuration.
+// invent generates fake computed attributes. Hashing the configuration keeps resources distinct.
 func invent(resource string, config *tfprotov6.DynamicValue) func(*tfprotov6.SchemaAttribute) tftypes.Value {
 	return func(a *tfprotov6.SchemaAttribute) tftypes.Value {
 		h := fnv.New32a()

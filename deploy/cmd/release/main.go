@@ -38,6 +38,7 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+	// Build each platform once: the archives and the image contain the same executables.
 	work, err := os.MkdirTemp("", "sabot-release")
 	if err != nil {
 		return err

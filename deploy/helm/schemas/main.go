@@ -18,13 +18,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The modules with the descriptions.
+// Go modules that contain the API specifications.
 const (
 	kubernetes = "k8s.io/kubernetes@v1.37.2"
 	keda       = "github.com/kedacore/keda/v2@v2.20.0"
 )
 
-// kinds lists the resources that a chart may have, by the names of their definitions.
+// kinds maps the chart's resource kinds to their OpenAPI definitions.
 var kinds = map[string]string{
 	"ConfigMap":           "io.k8s.api.core.v1.ConfigMap",
 	"Deployment":          "io.k8s.api.apps.v1.Deployment",
@@ -88,7 +88,7 @@ func module(name string) (string, error) {
 	return m.Dir, json.Unmarshal(out, &m)
 }
 
-// load reads a file in JSON or YAML, which includes JSON.
+// load decodes a JSON or YAML file.
 func load(path string, into any) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -97,7 +97,7 @@ func load(path string, into any) error {
 	if strings.HasSuffix(path, ".json") {
 		return json.Unmarshal(b, into)
 	}
-	// Field names of the CRD have capitals, which the YAML package would not match.
+	// Convert to JSON, whose decoder matches the CRD's field names case-insensitively.
 	var value any
 	if err := yaml.Unmarshal(b, &value); err != nil {
 		return err
@@ -108,7 +108,7 @@ func load(path string, into any) error {
 	return json.Unmarshal(b, into)
 }
 
-// collect adds a definition, and all that it refers to, to out.
+// collect adds a definition and its transitive references to out.
 func collect(name string, from, out map[string]any) {
 	if out[name] != nil {
 		return
@@ -138,7 +138,7 @@ func collect(name string, from, out map[string]any) {
 	follow(definition)
 }
 
-// kept lists the keywords that say which values are valid.
+// kept lists the validation keywords.
 var kept = []string{"$ref", "type", "required", "enum", "minimum", "maximum", "pattern", "minLength", "maxLength"}
 
 // strict returns a schema without descriptions, in which unknown fields are errors.
@@ -175,7 +175,7 @@ func strict(value any) any {
 	return out
 }
 
-// write writes the definitions, one a line.
+// write writes one definition per line, to keep diffs small.
 func write(path string, definitions map[string]any) error {
 	if len(definitions) == 0 {
 		return errors.New("there are no definitions")

@@ -1,5 +1,4 @@
-// Package files writes files as archives whose bytes depend only on the files: two builds of the same
-// commit produce the same archive.
+// Package files writes reproducible tar archives.
 package files
 
 import (
@@ -10,7 +9,7 @@ import (
 	"time"
 )
 
-// File is a file or, if its mode says so, a folder of an archive.
+// File is a file or directory in an archive.
 type File struct {
 	Path  string      // without a leading slash
 	Mode  fs.FileMode // permissions, and fs.ModeDir or fs.ModeSticky
@@ -21,7 +20,7 @@ type File struct {
 // Dir returns a folder that everyone can read.
 func Dir(path string) File { return File{Path: path, Mode: fs.ModeDir | 0o755} }
 
-// Tar writes files in the given order. Parents of a file have to come before it.
+// Tar writes files in the given order. Directories must precede their contents.
 func Tar(w io.Writer, modified time.Time, files []File) error {
 	t := tar.NewWriter(w)
 	for _, f := range files {

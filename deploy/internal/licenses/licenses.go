@@ -1,5 +1,4 @@
-// Package licenses collects the licenses of the modules that a Go program consists of. Most of them ask
-// that whoever passes the program on includes their text.
+// Package licenses collects the licenses of a Go program's dependencies, for redistribution.
 package licenses
 
 import (
@@ -18,11 +17,10 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// legal matches the files of a module with its license and notices.
+// legal matches the names of license and notice files.
 var legal = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice)([-.].*)?$`)
 
-// Of returns the licenses of the modules that a program contains, and of Go's standard library. A text
-// that several modules share is there once.
+// Of returns the deduplicated licenses of a program's modules and the standard library.
 func Of(p program.Program) ([]byte, error) {
 	out, err := exec.Command("go", "env", "GOROOT", "GOMODCACHE").Output()
 	if err != nil {
@@ -48,8 +46,7 @@ func Of(p program.Program) ([]byte, error) {
 	return document(p.Name, modules), nil
 }
 
-// folder returns the folder of a module in the module cache. It returns "" for a module that is
-// replaced by a folder, because that belongs to the program's authors.
+// folder returns a module's cache directory, or "" for a local replacement (first-party code).
 func folder(cache string, m *debug.Module) (string, error) {
 	if m.Replace != nil {
 		m = m.Replace
@@ -65,7 +62,7 @@ func folder(cache string, m *debug.Module) (string, error) {
 	return filepath.Join(cache, filepath.FromSlash(path)+"@"+version), err
 }
 
-// collect adds a module to the texts of its licenses and notices.
+// collect records a module under the content of each of its license files.
 func collect(dir, name string, modules map[string][]string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -85,14 +82,14 @@ func collect(dir, name string, modules map[string][]string) error {
 	return nil
 }
 
-// document writes the texts in the order of their first modules.
+// document formats the licenses, sorted by module.
 func document(program string, modules map[string][]string) []byte {
-	texts := slices.SortedFunc(maps.Keys(modules), func(a, b string) int {
+	sorted := slices.SortedFunc(maps.Keys(modules), func(a, b string) int {
 		return slices.Compare(append(modules[a], a), append(modules[b], b))
 	})
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s contains the following software.\n", program)
-	for _, text := range texts {
+	for _, text := range sorted {
 		fmt.Fprintf(&b, "\n%s\n%s\n\n%s\n", strings.Repeat("-", 80), strings.Join(modules[text], "\n"), text)
 	}
 	return []byte(b.String())

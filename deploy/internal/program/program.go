@@ -1,4 +1,4 @@
-// Package program builds static Go programs, and reads the facts that the Go toolchain records in them.
+// Package program builds static Go programs and reads their embedded build information.
 package program
 
 import (
@@ -21,17 +21,16 @@ const defaultFlags = "-trimpath -ldflags=-s -tags=disable_grpc_modules,arrow_jso
 
 // Program is an executable file.
 type Program struct {
-	Name     string // of the command, without a folder
+	Name     string // base name
 	Path     string
 	OS, Arch string
-	Version  string // of its module; "" if unknown
+	Version  string // main module version; "" if unknown
 	Revision string // commit; "" if unknown
 	Time     time.Time
 	Info     *debug.BuildInfo
 }
 
-// Build compiles a package for a platform such as linux/arm64. Paths of this machine are not recorded
-// in the program, so that the same sources produce the same file everywhere.
+// Build compiles a package reproducibly for a platform such as linux/arm64.
 func Build(ctx context.Context, dir, pkg, platform, output string, flags ...string) (Program, error) {
 	system, arch, ok := strings.Cut(platform, "/")
 	if !ok {
@@ -52,8 +51,7 @@ func Build(ctx context.Context, dir, pkg, platform, output string, flags ...stri
 	return Read(output)
 }
 
-// Read returns the program in a file. It refuses one that needs the C library, because images have
-// none.
+// Read describes an executable. It rejects cgo builds, because the images have no C library.
 func Read(path string) (Program, error) {
 	info, err := buildinfo.ReadFile(path)
 	if err != nil {
@@ -79,7 +77,7 @@ func Read(path string) (Program, error) {
 	return p, nil
 }
 
-// Name returns the name that a package's program gets.
+// Name returns the executable name of a main package.
 func Name(ctx context.Context, dir, pkg string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", "list", "-f", "{{.Name}} {{.ImportPath}}", pkg)
 	cmd.Dir = dir

@@ -1,5 +1,5 @@
-// Package sbom lists the modules that a Go program consists of, as an SPDX 2.3 document. The Go
-// toolchain records them in the program itself, so the list is exactly that of the linked code.
+// Package sbom generates an SPDX 2.3 bill of materials from a Go program's build information, so it
+// lists exactly the linked modules.
 package sbom
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// MediaType is the type of the documents.
+// MediaType identifies SPDX JSON.
 const MediaType = "application/spdx+json"
 
 type document struct {
@@ -54,7 +54,7 @@ type relationship struct {
 	To   string `json:"relatedSpdxElement"`
 }
 
-// Of returns the document of a program.
+// Of returns a program's SBOM as JSON.
 func Of(p program.Program) ([]byte, error) {
 	d := document{
 		Version:     "SPDX-2.3",
@@ -72,7 +72,7 @@ func Of(p program.Program) ([]byte, error) {
 	for _, m := range d.Packages[1:] {
 		d.Relationships = append(d.Relationships, relationship{main.ID, "DEPENDS_ON", m.ID})
 	}
-	// A namespace has to differ between documents with different content.
+	// SPDX requires a unique namespace. A content hash is also reproducible.
 	content, err := json.Marshal(d)
 	if err != nil {
 		return nil, err

@@ -15,8 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// Batches calls f for the rows of the Parquet files in a folder, which is a path or a bucket URL. A batch is valid
-// until f returns.
+// Batches reads the Parquet files under a path or bucket URL. Each batch is valid until f returns.
 func Batches(ctx context.Context, url string, f func(arrow.RecordBatch) error) error {
 	folder, query, hasQuery := strings.Cut(url, "?")
 	pattern := strings.TrimSuffix(folder, "/") + "/*.parquet"

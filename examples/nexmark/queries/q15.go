@@ -24,7 +24,6 @@ func (q query) Q15() {
 // dayOf formats the time of a bid.
 func dayOf(format string) sabot.Expr { return sabot.Call("format_time", sabot.Col("dateTime"), format) }
 
-// counts counts bids, bidders and auctions.
 func counts() (all []sabot.Agg) {
 	for _, of := range []struct {
 		name string
@@ -39,7 +38,7 @@ func counts() (all []sabot.Agg) {
 	return all
 }
 
-// ranked returns an aggregate of all bids, and of those in three ranges of prices.
+// ranked returns an aggregate over all bids, and filtered copies for three price ranges.
 func ranked(name string, of sabot.Agg) []sabot.Agg {
 	price := sabot.Col("price")
 	return []sabot.Agg{

@@ -23,8 +23,7 @@ func (q query) Q21() {
 		Sink("result", q.result())
 }
 
-// parameter returns a parameter of a url, or an empty text. A regular expression would be shorter, but
-// takes several times as long.
+// parameter extracts a URL parameter, or "". A regular expression would be several times slower.
 func parameter(url sabot.Expr, name string) sabot.Expr {
 	rest := sabot.Call("split_part", sabot.Call("replace", url, "?", "&"), "&"+name+"=", 2)
 	return sabot.Call("split_part", rest, "&", 1)

@@ -24,7 +24,7 @@ func (q query) Q4() {
 		Sink("result", q.result())
 }
 
-// whileOpen lets a bid match its auction if it came while that was open.
+// whileOpen matches bids placed while their auction was open.
 func whileOpen() sabot.JoinOption {
 	return sabot.Where(sabot.Call("between", sabot.Col("bid.dateTime"), sabot.Col("auction.dateTime"), sabot.Col("expires")))
 }

@@ -16,7 +16,7 @@ import (
 func (q query) Q7() {
 	const window = 10 * time.Second
 	bids := q.bids()
-	// The highest bids of parts of the auctions come first, so that several lanes can share the work.
+	// Two-phase aggregation spreads the global maximum over several lanes.
 	highest := bids.
 		Select(sabot.Col("auction").Mod(64).As("part"), sabot.Col("price")).
 		KeyBy("part").
@@ -27,7 +27,7 @@ func (q query) Q7() {
 	bids.
 		KeyBy("price").
 		Join("winners", highest.KeyBy("price"),
-			sabot.Between(time.Microsecond, window), // the result of a window has its last microsecond as event time
+			sabot.Between(time.Microsecond, window), // a window's event time is its last microsecond
 			sabot.Where(sabot.Call("between", sabot.Col("dateTime"), sabot.Col("window_start"), sabot.Col("window_end"))),
 			sabot.Columns(sabot.Col("auction"), sabot.Col("bid.price"), sabot.Col("bidder"), sabot.Col("dateTime"), sabot.Col("extra"))).
 		Sink("result", q.result())

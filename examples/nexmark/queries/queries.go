@@ -1,5 +1,5 @@
-// Package queries has the queries of the Nexmark benchmark as jobs. Each one is a method of type query, in a
-// file of its own. Its comment has the same query in SQL.
+// Package queries implements the Nexmark queries as jobs. Each query is a method in its own file,
+// with the equivalent SQL in its comment.
 package queries
 
 import (
@@ -36,7 +36,7 @@ func Job(p Params) *sabot.Job {
 	return q.job
 }
 
-// query gives the queries their input and their output.
+// query provides the sources and the sink.
 type query struct {
 	Params
 	job *sabot.Job
@@ -46,14 +46,12 @@ func (q query) persons() *sabot.Stream  { return q.events("person", sabot.Unique
 func (q query) auctions() *sabot.Stream { return q.events("auction", sabot.Unique("id")) }
 func (q query) bids() *sabot.Stream     { return q.events("bid") }
 
-// events reads a table. Events come less than 4 s late. They may lie in the future of the machine's
-// clock, which has nothing to do with them.
+// events reads a table. Generated event times may be far ahead of the wall clock.
 func (q query) events(table string, more ...sabot.SourceOption) *sabot.Stream {
 	return q.job.Source(table, file.Source{URL: strings.TrimSuffix(q.EventsDir, "/") + "/" + table + ".parquet"},
 		append(more, sabot.EventTime("dateTime", sabot.MaxDelay(4*time.Second), sabot.MaxFuture(100*365*24*time.Hour)))...)
 }
 
-// columns returns columns by name.
 func columns(names ...string) []sabot.Expr {
 	out := make([]sabot.Expr, len(names))
 	for i, name := range names {
@@ -77,7 +75,7 @@ func (q query) queries() map[string]func() {
 	return out
 }
 
-// byNumber sorts q10 behind q9.
+// byNumber sorts q10 after q9.
 func byNumber(a, b string) int {
 	x, _ := strconv.Atoi(a[1:])
 	y, _ := strconv.Atoi(b[1:])

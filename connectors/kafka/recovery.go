@@ -12,41 +12,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// patience is how long a publisher waits for a coordinator. After that, publishing fails, and is tried again.
-const patience = 10 * time.Second
+// coordinatorTimeout bounds retries while the transaction or group coordinator is unavailable.
+const coordinatorTimeout = 10 * time.Second
 
-// outcome is the outcome of the last transaction of a range.
+// outcome is the result of a range's last transaction.
 type outcome int
 
 const (
-	none outcome = iota // there is none, or every partition has heard of it
+	none outcome = iota // no transaction needs recovery
 	aborted
 	committed
 )
 
-// timeout returns the transaction timeout that a coordinator keeps while it has to remember an outcome. Only publishers that
-// settle the last transaction set another one than transactionTimeout.
+// timeout encodes an outcome in a transaction timeout; see recoverTransaction.
 func (o outcome) timeout() time.Duration {
 	return transactionTimeout - time.Duration(o)*time.Millisecond
 }
 
-// settle makes sure that every partition has heard of the outcome of the range's last transaction.
+// recoverTransaction completes a hanging transaction with its original outcome.
 //
-// If a partition has no leader, the coordinator of Apache Kafka 4 assumes that it was deleted, and completes a transaction
-// without telling it. That happens when the only broker with a copy is killed. Afterwards, the partition keeps the rows as
-// uncommitted, or the number of their output as pending, until another transaction of the same producer ends there. They
-// would get the outcome of that one, so committed rows would be lost, or aborted ones seen twice.
+// Kafka 4's coordinator treats a leaderless partition as deleted, and completes a transaction
+// without writing its marker there. This happens when the only replica is killed. The records then
+// take the outcome of the producer's next transaction, which loses committed rows or exposes
+// aborted rows.
 //
-// To fence earlier publishers, a new one has to begin as the same producer, which makes the coordinator forget the
-// outcome. The new one may die before it has told the partitions. So it first begins with a transaction timeout that
-// stands for the outcome, as the coordinator stores both at once.
-func (p *publisher) settle(ctx context.Context, partitions []int32) error {
+// Fencing makes the coordinator forget the outcome, and we may crash before writing the markers. We
+// therefore encode the outcome in the transaction timeout, which the coordinator stores atomically
+// with the new epoch.
+func (p *publisher) recoverTransaction(ctx context.Context, partitions []int32) error {
 	last, err := p.lastOutcome(ctx)
 	if err == nil && last == none {
-		// If a number is pending nevertheless, it is aborted, and the publisher will look for the output in the topic.
-		p.doubtful, err = p.pending(ctx)
+		// A pending number with an unknown outcome is aborted. A topic search decides instead.
+		p.lastMayBeStale, err = p.pending(ctx)
 	}
-	if err != nil || last == none && !p.doubtful {
+	if err != nil || last == none && !p.lastMayBeStale {
 		return err
 	}
 	producer, epoch, err := p.begin(ctx, last.timeout())
@@ -56,15 +55,14 @@ func (p *publisher) settle(ctx context.Context, partitions []int32) error {
 	if err != nil {
 		return err
 	}
-	open, found, err := p.forgotten(ctx, producer, partitions)
+	open, found, err := p.hanging(ctx, producer, partitions)
 	if err != nil || !found {
 		return err
 	}
 	return p.end(ctx, producer, epoch, open, last)
 }
 
-// lastOutcome returns the outcome of the last transaction if a partition may not have heard of it. A transaction that an
-// earlier publisher has left open will be aborted.
+// lastOutcome returns the last transaction's outcome. An open transaction counts as aborted.
 func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
 	var last kadm.DescribedTransaction
 	err := retry(ctx, func() error {
@@ -84,7 +82,7 @@ func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
 		if int64(last.TimeoutMillis) != o.timeout().Milliseconds() {
 			continue
 		}
-		if last.State == "Ongoing" { // a publisher has died while it told the partitions
+		if last.State == "Ongoing" { // an earlier recovery crashed
 			return o, p.endTransaction(ctx, last.ProducerID, last.ProducerEpoch, o)
 		}
 		return o, nil
@@ -98,7 +96,7 @@ func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
 	return none, nil
 }
 
-// begin fences earlier publishers, after the coordinator has ended their transactions.
+// begin bumps the producer epoch, which fences earlier publishers.
 func (p *publisher) begin(ctx context.Context, timeout time.Duration) (producer int64, epoch int16, err error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &p.txn, int32(timeout.Milliseconds())
@@ -111,12 +109,12 @@ func (p *publisher) begin(ctx context.Context, timeout time.Duration) (producer 
 		producer, epoch = resp.ProducerID, resp.ProducerEpoch
 		return kerr.ErrorForCode(resp.ErrorCode)
 	}, kerr.ConcurrentTransactions)
-	return producer, epoch, explain(err, rightTransaction, p.txn)
+	return producer, epoch, explain(err, permTransaction, p.txn)
 }
 
-// forgotten reports whether the number of the last output is pending, or partitions have uncommitted rows, although the
-// producer has no transaction. It returns those partitions.
-func (p *publisher) forgotten(ctx context.Context, producer int64, partitions []int32) (open []int32, found bool, err error) {
+// hanging returns the partitions where the producer still has an open transaction. It also sets
+// found if only the output number is pending.
+func (p *publisher) hanging(ctx context.Context, producer int64, partitions []int32) (open []int32, found bool, err error) {
 	pending, err := p.pending(ctx)
 	if err != nil {
 		return nil, false, err
@@ -125,7 +123,7 @@ func (p *publisher) forgotten(ctx context.Context, producer int64, partitions []
 	set.Add(p.topic, partitions...)
 	topics, err := kadm.NewClient(p.client).DescribeProducers(ctx, set)
 	var denied *kadm.AuthError
-	if errors.As(err, &denied) { // the user may only write
+	if errors.As(err, &denied) { // without Read permission, assume all partitions
 		return partitions, pending, nil
 	}
 	topics.EachPartition(func(d kadm.DescribedProducersPartition) {
@@ -140,7 +138,7 @@ func (p *publisher) forgotten(ctx context.Context, producer int64, partitions []
 	return open, pending || len(open) > 0, nil
 }
 
-// pending reports whether the number of the last output belongs to a transaction that has not ended.
+// pending reports whether an open transaction holds the output number.
 func (p *publisher) pending(ctx context.Context) (bool, error) {
 	err := retry(ctx, func() error {
 		_, err := p.readNumber(ctx)
@@ -149,11 +147,11 @@ func (p *publisher) pending(ctx context.Context) (bool, error) {
 	if errors.Is(err, kerr.UnstableOffsetCommit) {
 		return true, nil
 	}
-	return false, explain(err, rightGroup, p.group)
+	return false, explain(err, permGroup, p.group)
 }
 
-// end ends a transaction with the group of the range and partitions of its topic. Rows and numbers that the
-// producer has left open there get the same outcome.
+// end runs an empty transaction over the group and the given partitions. Its markers apply outcome
+// o to any hanging records.
 func (p *publisher) end(ctx context.Context, producer int64, epoch int16, partitions []int32, o outcome) error {
 	add := kmsg.NewPtrAddOffsetsToTxnRequest()
 	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = p.txn, producer, epoch, p.group
@@ -162,7 +160,7 @@ func (p *publisher) end(ctx context.Context, producer int64, epoch int16, partit
 		err = kerr.ErrorForCode(added.ErrorCode)
 	}
 	if err != nil {
-		return explain(err, rightGroup, p.group)
+		return explain(err, permGroup, p.group)
 	}
 	if len(partitions) > 0 {
 		if err := p.addPartitions(ctx, producer, epoch, partitions); err != nil {
@@ -200,16 +198,17 @@ func (p *publisher) addPartitions(ctx context.Context, id int64, epoch int16, pa
 			err = errors.Join(err, kerr.ErrorForCode(part.ErrorCode))
 		}
 	}
-	return explain(err, rightTopicWrite, p.topic)
+	return explain(err, permWrite, p.topic)
 }
 
-// retry repeats a request while the coordinator starts, or answers with one of some other errors.
-func retry(ctx context.Context, request func() error, passing ...error) error {
+// retry repeats a request with exponential backoff while the coordinator is starting, or while it
+// fails with one of the given errors.
+func retry(ctx context.Context, request func() error, retryable ...error) error {
 	began := time.Now()
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 200*time.Millisecond) {
 		err := request()
-		passes := isStarting(err) || slices.ContainsFunc(passing, func(e error) bool { return errors.Is(err, e) })
-		if !passes || time.Since(began) > patience {
+		transient := isStarting(err) || slices.ContainsFunc(retryable, func(e error) bool { return errors.Is(err, e) })
+		if !transient || time.Since(began) > coordinatorTimeout {
 			return err
 		}
 		select {
@@ -220,7 +219,6 @@ func retry(ctx context.Context, request func() error, passing ...error) error {
 	}
 }
 
-// isStarting reports whether a coordinator cannot answer yet.
 func isStarting(err error) bool {
 	return errors.Is(err, kerr.CoordinatorLoadInProgress) || errors.Is(err, kerr.CoordinatorNotAvailable) ||
 		errors.Is(err, kerr.NotCoordinator)

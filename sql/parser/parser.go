@@ -32,7 +32,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Parse parses an expression. An error contains the position in the text, counted from 1.
+// Parse parses an expression. Errors include a 1-based byte position.
 func Parse(text string) (plan.Expr, error) {
 	p := parser{}
 	var err error
@@ -68,7 +68,7 @@ func (p *parser) next() token {
 	return t
 }
 
-// take skips the given symbol or keyword if it is next, and reports whether it was.
+// take consumes the next token if it is the given symbol or keyword.
 func (p *parser) take(text string) bool {
 	if t := p.peek(); (t.kind == symbol || t.kind == word) && strings.EqualFold(t.text, text) {
 		p.at++
@@ -86,42 +86,41 @@ func (p *parser) expect(text string) error {
 
 // Precedence of operators, from low to high.
 const (
-	bindOr = iota + 1
-	bindAnd
-	bindNot
-	bindCompare
-	bindSum
-	bindProduct
-	bindMember
+	precOr = iota + 1
+	precAnd
+	precNot
+	precCompare
+	precSum
+	precProduct
+	precMember
 )
 
-// binary is an operator with two operands.
 type binary struct {
-	binds int
-	make  func(a, b plan.Expr) plan.Expr
+	prec int
+	make func(a, b plan.Expr) plan.Expr
 }
 
 var binaries = map[string]binary{
-	"or":  {bindOr, func(a, b plan.Expr) plan.Expr { return a.Or(b) }},
-	"and": {bindAnd, func(a, b plan.Expr) plan.Expr { return a.And(b) }},
-	"=":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
-	"==":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
-	"!=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
-	"<>":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
-	"<":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Lt(b) }},
-	"<=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Le(b) }},
-	">":   {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Gt(b) }},
-	">=":  {bindCompare, func(a, b plan.Expr) plan.Expr { return a.Ge(b) }},
-	"+":   {bindSum, func(a, b plan.Expr) plan.Expr { return a.Add(b) }},
-	"-":   {bindSum, func(a, b plan.Expr) plan.Expr { return a.Sub(b) }},
-	"*":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Mul(b) }},
-	"/":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Div(b) }},
-	"%":   {bindProduct, func(a, b plan.Expr) plan.Expr { return a.Mod(b) }},
-	"||":  {bindSum, calling("||")},
-	"->>": {bindMember, calling("json_text")},
+	"or":  {precOr, func(a, b plan.Expr) plan.Expr { return a.Or(b) }},
+	"and": {precAnd, func(a, b plan.Expr) plan.Expr { return a.And(b) }},
+	"=":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
+	"==":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
+	"!=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
+	"<>":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
+	"<":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Lt(b) }},
+	"<=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Le(b) }},
+	">":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Gt(b) }},
+	">=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ge(b) }},
+	"+":   {precSum, func(a, b plan.Expr) plan.Expr { return a.Add(b) }},
+	"-":   {precSum, func(a, b plan.Expr) plan.Expr { return a.Sub(b) }},
+	"*":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Mul(b) }},
+	"/":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Div(b) }},
+	"%":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Mod(b) }},
+	"||":  {precSum, calling("||")},
+	"->>": {precMember, calling("json_text")},
 
-	"like":  {bindCompare, calling("like")},
-	"ilike": {bindCompare, calling("ilike")},
+	"like":  {precCompare, calling("like")},
+	"ilike": {precCompare, calling("ilike")},
 }
 
 // calling returns an operator that calls a function.
@@ -129,8 +128,8 @@ func calling(name string) func(a, b plan.Expr) plan.Expr {
 	return func(a, b plan.Expr) plan.Expr { return plan.Call(name, a, b) }
 }
 
-// expr parses an expression whose operators have a higher precedence than least.
-func (p *parser) expr(least int) (plan.Expr, error) {
+// expr parses operators that bind tighter than minPrec, by precedence climbing.
+func (p *parser) expr(minPrec int) (plan.Expr, error) {
 	if p.depth++; p.depth > maxDepth {
 		return plan.Expr{}, p.peek().errorf("the expression nests deeper than %d", maxDepth)
 	}
@@ -144,7 +143,8 @@ func (p *parser) expr(least int) (plan.Expr, error) {
 		if t.kind != symbol && t.kind != word {
 			return left, nil
 		}
-		if strings.EqualFold(t.text, "is") && t.kind == word && bindCompare > least {
+		// IS NULL, IN and BETWEEN have the precedence of comparisons, but their own syntax.
+		if strings.EqualFold(t.text, "is") && t.kind == word && precCompare > minPrec {
 			p.next()
 			not := p.take("not")
 			if err := p.expect("null"); err != nil {
@@ -155,7 +155,7 @@ func (p *parser) expr(least int) (plan.Expr, error) {
 			}
 			continue
 		}
-		if bindCompare > least {
+		if precCompare > minPrec {
 			more, err := p.membership(&left)
 			if err != nil {
 				return left, err
@@ -165,17 +165,17 @@ func (p *parser) expr(least int) (plan.Expr, error) {
 			}
 		}
 		op, ok := binaries[strings.ToLower(t.text)]
-		if !ok || op.binds <= least {
+		if !ok || op.prec <= minPrec {
 			return left, nil
 		}
 		p.next()
-		right, err := p.expr(op.binds)
+		right, err := p.expr(op.prec)
 		if err != nil {
 			return left, err
 		}
 		// a < b < c would compare a bool with c, which is never intended.
-		if op.binds == bindCompare {
-			if more := binaries[strings.ToLower(p.peek().text)]; p.peek().kind == symbol && more.binds == bindCompare {
+		if op.prec == precCompare {
+			if more := binaries[strings.ToLower(p.peek().text)]; p.peek().kind == symbol && more.prec == precCompare {
 				return left, p.peek().errorf("comparisons do not chain: write a < b and b < c")
 			}
 		}
@@ -183,7 +183,7 @@ func (p *parser) expr(least int) (plan.Expr, error) {
 	}
 }
 
-// membership parses "in", "between", or "not" with one of these or "like", if it follows a value.
+// membership applies an optional IN, BETWEEN or NOT LIKE suffix, possibly negated, to value.
 func (p *parser) membership(value *plan.Expr) (found bool, err error) {
 	not := p.take("not")
 	args := []any{*value}
@@ -201,19 +201,19 @@ func (p *parser) membership(value *plan.Expr) (found bool, err error) {
 		}
 		*value, err = plan.Call("in", args...), p.expect(")")
 	case p.take("between"):
-		if e, err = p.expr(bindCompare); err != nil {
+		if e, err = p.expr(precCompare); err != nil {
 			return false, err
 		}
 		if err = p.expect("and"); err != nil {
 			return false, err
 		}
 		args = append(args, e)
-		if e, err = p.expr(bindCompare); err != nil {
+		if e, err = p.expr(precCompare); err != nil {
 			return false, err
 		}
 		*value = plan.Call("between", append(args, e)...)
 	case not && (p.take("like") || p.take("ilike")):
-		e, err = p.expr(bindCompare)
+		e, err = p.expr(precCompare)
 		*value = plan.Call(strings.ToLower(t.text), *value, e)
 	case not:
 		return false, t.errorf(`expected "like", "in" or "between" after "not", not %s`, t)
@@ -239,7 +239,7 @@ func (p *parser) prefix() (plan.Expr, error) {
 	case symbol:
 		switch t.text {
 		case "-":
-			e, err := p.expr(bindProduct)
+			e, err := p.expr(precProduct)
 			return e.Neg(), err
 		case "(":
 			e, err := p.expr(0)
@@ -257,16 +257,17 @@ func (p *parser) prefix() (plan.Expr, error) {
 		case "null":
 			return plan.Lit(nil), nil
 		case "not":
-			e, err := p.expr(bindNot)
+			e, err := p.expr(precNot)
 			return e.Not(), err
 		case "and", "or", "is":
 			return plan.Expr{}, t.errorf("expected a value, not %s", t)
 		}
+		// CASE and INTERVAL are not reserved, so the next token decides whether they are columns.
 		switch s := p.peek(); {
 		case s.kind == symbol && s.text == "(":
 			return p.call(t)
 		case strings.EqualFold(t.text, "case") && s.startsOperand():
-			return p.choice()
+			return p.caseExpr()
 		case strings.EqualFold(t.text, "interval") && (s.kind == text || s.kind == number):
 			return p.interval()
 		}
@@ -288,8 +289,8 @@ func (t token) startsOperand() bool {
 	return true
 }
 
-// choice parses the rest of a "case": optionally a value to compare with, and the branches.
-func (p *parser) choice() (plan.Expr, error) {
+// caseExpr parses a simple or searched CASE after its keyword.
+func (p *parser) caseExpr() (plan.Expr, error) {
 	if p.depth++; p.depth > maxDepth {
 		return plan.Expr{}, p.peek().errorf("the expression nests deeper than %d", maxDepth)
 	}
@@ -308,8 +309,7 @@ func (p *parser) choice() (plan.Expr, error) {
 	return p.branch(of)
 }
 
-// branch parses from after "when" to the "end" of the case. Further branches are nested in the else
-// part.
+// branch parses from WHEN through END into nested conditionals.
 func (p *parser) branch(of *plan.Expr) (plan.Expr, error) {
 	cond, err := p.expr(0)
 	if err != nil {
@@ -387,7 +387,7 @@ func (p *parser) call(name token) (plan.Expr, error) {
 	return e, nil
 }
 
-// typeName reads the type of cast(a as type): a word, and for decimals their digits in parentheses.
+// typeName parses the type in CAST(a AS type), including a decimal's precision and scale.
 func (p *parser) typeName() string {
 	name := p.next().text
 	if !p.take("(") {
@@ -398,6 +398,6 @@ func (p *parser) typeName() string {
 		digits = append(digits, p.next().text)
 		p.take(",")
 	}
-	p.take(")") // if it is missing, so is the one of the cast
+	p.take(")") // the caller reports a missing parenthesis
 	return name + "(" + strings.Join(digits, ", ") + ")"
 }

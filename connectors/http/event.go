@@ -9,16 +9,16 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// mailReader reads the messages that the process was called with, from an inbox that nothing else fills.
-// A message that cannot be read becomes a dead letter, because its sender would only repeat it.
-type mailReader struct {
+// eventReader reads the messages of a Lambda event. An invalid message becomes a dead letter,
+// because rejecting it would only cause redelivery.
+type eventReader struct {
 	*inbox
-	mail *connectors.Inbox
+	event *connectors.Inbox
 }
 
-// openMail puts the mail into the inbox. Messages that have been committed before are left out.
-func openMail(ctx context.Context, h *handler, mail *connectors.Inbox) (connectors.Reader, error) {
-	for _, m := range mail.Messages {
+// openEvent queues an event's messages, skipping committed duplicates.
+func openEvent(ctx context.Context, h *handler, event *connectors.Inbox) (connectors.Reader, error) {
+	for _, m := range event.Messages {
 		_, err := h.inbox.accept(ctx, m.ID, m.Body, nil)
 		if err == nil {
 			continue
@@ -32,19 +32,19 @@ func openMail(ctx context.Context, h *handler, mail *connectors.Inbox) (connecto
 		}
 		h.inbox.reject(m.ID, bad.Record(m.Body, "message "+m.ID))
 	}
-	return &mailReader{h.inbox, mail}, nil
+	return &eventReader{h.inbox, event}, nil
 }
 
 // Committed implements connectors.CommitListener.
-func (r *mailReader) Committed(at connectors.Position) {
+func (r *eventReader) Committed(at connectors.Position) {
 	r.inbox.Committed(at)
 	if r.inbox.empty() {
-		r.mail.Commit()
+		r.event.Commit()
 	}
 }
 
 // Close implements connectors.Reader.
-func (r *mailReader) Close() error {
+func (r *eventReader) Close() error {
 	r.inbox.close()
 	return nil
 }

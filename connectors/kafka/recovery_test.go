@@ -103,8 +103,8 @@ func TestForgottenTransactionWithoutOutcome(t *testing.T) {
 	}
 }
 
-// forgotten publishes outputs to Apache Kafka, and leaves some behind as killed brokers do.
-type forgotten struct {
+// hangingTransaction publishes outputs to Apache Kafka, and leaves some behind as killed brokers do.
+type hangingTransaction struct {
 	t      *testing.T
 	sink   *Sink
 	id     connectors.OutputID
@@ -112,9 +112,9 @@ type forgotten struct {
 	admin  *kadm.Client
 }
 
-func newForgotten(t *testing.T) *forgotten {
+func newForgotten(t *testing.T) *hangingTransaction {
 	t.Helper()
-	f := &forgotten{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
+	f := &hangingTransaction{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
 	f.id = connectors.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.sink.Brokers...), kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
@@ -129,7 +129,7 @@ func newForgotten(t *testing.T) *forgotten {
 }
 
 // publish publishes the output with a new publisher.
-func (f *forgotten) publish() {
+func (f *hangingTransaction) publish() {
 	f.t.Helper()
 	p, err := f.sink.openPublisher(f.t.Context(), f.id, transactionTimeout)
 	if err != nil {
@@ -143,7 +143,7 @@ func (f *forgotten) publish() {
 
 // forget writes a row and the number of the output in the name of the last producer, but does not tell the coordinator. Only
 // brokers before version 4 allow that, so a check is switched off for it.
-func (f *forgotten) forget() {
+func (f *hangingTransaction) forget() {
 	f.t.Helper()
 	f.verify("false")
 	defer f.verify("true")
@@ -186,7 +186,7 @@ func (f *forgotten) forget() {
 }
 
 // verify sets whether the broker checks that a coordinator knows of a transaction.
-func (f *forgotten) verify(on string) {
+func (f *hangingTransaction) verify(on string) {
 	f.t.Helper()
 	set := kadm.AlterConfig{Op: kadm.SetConfig, Name: "transaction.partition.verification.enable", Value: &on}
 	if _, err := f.admin.AlterBrokerConfigs(f.t.Context(), []kadm.AlterConfig{set}); err != nil {
@@ -195,7 +195,7 @@ func (f *forgotten) verify(on string) {
 }
 
 // unverified repeats a request until the broker has heard that it need not verify it.
-func (f *forgotten) unverified(request func() (int16, error)) {
+func (f *hangingTransaction) unverified(request func() (int16, error)) {
 	f.t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		code, err := request()

@@ -5,19 +5,19 @@ import (
 	"sync"
 )
 
-// Bids come from so many pages, of which the first belong to the hot channels.
+// Bids come from allPages pages. The first hotPages belong to the hot channels.
 const (
 	hotPages = 64
 	allPages = 10_000
 )
 
-// channels are the hot channels, as they are spelled.
+// channels lists the hot channels in several spellings.
 var channels = []string{"Apple", "Google", "Facebook", "Baidu", "apple", "GOOGLE", "facebook", "baidu"}
 
 var folders = []string{"antiques", "art", "bikes", "books", "cameras", "coins", "comics", "garden", "maps", "music",
 	"radios", "rare", "stamps", "tools", "toys", "watches"}
 
-// page returns the page from which an event comes. Half of the events come from hot ones.
+// page picks a bid's page, which is hot half of the time.
 func (g *generator) page(event int64) int64 {
 	h := g.draw(event, drawPage)
 	if h&1 == 0 {
@@ -34,8 +34,7 @@ func (g *generator) channel(event int64, dst []byte) []byte {
 	return strconv.AppendInt(append(dst, "channel-"...), page, 10)
 }
 
-// url returns the address of an event's page. One in ten has no channel_id, and in others it is not the
-// last parameter.
+// url appends a page's URL. Its channel_id parameter may be first, last or missing.
 func (g *generator) url(event int64, dst []byte) []byte {
 	page := g.page(event)
 	h := random(g.seed ^ uint64(page)<<32)
@@ -53,8 +52,7 @@ func (g *generator) url(event int64, dst []byte) []byte {
 	return strconv.AppendInt(append(dst, "query=1&channel_id="...), page, 10)
 }
 
-// wordBytes is the length of the text from which fillers are cut; longestFiller more follow. If it were
-// short, compression would find each filler in the ones before it.
+// Fillers are substrings of a random corpus, which must be large or they would compress too well.
 const (
 	wordBytes     = 1 << 20
 	longestFiller = 512
@@ -73,13 +71,13 @@ var words = sync.OnceValue(func() []byte {
 	return out
 })
 
-// filler is a column of words. One in sixteen texts has the least length, which may be 0.
-func filler(name string, draw uint64, least, most int64) column {
-	return text(name, int(least+most)/2, func(g *generator, event int64, dst []byte) []byte {
+// filler returns a column of random words. One value in sixteen has the minimum length.
+func filler(name string, draw uint64, minLen, maxLen int64) column {
+	return text(name, int(minLen+maxLen)/2, func(g *generator, event int64, dst []byte) []byte {
 		h := g.draw(event, draw)
-		n := least
+		n := minLen
 		if h&15 != 0 {
-			n += below(h, most-least+1)
+			n += below(h, maxLen-minLen+1)
 		}
 		from := h >> 4 % wordBytes
 		return append(dst, g.words[from:from+uint64(n)]...)
