@@ -105,11 +105,12 @@ func connect(t *testing.T, addr string, sec control.Security) (*control.Conn, er
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	c, err := control.Connect(ctx, []string{addr}, sec)
-	for ctx.Err() == nil && err != nil && strings.Contains(err.Error(), "is about to lead") { // it has just been started
-		time.Sleep(time.Millisecond)
+	var c *control.Conn
+	var err error
+	tier.Wait(t, "the coordinator to lead", func() bool {
 		c, err = control.Connect(ctx, []string{addr}, sec)
-	}
+		return err == nil || !strings.Contains(err.Error(), "is about to lead")
+	})
 	if err == nil {
 		t.Cleanup(func() { _ = c.Close() }) // it may be closed already
 	}

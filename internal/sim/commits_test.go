@@ -17,12 +17,12 @@ func commitScenarios() []scenario {
 	return []scenario{
 		{"coordinator dies before the CAS", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root to commit", toCommit)
+			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			c.die()
 			s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
 			s.sees("groups that continue")
 		}},
-		{"coordinator dies, and a cut gets a new number after more rows were read", 3, func(s *script) {
+		{"coordinator dies, and a snapshot gets a new number after more rows were read", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
@@ -45,7 +45,7 @@ func commitScenarios() []scenario {
 			c.die()
 			s.sees("snapshots renumbered")
 		}},
-		{"a new coordinator gives the number of a lost cut to another group", 2, func(s *script) {
+		{"a new coordinator gives the number of a lost snapshot to another group", 2, func(s *script) {
 			s.slow()
 			s.shared()
 			s.still()
@@ -71,15 +71,15 @@ func commitScenarios() []scenario {
 			c.die()
 			a.frozen, s.pace = forGood, 4 // the other group commits before the frozen one is declared dead
 			s.overrides.rows = only(b)
-			s.until("the other group has committed a cut",
+			s.until("the other group has committed a snapshot",
 				func() bool { return checkpoint.GroupOf(s.current, b.g.id).Snapshot >= number })
-			s.must("the cut has the number of the lost cut", s.current.Epoch == number)
+			s.must("the snapshot has the number of the lost snapshot", s.current.Epoch == number)
 			a.frozen, s.overrides.rows = 0, nil
 			s.sees("snapshots renumbered")
 		}},
 		{"coordinator dies after the CAS and before the answer", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root with new cuts to commit",
+			c := s.leads("the coordinator has a manifest with new snapshots to commit",
 				func(c *coordinator) bool { return c.want != nil && c.want.Epoch > s.current.Epoch })
 			body := c.want
 			c.busy, c.want = true, nil
@@ -91,7 +91,7 @@ func commitScenarios() []scenario {
 		}},
 		{"CAS answer lost", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root to commit", toCommit)
+			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			s.commitsOf(c, responseLost)
 			s.sees("answers lost")
 			s.commits(2)
@@ -99,7 +99,7 @@ func commitScenarios() []scenario {
 		}},
 		{"CAS applied late, after a timeout", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root to commit", toCommit)
+			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			s.overrides.holdLate = true
 			n := 0
 			s.overrides.commit = func(*job, []byte) delivery {
@@ -118,7 +118,7 @@ func commitScenarios() []scenario {
 		}},
 		{"CAS applied late, after a takeover", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root to commit", toCommit)
+			c := s.leads("the coordinator has a manifest to commit", toCommit)
 			s.overrides.holdLate = true
 			s.commitsOf(c, late, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost, lost,
 				lost, lost, lost, lost, lost, lost)
@@ -152,7 +152,7 @@ func commitScenarios() []scenario {
 		}},
 		{"a paused coordinator resumes and commits", 3, func(s *script) {
 			s.shared()
-			c := s.leads("the coordinator has a root with new cuts to commit",
+			c := s.leads("the coordinator has a manifest with new snapshots to commit",
 				func(c *coordinator) bool { return c.want != nil && c.want.Epoch > s.current.Epoch })
 			s.replace(c)
 			s.commits(2)
@@ -181,7 +181,7 @@ func commitScenarios() []scenario {
 			s.overrides.put = func(*job, string) delivery { return lost }
 			s.until("some PUTs are refused", func() bool { return s.stats["puts refused or lost"] > 2 })
 			s.overrides.put = nil
-			c, n := s.leads("the coordinator has a root to commit", toCommit), 0
+			c, n := s.leads("the coordinator has a manifest to commit", toCommit), 0
 			s.overrides.commit = func(*job, []byte) delivery {
 				if n++; n%3 == 0 {
 					return conflict

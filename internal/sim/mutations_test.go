@@ -32,7 +32,7 @@ func mutations() []mutation {
 		{rules: []string{OtherBytes}, scenario: "CAS applied late, after a timeout"},
 		{rules: []string{StalePause}, scenario: "split while the coordinator dies"},
 		{rules: []string{NoFloor}, scenario: "compaction ends after it was given up, and its output is deleted"},
-		{rules: []string{OldNumbers}, scenario: "a new coordinator gives the number of a lost cut to another group"},
+		{rules: []string{OldNumbers}, scenario: "a new coordinator gives the number of a lost snapshot to another group"},
 		{rules: []string{SilentHolds}, scenario: "a silent group against garbage collection"},
 		{rules: []string{SweepOnce}, scenario: "fresh against a frozen publisher of an earlier run"},
 		{rules: []string{NoClonePin}},

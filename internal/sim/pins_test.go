@@ -146,7 +146,7 @@ func (s *script) clone() *job {
 		return s.user.cloning != nil && checkpoint.PinOf(s.current, s.user.cloning.pin) != nil
 	})
 	s.user.finishClone()
-	s.must("the clone has a root", s.user.cloneJob != nil && s.user.cloneJob.current != nil)
+	s.must("the clone has a manifest", s.user.cloneJob != nil && s.user.cloneJob.current != nil)
 	return s.user.cloneJob
 }
 
@@ -161,7 +161,7 @@ func (s *script) fresh() {
 // frozenReport freezes a worker that has written the objects of a snapshot, and returns the report that
 // it has not sent yet.
 func (s *script) frozenReport() *pb.Report {
-	k := s.worker("a worker has written a cut",
+	k := s.worker("a worker has written a snapshot",
 		func(k *worker) bool { return k.g.pending != nil && len(k.g.pending.keys) == 0 })
 	k.frozen = forGood
 	return k.g.pending.report

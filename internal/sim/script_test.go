@@ -126,9 +126,9 @@ func (s *script) leads(goal string, holds func(c *coordinator) bool) (found *coo
 	return found
 }
 
-// shared runs the job until all workers have a share and a snapshot is committed.
+// shared runs the job until all workers have an assignment and a snapshot is committed.
 func (s *script) shared() {
-	s.until("all workers have a share of the job", func() bool {
+	s.until("all workers have an assignment", func() bool {
 		ready := s.current != nil && s.current.Epoch > 0 && len(checkpoint.Owners(s.current)) == len(s.workers)
 		for _, k := range s.workers {
 			ready = ready && k.g != nil && k.g.shared
@@ -201,10 +201,10 @@ func (s *script) replace(c *coordinator) *coordinator {
 	return s.leads("another coordinator leads", func(x *coordinator) bool { return x != c })
 }
 
-// gone runs the job until a worker's share belongs to others, which have committed since.
+// gone runs the job until a worker's assignment belongs to others, which have committed since.
 func (s *script) gone(k *worker) {
 	id := k.g.id
-	s.until("other workers own the share", func() bool {
+	s.until("other workers own the assignment", func() bool {
 		for _, owner := range checkpoint.Owners(s.current) {
 			if owner == id {
 				return false

@@ -23,7 +23,7 @@ func stateScenarios() []scenario {
 			}
 			s.sees("compactions too late")
 		}},
-		{"compaction ends after its clips changed", 3, func(s *script) {
+		{"compaction ends after its bounds changed", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			s.overrides.compact = func(*worker, *pb.CompactionTask) bool { return false }
@@ -59,7 +59,7 @@ func stateScenarios() []scenario {
 				first = false
 				return true
 			}
-			s.until("the first result is folded, and the second is rejected",
+			s.until("the first result is applied, and the second is rejected",
 				func() bool { return s.stats["compactions applied"] > 0 && s.stats["compactions too late"] > 0 })
 		}},
 		{"compaction spans a commit", 2, func(s *script) {

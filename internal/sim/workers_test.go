@@ -23,13 +23,13 @@ func workerScenarios() []scenario {
 	return []scenario{
 		{"worker dies mid-upload", 3, func(s *script) {
 			s.shared()
-			k := s.worker("a worker has written some of a cut's objects", uploading)
+			k := s.worker("a worker has written some of a snapshot's objects", uploading)
 			k.crash()
 			s.must("there are orphaned objects", len(s.orphans()) > 0)
 		}},
 		{"worker dies after upload, before report", 3, func(s *script) {
 			s.shared()
-			k := s.worker("a worker has written a cut and not reported it", uploaded)
+			k := s.worker("a worker has written a snapshot and not reported it", uploaded)
 			k.crash()
 			s.must("there are orphaned objects", len(s.orphans()) > 0)
 		}},
@@ -52,10 +52,10 @@ func workerScenarios() []scenario {
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
-			s.until("a later cut is committed before it", func() bool { return s.current.Epoch > r.Snapshot })
+			s.until("a later snapshot is committed before it", func() bool { return s.current.Epoch > r.Snapshot })
 			s.after(c.deliverDelayed, "applied below the epoch")
 		}},
-		{"report late by several roots", 3, func(s *script) {
+		{"report late by several manifests", 3, func(s *script) {
 			s.slow()
 			s.shared()
 			s.overrides.holdLate = true
@@ -82,7 +82,7 @@ func workerScenarios() []scenario {
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
 			s.sees("cut open for too long, starting the group again")
-			s.until("the group has committed another cut on the same base",
+			s.until("the group has committed another snapshot on the same base",
 				func() bool { return checkpoint.GroupOf(s.current, r.Group).Snapshot > r.Snapshot })
 			s.after(c.deliverDelayed, "refused: another generation")
 		}},
@@ -97,7 +97,7 @@ func workerScenarios() []scenario {
 				}
 				return delivered
 			}
-			s.until("the next cut is committed", func() bool {
+			s.until("the next snapshot is committed", func() bool {
 				return again.msg != nil && checkpoint.GroupOf(s.current,
 					again.msg.GetReport().Group).Snapshot > again.msg.GetReport().Snapshot
 			})
@@ -119,7 +119,7 @@ func workerScenarios() []scenario {
 		{"zombie worker reports after reassignment", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			k := s.worker("a worker has written a cut", uploaded)
+			k := s.worker("a worker has written a snapshot", uploaded)
 			k.frozen = forGood
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			s.gone(k)
@@ -131,12 +131,12 @@ func workerScenarios() []scenario {
 		{"zombie worker uploads after garbage collection", 3, func(s *script) {
 			s.slow()
 			s.shared()
-			k := s.worker("a worker has written some of a cut's objects", uploading)
+			k := s.worker("a worker has written some of a snapshot's objects", uploading)
 			k.frozen = forGood
 			first, last := k.g.pending.report.Objects[0].Key, k.g.pending.keys[0]
 			s.gone(k)
 			s.leads("a coordinator", func(*coordinator) bool { return true }).sweep()
-			s.until("the objects of the cut are deleted", func() bool { return !slices.Contains(s.orphans(), first) })
+			s.until("the objects of the snapshot are deleted", func() bool { return !slices.Contains(s.orphans(), first) })
 			k.g.upload()
 			s.must("the worker writes another object", slices.Contains(s.orphans(), last))
 			k.frozen = 0
@@ -217,7 +217,7 @@ func workerScenarios() []scenario {
 		}},
 		{"clock jumps of an hour", 3, func(s *script) {
 			s.shared()
-			s.worker("a cut is in progress", uploading)
+			s.worker("a snapshot is in progress", uploading)
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.skew += time.Hour
 			s.after(func() { c.m.Tick(c.now()); c.act() }, "worker is silent, its share goes to others")

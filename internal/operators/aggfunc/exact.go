@@ -38,33 +38,33 @@ func (a *exactAgg) accumulators() []arrow.Field {
 
 func (a *exactAgg) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, slot := range slots {
-		sums, row := a.at(acc, slot), rows[k]
+		exact, row := a.at(acc, slot), rows[k]
 		v := a.arg.Floats[row]
-		if sums == nil || v-v != 0 || a.arg.IsNull(int(row)) {
+		if exact == nil || v-v != 0 || a.arg.IsNull(int(row)) {
 			continue
 		}
-		sums.stale = true
-		a.add(&sums.sum, unrounded(&a.x).SetFloat64(float64(operator.SignAt(a.arg.signs, row))*v))
+		exact.stale = true
+		a.add(&exact.sum, unrounded(&a.x).SetFloat64(float64(operator.SignAt(a.arg.signs, row))*v))
 		if a.stddev {
-			a.add(&sums.squares, unrounded(&a.y).Mul(&a.x, unrounded(&a.z).SetFloat64(v)))
+			a.add(&exact.squares, unrounded(&a.y).Mul(&a.x, unrounded(&a.z).SetFloat64(v)))
 		}
 	}
 	a.aggregate.update(acc, rows, slots)
 	for _, slot := range slots {
-		if sums, _ := acc[a.exact].Object(slot).(*exactSums); sums != nil && sums.stale {
-			a.round(acc, slot, sums)
+		if exact, _ := acc[a.exact].Object(slot).(*exactSums); exact != nil && exact.stale {
+			a.round(acc, slot, exact)
 		}
 	}
 }
 
 func (a *exactAgg) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	sums, more := a.at(acc, i), a.at(from, j)
-	if sums == nil || more == nil || !a.aggregate.merge(acc, i, from, j) {
+	exact, more := a.at(acc, i), a.at(from, j)
+	if exact == nil || more == nil || !a.aggregate.merge(acc, i, from, j) {
 		return false
 	}
-	a.add(&sums.sum, &more.sum)
-	a.add(&sums.squares, &more.squares)
-	a.round(acc, i, sums)
+	a.add(&exact.sum, &more.sum)
+	a.add(&exact.squares, &more.squares)
+	a.round(acc, i, exact)
 	return true
 }
 
@@ -84,43 +84,43 @@ func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactSums {
 	if o := c.Object(slot); o != nil {
 		return o.(*exactSums)
 	}
-	sums := &exactSums{}
+	exact := &exactSums{}
 	switch first, n := acc[0].Floats[slot], acc[a.count].Ints[slot]; {
 	case c.Strings[slot] != "":
-		sums.decode([]byte(c.Strings[slot]))
+		exact.decode([]byte(c.Strings[slot]))
 	case n == 0:
 	case first-first != 0:
 		return nil
 	case !a.stddev:
-		sums.sum.SetFloat64(first)
+		exact.sum.SetFloat64(first)
 	default:
 		mean, squares := big.NewFloat(first), acc[1].Floats[slot]
 		if squares-squares != 0 {
 			return nil
 		}
-		unrounded(&sums.sum).Mul(mean, unrounded(&a.x).SetInt64(n))
-		a.add(unrounded(&sums.squares).Mul(mean, &sums.sum), big.NewFloat(squares))
+		unrounded(&exact.sum).Mul(mean, unrounded(&a.x).SetInt64(n))
+		a.add(unrounded(&exact.squares).Mul(mean, &exact.sum), big.NewFloat(squares))
 	}
-	c.SetObject(slot, sums)
+	c.SetObject(slot, exact)
 	c.Valid[slot] = true
-	return sums
+	return exact
 }
 
 // round sets the floats of the inner aggregate from the exact sums.
-func (a *exactAgg) round(acc []objstate.Column, slot uint32, sums *exactSums) {
-	sums.stale = false
+func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactSums) {
+	exact.stale = false
 	n := acc[a.count].Ints[slot]
 	if n == 0 {
-		*sums = exactSums{} // drops any rounding error inherited from an earlier version
+		*exact = exactSums{} // drops any rounding error inherited from an earlier version
 		return
 	}
-	if acc[0].Floats[slot], _ = sums.sum.Float64(); !a.stddev {
+	if acc[0].Floats[slot], _ = exact.sum.Float64(); !a.stddev {
 		return
 	}
 	acc[0].Floats[slot] /= float64(n)
 	// The sum of squared deviations is (n*squares - sum*sum) / n.
-	unrounded(&a.x).Mul(&sums.squares, unrounded(&a.z).SetInt64(n))
-	unrounded(&a.z).Sub(&a.x, unrounded(&a.y).Mul(&sums.sum, &sums.sum))
+	unrounded(&a.x).Mul(&exact.squares, unrounded(&a.z).SetInt64(n))
+	unrounded(&a.z).Sub(&a.x, unrounded(&a.y).Mul(&exact.sum, &exact.sum))
 	acc[1].Floats[slot], _ = a.x.SetPrec(53).Quo(&a.z, a.y.SetInt64(n)).Float64()
 }
 

@@ -16,7 +16,7 @@ import (
 // Aggregates without windows, flushed every 16 batches. BenchmarkWindow has the same aggregates in
 // windows.
 func BenchmarkRunning(b *testing.B) {
-	low, high := sabot.Col("v").Lt(10_000), sabot.Col("v").Ge(500_000)
+	small, large := sabot.Col("v").Lt(10_000), sabot.Col("v").Ge(500_000)
 	few := []sabot.Agg{sabot.Count().As("n"), sabot.Avg("v").As("avg"), sabot.Max("v").As("max")}
 	for _, c := range []struct {
 		name string
@@ -27,9 +27,9 @@ func BenchmarkRunning(b *testing.B) {
 		{"300-strings", arrow.BinaryTypes.String, 300, few},
 		{"100k-ints", types.Int64, 100_000, few},
 		{"300-strings-distinct", arrow.BinaryTypes.String, 300, []sabot.Agg{
-			sabot.Count().As("n"), sabot.Count().Where(low).As("low"), sabot.Count().Where(high).As("high"),
-			sabot.CountDistinct("v").As("d"), sabot.CountDistinct("v").Where(low).As("d_low"),
-			sabot.CountDistinct("v").Where(high).As("d_high"),
+			sabot.Count().As("n"), sabot.Count().Where(small).As("low"), sabot.Count().Where(large).As("high"),
+			sabot.CountDistinct("v").As("d"), sabot.CountDistinct("v").Where(small).As("d_low"),
+			sabot.CountDistinct("v").Where(large).As("d_high"),
 		}},
 	} {
 		in := optest.NewBenchInput(b, c.key, c.keys, 40*time.Second, 0)

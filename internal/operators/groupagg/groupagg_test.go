@@ -213,7 +213,7 @@ func (r *runningRun) Mark() (back func()) {
 	return func() { r.present, r.result = slices.Clone(present), maps.Clone(result) }
 }
 
-// Low implements rig.
+// CurrentWatermark implements optest.Rig.
 func (r *runningRun) CurrentWatermark() base.Time { return base.NoTime }
 
 // The result of a running aggregation is that of all rows that are present, whatever the batches and

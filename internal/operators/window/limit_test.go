@@ -18,7 +18,7 @@ import (
 )
 
 // A limited window returns the same top results as an unlimited one, ties included, and drops most others.
-func TestWindowsReturnTheirBestResults(t *testing.T) {
+func TestLimitPushdown(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	all, returned := 0, 0
 	for seed := range optest.Seeds(60) {

@@ -13,7 +13,7 @@ import (
 
 // If the rows between two watermarks or snapshots lie far apart in time, few of them wait in panes. The others take the
 // direct way, because each pane has a table.
-func TestRowsFarApartDoNotWaitInPanes(t *testing.T) {
+func TestSparsePanesAreBounded(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	spec := plan.WindowSpec{Kind: plan.HoppingWindow, Size: 2 * time.Minute, Slide: time.Minute,
 		Aggs: []sabot.Agg{sabot.Count().As("n")}}
@@ -51,6 +51,6 @@ func TestRowsFarApartDoNotWaitInPanes(t *testing.T) {
 		t.Errorf("the window has %d panes", n)
 	}
 	if n := len(sums.Take()); n > maxPanes+200 || n+refused != 4000 {
-		t.Errorf("%d panes were added up, and %d rows were not", n, refused)
+		t.Errorf("%d panes were pre-aggregated, and %d rows were not", n, refused)
 	}
 }

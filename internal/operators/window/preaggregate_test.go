@@ -23,7 +23,7 @@ import (
 )
 
 // An operator returns the same results for rows as for their sums.
-func TestSumsForRows(t *testing.T) {
+func TestPartialsMatchRows(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	for _, kind := range []plan.NodeKind{plan.KindWindow, plan.KindAggregate} {
 		merged, late := 0, int64(0)
@@ -98,7 +98,7 @@ func TestSumsForRows(t *testing.T) {
 }
 
 // Sums that overflow together with earlier rows are a dead letter of their key, and change no result.
-func TestSumsThatOverflow(t *testing.T) {
+func TestPartialsThatOverflow(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	w := &optest.RowGenerator{R: rand.New(rand.NewPCG(1, 2)), Feed: optest.NewFeed(t, in, 0), Keys: 1}
 	n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}}, Spec: &plan.Node{Name: "a", Kind: plan.KindAggregate,
@@ -118,7 +118,7 @@ func TestSumsThatOverflow(t *testing.T) {
 	}
 	got, partials := &optest.Recorder{T: t}, NewPreAggregator(n)
 	if partials.Add(w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil)) {
-		t.Error("a large value was added up")
+		t.Error("a large value was pre-aggregated")
 	}
 	if err := op.Batch(0, w.Feed.Batch([]optest.Row{row(math.MaxInt64 - 5)}, nil), got); err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestSumsThatOverflow(t *testing.T) {
 
 // A sum that does not fit into one of its windows counts in none of them, and is one dead letter. Rows are treated in
 // the same way, so the results do not depend on the number of workers.
-func TestSumsThatOverflowInOneWindow(t *testing.T) {
+func TestPartialsThatOverflowInOneWindow(t *testing.T) {
 	in := optest.WindowInput(types.Int64)
 	feed := optest.NewFeed(t, in, 0)
 	spec := &plan.WindowSpec{Kind: plan.HoppingWindow, Size: 20 * time.Microsecond, Slide: 10 * time.Microsecond,
@@ -166,7 +166,7 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 		batches := []*batch.Batch{feed.Batch([]optest.Row{row(5, math.MaxInt64-5)}, nil), small}
 		if summed {
 			if !partials.Add(small) {
-				t.Fatal("small values were not added up")
+				t.Fatal("small values were not pre-aggregated")
 			}
 			batches = append(batches[:1], partials.Take()...)
 		}
@@ -179,7 +179,7 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 			t.Fatal(err)
 		}
 		if dead := len(got.DeadRows) + len(got.DeadKeys); dead != 1 {
-			t.Errorf("%d dead letters, want one; rows were added up: %t", dead, summed)
+			t.Errorf("%d dead letters, want one; rows were pre-aggregated: %t", dead, summed)
 		}
 		results[summed] = fmt.Sprint(optest.Lines(got.Rows, true))
 	}
@@ -188,26 +188,26 @@ func TestSumsThatOverflowInOneWindow(t *testing.T) {
 	}
 }
 
-// The size of sums includes long texts, or else a worker with a memory limit would not wait.
-func TestSizeOfSums(t *testing.T) {
+// The size of partial aggregates includes long strings, or else a worker with a memory limit would not wait.
+func TestSizeOfPartials(t *testing.T) {
 	in := arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64}, {Name: "text", Type: arrow.BinaryTypes.String}}, nil)
 	feed := optest.NewFeed(t, in, 0)
 	partials := NewPreAggregator(&operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}},
 		Spec: &plan.Node{Name: "a", Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: []sabot.Agg{sabot.Max("text").As("text")}}}})
 	for key := range int64(10) {
 		if !partials.Add(feed.Batch([]optest.Row{{Vals: []any{key, strings.Repeat("x", 100_000)}}}, nil)) {
-			t.Fatal("rows were not added up")
+			t.Fatal("rows were not pre-aggregated")
 		}
 	}
 	if n := partials.Bytes(); n < 1_000_000 || n > 1_100_000 {
-		t.Errorf("10 texts of 100 kB are said to take %d bytes", n)
+		t.Errorf("10 strings of 100 kB are said to take %d bytes", n)
 	}
 	if partials.Take(); partials.Bytes() != 0 {
 		t.Errorf("no sums are said to take %d bytes", partials.Bytes())
 	}
 }
 
-// commutativeAggs returns aggregates whose rows can be added up in advance, some with a condition.
+// commutativeAggs returns aggregates whose rows can be pre-aggregated, some with a condition.
 func commutativeAggs(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
 	for _, a := range optest.EveryAgg(n.In[0].Columns) {
 		agg, err := aggfunc.NewList([]plan.Agg{a}, n.In[0].Columns, aggfunc.Context{Timed: true})

@@ -16,7 +16,7 @@ type sessionModel struct {
 }
 
 // sessionResult is a result that was emitted.
-type sessionResult struct{ first, last, pane int64 }
+type sessionResult struct{ first, last, firing int64 }
 
 func (m *sessionModel) end(rows []optest.Row) int64 {
 	return rows[len(rows)-1].Time + m.Spec.Gap.Microseconds()
@@ -104,12 +104,12 @@ func (m *sessionModel) Watermark(watermark base.Time) (a optest.Answer) {
 	return a
 }
 
-// Result returns the output row of a session. Its pane follows those of all results that it replaces.
+// Result returns the output row of a session. Its firing number exceeds every number that it replaces.
 func (m *sessionModel) Result(key any, rows []optest.Row) optest.Row {
 	r := sessionResult{first: rows[0].Time, last: rows[len(rows)-1].Time}
 	for _, old := range m.results[key] {
 		if old.first >= r.first && old.last <= r.last {
-			r.pane = max(r.pane, old.pane+1)
+			r.firing = max(r.firing, old.firing+1)
 		}
 	}
 	m.results[key] = append(m.results[key], r)
@@ -118,7 +118,7 @@ func (m *sessionModel) Result(key any, rows []optest.Row) optest.Row {
 		out.Vals = append(out.Vals, m.Aggregate(a, rows))
 	}
 	if m.Spec.Lateness > 0 {
-		out.Vals = append(out.Vals, r.pane)
+		out.Vals = append(out.Vals, r.firing)
 	}
 	return out
 }

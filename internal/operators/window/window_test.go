@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// paneAggs returns the aggregates for which overlapping windows add up panes, or only those whose panes can be
+// paneAggs returns the aggregates for which overlapping windows use panes, or only those whose panes can be
 // subtracted from a window.
 func paneAggs(all []sabot.Agg, divisible bool) []sabot.Agg {
 	return slices.DeleteFunc(all, func(a sabot.Agg) bool {
@@ -217,7 +217,7 @@ func (w *windowRun) Mark() (back func()) {
 	}
 }
 
-// Low implements rig.
+// CurrentWatermark implements optest.Rig.
 func (w *windowRun) CurrentWatermark() base.Time { return w.model.Reached() }
 
 // An operator that is opened from a committed snapshot continues exactly like the one that was frozen,

@@ -1,5 +1,5 @@
-// Package cloudwatch logs metrics for Amazon CloudWatch, which finds them in log groups: they are lines of JSON in
-// its embedded metric format. No client library and no rights are needed.
+// Package cloudwatch logs metrics in CloudWatch's embedded metric format. CloudWatch extracts them
+// from the log group, so no client library or extra permission is needed.
 package cloudwatch
 
 import (
@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// namespace is that of all metrics. Their only dimension is the name of the job.
+// namespace contains all metrics. Their only dimension is the job name.
 const namespace = "Sabot"
 
-// Metric is the value of a metric. The units are those of CloudWatch, such as Seconds.
+// Metric is one data point. Unit is a CloudWatch unit, such as Seconds.
 type Metric struct {
 	Name, Unit string
 	Value      float64
 }
 
-// Write writes the metrics of a job as one line, with other fields for people who read the log.
+// Write writes a job's metrics and any additional log fields as one JSON line.
 func Write(to io.Writer, job string, now time.Time, fields map[string]any, metrics ...Metric) error {
 	line := map[string]any{"Job": job}
 	maps.Copy(line, fields)

@@ -1,14 +1,14 @@
-// Package tracing sends traces of checkpoints and of requests to the bucket to an OpenTelemetry collector.
+// Package tracing exports traces of checkpoints and bucket requests to an OpenTelemetry collector.
 //
-// Each snapshot of a worker is a trace of its own, from the barrier until it is committed:
+// Each worker snapshot is one trace:
 //
-//	checkpoint                      until the root that contains the cut is committed
-//	  align, encode, upload         the worker's phases
-//	    put, ...                    requests for objects of the cut
+//	checkpoint                from the barrier to the manifest commit
+//	  align, encode, upload   the worker's phases
+//	  put, ...                uploads of the snapshot's packs
 //	  commit
 //
-// Several processes contribute to a trace without exchanging anything, because they derive its id from the run
-// and the number of the snapshot. Times are those of each process's clock. Other requests are traces of one span.
+// Trace IDs are derived from the job and the snapshot number, so processes need no context
+// propagation. Each process uses its own clock. Any other request is a single-span trace.
 package tracing
 
 import (
@@ -45,8 +45,8 @@ type Tracer struct {
 	paths    checkpoint.Paths
 }
 
-// New returns a tracer that sends to an OTLP endpoint, such as http://localhost:4318. The standard variables
-// OTEL_EXPORTER_OTLP_HEADERS, OTEL_TRACES_SAMPLER and so on apply as well.
+// New returns a tracer that exports to an OTLP endpoint, such as http://localhost:4318. It honors
+// the standard variables, such as OTEL_EXPORTER_OTLP_HEADERS and OTEL_TRACES_SAMPLER.
 func New(ctx context.Context, address, job, process string, log *slog.Logger) (*Tracer, error) {
 	u, err := url.Parse(address)
 	if err == nil && (u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
@@ -56,7 +56,7 @@ func New(ctx context.Context, address, job, process string, log *slog.Logger) (*
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("send traces to %q: %w", address, err))
 	}
 	if u.Path == "" || u.Path == "/" {
-		u.Path = "/v1/traces" // where collectors expect them
+		u.Path = "/v1/traces" // the OTLP default
 	}
 	// The library has a single handler for the errors of all exporters.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
@@ -82,13 +82,13 @@ func (t *Tracer) Close(ctx context.Context) error { return t.provider.Shutdown(c
 func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
 	for _, c := range snapshots {
 		if c.UploadedUs == 0 {
-			continue // an earlier version reported it
+			continue // workers of earlier versions report no times
 		}
 		uploaded := time.UnixMicro(c.UploadedUs)
 		encoded := uploaded.Add(-us(c.UploadUs))
 		aligned := encoded.Add(-us(c.EncodeUs))
 		began := aligned.Add(-us(c.AlignUs))
-		ctx, whole := t.tracer.Start(of(context.Background(), t.paths, c.Snapshot), "checkpoint", trace.WithTimestamp(began),
+		ctx, whole := t.tracer.Start(withRootSpan(context.Background(), t.paths, c.Snapshot), "checkpoint", trace.WithTimestamp(began),
 			trace.WithAttributes(
 				attribute.Int64("sabot.checkpoint", int64(c.Snapshot)),
 				attribute.Int64("sabot.root", int64(manifest.Epoch)),
@@ -109,7 +109,7 @@ func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes,
 
 func us(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
 
-// later returns b, or a if the clocks of two machines disagree so much that b is before it.
+// later returns the later of a and b. It keeps clock skew from producing negative durations.
 func later(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return a
@@ -121,8 +121,8 @@ func later(a, b time.Time) time.Time {
 func (t *Tracer) Request(c metered.Call) {
 	ctx := context.Background()
 	if _, snapshot, ok := t.paths.ParsePack(c.Key); ok && c.Op == metered.Put {
-		manifest := ids{}.manifest(t.paths, snapshot)
-		ctx = trace.ContextWithRemoteSpanContext(ctx, manifest)
+		parent := ids{}.rootSpan(t.paths, snapshot)
+		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
 	}
 	_, span := t.tracer.Start(ctx, string(c.Op), trace.WithTimestamp(c.Began), trace.WithSpanKind(trace.SpanKindClient),
 		trace.WithAttributes(
@@ -136,18 +136,18 @@ func (t *Tracer) Request(c metered.Call) {
 	span.End(trace.WithTimestamp(c.Began.Add(c.Took)))
 }
 
-// ids generates the ids of spans. Those of a checkpoint's first span come from its context.
+// ids generates random IDs, except for a snapshot's root span, whose IDs come from the context.
 type ids struct{}
 
 type snapshotKey struct{}
 
-// of returns a context in which the next span is the first one of a snapshot's trace.
-func of(ctx context.Context, p checkpoint.Paths, snapshot uint64) context.Context {
-	return context.WithValue(ctx, snapshotKey{}, ids{}.manifest(p, snapshot))
+// withRootSpan returns a context in which the next span is the root of a snapshot's trace.
+func withRootSpan(ctx context.Context, p checkpoint.Paths, snapshot uint64) context.Context {
+	return context.WithValue(ctx, snapshotKey{}, ids{}.rootSpan(p, snapshot))
 }
 
-// manifest returns the first span of a snapshot's trace. The numbers of a job's snapshots never repeat.
-func (ids) manifest(p checkpoint.Paths, snapshot uint64) trace.SpanContext {
+// rootSpan derives the IDs of a snapshot's root span. A job never reuses a snapshot number.
+func (ids) rootSpan(p checkpoint.Paths, snapshot uint64) trace.SpanContext {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(p.Prefix()), snapshot))
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID:    trace.TraceID(sum[:16]),
@@ -156,15 +156,15 @@ func (ids) manifest(p checkpoint.Paths, snapshot uint64) trace.SpanContext {
 	})
 }
 
-// NewIDs returns the ids of a trace and of its first span.
+// NewIDs implements sdk.IDGenerator.
 func (ids) NewIDs(ctx context.Context) (trace.TraceID, trace.SpanID) {
-	if manifest, ok := ctx.Value(snapshotKey{}).(trace.SpanContext); ok {
-		return manifest.TraceID(), manifest.SpanID()
+	if parent, ok := ctx.Value(snapshotKey{}).(trace.SpanContext); ok {
+		return parent.TraceID(), parent.SpanID()
 	}
 	return trace.TraceID(random(16)), trace.SpanID(random(8))
 }
 
-// NewSpanID returns the id of another span.
+// NewSpanID implements sdk.IDGenerator.
 func (ids) NewSpanID(context.Context, trace.TraceID) trace.SpanID { return trace.SpanID(random(8)) }
 
 func random(n int) []byte {

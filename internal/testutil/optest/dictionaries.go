@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// WithDictionaries returns a batch whose columns of text are dictionaries, if the operator takes them, or in half of
-// all cases the batch as it is.
+// WithDictionaries dictionary-encodes the string columns of b with probability 1/2, if f allows it.
 func WithDictionaries(r *rand.Rand, f operator.Features, b *batch.Batch) *batch.Batch {
 	if !f.Has(operator.ConsumesDictionaries) || b.N == 0 || r.IntN(2) == 0 {
 		return b
@@ -26,7 +25,7 @@ func WithDictionaries(r *rand.Rand, f operator.Features, b *batch.Batch) *batch.
 	return batch.Derive(b, batch.SchemaOf(b.Schema, cols), cols)
 }
 
-// asDictionary returns a column without nulls as a dictionary with each text once.
+// asDictionary dictionary-encodes a column without nulls.
 func asDictionary(c arrow.Array) arrow.Array {
 	known, rows, indexes := map[string]int32{}, []int32(nil), make([]int32, c.Len())
 	for i := range c.Len() {

@@ -1,12 +1,12 @@
-// The part of the URL after # says what the page shows, so that a link shows a colleague the same:
+// The URL fragment holds the view state, so that links can be shared:
 //
 //	#/JOB/VIEW?at=CHECKPOINT&operator=NAME
 //
-// More parameters belong to the views.
+// Views may add their own parameters.
 
 /** @typedef {{job: string, view: string, query: Object<string, string>}} Address */
 
-/** address returns what the URL says. @returns {Address} */
+/** address parses the URL. @returns {Address} */
 export function address() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   const [job = "", view = ""] = path.split("/").map(decodeURIComponent);

@@ -1,5 +1,5 @@
-// Views describe what they show with h(), and render() changes the document to match. Elements that
-// stay keep their focus, selection and scroll position, however often the numbers in them change.
+// A minimal virtual DOM: views build a tree with h(), and render() patches the document. Reused
+// elements keep their focus, selection and scroll position.
 
 /**
  * @typedef {{tag: string, props: Object<string, any>, children: Child[]}} Element_ what h() returns
@@ -15,7 +15,7 @@ const kept = Symbol("props of the element's last description");
 /**
  * h describes an element. Of its props, `key` identifies it among its siblings, `class` and attributes
  * are set as such, `style` is an object, `on...` are event handlers, and `widget` with `data` hands the
- * element to a widget. `onmount` is called with the element when it first stands in the document. An attribute
+ * element to a widget. `onmount` is called when the element is first attached. An attribute
  * that is null or false is left out.
  * @returns {Element_}
  */
@@ -48,7 +48,7 @@ export function render(parent, ...children) {
   }
 }
 
-/** fits reports whether an existing node can show a description. */
+/** fits reports whether a DOM node can be reused for a virtual node. */
 function fits(el, child) {
   if (!child.tag) return el.nodeType === Node.TEXT_NODE;
   return (
@@ -88,7 +88,7 @@ function update(el, child) {
   }
 }
 
-/** set changes a property, and leaves what a user has typed or opened unless the description changed. */
+/** set updates a property only if its virtual value changed, which preserves user input. */
 function set(el, name, value, was) {
   if (["key", "widget", "data", "fresh", "onmount"].includes(name)) return;
   if (name.startsWith("on")) {
@@ -105,7 +105,7 @@ function set(el, name, value, was) {
   }
 }
 
-/** release lets the widgets below a node go. */
+/** release unmounts all widgets in a subtree. */
 function release(el) {
   el.widget?.remove();
   for (const child of el.childNodes) release(child);

@@ -1,4 +1,4 @@
-// Keeps the replies that the page shows up to date. Nothing is requested while the tab is hidden.
+// Polls the API for the current view. Polling pauses while the tab is hidden.
 
 import { read, Refused } from "./server.js";
 
@@ -10,7 +10,7 @@ export class Feed {
   #changed;
   #entries = new Map(); // by path
 
-  /** failing is the time in milliseconds since which there has been no answer, and null if there is one. */
+  /** failing is the start of the current outage in milliseconds, or null. */
   failing = null;
 
   /** @param {() => void} changed is called after every reply and failure */
@@ -20,7 +20,7 @@ export class Feed {
   }
 
   /**
-   * want sets what is requested, by path, with the seconds between two requests; 0 means once. Replies to
+   * want sets the paths to poll and their intervals in seconds; 0 means once. Replies to
    * other paths are forgotten.
    */
   want(paths) {

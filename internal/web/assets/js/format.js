@@ -83,17 +83,17 @@ export function age(s) {
   return s === null || s === undefined ? none : duration(Math.floor(s));
 }
 
-/** roughly formats seconds with one unit, where there is little room: 4 min. */
+/** roughly formats seconds compactly, with one unit: 4 min. */
 export function roughly(s) {
   return s < 60 ? duration(Math.round(s)) : duration(s).split(" ").slice(0, 2).join(" ");
 }
 
-/** percent formats a share from 0 to 1. */
-export function percent(share) {
-  return share === null || share === undefined ? none : `${Math.round(100 * share)} %`;
+/** percent formats a fraction from 0 to 1. */
+export function percent(fraction) {
+  return fraction === null || fraction === undefined ? none : `${Math.round(100 * fraction)} %`;
 }
 
-/** seconds returns an RFC 3339 time, or seconds since the epoch, as the latter. */
+/** seconds converts an RFC 3339 time to Unix seconds. Numbers pass through. */
 function seconds(at) {
   return typeof at === "number" ? at : Date.parse(at) / 1000;
 }
@@ -111,7 +111,7 @@ export function instant(at, now = Date.now() / 1000) {
   return text.startsWith(today) ? text.slice(11, 19) : `${text.slice(0, 10)} ${text.slice(11, 19)}`;
 }
 
-/** day formats a time where there is little room: 03:12:40 today, and 2026-12-24 on other days. */
+/** day formats a time compactly: 03:12:40 today, and 2026-12-24 on other days. */
 export function day(at, now) {
   return instant(at, now).split(" ")[0];
 }

@@ -1,4 +1,4 @@
-// What surrounds every view: where one is, how the job is, and whether the process answers.
+// The page shell: navigation, job health and connection status.
 
 import { link } from "./address.js";
 import { h } from "./dom.js";
@@ -53,7 +53,7 @@ function draw(page) {
   ];
 }
 
-/** silence says that the process does not answer. */
+/** silence draws the banner for an unreachable server. */
 function silence(failing, shown) {
   return h(
     "div",
@@ -67,7 +67,7 @@ function silence(failing, shown) {
   );
 }
 
-/** gate asks for the token without which the process tells nothing. */
+/** gate prompts for the read token. */
 function gate({ jobs: _, feed }) {
   const submit = (event) => {
     event.preventDefault();
@@ -85,7 +85,7 @@ function gate({ jobs: _, feed }) {
       h(
         "p",
         null,
-        "It is that of ",
+        "Use the token from ",
         h("code", null, "--http-token-file"),
         " or ",
         h("code", null, "$SABOT_HTTP_TOKEN"),
@@ -140,7 +140,7 @@ function content(page) {
   ];
 }
 
-/** past says that everything is shown as of an earlier checkpoint. */
+/** past draws the banner for an earlier checkpoint. */
 function past({ address, job }) {
   const pin = job.checkpoints.find((p) => p.id === address.query.at);
   return h(

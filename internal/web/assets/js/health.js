@@ -1,4 +1,4 @@
-// Says in a sentence how a job is.
+// Summarizes a job's health in one sentence.
 
 import { age, duration, exact, instant, plural, roughly, since } from "./format.js";
 
@@ -53,7 +53,7 @@ export function verdict(job) {
 
 const behind = 10; // seconds of lag that are worth mentioning
 
-/** pace says how a running job copes with its input. */
+/** pace describes whether a running job keeps up with its input. */
 function pace(job) {
   const { status, summary } = job;
   if (status.ended) {
@@ -69,7 +69,7 @@ function pace(job) {
     : `It is ${duration(seconds)} behind its input${trend(job, "lag_seconds", seconds)}.`;
 }
 
-/** trend says where the lag is going: it compares the two halves of the last two minutes. */
+/** trend describes the change in lag, by comparing the last minute with the minute before. */
 function trend(job, field, now) {
   const known = job.history.filter((s) => s.at >= job.history.at(-1).at - 120 && s[field] !== null);
   const half = Math.floor(known.length / 2);
@@ -84,8 +84,8 @@ function trend(job, field, now) {
 }
 
 /**
- * lagOf returns the input that waits, as far as it is known: the rows of all sources, and the age of the
- * oldest one. While no worker reads, it is as of the last commit.
+ * lagOf returns the known backlog: the unread rows of all sources, and the age of the
+ * oldest row. If no worker is reading, the values are from the last commit.
  * @returns {{rows: number | null, seconds: number | null}}
  */
 export function lagOf(job) {

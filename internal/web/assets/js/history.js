@@ -2,7 +2,7 @@
 
 const made = new WeakMap(); // by history and name
 
-/** derived returns what make computes from a history, once for each history that the process has sent. */
+/** derived memoizes make for each history. */
 export function derived(history, name, make) {
   if (!made.has(history)) made.set(history, new Map());
   const of = made.get(history);
@@ -10,12 +10,12 @@ export function derived(history, name, make) {
   return of.get(name);
 }
 
-const restart = 5; // seconds without samples that a quick restart takes: longer ones are a gap in the line
-const fewest = 3; // seconds of a point; in less, the moments of two commits say more than the rows between them
+const restart = 5; // seconds; a longer pause between samples is drawn as a gap
+const fewest = 3; // minimum seconds per point; over shorter intervals, commit timing dominates the rate
 
 /**
- * samples returns a job's history for plots. The newest samples may be those of single commits, so short ones are
- * added up.
+ * samples returns a job's history for plots. Recent samples may cover a single commit, so short
+ * samples are merged.
  */
 export function samples(job) {
   return derived(job.history, "samples", () => {
@@ -41,7 +41,7 @@ export function recent(job, seconds) {
   });
 }
 
-/** sum returns a sample for the time of two adjacent ones. What is not a rate is as of the later one. */
+/** sum merges two adjacent samples. Gauges take the later value. */
 function sum(a, b) {
   const added = Object.fromEntries(
     ["seconds", "checkpoints", "rows_in", "rows_out", "rows_dead", "rows_late"].map((f) => [f, a[f] + b[f]]),
@@ -54,13 +54,13 @@ function sum(a, b) {
 }
 
 /** length returns the seconds from the start of a checkpoint to its commit. Lanes freeze while it aligns. */
-export function length(cut) {
-  return cut ? cut.align + cut.encode + cut.upload + cut.commit : 0;
+export function length(snapshot) {
+  return snapshot ? snapshot.align + snapshot.encode + snapshot.upload + snapshot.commit : 0;
 }
 
 /**
  * series returns the times of a history and a value of each sample. Where the job did not run, a null breaks
- * the line. Of a running job, the line ends with what is true now.
+ * the line. For a running job, the line ends at the current value.
  * @param {(sample: any) => number | null} valueOf
  * @param {number | null} present
  * @returns {[number[], (number | null)[]]}

@@ -1,4 +1,4 @@
-// Places the operators of a job, with dagre: from left to right if there is room, otherwise from top to bottom.
+// Lays out the operator graph with dagre: left to right if it fits, otherwise top to bottom.
 
 import * as dagre from "../vendor/dagre.esm.js";
 
@@ -50,8 +50,8 @@ function arrange(stages, direction) {
   for (const node of stages.flatMap((s) => s.nodes)) {
     for (const input of node.inputs.filter((i) => stageOf.has(i))) {
       const between = stageOf.get(input) !== node.stage;
-      const room = down ? { width: queue.width, height: queue.height + frame.top } : queue;
-      graph.setEdge(input, node.name, between ? { ...room, labelpos: "c" } : {});
+      const labelSize = down ? { width: queue.width, height: queue.height + frame.top } : queue;
+      graph.setEdge(input, node.name, between ? { ...labelSize, labelpos: "c" } : {});
     }
   }
   dagre.layout(graph);

@@ -1,5 +1,5 @@
-// A table that sorts, filters and scrolls through thousands of rows: only those in sight are in the document.
-// What is sorted and searched for stands in the URL.
+// A virtualized table with sorting and filtering: only the visible rows are in the document.
+// The sort order and the search term are stored in the URL.
 
 import { change } from "./address.js";
 import { h } from "./dom.js";
@@ -7,7 +7,7 @@ import { exact } from "./format.js";
 
 const rowHeight = 28; // pixels, as in the style sheet
 const inSight = 18;
-const scrolled = new Map(); // by table: the first row in sight
+const scrolled = new Map(); // first visible row of each table
 
 /**
  * @typedef {{
@@ -16,7 +16,7 @@ const scrolled = new Map(); // by table: the first row in sight
  */
 
 /**
- * longTable draws rows. With more than a few, a field searches the texts of all columns.
+ * longTable draws rows. Longer tables get a field that searches all columns.
  * @param {{name: string, rows: any[], columns: TableColumn[], query: Object<string, string>, redraw: () => void}} _
  */
 export function longTable({ name, rows, columns, query, redraw }) {
@@ -110,7 +110,7 @@ export function longTable({ name, rows, columns, query, redraw }) {
 
 const valueOf = (column, row) => (column.sort ?? column.text)(row);
 
-/** next returns the order after a click: numbers begin with the largest, texts with the first. */
+/** next returns the sort order after a click. Numbers start descending, and strings ascending. */
 function next(column, by, down) {
   return (column === by ? !down : column.number) ? `-${column.name}` : column.name;
 }

@@ -1,4 +1,4 @@
-// Shows what the URL asks for, and keeps it up to date.
+// Entry point: renders the view that the URL selects, and keeps it up to date.
 
 import { address, change, link } from "./address.js";
 import { render } from "./dom.js";
@@ -10,7 +10,7 @@ import { withoutKeys } from "./stages.js";
 import { views } from "./views.js";
 
 const often = 1,
-  seldom = 5; // seconds between two requests for a job that runs, or does not; those read the bucket
+  seldom = 5; // polling intervals in seconds; longer for stopped jobs, which are read from the bucket
 const rates = new Rates();
 const feed = new Feed(draw);
 let version = ""; // of the process that sent this page
@@ -59,15 +59,15 @@ function show() {
     feed,
     failing: feed.failing,
     outdated: jobs.data && jobs.data.version !== version,
-    width: roomInPanel(),
+    width: panelWidth(),
     redraw: draw,
   };
   document.title = frame.title(page);
   render(root, frame.draw(page));
 }
 
-/** roomInPanel returns the width inside a panel as wide as the window, with the distances of the style sheets. */
-function roomInPanel() {
+/** panelWidth returns the content width of a full-width panel. The margins match the style sheets. */
+function panelWidth() {
   return Math.min(1760, root.clientWidth) - (root.clientWidth <= 640 ? 50 : 74);
 }
 
@@ -76,5 +76,5 @@ addEventListener("resize", draw);
 addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !document.querySelector("dialog[open]")) change({ operator: "", compare: "" });
 });
-setInterval(() => feed.failing && draw(), 1000); // how long there has been no answer
+setInterval(() => feed.failing && draw(), 1000); // updates the outage duration
 draw();

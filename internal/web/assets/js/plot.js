@@ -66,7 +66,7 @@ function columns(data) {
   return [data.times, ...sums.reverse()];
 }
 
-/** Distances between the lines of the value axis, so that their texts are round. */
+/** Tick intervals that give the value axis round labels. */
 const decimal = [-3, -2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12].flatMap((e) =>
   [1, 2, 5].map((n) => n * 10 ** e),
 );

@@ -1,5 +1,5 @@
 // Rows per second. A reply has totals as of the last commit, so a rate is the difference between two replies
-// divided by the time between their commits. Before there are enough replies, the history serves.
+// divided by the time between their commits. Until there are enough replies, the history is used.
 
 import { recent } from "./history.js";
 
@@ -52,7 +52,7 @@ export class Rates {
   }
 }
 
-/** pauses reports whether no rows pass at present: without workers, or if the last commit is longer ago than usual. */
+/** pauses reports whether the job is idle: it has no workers, or its next commit is overdue. */
 function pauses(job, sample) {
   if (job.status.workers.length === 0) return true;
   const usual = sample ? sample.seconds / Math.max(1, sample.checkpoints) : span;

@@ -1,6 +1,6 @@
 // Requests to the process that serves the page.
 
-/** Refused is an error that the process has answered with. */
+/** Refused is an error response from the server. */
 export class Refused extends Error {
   constructor(status, message) {
     super(message);
@@ -8,7 +8,7 @@ export class Refused extends Error {
   }
 }
 
-const patience = 8000; // milliseconds until a request without an answer has failed
+const requestTimeout = 8000; // milliseconds
 const slot = "sabot-token";
 
 /** keepToken keeps the token for reading until this tab is closed. */
@@ -38,7 +38,7 @@ export async function read(path) {
     await fetch(path, {
       headers: token ? { Authorization: `Bearer ${token}` } : {},
       cache: "no-store",
-      signal: AbortSignal.timeout(patience),
+      signal: AbortSignal.timeout(requestTimeout),
     }),
   );
 }

@@ -10,8 +10,8 @@
  */
 
 /**
- * withoutKeys leaves out the operators that only send rows to the lane of their key, and connects their
- * neighbours: the next stage says by which key it is divided.
+ * withoutKeys removes key-by operators and connects their
+ * neighbours. The next stage's header shows the key.
  */
 export function withoutKeys(graph) {
   const senders = new Map(graph.filter((n) => n.kind === "key-by").map((n) => [n.name, n.inputs]));

@@ -66,7 +66,7 @@ const actions = [
       const others = job.status.workers.filter((w) => w.id !== worker && !w.leaving).length;
       const name = job.status.workers.find((w) => w.id === worker)?.name ?? worker;
       return others
-        ? `${name} takes a last checkpoint, and ${others === 1 ? "the other worker takes" : `the ${others} other workers take`} over its share.`
+        ? `${name} takes a last checkpoint, and ${others === 1 ? "the other worker takes" : `the ${others} other workers take`} over its assignment.`
         : `${name} is the only worker. It takes a last checkpoint, and then the job waits until another worker comes.`;
     },
   },
@@ -186,7 +186,7 @@ function confirmation({ job, redraw, feed }) {
       h(
         "label",
         null,
-        "Control token, that of --token-file or $SABOT_TOKEN",
+        "Control token, from --token-file or $SABOT_TOKEN",
         h("input", { name: "token", type: "password", required: true, autofocus: true, autocomplete: "off" }),
       ),
       error && h("p", { class: "bad", role: "alert" }, `■ ${error}`),

@@ -1,4 +1,4 @@
-// What checkpoints cost during the last hour, and those that the bucket keeps, which can be opened.
+// Checkpoint durations and sizes over the last hour, and the list of retained checkpoints.
 
 import { link } from "../address.js";
 import { h } from "../dom.js";
@@ -25,7 +25,7 @@ export function draw(page) {
   ];
 }
 
-/** Phases in the order in which a checkpoint goes through them. Lanes stand still during a part of align. */
+/** The phases of a checkpoint, in order. Lanes pause during part of align. */
 const phases = [
   {
     name: "align",
@@ -36,14 +36,14 @@ const phases = [
   { name: "freeze", color: "--phase-1", of: (c) => c.freeze, help: "the longest pause of a lane" },
   { name: "encode", color: "--phase-2", of: (c) => c.encode, help: "changed state and results become files" },
   { name: "upload", color: "--phase-3", of: (c) => c.upload, help: "the files are written to the bucket" },
-  { name: "commit", color: "--phase-4", of: (c) => c.commit, help: "the coordinator writes the new root" },
+  { name: "commit", color: "--phase-4", of: (c) => c.commit, help: "the coordinator writes the new manifest" },
 ];
 
 let pointed = null; // index of the sample under the pointer
 
 function timeline({ job, redraw }) {
-  const cuts = derived(job.history, "cuts", () => samples(job).filter((s) => s.slowest));
-  if (cuts.length < 2) {
+  const timed = derived(job.history, "timed", () => samples(job).filter((s) => s.slowest));
+  if (timed.length < 2) {
     return h(
       "section",
       { key: "timeline", class: "panel" },
@@ -51,19 +51,19 @@ function timeline({ job, redraw }) {
       h("p", { class: "quiet" }, "There are no measurements of the last hour."),
     );
   }
-  const times = derived(job.history, "cut times", () => cuts.map((s) => s.at));
-  const parts = derived(job.history, "cut phases", () =>
-    phases.map((p) => cuts.map((s) => Math.max(0, p.of(s.slowest)))),
+  const times = derived(job.history, "snapshot times", () => timed.map((s) => s.at));
+  const parts = derived(job.history, "snapshot phases", () =>
+    phases.map((p) => timed.map((s) => Math.max(0, p.of(s.slowest)))),
   );
-  const written = derived(job.history, "cut bytes", () => [cuts.map((s) => s.slowest.bytes)]);
-  const sample = cuts[pointed] ?? cuts.at(-1),
-    cut = sample.slowest;
+  const written = derived(job.history, "snapshot bytes", () => [timed.map((s) => s.slowest.bytes)]);
+  const sample = timed[pointed] ?? timed.at(-1),
+    snapshot = sample.slowest;
   const onhover = (i) => {
     if (i === pointed) return;
     pointed = i;
     redraw();
   };
-  const from = times.at(-1) - Math.min(3600, Math.max(60, times.at(-1) - times[0] + cuts[0].seconds));
+  const from = times.at(-1) - Math.min(3600, Math.max(60, times.at(-1) - times[0] + timed[0].seconds));
   const range = { from, to: times.at(-1), onhover };
   const marks = job.checkpoints.map((p) => ({ at: Date.parse(p.created_at) / 1000 }));
   return h(
@@ -73,7 +73,7 @@ function timeline({ job, redraw }) {
     h(
       "p",
       { class: "quiet" },
-      "The slowest checkpoint of each interval, at its slowest worker. ▼ marks those that are kept.",
+      "The slowest checkpoint of each interval, at its slowest worker. ▼ marks retained checkpoints.",
     ),
     h(
       "dl",
@@ -81,18 +81,18 @@ function timeline({ job, redraw }) {
       h(
         "div",
         null,
-        h("dt", null, `${clock(sample.at)}, checkpoint ${exact(cut.checkpoint)}`),
-        h("dd", null, h("b", null, milliseconds(length(cut))), cut.worker && ` at ${cut.worker}`),
+        h("dt", null, `${clock(sample.at)}, checkpoint ${exact(snapshot.checkpoint)}`),
+        h("dd", null, h("b", null, milliseconds(length(snapshot))), snapshot.worker && ` at ${snapshot.worker}`),
       ),
       phases.map((p) =>
         h(
           "div",
           { title: p.help },
           h("dt", { class: "legend", style: { "--of": `var(${p.color})` } }, p.name),
-          h("dd", null, milliseconds(Math.max(0, p.of(cut)))),
+          h("dd", null, milliseconds(Math.max(0, p.of(snapshot)))),
         ),
       ),
-      h("div", null, h("dt", null, "written"), h("dd", null, bytes(cut.bytes))),
+      h("div", null, h("dt", null, "written"), h("dd", null, bytes(snapshot.bytes))),
     ),
     h("div", {
       widget: plot,

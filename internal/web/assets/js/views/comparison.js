@@ -1,4 +1,4 @@
-// A moment of the past beside the present.
+// Compares an earlier checkpoint with the latest checkpoint.
 
 import { change } from "../address.js";
 import { h } from "../dom.js";

@@ -76,7 +76,7 @@ export function graph({ job, rates, width }, selected) {
 
 const placed = (p) => ({ left: `${p.x}px`, top: `${p.y}px`, width: `${p.width}px`, height: `${p.height}px` });
 
-/** head says what a stage is, and how it spends its time. */
+/** head draws a stage's title and load. */
 function head(stage, { x, y, width }, now) {
   const key = stage.key.length ? `by ${stage.key.join(", ")}` : "";
   return h(
@@ -105,7 +105,7 @@ function head(stage, { x, y, width }, now) {
 /** load shows how a stage spends its time. */
 function load({ busy, blocked }) {
   if (busy === null || busy === undefined) return null;
-  const waits = blocked >= 0.05; // less is not worth a look
+  const waits = blocked >= 0.05; // ignore negligible backpressure
   const wait = waits ? Math.min(blocked, 1 - Math.min(busy, 1)) : 0;
   const text = `busy ${percent(busy)}${waits ? `, blocked ${percent(blocked)}` : ""}`;
   return h(

@@ -5,7 +5,7 @@ import { h } from "../dom.js";
 import { age, bytes, count, exact, since } from "../format.js";
 import { states } from "../health.js";
 
-/** jobs lists them, those that need attention first. */
+/** jobs draws the job list, with unhealthy jobs first. */
 export function jobs({ jobs: reply, error }) {
   if (error)
     return h(

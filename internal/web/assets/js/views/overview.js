@@ -28,7 +28,7 @@ export function draw(page) {
   ];
 }
 
-const longAgo = 30 * 86400; // seconds; data this old are a replay of the past, whose distance to now says nothing
+const longAgo = 30 * 86400; // seconds; older data is a replay, so its delay is meaningless
 
 /**
  * tiles returns the five numbers: `value` and `more` say what they are now, `of` reads them from a sample, and
@@ -183,7 +183,7 @@ function tile({ job, redraw }, { name, value, more, of, present, format, about =
   );
 }
 
-/** totals lists what does not change much. */
+/** totals lists slowly changing statistics. */
 function totals(job) {
   const { status, summary } = job;
   const fact = (name, value) => value !== null && h("div", null, h("dt", null, name), h("dd", null, value));

@@ -24,7 +24,7 @@ export function workers(job) {
       "h2",
       null,
       list.length === 1 ? "1 worker" : `${list.length} workers`,
-      job.status.moving && h("span", { class: "muted" }, " – shares are moving between them"),
+      job.status.moving && h("span", { class: "muted" }, " – rebalancing"),
     ),
     h(
       "div",
@@ -73,15 +73,15 @@ export function workers(job) {
   );
 }
 
-/** busy returns the share of time in which the busiest lane worked. Lanes count waiting for --rate as work. */
+/** busy returns the utilization of the busiest lane, excluding time throttled by --rate. */
 function busy(w) {
   return w.lanes?.length ? Math.max(...w.lanes.map((l) => l.busy - l.throttled)) : w.busy;
 }
 
-/** doing says what a worker does, and how bad that is. */
+/** doing returns a worker's activity and its severity. */
 function doing(w) {
   if (w.heard_of_seconds > silentAfter) return { tone: "bad", text: `■ silent for ${age(w.heard_of_seconds)}` };
-  if (!w.has_group) return { tone: "muted", text: "waits for a share" };
+  if (!w.has_group) return { tone: "muted", text: "unassigned" };
   if (w.trouble) return { tone: "bad", text: `■ bucket fails for ${age(w.trouble_seconds)}` };
   if (w.leaving) return { tone: "warn", text: "▲ draining" };
   if (w.cut && w.cut_seconds >= 10)
