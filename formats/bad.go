@@ -11,14 +11,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// keepRaw is the size of the part of a bad message that is kept.
-const keepRaw = 64 << 10
+// maxRawBytes is the maximum number of bytes of a bad message that a dead letter keeps.
+const maxRawBytes = 64 << 10
 
-// Bad is the error for a message that cannot be decoded, or a row that cannot be encoded, however
-// often it is tried.
+// Bad is a permanent error for one message that cannot be decoded, or one row that cannot be
+// encoded. Retrying does not help.
 type Bad struct {
 	Reason string
-	Column string // the column with the bad value; empty: the whole message is bad
+	Column string // the column with the bad value; empty if the whole message is bad
 	Remedy string // a setting that may help; may be empty
 }
 
@@ -33,10 +33,11 @@ func AsBad(err error) *Bad {
 	return b
 }
 
-// Record returns the record for the dead letters. Position is for people: "partition 3, offset 17".
+// Record returns the dead letter for a message, which it copies. The position is human-readable, as
+// in "partition 3, offset 17".
 func (b *Bad) Record(message []byte, position string) connectors.BadRecord {
 	return connectors.BadRecord{
-		Raw:      slices.Clone(message[:min(len(message), keepRaw)]),
+		Raw:      slices.Clone(message[:min(len(message), maxRawBytes)]),
 		Position: position,
 		Reason:   b.Reason,
 		Column:   b.Column,
@@ -44,13 +45,13 @@ func (b *Bad) Record(message []byte, position string) connectors.BadRecord {
 	}
 }
 
-// Refusal returns the refusal of the row, by its index, that could not be encoded.
+// Refusal returns the error as a sink's refusal of the row with the given index.
 func (b *Bad) Refusal(row int) connectors.Refusal {
 	return connectors.Refusal{Row: row, Reason: b.Reason, Column: b.Column, Remedy: b.Remedy}
 }
 
-// Unencodable returns the error of an Encoder for a value that the schema of a format cannot hold.
-// It wraps a *Bad and is of kind Invalid.
+// Unencodable returns the error for a value that does not fit the output schema. The error wraps a
+// *Bad and is of kind Invalid.
 func Unencodable(format, column string, cause error) error {
 	return base.WithKind(base.Invalid, &Bad{
 		Reason: fmt.Sprintf("encode column %q as %s: %v", column, format, cause),
@@ -59,7 +60,7 @@ func Unencodable(format, column string, cause error) error {
 	})
 }
 
-var errNotText = &Bad{Reason: "it is not valid UTF-8"}
+var errInvalidUTF8 = &Bad{Reason: "it is not valid UTF-8"}
 
 // BadValue is the error for a value that does not fit its column.
 func BadValue(column, format string, args ...any) *Bad {

@@ -11,15 +11,16 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// CSV is the format of messages that are one CSV record each (RFC 4180), without a header. Its
-// fields are the declared columns in their order. An empty field is a null and "" is an empty text,
-// or a null in columns of other types.
+// CSV is the format with one RFC 4180 record per message, and no header. Fields map to the declared
+// columns by position. An empty field is null. A quoted empty field is an empty value in string and
+// binary columns, and null in other columns.
 type CSV struct {
-	Comma rune     // separates fields; 0: ','
-	Null  []string // fields that stand for null, in addition to the empty one
+	Comma rune     // the field separator; defaults to ','
+	Null  []string // additional spellings of null
 }
 
 // Validate implements Format.
@@ -43,7 +44,7 @@ func (f CSV) Separator() byte {
 // Describe implements Format.
 func (f CSV) Describe(_ context.Context, t Topic) (*arrow.Schema, error) { return t.declared("CSV") }
 
-// NewDecoder implements Format. Columns that are not among those of the topic are null.
+// NewDecoder implements Format. Columns that the topic does not declare are null.
 func (f CSV) NewDecoder(_ context.Context, t Topic, columns []Column) (Decoder, error) {
 	if t.Columns == nil {
 		return nil, base.WithKind(base.Invalid, errors.New("decode CSV: the order of the columns is not known"))
@@ -59,8 +60,8 @@ func (f CSV) NewDecoder(_ context.Context, t Topic, columns []Column) (Decoder, 
 type csvDecoder struct {
 	format  CSV
 	columns []Column
-	fieldOf []int // by column: its field, or -1
-	width   int   // number of fields of a record
+	fieldOf []int // the field index of each column, or -1
+	width   int   // fields per record
 	fields  []text.CSVField
 }
 
@@ -70,7 +71,7 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 		return appendNulls(to, d.columns)
 	}
 	if !text.ValidUTF8(message) {
-		return errNotText
+		return errInvalidUTF8
 	}
 	fields, err := text.SplitCSV(message, d.format.Separator(), d.fields[:0])
 	if err != nil {
@@ -94,10 +95,10 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 	return nil
 }
 
-// isNull reports whether a field stands for null. Quotes matter only for text: in records that
-// quote every field, "" in a numeric column is a missing number.
+// isNull reports whether a field is null. Quotes matter only for strings, because producers that
+// quote every field write a missing number as "".
 func (f CSV) isNull(v text.CSVField, t arrow.DataType) bool {
-	if v.Quoted && (t.ID() == arrow.STRING || t.ID() == arrow.BINARY) {
+	if v.Quoted && types.IsString(t) {
 		return false
 	}
 	return len(v.Text) == 0 || slices.Contains(f.Null, text.UnsafeString(v.Text))
@@ -112,9 +113,9 @@ type csvEncoder struct{ comma byte }
 
 // Encode implements Encoder.
 func (e csvEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
-	texts := make([]text.Formatter, rows.NumCols())
+	formatters := make([]text.Formatter, rows.NumCols())
 	for k, c := range rows.Columns() {
-		texts[k] = text.PlainFormatter(c)
+		formatters[k] = text.PlainFormatter(c)
 	}
 	for i := range int(rows.NumRows()) {
 		for k, c := range rows.Columns() {
@@ -126,7 +127,7 @@ func (e csvEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBat
 			}
 			from := len(to.Data)
 			var err error
-			if to.Data, err = texts[k](to.Data, i); err != nil {
+			if to.Data, err = formatters[k](to.Data, i); err != nil {
 				return err
 			}
 			to.Data = quoteField(to.Data, from, e.comma)
@@ -136,13 +137,13 @@ func (e csvEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBat
 	return nil
 }
 
-// AppendField appends a text as a CSV field.
+// AppendField appends a string as a CSV field, quoted if necessary.
 func (f CSV) AppendField(dst []byte, text string) []byte {
 	return quoteField(append(dst, text...), len(dst), f.Separator())
 }
 
-// quoteField puts the field that begins at a position of b into quotes if it needs them. An empty
-// text does, because an empty field is a null.
+// quoteField quotes b[from:] in place if necessary. An empty string needs quotes to distinguish it
+// from null.
 func quoteField(b []byte, from int, comma byte) []byte {
 	quotes, special := 0, len(b) == from
 	for _, c := range b[from:] {
@@ -157,7 +158,7 @@ func quoteField(b []byte, from int, comma byte) []byte {
 	end := len(b)
 	b = append(b, make([]byte, quotes+2)...)
 	b[len(b)-1] = '"'
-	for to := len(b) - 2; end > from; to-- { // from the end, so that nothing is overwritten
+	for to := len(b) - 2; end > from; to-- { // copy backward, because the ranges overlap
 		end--
 		if b[to] = b[end]; b[end] == '"' {
 			to--

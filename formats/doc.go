@@ -1,5 +1,5 @@
 // Package formats decodes messages into columns and encodes rows as messages, for every connector
-// whose records are bytes: Kafka, Kinesis, HTTP and files of text.
+// whose records are bytes: Kafka, Kinesis, HTTP and text files.
 //
 // A [Format] is a plain value with the options that a user sets. A connector asks it for the
 // columns of a topic, for a [Decoder] at the start of a split, and for an [Encoder] of a sink:
@@ -12,8 +12,9 @@
 //		build.Truncate(rows) // some columns of the row may have been appended
 //		chunk.Bad = append(chunk.Bad, bad.Record(message, "partition 3, offset 17"))
 //	} else if err != nil {
-//		return err // the message may be good: a schema registry cannot be reached, for example
+//		return err // transient, such as a schema registry outage
 //	}
 //
-// This package has the formats that need no schema: [JSON] and [Raw].
+// This package has the formats that need no schema: [JSON], [CSV] and [Raw]. They decode directly
+// into columns, and parse values with package types.
 package formats

@@ -8,17 +8,17 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// Format is a format of messages, with its options. Its methods may be called from any goroutine.
+// Format is a message format with its options. Implementations must be safe for concurrent use.
 type Format interface {
-	// Validate reports everything that is wrong with the options. It does no I/O.
+	// Validate reports all invalid options. It does no I/O.
 	Validate() error
-	// Describe returns the columns of a topic's messages. These are Topic.Columns, if the user has
-	// declared any, and otherwise those of the messages' schema. The errors have a Kind.
+	// Describe returns the columns of a topic: Topic.Columns if the user declared them, and
+	// otherwise the columns derived from the message schema. Its errors have a Kind.
 	Describe(context.Context, Topic) (*arrow.Schema, error)
-	// NewDecoder returns a decoder of messages into some of the columns that Describe returned.
+	// NewDecoder returns a decoder for a subset of the columns that Describe returned.
 	NewDecoder(context.Context, Topic, []Column) (Decoder, error)
-	// NewEncoder returns an encoder of rows with the given schema. It returns an error of kind
-	// Invalid if the format cannot hold such rows, so sinks call it before a job starts.
+	// NewEncoder returns an encoder for rows with the given schema, or an error of kind Invalid if
+	// the format cannot represent them. Sinks call it before the job starts, to fail early.
 	NewEncoder(context.Context, Topic, *arrow.Schema) (Encoder, error)
 }
 
@@ -27,8 +27,8 @@ type Topic struct {
 	Name    string        // names the subject in a schema registry
 	Key     bool          // the messages are the keys of the topic's records, not their values
 	Columns *arrow.Schema // columns that the user has declared; nil if there are none
-	// Known lists all columns of the source, also those that the job does not use. Decoders count
-	// the fields that are not among them, see UnknownFields. Nil: they do not.
+	// Known lists all columns of the source, including unused columns. If it is not nil, decoders
+	// count all other fields; see UnknownFields.
 	Known []string
 }
 
@@ -38,8 +38,8 @@ type Column struct {
 	At int // its position in the builder
 }
 
-// Columns returns all columns of a schema at their positions. A connector removes those that it
-// fills itself, such as the offset of a record.
+// Columns returns the columns of a schema with their positions. A connector removes the columns
+// that it fills itself, such as a record's offset.
 func Columns(schema *arrow.Schema) []Column {
 	columns := make([]Column, schema.NumFields())
 	for i, f := range schema.Fields() {
@@ -48,21 +48,20 @@ func Columns(schema *arrow.Schema) []Column {
 	return columns
 }
 
-// Decoder decodes messages. It is used by one goroutine.
+// Decoder decodes messages. It is not safe for concurrent use.
 type Decoder interface {
-	// Decode appends one value to each of the decoder's columns. For a nil message, which brokers
-	// call a tombstone, these are nulls. The message is not retained.
+	// Decode appends one value to each of the decoder's columns, or nulls for a nil message (a
+	// tombstone). It does not retain the message.
 	//
-	// After an error, some of the columns may have a value more than others, and the caller must
-	// truncate the builder. If AsBad finds no *Bad in the error, the message may be good, and must
-	// be decoded again later.
+	// An error may leave a partial row, which the caller must truncate. Unless AsBad finds a *Bad
+	// in the error, the failure is transient and the caller must retry the message.
 	Decode(ctx context.Context, to *batch.Builder, message []byte) error
 }
 
-// UnknownFields is implemented by decoders of messages that have names or a schema.
+// UnknownFields is implemented by decoders whose messages have named fields.
 type UnknownFields interface {
-	// UnknownFields returns, by field, the number of messages since the last call that had a field
-	// missing from Topic.Known; nil if there were none.
+	// UnknownFields returns the number of messages since the last call that contained each field
+	// missing from Topic.Known, or nil if there were none.
 	UnknownFields() map[string]int64
 }
 
@@ -75,19 +74,18 @@ func TakeUnknown(d Decoder) map[string]int64 {
 	return nil
 }
 
-// Encoder encodes rows. It is used by one goroutine.
+// Encoder encodes rows. It is not safe for concurrent use.
 type Encoder interface {
-	// Encode appends one message for each row. Equal rows give equal messages. The rows are not
-	// retained. If the format cannot hold a value, AsBad finds a *Bad in the error, and the
-	// messages of all earlier rows have been appended.
+	// Encode appends one message per row, deterministically, and does not retain the rows. If a
+	// value cannot be encoded, the error wraps a *Bad, and the messages for all earlier rows have
+	// been appended.
 	Encode(ctx context.Context, to *Messages, rows arrow.RecordBatch) error
 }
 
-// Messages holds encoded messages one after another, so that a batch of them needs no memory of its
-// own for each.
+// Messages stores encoded messages in one buffer, to avoid an allocation per message.
 type Messages struct {
 	Data []byte
-	ends []int  // of each message in Data
+	ends []int  // end offsets in Data
 	null []bool // nil if no message is null
 }
 
@@ -109,7 +107,7 @@ func (m *Messages) At(i int) []byte {
 	return m.Data[from:m.ends[i]:m.ends[i]]
 }
 
-// End ends a message that has been appended to Data.
+// End completes the message that the caller has appended to Data.
 func (m *Messages) End() {
 	m.ends = append(m.ends, len(m.Data))
 	if m.null != nil {

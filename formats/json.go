@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// JSON is the format of messages that are JSON objects, whose members are columns. A text column
-// takes every value: numbers, lists and objects as their JSON. Times are text, in RFC 3339 or
-// without a zone, and binary values are base64. The header of producers that use a schema registry
-// is skipped.
+// JSON is the format with one JSON object per message, whose members map to columns by name. A
+// string column accepts any value, and receives numbers, arrays and objects as JSON. Timestamps are
+// RFC 3339 strings with an optional zone, and binary values are base64. A schema registry header is
+// skipped.
 type JSON struct{}
 
 // Validate implements Format.

@@ -9,51 +9,51 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// jsonDecoder appends the members of objects to columns as it finds them. Producers write the same
-// members in the same order, mostly, so the decoder remembers which member followed which, and
-// first compares the name there with the one that it expects.
+// jsonDecoder decodes objects directly into columns, in one pass. Producers usually write members
+// in a fixed order, so the decoder speculates that each member has the same successor as last time,
+// and needs a hash lookup only on a miss.
 type jsonDecoder struct {
 	columns  []Column
 	declared *arrow.Schema   // all columns that the user has declared; may be nil
-	members  []member        // members seen so far; the first one stands for the beginning of the object
+	members  []member        // members seen so far; index 0 is a sentinel for the start of the object
 	index    map[string]int  // members by name
-	message  uint64          // number of the present message
-	filled   []uint64        // by column: number of the last message that had it
-	known    map[string]bool // columns of the source; nil: unknown fields are not counted
-	text     []byte          // a string without its escapes
+	message  uint64          // sequence number of the current message
+	filled   []uint64        // for each column, the last message that filled it
+	known    map[string]bool // the source's columns; nil disables counting unknown fields
+	scratch  []byte          // scratch space for unescaped strings
 }
 
-// member is a member of the objects.
+// member is the cached decoding plan for one member name.
 type member struct {
-	name   string // as the first message had it, with quotes and colon: "id":
-	column int    // in jsonDecoder.columns; -1 if it is not needed
-	at     int    // the column's position in the builder
-	kind   jsonKind
-	next   int    // the member that followed at last, or 0
-	stray  string // the name, if it is missing from the source's columns
-	count  int64  // messages with a stray since the last call of UnknownFields
+	name    string // as first seen, with quotes and colon: "id":
+	column  int    // in jsonDecoder.columns; -1 if it is not needed
+	at      int    // the column's position in the builder
+	kind    jsonKind
+	next    int    // the predicted successor, or 0
+	unknown string // the name, if it is missing from the source's columns
+	count   int64  // occurrences of an unknown member since the last call to UnknownFields
 }
 
-// jsonKind selects how a value is decoded.
+// jsonKind selects a fast path for decoding a value.
 type jsonKind uint8
 
 const (
-	anyValue  jsonKind = iota
-	integer64          // int64
-	plainText          // string
+	anyValue    jsonKind = iota
+	int64Value           // int64
+	stringValue          // string
 )
 
-// maxMembers is how many members are remembered besides the columns. If there are more, the names
-// are data.
+// maxMembers bounds the cache of members without a column, for producers that use data as names.
 const maxMembers = 4096
 
-// maxName is the length in bytes to which the names of unknown members are cut, to bound their memory.
+// maxName is the length in bytes to which unknown names are truncated.
 const maxName = 256
 
-// schemaHeader is the size of the header that producers with a schema registry put before the
-// object: a byte 0 and the id of a schema, which is not needed. No JSON begins with 0.
+// schemaHeader is the size of a schema registry header: a zero byte and a schema ID. Valid JSON
+// never starts with a zero byte.
 const schemaHeader = 5
 
 func newJSONDecoder(t Topic, columns []Column) *jsonDecoder {
@@ -68,9 +68,9 @@ func newJSONDecoder(t Topic, columns []Column) *jsonDecoder {
 		f := member{column: i, at: c.At}
 		switch c.Type.ID() {
 		case arrow.INT64:
-			f.kind = integer64
+			f.kind = int64Value
 		case arrow.STRING:
-			f.kind = plainText
+			f.kind = stringValue
 		}
 		d.index[c.Name] = len(d.members)
 		d.members = append(d.members, f)
@@ -92,7 +92,7 @@ func (d *jsonDecoder) UnknownFields() map[string]int64 {
 			if unknown == nil {
 				unknown = map[string]int64{}
 			}
-			unknown[f.stray] = f.count
+			unknown[f.unknown] = f.count
 			f.count = 0
 		}
 	}
@@ -108,7 +108,7 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 		m = m[schemaHeader:]
 	}
 	if !text.ValidUTF8(m) {
-		return errNotText
+		return errInvalidUTF8
 	}
 	d.message++
 	found, err := d.object(to, m)
@@ -118,6 +118,7 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 	if err != nil {
 		return err
 	}
+	// Missing members are null.
 	for i := 0; found < len(d.columns); i++ {
 		if d.filled[i] == d.message {
 			continue
@@ -138,9 +139,10 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 	}
 	at = text.SkipSpace(m, at+1)
 	if at < len(m) && m[at] == '}' {
-		return 0, ended(m, at+1)
+		return 0, expectEnd(m, at+1)
 	}
 	for before := 0; ; {
+		// Try the predicted member first, and update the prediction.
 		k := d.members[before].next
 		if f := &d.members[k]; k > 0 && text.HasWord(m, at, f.name) {
 			at += len(f.name)
@@ -150,10 +152,10 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 		f := &d.members[k]
 		d.members[before].next, before = k, k
 		at = text.SkipSpace(m, at)
-		if f.stray != "" {
+		if f.unknown != "" {
 			f.count++
 		}
-		if f.column < 0 || d.filled[f.column] == d.message { // of two members with one name, the first counts
+		if f.column < 0 || d.filled[f.column] == d.message { // the first duplicate wins
 			at = text.SkipValue(m, at, 1)
 		} else {
 			d.filled[f.column] = d.message
@@ -162,7 +164,7 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 		}
 		if err != nil {
 			if end := text.SkipValue(m, text.SkipSpace(m, 0), 0); end < 0 {
-				return 0, invalidJSON(m, end) // which explains the wrong value, too
+				return 0, invalidJSON(m, end) // the syntax error is the more likely cause
 			}
 			return 0, err
 		}
@@ -174,7 +176,7 @@ func (d *jsonDecoder) object(to *batch.Builder, m []byte) (found int, err error)
 		case at < len(m) && m[at] == ',':
 			at = text.SkipSpace(m, at+1)
 		case at < len(m) && m[at] == '}':
-			return found, ended(m, at+1)
+			return found, expectEnd(m, at+1)
 		default:
 			return 0, invalidJSON(m, ^at)
 		}
@@ -196,10 +198,11 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 	}
 	name := quoted[1 : len(quoted)-1]
 	if escaped {
-		d.text = text.Unescape(d.text[:0], name)
-		name = d.text
+		d.scratch = text.Unescape(d.scratch[:0], name)
+		name = d.scratch
 	}
 	k, ok := d.index[string(name)]
+	// Truncate long unknown names, so that input cannot exhaust memory through the cache.
 	if !ok && len(name) > maxName && !d.known[string(name)] {
 		name = append(bytes.ToValidUTF8(name[:maxName], nil), "..."...)
 		quoted = text.AppendJSONString(nil, string(name))
@@ -212,7 +215,7 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 		k = len(d.members)
 		f := member{column: -1}
 		if d.known != nil && !d.known[string(name)] {
-			f.stray = string(name)
+			f.unknown = string(name)
 		}
 		d.members = append(d.members, f)
 		d.index[string(name)] = k
@@ -227,12 +230,12 @@ func (d *jsonDecoder) lookup(m []byte, at int) (k, end int) {
 // value does not fit the column.
 func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int, error) {
 	switch f.kind {
-	case integer64:
+	case int64Value:
 		if v, end := text.ShortInteger(m, at); end > 0 {
 			to.AppendInt(f.at, v)
 			return end, nil
 		}
-	case plainText:
+	case stringValue:
 		if at < len(m) && m[at] == '"' {
 			if end := text.StringStop(m, at+1); end < len(m) && m[end] == '"' {
 				to.AppendBytes(f.at, m[at+1:end])
@@ -243,7 +246,8 @@ func (d *jsonDecoder) value(to *batch.Builder, f *member, m []byte, at int) (int
 	return d.anyValue(to, &d.columns[f.column], m, at)
 }
 
-// anyValue appends a value to a column of any type.
+// anyValue is the general path of value. It checks that the JSON type suits the column, and leaves
+// parsing to the type table.
 func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (int, error) {
 	if at < len(m) && m[at] == '"' {
 		end, escaped := text.SkipString(m, at)
@@ -252,10 +256,11 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (
 		}
 		raw := m[at+1 : end-1]
 		if escaped {
-			d.text = text.Unescape(d.text[:0], raw)
-			raw = d.text
+			d.scratch = text.Unescape(d.scratch[:0], raw)
+			raw = d.scratch
 		}
-		if id := c.Type.ID(); arrow.IsInteger(id) || arrow.IsFloating(id) || id == arrow.BOOL {
+		// Decimals may be quoted, which protects their digits from readers that use floats.
+		if t := types.Describe(c.Type); t.Numeric && t.Layout != types.Decimal || t.Layout == types.Bool {
 			return end, mismatch(c.Field, string(raw))
 		}
 		return end, AppendText(to, c, raw)
@@ -270,19 +275,19 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, c *Column, m []byte, at int) (
 	switch {
 	case value[0] == 'n':
 		return end, AppendNull(to, c)
-	case id == arrow.STRING: // a column of mixed types, objects or lists keeps the JSON
-		d.text = appendCompact(d.text[:0], value)
-		to.AppendBytes(c.At, d.text)
+	case id == arrow.STRING: // string columns receive other values as JSON
+		d.scratch = appendCompact(d.scratch[:0], value)
+		to.AppendBytes(c.At, d.scratch)
 		return end, nil
 	case id == arrow.BOOL && (value[0] == 't' || value[0] == 'f'),
-		number && (arrow.IsInteger(id) || arrow.IsFloating(id) || arrow.IsDecimal(id)):
+		number && types.IsNumeric(c.Type):
 		return end, AppendText(to, c, value)
 	}
 	return end, mismatch(c.Field, string(value))
 }
 
-// appendCompact appends a valid value without white space between its tokens and without needless
-// escapes, so that equal values are equal texts whichever library has written them.
+// appendCompact appends valid JSON without white space or redundant escapes, so that the result
+// does not depend on the producer's formatting.
 func appendCompact(dst, value []byte) []byte {
 	for at := 0; at < len(value); {
 		switch c := value[at]; {
@@ -313,8 +318,8 @@ func appendNulls(to *batch.Builder, columns []Column) error {
 	return nil
 }
 
-// ended returns an error if anything but white space follows.
-func ended(m []byte, at int) error {
+// expectEnd returns an error if anything but white space follows.
+func expectEnd(m []byte, at int) error {
 	if at = text.SkipSpace(m, at); at < len(m) {
 		return invalidJSON(m, ^at)
 	}
@@ -326,7 +331,7 @@ func notObject(m []byte, at int) error {
 	if end < 0 {
 		return invalidJSON(m, end)
 	}
-	if err := ended(m, end); err != nil {
+	if err := expectEnd(m, end); err != nil {
 		return err
 	}
 	kind := "a number"
@@ -343,11 +348,11 @@ func notObject(m []byte, at int) error {
 	return &Bad{Reason: "it is not a JSON object, but " + kind}
 }
 
-// invalidJSON describes the mistake at position ^at.
+// invalidJSON returns the error for a syntax error at position ^at.
 func invalidJSON(m []byte, at int) error {
 	at = ^at
 	if at >= len(m) {
-		return &Bad{Reason: "it is not valid JSON: it ends too early"}
+		return &Bad{Reason: "it is not valid JSON: unexpected end of input"}
 	}
 	return &Bad{Reason: fmt.Sprintf("it is not valid JSON: unexpected %.20q at byte %d", m[at:], at)}
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Raw is the format of messages that are one value each. A binary column has the bytes of the
-// message, and a column of any other type is read from its text: a string, 42 or
-// 2024-01-02T03:04:05Z. Unless the user declares another column, it is called "value" and is
-// binary.
+// Raw is the format with a single value per message. A binary column receives the message
+// unchanged. Other types are parsed from their text form, such as 42 or 2024-01-02T03:04:05Z. The
+// default is a binary column named "value".
 type Raw struct{}
 
 // Validate implements Format.
@@ -73,9 +72,9 @@ type rawEncoder struct{}
 // Encode implements Encoder.
 func (rawEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
 	c := rows.Column(0)
-	texts := text.PlainFormatter(c)
+	format := text.PlainFormatter(c)
 	if b, ok := c.(*array.Binary); ok {
-		texts = func(dst []byte, i int) ([]byte, error) { return append(dst, b.Value(i)...), nil }
+		format = func(dst []byte, i int) ([]byte, error) { return append(dst, b.Value(i)...), nil }
 	}
 	for i := range c.Len() {
 		if c.IsNull(i) {
@@ -83,7 +82,7 @@ func (rawEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch
 			continue
 		}
 		var err error
-		if to.Data, err = texts(to.Data, i); err != nil {
+		if to.Data, err = format(to.Data, i); err != nil {
 			return err
 		}
 		to.End()

@@ -9,42 +9,43 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// Batch holds columns of equal length in Arrow layout, and the engine's data about their rows. Once
-// a batch has been passed on, it must not change.
+// Batch holds Arrow columns of equal length, a selection vector and per-row metadata. A batch is
+// immutable once it has been passed downstream.
 type Batch struct {
 	Schema *arrow.Schema
 	Cols   []arrow.Array
-	N      int     // rows of each column
+	N      int     // length of each column
 	Sel    []int32 // selected rows, ascending; nil selects all
-	Rows           // of the N rows
+	Rows           // metadata for all N rows
 
-	// Truncate is set on an empty batch that asks a normalize operator to retract some of its stored rows.
-	// The operator replies once, with whether any may be left. The channel has room for the reply.
+	// Truncate is set on an empty batch that asks a normalize operator to retract some of its
+	// stored rows. The operator replies once, with true if rows may remain. The channel is
+	// buffered.
 	Truncate chan<- bool
 
 	refs    atomic.Int32
 	release func()
-	shared  bool         // see Shared
-	size    atomic.Int64 // of the columns' values, plus one; 0: not known yet
+	pooled  bool         // see Pooled
+	size    atomic.Int64 // cached size of the columns plus one; 0 if not computed
 }
 
-// New returns a batch with one reference. The batch takes over the columns and releases them with
-// its last reference. It then calls release, unless that is nil, to recycle the memory of Rows.
+// New returns a batch with one reference, which takes ownership of cols. When the last reference is
+// released, the batch releases the columns and calls release, if that is not nil.
 func New(schema *arrow.Schema, cols []arrow.Array, n int, release func()) *Batch {
 	b := &Batch{Schema: schema, Cols: cols, N: n, release: release}
 	b.refs.Store(1)
 	return b
 }
 
-// Derive returns a batch of other columns for the rows of b, with the same selection. It consumes b
-// and takes over the columns.
+// Derive returns a batch with new columns, and the selection and row metadata of b. It consumes b
+// and takes ownership of cols.
 func Derive(b *Batch, schema *arrow.Schema, cols []arrow.Array) *Batch {
 	d := New(schema, cols, b.N, b.Release)
-	d.Sel, d.Rows, d.shared = b.Sel, b.Rows, b.shared
+	d.Sel, d.Rows, d.pooled = b.Sel, b.Rows, b.pooled
 	return d
 }
 
-// Select returns the rows sel of b, which must ascend, or all rows if sel is nil. It consumes b.
+// Select replaces the selection of b with sel, which must be ascending or nil. It consumes b.
 func Select(b *Batch, sel []int32) *Batch {
 	for _, c := range b.Cols {
 		c.Retain()
@@ -55,8 +56,8 @@ func Select(b *Batch, sel []int32) *Batch {
 	return d
 }
 
-// Keyed returns the rows of b as they enter an exchange, where they get keys and lose their origin.
-// It consumes b, which must be compact. Release is called, unless it is nil, to recycle the memory of the keys and hashes.
+// Keyed attaches keys to a compact batch that enters an exchange, and drops its origin. It consumes
+// b. If release is not nil, it is called when keys and hashes may be reused.
 func Keyed(b *Batch, keys rowkey.Column, hashes []uint64, release func()) *Batch {
 	d := Select(b, nil)
 	d.Keys, d.Hashes, d.Origin = keys, hashes, Origin{}
@@ -77,7 +78,7 @@ func (b *Batch) Len() int {
 	return b.N
 }
 
-// Retracts reports whether some of the selected rows are retractions.
+// Retracts reports whether any selected row is a retraction.
 func (b *Batch) Retracts() bool {
 	if b.Signs == nil || b.Sel == nil {
 		return slices.Contains(b.Signs, -1)
@@ -104,6 +105,6 @@ func (b *Batch) Release() {
 	}
 }
 
-// Pooled reports whether the memory of the columns is recycled after the last reference is
-// released. The columns must then not be used any longer than the batch.
-func (b *Batch) Pooled() bool { return b.shared }
+// Pooled reports whether the column buffers are reused after the batch is released. If so,
+// retaining a column does not keep its values valid.
+func (b *Batch) Pooled() bool { return b.pooled }

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 var schema = arrow.NewSchema([]arrow.Field{
@@ -287,7 +288,7 @@ func BenchmarkScatter(b *testing.B) {
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/n, "ns/row")
 		})
 		b.Run(fmt.Sprintf("loop/%d", lanes), func(b *testing.B) {
-			cols := append([][]int64{x.Times, cast[int64](bytesOf(x.Hashes)), cast[int64](x.Keys.Bytes)}, plain...)
+			cols := append([][]int64{x.Times, vector.FromBytes[int64](vector.AsBytes(x.Hashes)), vector.FromBytes[int64](x.Keys.Bytes)}, plain...)
 			out := make([][]int64, len(cols))
 			for c := range out {
 				out[c] = make([]int64, n)

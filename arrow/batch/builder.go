@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Builder builds columns of canonical types one value at a time; see row.Builder.
+// Builder builds columns one value at a time; see [vector.Builder].
 type Builder = vector.Builder
 
-// NewBuilder returns a builder of the schema's columns.
+// NewBuilder returns an empty builder for the columns of a schema.
 func NewBuilder(schema *arrow.Schema) *Builder { return vector.NewBuilder(schema) }

@@ -8,8 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// Concat returns the selected rows of several batches, which have the same columns, as one compact
-// batch. The rows have passed an exchange: they have keys and no origin. It consumes the batches.
+// Concat merges the selected rows of batches into one compact batch, and consumes them. The batches
+// must have the same schema, and must have keys but no origin, as after an exchange.
 func Concat(batches []*Batch) (*Batch, error) {
 	if len(batches) == 1 {
 		return Compact(batches[0]), nil
@@ -41,13 +41,13 @@ func Concat(batches []*Batch) (*Batch, error) {
 	}
 	out := New(parts[0].Schema, cols, n, nil)
 	for _, b := range parts {
-		out.Rows.join(&b.Rows, b.N)
+		out.Rows.appendRows(&b.Rows, b.N)
 	}
 	return out, nil
 }
 
-// join appends the data of other rows, of which there are n. Both have passed an exchange.
-func (r *Rows) join(o *Rows, n int) {
+// appendRows appends the metadata of the n keyed rows in o.
+func (r *Rows) appendRows(o *Rows, n int) {
 	if o.Signs != nil || r.Signs != nil {
 		for len(r.Signs) < len(r.Hashes) {
 			r.Signs = append(r.Signs, 1)

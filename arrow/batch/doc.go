@@ -1,10 +1,9 @@
 // Package batch defines the unit of data between operators: columns in Arrow layout with the event
 // time, sign, key and origin of each row.
 //
-// Hot paths are loops over slices. Apache's compute functions are not used, because a call costs
-// more than the work on a batch. Columns have canonical types only: bool, the integers, float32,
-// float64, utf8, binary, date32, timestamp[us] without time zone, decimal128 and null. Normalize
-// converts other types.
+// Filters set a selection vector instead of copying rows, as in MonetDB/X100. Hot paths are loops
+// over slices, because a call to Arrow's compute functions costs more than the work on a batch.
+// Columns have only the canonical types of package types, to which Normalize converts other types.
 //
 // # Ownership
 //
@@ -15,5 +14,5 @@
 //	b = batch.Compact(b) // the old b must not be used any more
 //
 // All memory comes from the Go heap. A reference that is never released therefore leaks nothing;
-// its buffers are only not recycled.
+// its buffers are just not reused.
 package batch

@@ -10,14 +10,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// timestampUS is the only type of time within the engine.
-var timestampUS = &arrow.TimestampType{Unit: arrow.Microsecond}
-
-// Canonical returns the type to which Normalize converts t, or nil if jobs do not support t. A column without any
-// value is text: Arrow's own type for it has no bitmap, so that IsNull returns false for each row.
+// Canonical returns the column type to which Normalize converts t, or nil if there is none. Arrow's
+// null type becomes string, because a null array has no validity bitmap and reports its rows as
+// valid.
 func Canonical(t arrow.DataType) arrow.DataType {
 	switch t := t.(type) {
 	case *arrow.LargeStringType, *arrow.StringViewType, *arrow.NullType:
@@ -25,7 +25,7 @@ func Canonical(t arrow.DataType) arrow.DataType {
 	case *arrow.LargeBinaryType, *arrow.BinaryViewType, *arrow.FixedSizeBinaryType:
 		return arrow.BinaryTypes.Binary
 	case *arrow.TimestampType:
-		return timestampUS
+		return types.Timestamp
 	case *arrow.Date64Type:
 		return arrow.FixedWidthTypes.Date32
 	case *arrow.Float16Type:
@@ -40,24 +40,20 @@ func Canonical(t arrow.DataType) arrow.DataType {
 		if t.ExtensionName() == "arrow.uuid" || t.ExtensionName() == "arrow.json" {
 			return arrow.BinaryTypes.String
 		}
-	case *arrow.BooleanType, *arrow.Int8Type, *arrow.Int16Type, *arrow.Int32Type, *arrow.Int64Type,
-		*arrow.Uint8Type, *arrow.Uint16Type, *arrow.Uint32Type, *arrow.Uint64Type, *arrow.Float32Type, *arrow.Float64Type,
-		*arrow.StringType, *arrow.BinaryType, *arrow.Date32Type:
-		return t
-	case *arrow.Decimal128Type:
-		if t.Scale >= 0 {
+	default:
+		if types.LayoutOf(t) != types.Unknown && types.Scale(t) >= 0 {
 			return t
 		}
 	}
 	return nil
 }
 
-// Supported reports whether a job can carry values of type t. A source may have columns of other
-// types, such as lists, as long as the job does not use them.
+// Supported reports whether t converts to a column type. A source may have columns of other types,
+// as long as the job does not use them.
 func Supported(t arrow.DataType) bool { return Canonical(t) != nil }
 
-// NormalizeSchema returns the schema with canonical types and without metadata. Types that jobs do
-// not support stay as they are.
+// NormalizeSchema returns s with canonical types and without metadata. Unsupported types are
+// unchanged.
 func NormalizeSchema(s *arrow.Schema) *arrow.Schema {
 	fields := make([]arrow.Field, s.NumFields())
 	for i, f := range s.Fields() {
@@ -69,20 +65,21 @@ func NormalizeSchema(s *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// Normalize converts the columns of rec to canonical types. The caller must release the result, and
-// keeps its reference of rec.
+// Normalize converts the columns of rec to canonical types. It does not consume rec, and the caller
+// must release the result. An unsupported type is an error of kind Invalid.
 func Normalize(rec arrow.RecordBatch) (arrow.RecordBatch, error) { return normalize(rec, false) }
 
-// NormalizeKeepDictionaries is Normalize, but columns of text may stay dictionaries.
+// NormalizeKeepDictionaries is like Normalize, but may leave string columns dictionary-encoded.
 func NormalizeKeepDictionaries(rec arrow.RecordBatch) (arrow.RecordBatch, error) {
 	return normalize(rec, true)
 }
 
-func normalize(rec arrow.RecordBatch, repeats bool) (arrow.RecordBatch, error) {
+func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch, error) {
+	// Most batches are already canonical, and pass through without an allocation per column.
 	same := true
 	for i, f := range rec.Schema().Fields() {
 		t := Canonical(f.Type)
-		if repeats && isTexts(rec.Column(i)) {
+		if keepDictionaries && isStringDictionary(rec.Column(i)) {
 			continue
 		}
 		if t == nil {
@@ -105,7 +102,7 @@ func normalize(rec arrow.RecordBatch, repeats bool) (arrow.RecordBatch, error) {
 		}
 	}()
 	for i, f := range schema.Fields() {
-		if c := rec.Column(i); repeats && isTexts(c) {
+		if c := rec.Column(i); keepDictionaries && isStringDictionary(c) {
 			c.Retain()
 			cols[i] = c
 			continue
@@ -118,15 +115,15 @@ func normalize(rec arrow.RecordBatch, repeats bool) (arrow.RecordBatch, error) {
 	return array.NewRecordBatch(SchemaOf(schema, cols), cols, rec.NumRows()), nil
 }
 
-// isTexts reports whether a column is a dictionary of texts as operators take them: with indexes of 32 bits, and
-// without nulls among the texts.
-func isTexts(c arrow.Array) bool {
+// isStringDictionary reports whether c is a dictionary that operators accept: int32 indices into a non-empty
+// list of non-null strings.
+func isStringDictionary(c arrow.Array) bool {
 	d, ok := c.(*array.Dictionary)
 	if !ok || d.Dictionary().Len() == 0 || d.Dictionary().NullN() > 0 {
 		return false
 	}
 	t := d.DataType().(*arrow.DictionaryType)
-	return t.IndexType.ID() == arrow.INT32 && (t.ValueType.ID() == arrow.STRING || t.ValueType.ID() == arrow.BINARY)
+	return t.IndexType.ID() == arrow.INT32 && types.IsString(t.ValueType)
 }
 
 func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
@@ -140,7 +137,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	case *array.LargeBinary:
 		return shortOffsets(c.Data(), to)
 	case *array.Timestamp:
-		return convertTimes(c), nil
+		return convertUnit(c, Int64s(c), to), nil
 	case *array.Dictionary:
 		return convertDictionary(c, to)
 	case *array.Null:
@@ -151,6 +148,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		}
 		return convertUUIDs(c)
 	}
+	// The remaining types are rare, so they are converted row by row.
 	b := array.NewBuilder(memory.DefaultAllocator, to)
 	defer b.Release()
 	for i := range c.Len() {
@@ -180,7 +178,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	return b.NewArray(), nil
 }
 
-// convertUUIDs converts UUIDs to text, the form in which other systems show them.
+// convertUUIDs converts UUIDs to their standard string form.
 func convertUUIDs(c array.ExtensionArray) (arrow.Array, error) {
 	ids, ok := c.Storage().(*array.FixedSizeBinary)
 	if !ok || ids.DataType().(*arrow.FixedSizeBinaryType).ByteWidth != 16 {
@@ -199,14 +197,13 @@ func convertUUIDs(c array.ExtensionArray) (arrow.Array, error) {
 	return b.NewArray(), nil
 }
 
-// shortOffsets converts a column with 64-bit offsets to one with 32-bit offsets that shares its
-// bytes.
+// shortOffsets converts 64-bit string offsets to 32 bits, without copying the data.
 func shortOffsets(d arrow.ArrayData, to arrow.DataType) (arrow.Array, error) {
 	n := d.Len()
 	offs := make([]int32, n+1)
 	var bytes *memory.Buffer
 	if n > 0 && d.Buffers()[1] != nil {
-		in := cast[int64](d.Buffers()[1].Bytes())[d.Offset() : d.Offset()+n+1]
+		in := vector.FromBytes[int64](d.Buffers()[1].Bytes())[d.Offset() : d.Offset()+n+1]
 		if in[n]-in[0] > math.MaxInt32 {
 			return nil, base.WithKind(base.Invalid,
 				fmt.Errorf("one batch has %d bytes of text, and the limit is 2 GiB: write smaller batches",
@@ -223,7 +220,8 @@ func shortOffsets(d arrow.ArrayData, to arrow.DataType) (arrow.Array, error) {
 		bytes = memory.NewBufferBytes([]byte{})
 	}
 	valid, nulls := validOf(d)
-	out := array.NewData(to, n, []*memory.Buffer{valid, memory.NewBufferBytes(bytesOf(offs)), bytes}, nil, nulls, 0)
+	buffers := []*memory.Buffer{valid, memory.NewBufferBytes(vector.AsBytes(offs)), bytes}
+	out := array.NewData(to, n, buffers, nil, nulls, 0)
 	defer out.Release()
 	return array.MakeFromData(out), nil
 }
@@ -233,44 +231,34 @@ func validOf(d arrow.ArrayData) (*memory.Buffer, int) {
 	if d.NullN() == 0 || d.Buffers()[0] == nil {
 		return nil, 0
 	}
-	src := d.Buffers()[0].Bytes()
 	bits := make([]byte, (d.Len()+7)/8)
-	nulls := 0
-	for i := range d.Len() {
-		at := d.Offset() + i
-		if src[at/8]>>(at%8)&1 != 0 {
-			bits[i/8] |= 1 << (i % 8)
-		} else {
-			nulls++
-		}
-	}
-	return memory.NewBufferBytes(bits), nulls
+	bitutil.CopyBitmap(d.Buffers()[0].Bytes(), d.Offset(), d.Len(), bits, 0)
+	return memory.NewBufferBytes(bits), d.Len() - bitutil.CountSetBits(bits, 0, d.Len())
 }
 
-func convertTimes(c *array.Timestamp) arrow.Array {
-	in := fixed[int64](c.Data())
-	out := make([]int64, len(in))
-	toMicros(out, in, c.DataType().(*arrow.TimestampType).Unit)
+// convertUnit converts a temporal column to the type to, whose unit is microseconds.
+func convertUnit(c arrow.Array, values []int64, to arrow.DataType) arrow.Array {
+	out := make([]int64, len(values))
+	toMicros(out, values, c.DataType().(arrow.TemporalWithUnit).TimeUnit())
 	valid, nulls := validOf(c.Data())
-	d := array.NewData(timestampUS, c.Len(), []*memory.Buffer{valid, memory.NewBufferBytes(bytesOf(out))}, nil, nulls,
-		0)
+	d := array.NewData(to, c.Len(), []*memory.Buffer{valid, memory.NewBufferBytes(vector.AsBytes(out))}, nil, nulls, 0)
 	defer d.Release()
 	return array.MakeFromData(d)
 }
 
-// NormalizeTimestampsInPlace converts timestamps in place. The caller must hold the only reference to c, which NormalizeTimestampsInPlace takes
-// over, and c must not be a slice of another array.
+// NormalizeTimestampsInPlace converts c to microseconds, and consumes it. The caller must hold the
+// only reference, and c must not be a slice of another array.
 func NormalizeTimestampsInPlace(c *array.Timestamp) arrow.Array {
 	defer c.Release()
 	d := c.Data()
-	values := fixed[int64](d)
+	values := vector.Values[int64](d)
 	toMicros(values, values, c.DataType().(*arrow.TimestampType).Unit)
-	own := array.NewData(timestampUS, c.Len(), d.Buffers(), nil, d.NullN(), 0)
+	own := array.NewData(types.Timestamp, c.Len(), d.Buffers(), nil, d.NullN(), 0)
 	defer own.Release()
 	return array.MakeFromData(own)
 }
 
-// toMicros converts values of a unit to microseconds. Both slices may be the same.
+// toMicros converts values to microseconds, rounding down. The slices may be identical.
 func toMicros(out, in []int64, from arrow.TimeUnit) {
 	switch from {
 	case arrow.Second:
@@ -290,7 +278,7 @@ func toMicros(out, in []int64, from arrow.TimeUnit) {
 	}
 }
 
-// scale multiplies each value by a factor. Results beyond int64 become the nearest limit.
+// scale multiplies each value by a factor, saturating on overflow.
 func scale(out, in []int64, by int64) {
 	for i, v := range in {
 		switch {
@@ -304,10 +292,10 @@ func scale(out, in []int64, by int64) {
 	}
 }
 
-// DecodeDictionary returns a column of the values of a dictionary. The caller must release it.
+// DecodeDictionary converts a dictionary to a plain column, which the caller must release.
 func DecodeDictionary(c arrow.Array) (arrow.Array, error) { return convert(c, Canonical(c.DataType())) }
 
-// convertDictionary looks up each row's value. A row is null if it has no index, or if that of a null.
+// convertDictionary decodes a dictionary. A row is null if its index or its entry is null.
 func convertDictionary(c *array.Dictionary, to arrow.DataType) (arrow.Array, error) {
 	values, err := convert(c.Dictionary(), to)
 	if err != nil {

@@ -27,7 +27,7 @@ func TestNormalizeNullsOfDictionaries(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if text := textsOf(got); text != want {
+			if text := stringsOf(got); text != want {
 				t.Errorf("indexes %s: %s, want %s", rows, text, want)
 			}
 		}
@@ -41,12 +41,12 @@ func TestNormalizeColumnWithoutValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := textsOf(rec.Column(0)); text != "[(null) (null)]" {
+	if text := stringsOf(rec.Column(0)); text != "[(null) (null)]" {
 		t.Errorf("the column is %s", text)
 	}
 }
 
-func textsOf(a arrow.Array) string {
+func stringsOf(a arrow.Array) string {
 	var out []string
 	for i := range a.Len() {
 		if a.IsNull(i) {

@@ -1,14 +1,13 @@
 package batch
 
 import (
-	"unsafe"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// FromRecord returns a batch with the columns of rec, which must have canonical types. The caller
-// keeps its reference of rec.
+// FromRecord returns a batch that retains the columns of rec, which must have canonical types.
 func FromRecord(rec arrow.RecordBatch) *Batch {
 	cols := make([]arrow.Array, rec.NumCols())
 	for i := range cols {
@@ -18,13 +17,13 @@ func FromRecord(rec arrow.RecordBatch) *Batch {
 	return New(rec.Schema(), cols, int(rec.NumRows()), nil)
 }
 
-// ToRecord returns the columns of b as a record batch, which the caller must release. B must be
-// compact. The caller keeps its reference of b.
+// ToRecord returns the columns of a compact batch as a record batch, which the caller must release.
+// It does not consume b.
 func ToRecord(b *Batch) arrow.RecordBatch {
 	return array.NewRecordBatch(b.Schema, b.Cols, int64(b.N))
 }
 
-// SchemaOf returns a schema as columns have it, some of which may be dictionaries of its types.
+// SchemaOf returns s with dictionary types for the columns that are dictionary-encoded.
 func SchemaOf(s *arrow.Schema, cols []arrow.Array) *arrow.Schema {
 	var fields []arrow.Field
 	for i, c := range cols {
@@ -43,7 +42,7 @@ func SchemaOf(s *arrow.Schema, cols []arrow.Array) *arrow.Schema {
 	return arrow.NewSchema(fields, &meta)
 }
 
-// Compact returns a batch of only the selected rows. It consumes b.
+// Compact copies the selected rows into a batch without a selection vector. It consumes b.
 func Compact(b *Batch) *Batch {
 	if b.Sel == nil {
 		return b
@@ -59,27 +58,4 @@ func Compact(b *Batch) *Batch {
 }
 
 // Int64s returns the values of a column of 8-byte integers or timestamps, without copying them.
-func Int64s(c arrow.Array) []int64 {
-	d := c.Data()
-	return fixed[int64](d)
-}
-
-// fixed returns the values of a fixed-width column as a slice of T, without copying them.
-func fixed[T any](d arrow.ArrayData) []T {
-	if d.Len() == 0 || d.Buffers()[1] == nil {
-		return nil
-	}
-	return cast[T](d.Buffers()[1].Bytes())[d.Offset() : d.Offset()+d.Len()]
-}
-
-// cast reinterprets b as a slice of T.
-func cast[T any](b []byte) []T {
-	var zero T
-	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), len(b)/int(unsafe.Sizeof(zero)))
-}
-
-// bytesOf returns the memory of a slice.
-func bytesOf[T any](v []T) []byte {
-	var zero T
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v))), len(v)*int(unsafe.Sizeof(zero)))
-}
+func Int64s(c arrow.Array) []int64 { return vector.Values[int64](c.Data()) }

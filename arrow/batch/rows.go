@@ -8,9 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// Rows is the engine's data about the rows of a batch, apart from their columns. Code that derives
-// rows from others shares this data or selects from it with Take, and never copies single fields: a
-// copy without the signs would turn retractions into inserts.
+// Rows is the per-row metadata of a batch. Share it as a whole or select from it with Take. Do not
+// copy single fields: a copy without Signs turns retractions into inserts.
 type Rows struct {
 	Times []int64 // event times as base.Time; nil if the stream has none
 
@@ -22,15 +21,13 @@ type Rows struct {
 	Hashes []uint64      // xxh3-64 of the encoded keys; nil before the first exchange
 	Keys   rowkey.Column // encoded keys, see package rowkey
 
-	Origin // of the rows within the stage that reads the source; empty after an exchange
+	Origin // set in the source stage; empty after an exchange
 }
 
-// Take returns the data of the rows idx, in that order. The result may refer to idx, which must not
-// change any more.
+// Take returns the metadata of the rows idx, in that order. It may retain idx.
 func (r *Rows) Take(idx []int32) Rows { return r.take(idx, nil) }
 
-// take is Take with buffers from m. With an arena, the caller may reuse idx only if the rows have no
-// origin.
+// take is like Take, but allocates from m. It retains idx only if the rows have an origin.
 func (r *Rows) take(idx []int32, m *arena) Rows {
 	out := Rows{Times: pick(r.Times, idx, m), Signs: pick(r.Signs, idx, m), Origin: r.Origin.take(idx)}
 	if r.Hashes != nil {
@@ -39,7 +36,7 @@ func (r *Rows) take(idx []int32, m *arena) Rows {
 	return out
 }
 
-// Add appends the data of a row that an operator has made from the state of a key.
+// Add appends the metadata of a row that an operator emits from keyed state.
 func (r *Rows) Add(time int64, hash uint64, key []byte) {
 	if r.Keys.Offsets == nil {
 		r.Keys.Offsets = []int32{0}
@@ -50,8 +47,8 @@ func (r *Rows) Add(time int64, hash uint64, key []byte) {
 	r.Keys.Offsets = append(r.Keys.Offsets, int32(len(r.Keys.Bytes)))
 }
 
-// Preallocate returns no rows, but memory for a few more than r has. Operators that collect rows with Add begin each
-// batch with it, because the next one is mostly about as large as the last.
+// Preallocate returns empty Rows with capacity for slightly more rows than r has. Consecutive
+// output batches tend to be similar in size.
 func (r *Rows) Preallocate() Rows {
 	more := func(n int) int { return n + n/8 + 1 }
 	return Rows{
@@ -65,21 +62,20 @@ func (r *Rows) Preallocate() Rows {
 	}
 }
 
-// Inserts returns the signs of n inserted rows. It serves rows without signs that join others with
-// signs.
+// Inserts returns n signs of +1, for merging append-only rows with signed rows.
 func Inserts(n int) []int8 { return slices.Repeat([]int8{1}, n) }
 
 // Origin locates rows in the split from which they were read.
 type Origin struct {
 	Source, Split string
-	FirstRow      int64   // number within the split of the first row that was read, counted from 0
-	after         []int32 // by row: its distance from FirstRow; nil if that is its index
+	FirstRow      int64   // zero-based row number within the split
+	offsets       []int32 // each row's offset from FirstRow; nil if it equals the row's index
 }
 
-// RowNumber returns the number of row i within the split, counted from 0.
+// RowNumber returns the zero-based number of row i within its split.
 func (o *Origin) RowNumber(i int) int64 {
-	if o.after != nil {
-		i = int(o.after[i])
+	if o.offsets != nil {
+		i = int(o.offsets[i])
 	}
 	return o.FirstRow + int64(i)
 }
@@ -87,10 +83,10 @@ func (o *Origin) RowNumber(i int) int64 {
 func (o Origin) take(idx []int32) Origin {
 	switch {
 	case o.Source == "":
-	case o.after == nil:
-		o.after = idx
+	case o.offsets == nil:
+		o.offsets = idx
 	default:
-		o.after = pick(o.after, idx, nil)
+		o.offsets = pick(o.offsets, idx, nil)
 	}
 	return o
 }
@@ -125,8 +121,8 @@ func takeKeys(c rowkey.Column, idx []int32, m *arena) rowkey.Column {
 	return rowkey.Column{Offsets: offs, Bytes: bytes}
 }
 
-// takeFixed is takeKeys for keys that all have the same width, from 8 to 16 bytes: those of most columns of numbers.
-// Each is copied as two words that may overlap.
+// takeFixed is the fast path of takeKeys for keys with a common width of 8 to 16 bytes, such as one
+// integer. It copies each key as two overlapping words.
 func takeFixed(c rowkey.Column, width int, idx []int32, m *arena) rowkey.Column {
 	offs, bytes := alloc[int32](m, len(idx)+1), m.bytes(len(idx)*width)
 	src := c.Bytes[c.Offsets[0]:]

@@ -9,20 +9,20 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// Scatter divides batches by lane: it counts the rows of each lane, and sorts the row numbers by lane. Only one goroutine may
-// use a Scatter; any goroutine may release the batches that it returns.
+// Scatter hash-partitions batches among lanes, with a counting sort of the row indices. It is not
+// safe for concurrent use, but any goroutine may release the batches that it returns.
 type Scatter struct {
 	bounds []uint32   // first hash32 of lanes 1, 2 and so on
-	first  [256]uint8 // by the upper byte of a hash32: the lowest lane it can belong to
+	first  [256]uint8 // lowest candidate lane for each top byte of a hash32
 	pool   sync.Pool
-	lane   []uint8 // of each row
+	lane   []uint8 // each row's lane
 	perm   []int32 // row numbers, sorted by lane
-	second []int32 // rows of the second of two lanes
+	second []int32 // scratch space for halve
 	starts []int32 // start of each lane in perm
 }
 
-// NewScatter returns a Scatter for at most 256 lanes. Their ranges of hash32 start at 0 and at each
-// of bounds, which must ascend.
+// NewScatter returns a Scatter for at most 256 lanes. The first lane's hash range starts at 0, and
+// bounds holds the ascending starts of the other ranges.
 func NewScatter(bounds []uint32) *Scatter {
 	s := &Scatter{
 		bounds: bounds,
@@ -35,7 +35,7 @@ func NewScatter(bounds []uint32) *Scatter {
 	return s
 }
 
-// laneFrom returns the lane of hash32 h, which must be l or a later one.
+// laneFrom returns the lane that owns h, searching upward from lane l.
 func (s *Scatter) laneFrom(l uint8, h uint32) uint8 {
 	for int(l) < len(s.bounds) && h >= s.bounds[l] {
 		l++
@@ -46,30 +46,31 @@ func (s *Scatter) laneFrom(l uint8, h uint32) uint8 {
 // Split returns one compact batch for each lane, or nil for a lane without rows. It consumes b,
 // which must be compact and have keys, but no origin.
 func (s *Scatter) Split(b *Batch) []*Batch {
-	return s.divide(b, func(idx []int32) *Batch { return s.gather(b, idx) })
+	return s.partition(b, func(idx []int32) *Batch { return s.gather(b, idx) })
 }
 
-// mostSharing is the largest number of lanes that share columns. Each of them reads most of the memory, so copies are
-// better for more lanes.
-const mostSharing = 4
+// maxZeroCopyLanes is the maximum number of lanes for SplitZeroCopy. Each lane touches most cache lines
+// of shared columns, so copying is cheaper for more lanes.
+const maxZeroCopyLanes = 4
 
-// SplitZeroCopy is Split for batches that are soon processed: a few lanes select their rows of the same columns, without a copy.
+// SplitZeroCopy is like Split, but for a few lanes it returns selections over the columns of b.
+// Each result pins all of b, so it should be processed promptly.
 func (s *Scatter) SplitZeroCopy(b *Batch) []*Batch {
 	for _, c := range b.Cols {
-		c.NullN() // Arrow caches the count at its first use, which the lanes must not race for
+		c.NullN() // Arrow caches the count lazily, which would be a data race between lanes
 	}
-	if n := len(s.bounds); n == 0 || n >= mostSharing {
+	if n := len(s.bounds); n == 0 || n >= maxZeroCopyLanes {
 		return s.Split(b)
 	}
-	s.perm = uncleared.WithCap[int32](b.N) // the batches keep it
-	return s.divide(b, func(idx []int32) *Batch {
+	s.perm = uncleared.WithCap[int32](b.N) // the results retain this buffer
+	return s.partition(b, func(idx []int32) *Batch {
 		b.Retain()
 		return Select(b, idx)
 	})
 }
 
-// divide calls part with the rows of each lane that has any.
-func (s *Scatter) divide(b *Batch, part func(idx []int32) *Batch) []*Batch {
+// partition calls part with the row indices of each non-empty lane.
+func (s *Scatter) partition(b *Batch, part func(idx []int32) *Batch) []*Batch {
 	out := make([]*Batch, len(s.bounds)+1)
 	if len(s.bounds) == 0 {
 		out[0] = b
@@ -93,7 +94,7 @@ func (s *Scatter) order(hashes []uint64) {
 	}
 	s.perm = s.perm[:n]
 	if len(s.bounds) == 1 {
-		s.halve(hashes)
+		s.orderTwoLanes(hashes)
 		return
 	}
 	if cap(s.lane) < n {
@@ -105,7 +106,7 @@ func (s *Scatter) order(hashes []uint64) {
 		x := rowkey.Hash32(h)
 		s.lane[i] = s.laneFrom(s.first[x>>24], x)
 	}
-	// A counting sort keeps the rows of a lane in order.
+	// A counting sort is stable, so the rows of a key stay in order.
 	var count [257]int32
 	for _, l := range s.lane {
 		count[l]++
@@ -123,9 +124,9 @@ func (s *Scatter) order(hashes []uint64) {
 	}
 }
 
-// halve is order for two lanes. Every row is written to the end of both, and only one of them moves on: a
-// branch would be mispredicted for every other row.
-func (s *Scatter) halve(hashes []uint64) {
+// orderTwoLanes is a branch-free version of order for two lanes. It writes each row to both lists and
+// advances only one list, because a branch on the hash would be mispredicted half the time.
+func (s *Scatter) orderTwoLanes(hashes []uint64) {
 	if cap(s.second) < len(hashes) {
 		s.second = make([]int32, len(hashes))
 	}
@@ -149,6 +150,6 @@ func (s *Scatter) gather(b *Batch, idx []int32) *Batch {
 		m.reset()
 		s.pool.Put(m)
 	})
-	d.Rows, d.shared = b.Rows.take(idx, m), true
+	d.Rows, d.pooled = b.Rows.take(idx, m), true
 	return d
 }

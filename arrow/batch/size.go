@@ -8,12 +8,12 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 )
 
-// MaxBytes is the approximate limit for the values of a batch. Sources, operators and sinks divide
-// larger batches, at most down to a single row, which may have any size.
+// MaxBytes is the soft limit on the size of a batch's values. Sources, operators and sinks split
+// larger batches, but a single row may exceed it.
 const MaxBytes = 1 << 20
 
-// Bytes returns the size of the values in b's selected rows, without keys and event times. If only
-// some rows are selected, values of variable width are counted with their average size.
+// Bytes returns the size of the values in b's selected rows, without row metadata. With a
+// selection, it is an estimate from the average row size.
 func (b *Batch) Bytes() int64 {
 	n := b.size.Load() - 1
 	if n < 0 {
@@ -26,8 +26,7 @@ func (b *Batch) Bytes() int64 {
 	return n
 }
 
-// Bytes returns the size of the values of some columns. Parts of their buffers that the columns do
-// not use are not counted.
+// Bytes returns the size of the values in cols, without unused parts of their buffers.
 func Bytes(cols []arrow.Array) (n int64) {
 	for _, c := range cols {
 		n += sizeOf(c)(c.Len())
@@ -63,24 +62,24 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 	}
 	switch c := c.(type) {
 	case *array.String:
-		return spans(c.ValueOffsets())
+		return stringSizes(c.ValueOffsets())
 	case *array.Binary:
-		return spans(c.ValueOffsets())
+		return stringSizes(c.ValueOffsets())
 	case *array.LargeString:
-		return spans(c.ValueOffsets())
+		return stringSizes(c.ValueOffsets())
 	case *array.LargeBinary:
-		return spans(c.ValueOffsets())
+		return stringSizes(c.ValueOffsets())
 	case *array.StringView:
-		return summed(c.Len(), func(i int) int { return c.ValueLen(i) })
+		return prefixSizes(c.Len(), func(i int) int { return c.ValueLen(i) })
 	case *array.BinaryView:
-		return summed(c.Len(), func(i int) int { return c.ValueLen(i) })
-	case *array.Dictionary: // a conversion to a canonical type copies the value for each row
+		return prefixSizes(c.Len(), func(i int) int { return c.ValueLen(i) })
+	case *array.Dictionary: // count the decoded size
 		values := c.Dictionary()
-		if size, ok := sizeOfTexts(c, values); ok {
+		if size, ok := sizeOfDictionary(c, values); ok {
 			return size
 		}
 		if _, fixed := values.DataType().(arrow.FixedWidthDataType); !fixed {
-			return summed(c.Len(), func(i int) int {
+			return prefixSizes(c.Len(), func(i int) int {
 				if c.IsNull(i) || values.Len() == 0 {
 					return 0
 				}
@@ -93,20 +92,20 @@ func sizeOf(c arrow.Array) func(rows int) int64 {
 	if t, ok := c.DataType().(arrow.FixedWidthDataType); ok {
 		return func(n int) int64 { return int64(t.BitWidth()) * int64(n) / 8 }
 	}
-	all := int64(c.Data().SizeInBytes()) // other types can only be estimated by their average
+	all := int64(c.Data().SizeInBytes()) // estimate other types from the average row size
 	return func(n int) int64 { return all * int64(n) / int64(max(1, c.Len())) }
 }
 
-// sizeOfTexts is sizeOf for a dictionary of texts with indexes of 32 bits, which Parquet files and joins have.
-func sizeOfTexts(c *array.Dictionary, values arrow.Array) (size func(rows int) int64, ok bool) {
+// sizeOfDictionary is the fast path of sizeOf for string dictionaries with int32 indices.
+func sizeOfDictionary(c *array.Dictionary, values arrow.Array) (size func(rows int) int64, ok bool) {
 	indexes, ok := c.Indices().(*array.Int32)
-	texts, isText := values.(interface{ ValueOffsets() []int32 })
-	if !ok || !isText || values.Len() == 0 {
+	entries, isString := values.(interface{ ValueOffsets() []int32 })
+	if !ok || !isString || values.Len() == 0 {
 		return nil, false
 	}
-	of, offsets := indexes.Int32Values(), texts.ValueOffsets()
+	of, offsets := indexes.Int32Values(), entries.ValueOffsets()
 	if c.NullN() > 0 {
-		return summed(c.Len(), func(i int) int {
+		return prefixSizes(c.Len(), func(i int) int {
 			if c.IsNull(i) {
 				return 0
 			}
@@ -118,15 +117,16 @@ func sizeOfTexts(c *array.Dictionary, values arrow.Array) (size func(rows int) i
 	}
 	return func(n int) (sum int64) {
 		for _, i := range of[:n] {
-			sum += 4 + int64(offsets[i+1]-offsets[i]) // with an offset, as in a plain column
+			sum += 4 + int64(offsets[i+1]-offsets[i]) // 4 bytes for the offset in a plain column
 		}
 		return sum
 	}, true
 }
 
-// sameLength returns the length of all texts, such as codes of countries, or -1 if they differ or are more than most.
-func sameLength(offsets []int32, most int) int64 {
-	if len(offsets)-1 > most {
+// sameLength returns the common length of the strings, or -1 if their lengths differ or their
+// number exceeds limit.
+func sameLength(offsets []int32, limit int) int64 {
+	if len(offsets)-1 > limit {
 		return -1
 	}
 	width := offsets[1] - offsets[0]
@@ -138,17 +138,17 @@ func sameLength(offsets []int32, most int) int64 {
 	return int64(width)
 }
 
-// spans computes the sizes of strings, including their offsets.
-func spans[T int32 | int64](offsets []T) func(int) int64 {
+// stringSizes implements sizeOf for strings, including their offsets.
+func stringSizes[T int32 | int64](offsets []T) func(int) int64 {
 	width := int64(unsafe.Sizeof(offsets[0]))
 	return func(n int) int64 { return width*int64(n) + int64(offsets[n]-offsets[0]) }
 }
 
-// summed adds up the sizes of the rows in advance.
-func summed(rows int, size func(i int) int) func(int) int64 {
-	sums := make([]int64, rows+1)
+// prefixSizes implements sizeOf with prefix sums of the row sizes.
+func prefixSizes(rows int, size func(i int) int) func(int) int64 {
+	prefix := make([]int64, rows+1)
 	for i := range rows {
-		sums[i+1] = sums[i] + int64(size(i))
+		prefix[i+1] = prefix[i] + int64(size(i))
 	}
-	return func(n int) int64 { return sums[n] }
+	return func(n int) int64 { return prefix[n] }
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// texts returns the same strings as columns of every type for text, and a column of integers. Nil
+// entries returns the same strings as columns of every type for text, and a column of integers. Nil
 // stands for null.
-func texts(t *testing.T, values []*string) []arrow.Array {
+func entries(t *testing.T, values []*string) []arrow.Array {
 	t.Helper()
 	var cols []arrow.Array
 	for _, typ := range []arrow.DataType{arrow.PrimitiveTypes.Int64, arrow.BinaryTypes.String, arrow.BinaryTypes.Binary,
@@ -65,19 +65,19 @@ func TestFit(t *testing.T) {
 				sizes[i] += 4*int64(len(s)) + int64(len(s)+4) // four columns of text, and the dictionary with an offset
 			}
 		}
-		cols := texts(t, values)
+		cols := entries(t, values)
 		for i, c := range cols {
 			cols[i] = array.NewSlice(c, int64(from), int64(from+n))
 			c.Release()
 		}
-		most := int64(r.IntN(5000))
+		limit := int64(r.IntN(5000))
 		want, sum := 0, int64(0)
-		for want < n && sum+sizes[from+want] <= most {
+		for want < n && sum+sizes[from+want] <= limit {
 			sum += sizes[from+want]
 			want++
 		}
-		if got := Fit(cols, n, most); got != max(1, want) {
-			t.Errorf("%d rows of sizes %v from %d: %d fit into %d bytes, want %d", n, sizes[from:], from, got, most,
+		if got := Fit(cols, n, limit); got != max(1, want) {
+			t.Errorf("%d rows of sizes %v from %d: %d fit into %d bytes, want %d", n, sizes[from:], from, got, limit,
 				max(1, want))
 		}
 		for _, c := range cols {
@@ -87,7 +87,7 @@ func TestFit(t *testing.T) {
 }
 
 // Texts of the same length are not added up one by one.
-func TestBytesOfRepeatedTexts(t *testing.T) {
+func TestBytesOfDictionary(t *testing.T) {
 	for _, words := range [][]string{{"JFK", "LAX"}, {"JFK", "LAX", "San Francisco"}, {""}} {
 		var values []*string
 		want := int64(0)
@@ -96,7 +96,7 @@ func TestBytesOfRepeatedTexts(t *testing.T) {
 			values = append(values, &s)
 			want += 4 + int64(len(s))
 		}
-		for _, c := range texts(t, values) {
+		for _, c := range entries(t, values) {
 			if got := Bytes([]arrow.Array{c}); c.DataType().ID() == arrow.DICTIONARY && got != want {
 				t.Errorf("%d rows of %q take %d bytes, want %d", len(values), words, got, want)
 			}

@@ -8,15 +8,17 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Take returns the rows idx of a column, in that order. Its type is canonical, or a dictionary. The caller must release
-// the result.
+// Take gathers the rows idx of a column, which must have a canonical type or be a dictionary. The
+// caller must release the result.
 func Take(c arrow.Array, idx []int32) arrow.Array {
 	return gather(c, idx, nil)
 }
 
-// SplitSelection divides ascending row numbers before row n. It counts those of the rest from n, in place.
+// SplitSelection splits a selection vector before row n, and rebases rest to n in place.
 func SplitSelection(rows []int32, n int) (first, rest []int32) {
 	k, _ := slices.BinarySearch(rows, int32(n))
 	first, rest = rows[:k:k], rows[k:]
@@ -26,14 +28,14 @@ func SplitSelection(rows []int32, n int) (first, rest []int32) {
 	return first, rest
 }
 
-// arena provides the buffers of one batch and recycles them for later ones. A nil arena allocates
+// arena allocates the buffers of one batch and reuses them for later batches. A nil arena allocates
 // from the heap.
 type arena struct {
 	free [][]byte
 	used [][]byte
 }
 
-// bytes returns n bytes with arbitrary content.
+// bytes returns n uninitialized bytes.
 func (m *arena) bytes(n int) []byte {
 	if m == nil {
 		return make([]byte, n)
@@ -52,7 +54,7 @@ func (m *arena) bytes(n int) []byte {
 	return b
 }
 
-// reset recycles all buffers. It keeps at most 64, the most recently used ones.
+// reset frees all buffers for reuse, and keeps the 64 most recently used.
 func (m *arena) reset() {
 	m.free = append(m.free, m.used...)
 	m.used = m.used[:0]
@@ -61,11 +63,11 @@ func (m *arena) reset() {
 	}
 }
 
-// alloc returns n values of type T with arbitrary content.
+// alloc returns n uninitialized values.
 func alloc[T any](m *arena, n int) []T {
 	var zero [1]T
-	size := len(bytesOf(zero[:]))
-	return cast[T](m.bytes(n * size))
+	size := len(vector.AsBytes(zero[:]))
+	return vector.FromBytes[T](m.bytes(n * size))
 }
 
 // gather returns the rows idx of a column, in buffers from m.
@@ -142,20 +144,16 @@ func gatherFixed(d arrow.ArrayData, width int, idx []int32, m *arena) *memory.Bu
 }
 
 func gatherWidth[T any](d arrow.ArrayData, idx []int32, m *arena) *memory.Buffer {
-	in := fixed[T](d)
+	in := vector.Values[T](d)
 	out := alloc[T](m, len(idx))
 	for k, i := range idx {
 		out[k] = in[i]
 	}
-	return memory.NewBufferBytes(bytesOf(out))
+	return memory.NewBufferBytes(vector.AsBytes(out))
 }
 
 func gatherVar(d arrow.ArrayData, idx []int32, m *arena) (offsets, bytes *memory.Buffer) {
-	in := fixedOffsets(d)
-	var src []byte
-	if b := d.Buffers()[2]; b != nil {
-		src = b.Bytes()
-	}
+	in, src := vector.Strings(d)
 	offs := alloc[int32](m, len(idx)+1)
 	total := int32(0)
 	offs[0] = 0
@@ -167,7 +165,7 @@ func gatherVar(d arrow.ArrayData, idx []int32, m *arena) (offsets, bytes *memory
 	for k, i := range idx {
 		copyShort(dst[offs[k]:offs[k+1]], src[in[i]:in[i+1]])
 	}
-	return memory.NewBufferBytes(bytesOf(offs)), memory.NewBufferBytes(dst)
+	return memory.NewBufferBytes(vector.AsBytes(offs)), memory.NewBufferBytes(dst)
 }
 
 // copyShort copies src to dst, which must have the same length. Up to 16 bytes are copied as two
@@ -192,13 +190,4 @@ func copyShort(dst, src []byte) {
 			dst[i] = c
 		}
 	}
-}
-
-// fixedOffsets returns the n+1 offsets of a column of variable width, without copying them.
-func fixedOffsets(d arrow.ArrayData) []int32 {
-	if d.Len() == 0 || d.Buffers()[1] == nil {
-		return []int32{0}
-	}
-	all := cast[int32](d.Buffers()[1].Bytes())
-	return all[d.Offset() : d.Offset()+d.Len()+1]
 }

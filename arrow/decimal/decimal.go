@@ -17,14 +17,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 )
 
-// Num is the integer of a decimal, without its scale.
+// Num is the unscaled value of a decimal.
 type Num = decimal128.Num
 
-// MaxDigits is the largest number of digits of a decimal.
+// MaxDigits is the maximum precision.
 const MaxDigits = 38
 
-// Computed returns the type of a computed decimal with the given scale. It has as many digits as
-// possible.
+// Computed returns the result type of decimal arithmetic: the given scale, at maximum precision.
 func Computed(scale int32) *arrow.Decimal128Type {
 	return &arrow.Decimal128Type{Precision: MaxDigits, Scale: scale}
 }
@@ -45,7 +44,7 @@ func Fits(v Num, digits int32) bool {
 	return v.Less(m) && m.Negate().Less(v)
 }
 
-// int64Of returns v as an int64. ok reports whether it is one, as most values are.
+// int64Of converts v to an int64, and reports whether it fits.
 func int64Of(v Num) (x int64, ok bool) {
 	x = int64(v.LowBits())
 	return x, v.HighBits() == x>>63
@@ -61,14 +60,14 @@ func Add(a, b Num) (sum Num, ok bool) {
 // Mul returns a * b, whose scale is the sum of both scales. ok reports whether the product fits.
 func Mul(a, b Num) (product Num, ok bool) {
 	if x, ok := int64Of(a); ok {
-		if y, ok := int64Of(b); ok { // then the product is at most 2^126, which has 38 digits
+		if y, ok := int64Of(b); ok { // the product is at most 2^126, which has 38 digits
 			hi, lo := bits.Mul64(uint64(x), uint64(y))
 			return decimal128.New(int64(hi)-(x>>63&y)-(y>>63&x), lo), true
 		}
 	}
 	negative := a.Sign()*b.Sign() < 0
 	a, b = a.Abs(), b.Abs()
-	// One of them must fit into 64 bits: otherwise the product is at least 2^128.
+	// One factor must fit in 64 bits, or the product is at least 2^128.
 	if a.HighBits() != 0 {
 		a, b = b, a
 	}
@@ -124,7 +123,7 @@ func Compare(a Num, scaleA int32, b Num, scaleB int32) int {
 	if up, _, ok := Rescale(a, scaleA, scaleB); ok {
 		return up.Cmp(b)
 	}
-	return a.Sign() // a does not fit with b's scale, so its absolute value exceeds every decimal of that scale
+	return a.Sign() // a overflows at b's scale, so its magnitude exceeds b's
 }
 
 // Float returns the float64 closest to a decimal.
@@ -161,6 +160,8 @@ func Parse(s string) (v Num, scale int32, ok bool) {
 	if whole+fraction == "" || strings.Trim(whole+fraction, "0123456789") != "" {
 		return v, 0, false
 	}
+	// Normalize to significant digits and a scale, so that padding zeros do not count against the
+	// precision.
 	fraction = strings.TrimRight(fraction, "0")
 	digits := strings.TrimLeft(whole+fraction, "0")
 	if digits == "" {

@@ -3,23 +3,12 @@ package kernel
 import (
 	"math"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // either returns the rows in which a or b is null, or nil if there are none.
-func (f *frame) either(a, b *vec) []bool {
-	switch {
-	case a.null == nil:
-		return b.null
-	case b.null == nil:
-		return a.null
-	}
-	out := f.newBools()
-	for i := range out {
-		out[i] = a.null[i] || b.null[i]
-	}
-	return out
-}
+func (f *frame) either(a, b *result) []bool { return f.eitherNull(a.Nulls, b.Nulls) }
 
 // intArithmetic is +, -, *, / or % on int64.
 type intArithmetic struct {
@@ -27,11 +16,10 @@ type intArithmetic struct {
 	a, b node
 }
 
-func (*intArithmetic) shape() shape { return ints }
-
 const overflow = "the result overflows int64"
 
-func (o *intArithmetic) eval(f *frame) *vec {
+func (o *intArithmetic) eval(f *frame) *result {
+	// Only 0 and -1 can make a division fail, so other constants have a cheaper loop.
 	if c, ok := o.b.(*constInt); ok && c.v != 0 && c.v != -1 {
 		switch o.op {
 		case plan.OpMul:
@@ -41,9 +29,10 @@ func (o *intArithmetic) eval(f *frame) *vec {
 		}
 	}
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := &vec{ints: f.newInts(), null: f.either(a, b)}
-	for i := range out.ints {
-		x, y := a.ints[i], b.ints[i]
+	out := f.newResult(types.Int, f.either(a, b))
+	// Null rows are computed too, on arbitrary values, so their errors must be ignored.
+	for i := range out.Ints {
+		x, y := a.Ints[i], b.Ints[i]
 		var r int64
 		bad := ""
 		switch o.op {
@@ -71,52 +60,52 @@ func (o *intArithmetic) eval(f *frame) *vec {
 				r = x % y
 			}
 		}
-		out.ints[i] = r
-		if bad != "" && !out.isNull(i) {
+		out.Ints[i] = r
+		if bad != "" && !out.IsNull(i) {
 			f.fail(i, bad)
 		}
 	}
 	return out
 }
 
-// timesConst multiplies by a constant. It detects overflow by comparing with the largest factor
-// that is safe, which avoids a division per row, and only then looks for the rows.
-func (o *intArithmetic) timesConst(f *frame, c int64) *vec {
+// timesConst multiplies by a constant. It detects overflow with a branch-free range check, and
+// searches for the failing rows only if the check fails.
+func (o *intArithmetic) timesConst(f *frame, c int64) *result {
 	a := o.a.eval(f)
-	out := &vec{ints: f.newInts(), null: a.null}
-	most := math.MaxInt64 / abs(c)
+	out := f.newResult(types.Int, a.Nulls)
+	limit := math.MaxInt64 / abs(c)
 	var over int64
-	for i, x := range a.ints {
-		out.ints[i] = x * c
-		over |= (most - x) | (most + x)
+	for i, x := range a.Ints {
+		out.Ints[i] = x * c
+		over |= (limit - x) | (limit + x)
 	}
 	if over >= 0 {
 		return out
 	}
-	for i, x := range a.ints {
-		if out.ints[i]/c != x && !out.isNull(i) {
+	for i, x := range a.Ints {
+		if out.Ints[i]/c != x && !out.IsNull(i) {
 			f.fail(i, overflow)
 		}
 	}
 	return out
 }
 
-// overConst divides by a constant, which cannot fail. Most values are short, and processors divide these
-// faster.
-func (o *intArithmetic) overConst(f *frame, c int64) *vec {
+// overConst divides by a constant other than 0 and -1. It uses the faster 32-bit division where the
+// operands allow it.
+func (o *intArithmetic) overConst(f *frame, c int64) *result {
 	a := o.a.eval(f)
-	out := &vec{ints: f.newInts(), null: a.null}
+	out := f.newResult(types.Int, a.Nulls)
 	short := uint64(c) <= math.MaxUint32
-	for i, x := range a.ints {
+	for i, x := range a.Ints {
 		switch {
 		case short && uint64(x) <= math.MaxUint32 && o.op == plan.OpDiv:
-			out.ints[i] = int64(uint32(x) / uint32(c))
+			out.Ints[i] = int64(uint32(x) / uint32(c))
 		case short && uint64(x) <= math.MaxUint32:
-			out.ints[i] = int64(uint32(x) % uint32(c))
+			out.Ints[i] = int64(uint32(x) % uint32(c))
 		case o.op == plan.OpDiv:
-			out.ints[i] = x / c
+			out.Ints[i] = x / c
 		default:
-			out.ints[i] = x % c
+			out.Ints[i] = x % c
 		}
 	}
 	return out
@@ -130,32 +119,30 @@ type floatArithmetic struct {
 	a, b node
 }
 
-func (*floatArithmetic) shape() shape { return floats }
-
-func (o *floatArithmetic) eval(f *frame) *vec {
+func (o *floatArithmetic) eval(f *frame) *result {
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := &vec{floats: f.newFloats(), null: f.either(a, b)}
-	x, y := a.floats, b.floats
+	out := f.newResult(types.Float, f.either(a, b))
+	x, y := a.Floats, b.Floats
 	switch o.op {
 	case plan.OpAdd:
-		for i := range out.floats {
-			out.floats[i] = x[i] + y[i]
+		for i := range out.Floats {
+			out.Floats[i] = x[i] + y[i]
 		}
 	case plan.OpSub:
-		for i := range out.floats {
-			out.floats[i] = x[i] - y[i]
+		for i := range out.Floats {
+			out.Floats[i] = x[i] - y[i]
 		}
 	case plan.OpMul:
-		for i := range out.floats {
-			out.floats[i] = x[i] * y[i]
+		for i := range out.Floats {
+			out.Floats[i] = x[i] * y[i]
 		}
 	case plan.OpDiv:
-		for i := range out.floats {
-			out.floats[i] = x[i] / y[i]
+		for i := range out.Floats {
+			out.Floats[i] = x[i] / y[i]
 		}
 	default:
-		for i := range out.floats {
-			out.floats[i] = math.Mod(x[i], y[i])
+		for i := range out.Floats {
+			out.Floats[i] = math.Mod(x[i], y[i])
 		}
 	}
 	return out

@@ -3,16 +3,14 @@ package kernel
 import (
 	"encoding/binary"
 	"math/bits"
-	"unsafe"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// BytesOf returns the memory of bools: a byte of 0 or 1 for each. Loops that combine them eight at a time need no branch
-// that depends on a value, which would often be predicted wrong.
-func BytesOf(b []bool) []byte {
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(b))), len(b))
-}
+// BytesOf reinterprets bools as bytes of 0 or 1, for branch-free loops over eight rows at a time.
+func BytesOf(b []bool) []byte { return vector.AsBytes(b) }
 
-// CountTrue returns the number of bools that are true.
+// CountTrue returns the number of true elements.
 func CountTrue(b []bool) (n int) {
 	all := BytesOf(b)
 	for ; len(all) >= 8; all = all[8:] {

@@ -4,10 +4,11 @@ import (
 	"math"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Comparisons.
+// Comparison nodes, one per layout.
 type (
 	intCompare struct {
 		op   plan.ExprOp
@@ -17,15 +18,11 @@ type (
 		op   plan.ExprOp
 		a, b node
 	}
-	textCompare struct {
+	stringCompare struct {
 		op   plan.ExprOp
 		a, b node
 	}
 )
-
-func (*intCompare) shape() shape   { return bools }
-func (*floatCompare) shape() shape { return bools }
-func (*textCompare) shape() shape  { return bools }
 
 func compareAll(op plan.ExprOp, x, y []int64, out []bool) {
 	y = y[:len(x)]
@@ -88,34 +85,34 @@ func compareConst[T int64 | float64](op plan.ExprOp, x []T, c T, out []bool) {
 	}
 }
 
-func (o *intCompare) eval(f *frame) *vec {
+func (o *intCompare) eval(f *frame) *result {
 	if c, ok := o.b.(*constInt); ok {
 		a := o.a.eval(f)
-		out := &vec{bools: f.newBools(), null: a.null}
-		compareConst(o.op, a.ints, c.v, out.bools)
+		out := f.newResult(types.Bool, a.Nulls)
+		compareConst(o.op, a.Ints, c.v, out.Bools)
 		return out
 	}
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := &vec{bools: f.newBools(), null: f.either(a, b)}
-	compareAll(o.op, a.ints, b.ints, out.bools)
+	out := f.newResult(types.Bool, f.either(a, b))
+	compareAll(o.op, a.Ints, b.Ints, out.Bools)
 	return out
 }
 
-func (o *floatCompare) eval(f *frame) *vec {
+func (o *floatCompare) eval(f *frame) *result {
 	if c, ok := o.b.(*constFloat); ok && !math.IsNaN(c.v) {
 		a := o.a.eval(f)
-		out := &vec{bools: f.newBools(), null: a.null}
-		compareWith(o.op, a.floats, c.v, out.bools)
+		out := f.newResult(types.Bool, a.Nulls)
+		compareWith(o.op, a.Floats, c.v, out.Bools)
 		return out
 	}
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := &vec{bools: f.newBools(), null: f.either(a, b)}
-	compareFloats(o.op, a.floats, b.floats, out.bools)
+	out := f.newResult(types.Bool, f.either(a, b))
+	compareFloats(o.op, a.Floats, b.Floats, out.Bools)
 	return out
 }
 
-// compareWith compares floats with a constant that is not NaN. As in keys and orders, NaN is greater than all other
-// numbers, so the opposite of "less" is true for it.
+// compareWith compares floats with a constant other than NaN. NaN sorts above all numbers, as it
+// does in keys, so > and >= are computed by negating <= and <.
 func compareWith(op plan.ExprOp, x []float64, c float64, out []bool) {
 	switch op {
 	case plan.OpGt:
@@ -155,80 +152,73 @@ func compareFloats(op plan.ExprOp, x, y []float64, out []bool) {
 	}
 }
 
-func (o *textCompare) eval(f *frame) *vec {
+func (o *stringCompare) eval(f *frame) *result {
 	a, b := o.a.eval(f), o.b.eval(f)
-	out := &vec{bools: f.newBools(), null: f.either(a, b)}
-	for i := range out.bools {
-		if out.isNull(i) {
+	out := f.newResult(types.Bool, f.either(a, b))
+	for i := range out.Bools {
+		if out.IsNull(i) {
 			continue
 		}
-		c := strings.Compare(a.text(i), b.text(i))
+		c := strings.Compare(a.str(i), b.str(i))
 		switch o.op {
 		case plan.OpEq:
-			out.bools[i] = c == 0
+			out.Bools[i] = c == 0
 		case plan.OpNe:
-			out.bools[i] = c != 0
+			out.Bools[i] = c != 0
 		case plan.OpLt:
-			out.bools[i] = c < 0
+			out.Bools[i] = c < 0
 		case plan.OpLe:
-			out.bools[i] = c <= 0
+			out.Bools[i] = c <= 0
 		case plan.OpGt:
-			out.bools[i] = c > 0
+			out.Bools[i] = c > 0
 		default:
-			out.bools[i] = c >= 0
+			out.Bools[i] = c >= 0
 		}
 	}
 	return out
 }
 
-// logic is "and" or "or": false and null is false, true or null is true. Errors of the second
-// operand only count where the first one does not decide the result.
+// logic is AND or OR in three-valued logic. Errors in the second operand are ignored for rows that
+// the first operand decides.
 type logic struct {
 	or   bool
 	a, b node
 }
 
-func (*logic) shape() shape { return bools }
-
-func (o *logic) eval(f *frame) *vec {
+func (o *logic) eval(f *frame) *result {
 	a := o.a.eval(f)
-	b := f.evalWhere(o.b, func(i int) bool { return a.isNull(i) || a.bools[i] != o.or })
-	out := &vec{bools: f.newBools()}
-	if a.null == nil && b.null == nil {
-		combine(o.or, a.bools, b.bools, out.bools)
+	b := f.evalWhere(o.b, func(i int) bool { return a.IsNull(i) || a.Bools[i] != o.or })
+	out := f.newResult(types.Bool, nil)
+	if a.Nulls == nil && b.Nulls == nil {
+		combine(o.or, a.Bools, b.Bools, out.Bools)
 		return out
 	}
-	out.null = f.newBools()
-	for i := range out.bools {
-		an, bn := a.isNull(i), b.isNull(i)
-		decided := !an && a.bools[i] == o.or || !bn && b.bools[i] == o.or
-		out.bools[i] = decided == o.or
-		out.null[i] = !decided && (an || bn)
+	out.Nulls = f.newBools()
+	for i := range out.Bools {
+		an, bn := a.IsNull(i), b.IsNull(i)
+		decided := !an && a.Bools[i] == o.or || !bn && b.Bools[i] == o.or
+		out.Bools[i] = decided == o.or
+		out.Nulls[i] = !decided && (an || bn)
 	}
 	return out
 }
 
 type not struct{ a node }
 
-func (*not) shape() shape { return bools }
-
-func (o *not) eval(f *frame) *vec {
+func (o *not) eval(f *frame) *result {
 	a := o.a.eval(f)
-	out := &vec{bools: f.newBools(), null: a.null}
-	for i := range out.bools {
-		out.bools[i] = !a.bools[i]
+	out := f.newResult(types.Bool, a.Nulls)
+	for i := range out.Bools {
+		out.Bools[i] = !a.Bools[i]
 	}
 	return out
 }
 
 type isNullNode struct{ a node }
 
-func (*isNullNode) shape() shape { return bools }
-
-func (o *isNullNode) eval(f *frame) *vec {
+func (o *isNullNode) eval(f *frame) *result {
 	a := o.a.eval(f)
-	if a.null == nil {
-		return &vec{bools: f.newBools()}
-	}
-	return &vec{bools: append([]bool(nil), a.null...)}
+	out := f.newResult(types.Bool, nil)
+	copy(out.Bools, a.Nulls)
+	return out
 }

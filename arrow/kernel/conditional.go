@@ -1,13 +1,13 @@
 package kernel
 
-import "github.com/sabot-stream/sabot/arrow/decimal"
+import "github.com/sabot-stream/sabot/arrow/types"
 
-// Some operands are needed only in some rows. They are computed for all rows, which is faster than
-// selecting rows first, but errors count only where the value is needed: for i = 0, "10 / i > 0" is
-// an error, and "i != 0 and 10 / i > 0" is not.
+// Conditionals use predication instead of branching: every operand is computed for all rows, and
+// errors are masked for rows that do not need the operand. For i = 0, "10 / i > 0" fails, but "i !=
+// 0 and 10 / i > 0" does not.
 
 // evalWhere returns the values of n, and ignores errors in rows for which needed returns false.
-func (f *frame) evalWhere(n node, needed func(i int) bool) *vec {
+func (f *frame) evalWhere(n node, needed func(i int) bool) *result {
 	f.needed = append(f.needed, needed)
 	v := n.eval(f)
 	f.needed = f.needed[:len(f.needed)-1]
@@ -16,82 +16,77 @@ func (f *frame) evalWhere(n node, needed func(i int) bool) *vec {
 
 // coalesce returns its first argument that is not null.
 type coalesce struct {
-	args []node
-	s    shape
+	args   []node
+	layout types.Layout
 }
 
-func (o *coalesce) shape() shape { return o.s }
-
-func (o *coalesce) eval(f *frame) *vec {
-	vs := make([]*vec, 1, len(o.args))
+func (o *coalesce) eval(f *frame) *result {
+	vs := make([]*result, 1, len(o.args))
 	vs[0] = o.args[0].eval(f)
-	from := make([]int, f.n) // by row: the first argument that is not null, as far as they are evaluated
+	from := make([]int, f.n) // each row's first non-null argument so far
 	for _, arg := range o.args[1:] {
 		last := len(vs) - 1
 		for i, k := range from {
-			if k == last && vs[k].isNull(i) {
+			if k == last && vs[k].IsNull(i) {
 				from[i]++
 			}
 		}
 		vs = append(vs, f.evalWhere(arg, func(i int) bool { return from[i] > last }))
 	}
-	return f.gather(o.s, vs, from)
+	return f.gather(o.layout, vs, from)
 }
 
-// choice returns one value where its condition is true, and another where it is false or null.
-type choice struct {
+// ifElse is a CASE expression with one condition. A null condition counts as false.
+type ifElse struct {
 	cond, then, otherwise node
-	s                     shape
+	layout                types.Layout
 }
 
-func (o *choice) shape() shape { return o.s }
-
-func (o *choice) eval(f *frame) *vec {
+func (o *ifElse) eval(f *frame) *result {
 	cond := o.cond.eval(f)
 	from := make([]int, f.n)
 	for i := range from {
-		if cond.isNull(i) || !cond.bools[i] {
+		if cond.IsNull(i) || !cond.Bools[i] {
 			from[i] = 1
 		}
 	}
 	then := f.evalWhere(o.then, func(i int) bool { return from[i] == 0 })
 	otherwise := f.evalWhere(o.otherwise, func(i int) bool { return from[i] == 1 })
-	return f.gather(o.s, []*vec{then, otherwise}, from)
+	return f.gather(o.layout, []*result{then, otherwise}, from)
 }
 
 // gather returns, for each row i, the value of vs[from[i]].
-func (f *frame) gather(s shape, vs []*vec, from []int) *vec {
-	out := &vec{}
+func (f *frame) gather(s types.Layout, vs []*result, from []int) *result {
+	if s == types.Null {
+		return (&allNull{}).eval(f)
+	}
+	out := f.newResult(s, nil)
 	for i, k := range from {
-		if vs[k].isNull(i) {
-			if out.null == nil {
-				out.null = f.newBools()
+		if vs[k].IsNull(i) {
+			if out.Nulls == nil {
+				out.Nulls = f.newBools()
 			}
-			out.null[i] = true
+			out.Nulls[i] = true
 		}
 	}
 	switch s {
-	case floats:
-		out.floats = f.newFloats()
+	case types.Float:
 		for i, k := range from {
-			out.floats[i] = vs[k].floats[i]
+			out.Floats[i] = vs[k].Floats[i]
 		}
-	case decimals:
-		out.decs = make([]decimal.Num, f.n)
+	case types.Decimal:
 		for i, k := range from {
-			out.decs[i] = vs[k].decs[i]
+			out.Decimals[i] = vs[k].Decimals[i]
 		}
-	case bools:
-		out.bools = f.newBools()
+	case types.Bool:
 		for i, k := range from {
-			out.bools[i] = vs[k].bools[i]
+			out.Bools[i] = vs[k].Bools[i]
 		}
-	case texts:
-		out.text = func(i int) string { return vs[from[i]].text(i) }
-	default:
-		out.ints = f.newInts()
+	case types.Bytes:
+		out.str = func(i int) string { return vs[from[i]].str(i) }
+	case types.Int, types.Uint:
 		for i, k := range from {
-			out.ints[i] = vs[k].ints[i]
+			out.Ints[i] = vs[k].Ints[i]
 		}
 	}
 	return out

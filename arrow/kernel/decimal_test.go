@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 var moneySchema = arrow.NewSchema([]arrow.Field{{Name: "p", Type: &arrow.Decimal128Type{Precision: 10, Scale: 2},
@@ -224,7 +225,7 @@ func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat
 	var have *big.Rat
 	switch a := got.(type) {
 	case *array.Decimal128:
-		have = rat(decimal.Format(a.Value(i), scaleOf(a.DataType())))
+		have = rat(decimal.Format(a.Value(i), types.Scale(a.DataType())))
 	case *array.Int64:
 		have = big.NewRat(a.Value(i), 1)
 	case *array.Boolean:
@@ -248,7 +249,7 @@ func TestDecimalErrors(t *testing.T) {
 		"> does not compare decimal(10, 2) with string":                               p.Gt("x"),
 		"+ does not take decimal(10, 2) and string: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
 		"bool cannot be cast to decimal(10, 2)":                                       sabot.Cast(true, moneySchema.Field(0).Type),
-		"decimal(38, 5) cannot be cast to timestamp":                                  sabot.Cast(r, timestampUS),
+		"decimal(38, 5) cannot be cast to timestamp":                                  sabot.Cast(r, types.Timestamp),
 		"coalesce cannot return decimal(10, 2) in one row and string in another":      sabot.Coalesce(p, "x"),
 	} {
 		if _, err := Compile(e, moneySchema); err == nil || err.Error() != want {

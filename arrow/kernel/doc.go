@@ -3,16 +3,17 @@
 //	p, err := kernel.Compile(sabot.Col("delay").Gt(15), schema)
 //	sel, err := p.Select(cols, n, nil, nil) // the rows with a delay above 15
 //
-// Compile checks an expression against a schema and returns a Program. Its operations exchange
-// vectors of five shapes: int64 for integers, timestamps in microseconds and dates in days;
-// float64; bool; text; and decimal.
+// It is a vectorized interpreter (Boncz, Zukowski and Nes, "MonetDB/X100: Hyper-Pipelining Query
+// Execution", CIDR 2005). Compile type-checks an expression and builds a tree of nodes, which
+// exchange whole vectors and know only physical layouts. Common subexpressions are evaluated once
+// per batch, and functions of a dictionary-encoded column once per entry.
 //
 // Nulls follow SQL: most operations on null return null, and/or use three-valued logic, and is-null
 // never returns null. If the value of a row cannot be computed, because of an overflow, a division
 // by zero or invalid text, the result is null there, and the returned *RowErrors names the row. The
 // caller can then drop that row alone.
 //
-// Integers are computed as int64; a uint64 above its range is an error of the row. An operation on
+// Integers are computed as int64; a uint64 above its range fails its row. An operation on
 // an integer and a float is computed as float64. Scalar functions are listed in functions.go, one
 // line each.
 package kernel

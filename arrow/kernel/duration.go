@@ -4,40 +4,40 @@ import (
 	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// durationUS is the type of a period of time within an expression. It differs from int64 only in what is added to a
-// date: an integer stands for days. The result of an expression is int64 instead.
+// durationUS is the type of intervals inside an expression; as a result it becomes int64. The two
+// differ only in date arithmetic, where an integer counts days.
 var durationUS = arrow.FixedWidthTypes.Duration_us
 
 func isDuration(t arrow.DataType) bool { return t.ID() == arrow.DURATION }
 
-// differenceOf returns the type of the difference of two times: days between dates, and else a duration.
+// differenceOf returns the type of a - b: a number of days for two dates, and otherwise a duration.
 func differenceOf(a, b arrow.DataType) arrow.DataType {
 	if a.ID() == arrow.DATE32 && b.ID() == arrow.DATE32 {
-		return arrow.PrimitiveTypes.Int64
+		return types.Int64
 	}
 	return durationUS
 }
 
-// later returns the type of a time t after adding an integer of type by.
-func later(t, by arrow.DataType) arrow.DataType {
+// shiftedType returns the type of t + by, where t is a date or a timestamp.
+func shiftedType(t, by arrow.DataType) arrow.DataType {
 	if t.ID() == arrow.DATE32 && !isDuration(by) {
 		return t
 	}
-	return timestampUS
+	return types.Timestamp
 }
 
-// dates computes numbers of days that have to fit into a date.
-type dates struct{ a node }
+// checkDateRange checks that the result of date arithmetic is in range.
+type checkDateRange struct{ a node }
 
-func (*dates) shape() shape { return ints }
-
-func (o *dates) eval(f *frame) *vec {
+func (o *checkDateRange) eval(f *frame) *result {
 	v := o.a.eval(f)
-	for i, x := range v.ints {
-		if (x < math.MinInt32 || x > math.MaxInt32) && !v.isNull(i) {
-			f.fail(i, "the result is not a date")
+	for i, x := range v.Ints {
+		if (x < math.MinInt32 || x > math.MaxInt32) && !v.IsNull(i) {
+			f.fail(i, "the result is out of range for a date")
 		}
 	}
 	return v

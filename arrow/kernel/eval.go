@@ -5,36 +5,33 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/bitutil"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// vec holds one value per row, in the slice for its shape. The values of null rows are undefined.
-type vec struct {
-	ints   []int64
-	floats []float64
-	bools  []bool
-	text   func(i int) string
-	runs   []textRun // the same text, or nil
-	decs   []decimal.Num
-	null   []bool // nil: no nulls
+// result is the vector that a node computes. Its strings are lazy: nodes read them through str, and
+// only the final result is copied into Offsets and Data.
+type result struct {
+	vector.Vector
+	str  func(i int) string
+	runs []stringRun // the same strings, run-length encoded; may be nil
 }
 
-func (v *vec) isNull(i int) bool { return v.null != nil && v.null[i] }
+func lazyStrings(nulls []bool, str func(i int) string) *result {
+	return &result{Vector: vector.Vector{Layout: types.Bytes, Nulls: nulls}, str: str}
+}
 
 // frame is the state of one evaluation.
 type frame struct {
 	cols   []arrow.Array
 	n      int
-	bad    map[int32]string   // rows that could not be computed, with the reason
-	needed []func(i int) bool // conditions of the enclosing operations; a row's value is needed if all return true
+	failed map[int32]string   // the reason for each failed row
+	needed []func(i int) bool // masks of the enclosing conditionals
 
 	scratch *scratch
-	known   map[*shared]known
+	cache   map[*commonExpr]cachedResult
 }
 
 // needs reports whether the value of row i is needed.
@@ -47,66 +44,62 @@ func (f *frame) needs(i int) bool {
 	return true
 }
 
-// fail records that the value of row i cannot be computed. It ignores rows whose value is not
-// needed.
+// fail records the first error of row i, unless a conditional masks the row.
 func (f *frame) fail(i int, reason string) {
 	if !f.needs(i) {
 		return
 	}
-	if f.bad == nil {
-		f.bad = map[int32]string{}
+	if f.failed == nil {
+		f.failed = map[int32]string{}
 	}
-	if _, ok := f.bad[int32(i)]; !ok {
-		f.bad[int32(i)] = reason
+	if _, ok := f.failed[int32(i)]; !ok {
+		f.failed[int32(i)] = reason
 	}
 }
 
 func (f *frame) errors() error {
-	if len(f.bad) == 0 {
+	if len(f.failed) == 0 {
 		return nil
 	}
 	e := &RowErrors{}
 	for i := range int32(f.n) {
-		if why, ok := f.bad[i]; ok {
+		if why, ok := f.failed[i]; ok {
 			e.Rows, e.Reasons = append(e.Rows, i), append(e.Reasons, why)
 		}
 	}
 	return e
 }
 
-// Eval returns the value of the expression for each of n rows. The caller must release the result. It may be a dictionary if
-// a column is one.
-// With a *RowErrors, the array is complete and null at the failed rows.
+// Eval evaluates the expression for n rows. The caller must release the result, which may be a
+// dictionary if an input column is. If the error is a *RowErrors, the result is valid, and null in
+// the failed rows.
 func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
-	switch c := p.root.(type) {
-	case *column:
-		cols[c.i].Retain()
-		return cols[c.i], nil
-	case *opaque:
-		cols[c.i].Retain()
-		return cols[c.i], nil
-	case *ofText:
+	if p.passthrough {
+		c := cols[p.root.(*column).i]
+		c.Retain()
+		return c, nil
+	}
+	if c, ok := p.root.(*dictionaryCache); ok {
 		if a := c.dictionary(cols[c.column]); a != nil {
 			return a, nil
 		}
 	}
 	f := &frame{cols: cols, n: n}
 	v := p.root.eval(f)
-	for i := range f.bad {
-		if v.null == nil {
-			v.null = make([]bool, n)
+	for i := range f.failed {
+		if v.Nulls == nil {
+			v.Nulls = make([]bool, n)
 		}
-		v.null[i] = true
+		v.Nulls[i] = true
 	}
 	return toArray(v, p.typ, n), f.errors()
 }
 
-// Select appends to dst the rows for which the expression, which must be of type bool, is true. sel
-// restricts it to some of the n rows; nil means all. With a *RowErrors, the failed rows are left
-// out. The error may also name rows that are not in sel.
+// Select evaluates a predicate for the rows in sel, or for all n rows if sel is nil, and appends
+// the matching rows to dst. Failed rows do not match. A *RowErrors may include rows outside sel.
 func (p *Program) Select(cols []arrow.Array, n int, sel, dst []int32) ([]int32, error) {
 	if sel != nil && len(sel) < n/2 {
-		return p.selectFew(cols, sel, dst)
+		return p.selectSparse(cols, sel, dst)
 	}
 	pass, null, err := p.test(cols, n)
 	if pass == nil {
@@ -123,8 +116,8 @@ func (p *Program) Select(cols []arrow.Array, n int, sel, dst []int32) ([]int32, 
 	return dst, err
 }
 
-// selectFew is Select for a small part of the rows, which it copies.
-func (p *Program) selectFew(cols []arrow.Array, sel, dst []int32) ([]int32, error) {
+// selectSparse implements Select for a sparse selection, by compacting the input columns first.
+func (p *Program) selectSparse(cols []arrow.Array, sel, dst []int32) ([]int32, error) {
 	few := make([]arrow.Array, len(cols))
 	for _, i := range p.reads {
 		few[i] = batch.Take(cols[i], sel)
@@ -139,8 +132,8 @@ func (p *Program) selectFew(cols []arrow.Array, sel, dst []int32) ([]int32, erro
 	return dst, err
 }
 
-// Renumber corrects the rows in the error of an evaluation, if it names any. Their columns were picked from
-// others, so that row i was row sel[i] before.
+// Renumber maps each row i of a *RowErrors to sel[i], after an evaluation on compacted columns. It
+// ignores other errors.
 func Renumber(err error, sel []int32) {
 	var failed *RowErrors
 	if errors.As(err, &failed) {
@@ -150,8 +143,8 @@ func Renumber(err error, sel []int32) {
 	}
 }
 
-// Test sets dst[i] for each of n rows to whether the expression, which must be of type bool, is true. With a
-// *RowErrors, it is false for the failed rows. It reuses dst's memory.
+// Test evaluates a predicate for n rows and returns one bool per row, reusing dst. Null and failed
+// rows are false.
 func (p *Program) Test(cols []arrow.Array, n int, dst []bool) ([]bool, error) {
 	dst = slices.Grow(dst[:0], n)[:n]
 	pass, null, err := p.test(cols, n)
@@ -166,24 +159,24 @@ func (p *Program) Test(cols []arrow.Array, n int, dst []bool) ([]bool, error) {
 	return dst, err
 }
 
-// test returns the rows for which the expression is true, provided that they are not null. It returns nil if all are
-// null. The result is valid until the next call.
+// test evaluates a predicate into scratch memory, which is valid until the next call. pass is
+// undefined for null rows, and may be nil if all rows are null.
 func (p *Program) test(cols []arrow.Array, n int) (pass, null []bool, err error) {
 	p.scratch.reset()
 	f := &frame{cols: cols, n: n, scratch: &p.scratch}
 	v := p.root.eval(f)
-	if pass = v.bools; pass != nil && f.bad != nil {
+	if pass = v.Bools; pass != nil && f.failed != nil {
 		pass = f.newBools()
-		copy(pass, v.bools)
-		for i := range f.bad {
+		copy(pass, v.Bools)
+		for i := range f.failed {
 			pass[i] = false
 		}
 	}
-	return pass, v.null, f.errors()
+	return pass, v.Nulls, f.errors()
 }
 
-// appendTrue appends the indices of the rows that are true and not null. It writes every index but
-// advances only after those that pass, which is faster than a branch that the CPU cannot predict.
+// appendTrue appends the indices of the rows that are true and not null. To avoid unpredictable
+// branches, it writes every index and advances only after a match.
 func appendTrue(dst []int32, pass, null []bool) []int32 {
 	dst = slices.Grow(dst, len(pass)+1)
 	k := len(dst)
@@ -207,209 +200,103 @@ func appendTrue(dst []int32, pass, null []bool) []int32 {
 	return out[:k]
 }
 
-// sampled is the number of texts from which the length of a column's text is estimated.
-const sampled = 64
+// sampleRows is the number of strings from which the size of a column is extrapolated.
+const sampleRows = 64
 
 // toArray converts a vector to a column of type t.
-func toArray(v *vec, t arrow.DataType, n int) arrow.Array {
-	if t.ID() == arrow.NULL {
-		return array.NewNull(n)
-	}
-	var valid *memory.Buffer
-	nulls := 0
-	if v.null != nil {
-		b := make([]byte, (n+7)/8)
-		for i, null := range v.null {
-			if null {
-				nulls++
-			} else {
-				bitutil.SetBit(b, i)
-			}
-		}
-		valid = memory.NewBufferBytes(b)
-	}
-	var bufs []*memory.Buffer
+func toArray(v *result, t arrow.DataType, n int) arrow.Array {
+	out := v.Vector
+	out.Type, out.Len = t, n
 	switch {
-	case t.ID() == arrow.BOOL:
-		b := make([]byte, (n+7)/8)
-		for i, x := range v.bools {
-			if x {
-				bitutil.SetBit(b, i)
-			}
-		}
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(b)}
-	case isText(t) && v.runs != nil && v.null == nil:
-		offsets, text := runsToBuffers(v.runs, n)
-		bufs = []*memory.Buffer{valid, offsets, text}
-	case isText(t):
-		offs := make([]int32, n+1)
-		var b []byte
+	case layoutOf(t) != types.Bytes:
+	case v.runs != nil && v.Nulls == nil:
+		out.Offsets, out.Data = runsToBuffers(v.runs, n)
+	default:
+		out.Offsets, out.Data = make([]int32, n+1), nil
 		for i := range n {
-			if i == sampled { // the other texts are probably as long
-				b = slices.Grow(b, len(b)/sampled*(n-i)*9/8)
+			if i == sampleRows {
+				out.Data = slices.Grow(out.Data, len(out.Data)/sampleRows*(n-i)*9/8)
 			}
-			if !v.isNull(i) && v.text != nil {
-				b = append(b, v.text(i)...)
+			if !v.IsNull(i) {
+				out.Data = append(out.Data, v.str(i)...)
 			}
-			offs[i+1] = int32(len(b))
+			out.Offsets[i+1] = int32(len(out.Data))
 		}
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(arrow.Int32Traits.CastToBytes(offs)),
-			memory.NewBufferBytes(b)}
-	case isFloat(t):
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(arrow.Float64Traits.CastToBytes(atLeast(v.floats, n)))}
-	case isDecimal(t):
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(arrow.Decimal128Traits.CastToBytes(atLeast(v.decs, n)))}
-	case t.ID() == arrow.DATE32:
-		days := make([]int32, n)
-		for i, x := range v.ints {
-			days[i] = int32(x)
-		}
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(arrow.Int32Traits.CastToBytes(days))}
-	default:
-		bufs = []*memory.Buffer{valid, memory.NewBufferBytes(arrow.Int64Traits.CastToBytes(atLeast(v.ints, n)))}
 	}
-	d := array.NewData(t, n, bufs, nil, nulls, 0)
-	defer d.Release()
-	return array.MakeFromData(d)
+	return out.Array()
 }
 
-func atLeast[T any](v []T, n int) []T {
-	if v == nil {
-		return make([]T, n)
-	}
-	return v
+// column reads an input column.
+type column struct {
+	i    int
+	view vector.Vector // reused by evaluations whose result does not outlive the call
 }
 
-// column is a column of a supported type. opaque is a column of another type, which can only be
-// selected.
-type (
-	column struct {
-		i int
-		s shape
+func (c *column) read(f *frame) *result {
+	if f.scratch == nil {
+		return &result{Vector: vector.Of(f.cols[c.i])}
 	}
-	opaque struct{ i int }
-)
+	c.view.Reset(f.cols[c.i])
+	return &result{Vector: c.view}
+}
 
-func (c *opaque) shape() shape     { return nulls }
-func (c *opaque) eval(*frame) *vec { return &vec{} }
-func (c *column) shape() shape     { return c.s }
-
-func (c *column) eval(f *frame) *vec {
-	a := f.cols[c.i]
-	v := &vec{null: f.nullsOf(a)}
-	switch a := a.(type) {
-	case *array.Boolean:
-		v.bools = f.newBools()
-		for i := range v.bools {
-			v.bools[i] = a.Value(i)
-		}
-	case *array.Float64:
-		v.floats = a.Float64Values()
-	case *array.Float32:
-		v.floats = convert[float64](a.Float32Values())
-	case *array.String:
-		v.text = a.Value
-	case *array.Binary:
-		v.text = func(i int) string { return string(a.Value(i)) }
-	case *array.Dictionary:
-		texts := (&column{0, texts}).eval(&frame{cols: []arrow.Array{a.Dictionary()}, n: a.Dictionary().Len()})
-		of := a.Indices().(*array.Int32).Int32Values()
-		v.text = func(i int) string { return texts.text(int(of[i])) }
-	case *array.Int8:
-		v.ints = convert[int64](a.Int8Values())
-	case *array.Int16:
-		v.ints = convert[int64](a.Int16Values())
-	case *array.Int32:
-		v.ints = convert[int64](a.Int32Values())
-	case *array.Uint8:
-		v.ints = convert[int64](a.Uint8Values())
-	case *array.Uint16:
-		v.ints = convert[int64](a.Uint16Values())
-	case *array.Uint32:
-		v.ints = convert[int64](a.Uint32Values())
-	case *array.Uint64:
-		v.ints = convert[int64](a.Uint64Values())
-		for i, x := range v.ints {
-			if x < 0 && !v.isNull(i) {
-				f.fail(i, "the value does not fit into int64, in which expressions compute integers: use cast(a as decimal(20, 0))")
-			}
-		}
-	case *array.Date32:
-		v.ints = convert[int64](a.Date32Values())
-	case *array.Decimal128:
-		v.decs = a.Values()
-	case *array.Null:
+func (c *column) eval(f *frame) *result {
+	v := c.read(f)
+	switch v.Layout {
+	case types.Null:
 		return (&allNull{}).eval(f)
-	default:
-		v.ints = batch.Int64s(a)
+	case types.Bytes:
+		v.str = v.String
+	case types.Uint:
+		for i, x := range v.Ints {
+			if x < 0 && !v.IsNull(i) {
+				f.fail(i, "the value does not fit into int64, in which expressions compute integers: "+
+					"use cast(a as decimal(20, 0))")
+			}
+		}
 	}
 	return v
 }
 
-// nullsOf returns the rows in which a column is null, or nil if there are none or the column has no bitmap.
-func (f *frame) nullsOf(a arrow.Array) []bool {
-	if a.NullN() == 0 || a.DataType().ID() == arrow.NULL {
-		return nil
-	}
-	null := f.newBools()
-	bits, off := a.NullBitmapBytes(), a.Data().Offset()
-	for i := range null {
-		at := off + i
-		null[i] = bits[at>>3]>>(at&7)&1 == 0
-	}
-	return null
-}
-
-func convert[T, F int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | uint64 | float32 | float64 | arrow.Date32](in []F) []T {
-	out := make([]T, len(in))
-	for i, x := range in {
-		out[i] = T(x)
-	}
-	return out
-}
-
-// Constants are repeated for each row, so that operations need no special case for them.
+// Constants are broadcast to all rows, so operations need no special case for them.
 type (
-	constInt   struct{ v int64 }
-	constFloat struct{ v float64 }
-	constBool  struct{ v bool }
-	constText  struct{ v string }
-	allNull    struct{}
+	constInt    struct{ v int64 }
+	constFloat  struct{ v float64 }
+	constBool   struct{ v bool }
+	constString struct{ v string }
+	allNull     struct{}
 )
 
-func (*constInt) shape() shape   { return ints }
-func (*constFloat) shape() shape { return floats }
-func (*constBool) shape() shape  { return bools }
-func (*constText) shape() shape  { return texts }
-func (*allNull) shape() shape    { return nulls }
-
-func filled[T any](n int, x T) []T {
-	v := make([]T, n)
+func fill[T any](v []T, x T) {
 	for i := range v {
 		v[i] = x
 	}
-	return v
 }
 
-func (c *constInt) eval(f *frame) *vec {
-	v := f.newInts()
-	for i := range v {
-		v[i] = c.v
-	}
-	return &vec{ints: v}
+func (c *constInt) eval(f *frame) *result {
+	out := f.newResult(types.Int, nil)
+	fill(out.Ints, c.v)
+	return out
 }
 
-func (c *constFloat) eval(f *frame) *vec { return &vec{floats: filled(f.n, c.v)} }
-func (c *constBool) eval(f *frame) *vec  { return &vec{bools: filled(f.n, c.v)} }
-func (c *constText) eval(*frame) *vec    { return &vec{text: func(int) string { return c.v }} }
+func (c *constFloat) eval(f *frame) *result {
+	out := f.newResult(types.Float, nil)
+	fill(out.Floats, c.v)
+	return out
+}
 
-func (*allNull) eval(f *frame) *vec {
-	return &vec{
-		ints:   make([]int64, f.n),
-		floats: make([]float64, f.n),
-		bools:  f.newBools(),
-		text:   func(int) string { return "" },
-		decs:   make([]decimal.Num, f.n),
-		null:   filled(f.n, true),
-	}
+func (c *constBool) eval(f *frame) *result {
+	out := f.newResult(types.Bool, nil)
+	fill(out.Bools, c.v)
+	return out
+}
+
+func (c *constString) eval(*frame) *result { return lazyStrings(nil, func(int) string { return c.v }) }
+
+// eval sets the slices of every layout, because a null literal can be an operand of any type.
+func (*allNull) eval(f *frame) *result {
+	out := lazyStrings(f.newBools(), func(int) string { return "" })
+	out.Ints, out.Floats, out.Bools, out.Decimals = f.newInts(), f.newFloats(), f.newBools(), f.newDecs()
+	fill(out.Nulls, true)
+	return out
 }

@@ -7,38 +7,38 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // nullifOf returns null if both arguments are equal, and otherwise the first.
-func nullifOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	equal, _, err := compiler{}.comparison(plan.OpEq, args, types)
+func nullifOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	equal, _, err := compiler{}.comparison(plan.OpEq, args, argTypes)
 	if err != nil {
 		return nil, nil, err
 	}
-	s, _ := shapeOf(types[0])
-	return &choice{equal, &allNull{}, args[0], s}, types[0], nil
+	return &ifElse{equal, &allNull{}, args[0], layoutOf(argTypes[0])}, argTypes[0], nil
 }
 
-// betweenOf reports whether the first argument lies between the others, which are included.
-func betweenOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	low, _, err := compiler{}.comparison(plan.OpGe, []node{args[0], args[1]}, []arrow.DataType{types[0], types[1]})
+// betweenOf compiles BETWEEN, whose bounds are inclusive.
+func betweenOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	lower, _, err := compiler{}.comparison(plan.OpGe, []node{args[0], args[1]}, []arrow.DataType{argTypes[0], argTypes[1]})
 	if err != nil {
 		return nil, nil, err
 	}
-	high, t, err := compiler{}.comparison(plan.OpLe, []node{args[0], args[2]}, []arrow.DataType{types[0], types[2]})
-	return &logic{false, low, high}, t, err
+	upper, t, err := compiler{}.comparison(plan.OpLe, []node{args[0], args[2]}, []arrow.DataType{argTypes[0], argTypes[2]})
+	return &logic{false, lower, upper}, t, err
 }
 
-// inOf reports whether the first argument equals any of the others.
-func inOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	if n := inTexts(args, types); n != nil {
-		return n, boolType, nil
+// inOf compiles IN to a disjunction of equalities.
+func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if n := inStrings(args, argTypes); n != nil {
+		return n, types.Boolean, nil
 	}
 	var any node
 	for i := 1; i < len(args); i++ {
 		equal, _, err := compiler{}.comparison(plan.OpEq, []node{args[0], args[i]},
-			[]arrow.DataType{types[0], types[i]})
+			[]arrow.DataType{argTypes[0], argTypes[i]})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -48,46 +48,43 @@ func inOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
 			any = &logic{true, any, equal}
 		}
 	}
-	return any, boolType, nil
+	return any, types.Boolean, nil
 }
 
-// inTexts is a faster inOf for text and constants. It returns nil for other arguments.
-func inTexts(args []node, types []arrow.DataType) node {
-	if !isText(types[0]) {
+// inStrings compiles IN over string literals to a hash lookup. It returns nil for other arguments.
+func inStrings(args []node, argTypes []arrow.DataType) node {
+	if !types.IsString(argTypes[0]) {
 		return nil
 	}
 	set := make(map[string]bool, len(args)-1)
 	for _, a := range args[1:] {
-		c, ok := a.(*constText)
+		c, ok := a.(*constString)
 		if !ok {
 			return nil
 		}
 		set[c.v] = true
 	}
-	return &strict{args[:1], bools, func(f *frame, a []*vec, out *vec) {
-		out.bools = f.newBools()
-		out.each(f.n, func(i int) { out.bools[i] = set[a[0].text(i)] })
+	return &strict{args[:1], types.Bool, func(f *frame, a []*result, out *result) {
+		out.each(f.n, func(i int) { out.Bools[i] = set[a[0].str(i)] })
 	}}
 }
 
-// extremeOf returns the greatest or the least argument that is not null.
-func extremeOf(op plan.ExprOp) func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	return func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-		t, s, err := unify("the function", args, types)
+// extremeOf compiles greatest or least, which ignore nulls.
+func extremeOf(op plan.ExprOp) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		t, s, err := unify("the function", args, argTypes)
 		return &extreme{args, s, op == plan.OpLt}, t, err
 	}
 }
 
 type extreme struct {
-	args  []node
-	s     shape
-	least bool
+	args   []node
+	layout types.Layout
+	least  bool
 }
 
-func (o *extreme) shape() shape { return o.s }
-
-func (o *extreme) eval(f *frame) *vec {
-	vs := make([]*vec, len(o.args))
+func (o *extreme) eval(f *frame) *result {
+	vs := make([]*result, len(o.args))
 	for i, a := range o.args {
 		vs[i] = a.eval(f)
 	}
@@ -95,38 +92,38 @@ func (o *extreme) eval(f *frame) *vec {
 	for i := range from {
 		for k := 1; k < len(vs); k++ {
 			best := vs[from[i]]
-			if vs[k].isNull(i) {
+			if vs[k].IsNull(i) {
 				continue
 			}
-			if c := o.compare(vs[k], best, i); best.isNull(i) || c > 0 && !o.least || c < 0 && o.least {
+			if c := o.compare(vs[k], best, i); best.IsNull(i) || c > 0 && !o.least || c < 0 && o.least {
 				from[i] = k
 			}
 		}
 	}
-	return f.gather(o.s, vs, from)
+	return f.gather(o.layout, vs, from)
 }
 
 // compare compares row i of two vectors. NaN is greater than all numbers.
-func (o *extreme) compare(a, b *vec, i int) int {
-	switch o.s {
-	case floats:
-		x, y := a.floats[i], b.floats[i]
+func (o *extreme) compare(a, b *result, i int) int {
+	switch o.layout {
+	case types.Float:
+		x, y := a.Floats[i], b.Floats[i]
 		if math.IsNaN(x) || math.IsNaN(y) {
 			return -cmp.Compare(x, y) // cmp sorts NaN first
 		}
 		return cmp.Compare(x, y)
-	case texts:
-		return strings.Compare(a.text(i), b.text(i))
-	case decimals:
-		return a.decs[i].Cmp(b.decs[i])
-	case bools:
-		if a.bools[i] == b.bools[i] {
+	case types.Bytes:
+		return strings.Compare(a.str(i), b.str(i))
+	case types.Decimal:
+		return a.Decimals[i].Cmp(b.Decimals[i])
+	case types.Bool:
+		if a.Bools[i] == b.Bools[i] {
 			return 0
 		}
-		if a.bools[i] {
+		if a.Bools[i] {
 			return 1
 		}
 		return -1
 	}
-	return cmp.Compare(a.ints[i], b.ints[i])
+	return cmp.Compare(a.Ints[i], b.Ints[i])
 }

@@ -7,66 +7,65 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// floatOf is a function on floats.
-func floatOf(of func(float64) float64) func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	return func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-		if err := want(types, aNumber); err != nil {
+// floatOf lifts a float function to a scalar function on any numeric type.
+func floatOf(of func(float64) float64) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if err := checkArgs(argTypes, aNumber); err != nil {
 			return nil, nil, err
 		}
-		return &strict{[]node{realOf(args[0], types[0])}, floats, func(f *frame, a []*vec, out *vec) {
-			out.floats = f.newFloats()
-			for i, x := range a[0].floats {
-				out.floats[i] = of(x)
+		return &strict{[]node{toFloat(args[0], argTypes[0])}, types.Float, func(f *frame, a []*result, out *result) {
+			for i, x := range a[0].Floats {
+				out.Floats[i] = of(x)
 			}
-		}}, floatType, nil
+		}}, types.Float64, nil
 	}
 }
 
-// wholeOf rounds floats and decimals like the given function. Integers stay as they are.
-func wholeOf(of func(float64) float64) func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	return func(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-		if isInt(types[0]) {
-			return args[0], intType, nil
+// roundingOf compiles floor, ceil or trunc. Integers are unchanged.
+func roundingOf(of func(float64) float64) binder {
+	return func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		if isInt(argTypes[0]) {
+			return args[0], types.Int64, nil
 		}
-		if isDecimal(types[0]) {
-			return &decimalWhole{args[0], scaleOf(types[0]), of}, decimal.Computed(0), nil
+		if isDecimal(argTypes[0]) {
+			return &decimalRounding{args[0], types.Scale(argTypes[0]), of}, decimal.Computed(0), nil
 		}
-		return floatOf(of)(args, types)
+		return floatOf(of)(args, argTypes)
 	}
 }
 
-func powerOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	if err := want(types, aNumber); err != nil {
+func powerOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := checkArgs(argTypes, aNumber); err != nil {
 		return nil, nil, err
 	}
-	return &strict{[]node{realOf(args[0], types[0]), realOf(args[1], types[1])}, floats,
-		func(f *frame, a []*vec, out *vec) {
-			out.floats = f.newFloats()
-			for i, x := range a[0].floats {
-				out.floats[i] = math.Pow(x, a[1].floats[i])
+	return &strict{[]node{toFloat(args[0], argTypes[0]), toFloat(args[1], argTypes[1])}, types.Float,
+		func(f *frame, a []*result, out *result) {
+			for i, x := range a[0].Floats {
+				out.Floats[i] = math.Pow(x, a[1].Floats[i])
 			}
-		}}, floatType, nil
+		}}, types.Float64, nil
 }
 
-func absOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	if isDecimal(types[0]) {
+func absOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if isDecimal(argTypes[0]) {
 		negative := &intCompare{plan.OpLt, &decimalOrder{args[0], &constDecimal{}, 0, 0}, &constInt{0}}
-		return &choice{negative, &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, args[0],
-			decimals}, types[0], nil
+		return &ifElse{negative, &decimalArithmetic{plan.OpSub, &constDecimal{}, args[0]}, args[0],
+			types.Decimal}, argTypes[0], nil
 	}
-	if !isInt(types[0]) {
-		return floatOf(math.Abs)(args, types)
+	if !isInt(argTypes[0]) {
+		return floatOf(math.Abs)(args, argTypes)
 	}
-	return &choice{&intCompare{plan.OpLt, args[0], &constInt{0}}, &intArithmetic{plan.OpSub, &constInt{0}, args[0]},
-		args[0], ints}, intType, nil
+	return &ifElse{&intCompare{plan.OpLt, args[0], &constInt{0}}, &intArithmetic{plan.OpSub, &constInt{0}, args[0]},
+		args[0], types.Int}, types.Int64, nil
 }
 
 // roundOf rounds half away from zero, to the given number of digits after the decimal point, or
 // before it if the number is negative.
-func roundOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func roundOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	digits := 0
 	if len(args) == 2 {
 		d, ok := constantInt(args[1])
@@ -75,30 +74,30 @@ func roundOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) 
 		}
 		digits = int(d)
 	}
-	if isDecimal(types[0]) {
-		n, t := roundDecimal(args[0], scaleOf(types[0]), int32(digits))
+	if isDecimal(argTypes[0]) {
+		n, t := roundDecimal(args[0], types.Scale(argTypes[0]), int32(digits))
 		return n, t, nil
 	}
-	if !isInt(types[0]) {
+	if !isInt(argTypes[0]) {
 		scale := math.Pow(10, float64(digits))
 		return floatOf(func(x float64) float64 {
 			if r := math.Round(x*scale) / scale; !math.IsInf(r, 0) && !math.IsNaN(r) {
 				return r
 			}
 			return x
-		})(args[:1], types[:1])
+		})(args[:1], argTypes[:1])
 	}
 	if digits >= 0 {
-		return args[0], intType, nil
+		return args[0], types.Int64, nil
 	}
+	// Round integers in integer arithmetic, because floats lose digits above 2^53.
 	unit := int64(1)
 	for range -digits {
 		unit *= 10
 	}
-	return &strict{args[:1], ints, func(f *frame, a []*vec, out *vec) {
-		out.ints = f.newInts()
+	return &strict{args[:1], types.Int, func(f *frame, a []*result, out *result) {
 		out.each(f.n, func(i int) {
-			x := a[0].ints[i]
+			x := a[0].Ints[i]
 			rest := x % unit
 			r := x - rest
 			if abs(rest) >= unit-abs(rest) {
@@ -112,13 +111,13 @@ func roundOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) 
 				}
 				r += up
 			}
-			out.ints[i] = r
+			out.Ints[i] = r
 		})
-	}}, intType, nil
+	}}, types.Int64, nil
 }
 
-// constantInt returns the value of an integer constant. A negative one is compiled as a subtraction
-// from 0.
+// constantInt returns the value of an integer literal, including a negated literal, which compiles
+// to a subtraction from 0.
 func constantInt(n node) (int64, bool) {
 	switch n := n.(type) {
 	case *constInt:

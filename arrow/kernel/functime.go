@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // units are the functions that truncate a time for date_trunc.
@@ -31,9 +33,9 @@ func floorTime(t time.Time, d time.Duration) time.Time {
 	return time.UnixMicro(floorDiv(t.UnixMicro(), d.Microseconds()) * d.Microseconds()).UTC()
 }
 
-// named looks up a constant text in a table. Errors refer to the argument by the given name.
+// named looks up a string literal in a table. name describes the argument in errors.
 func named[T any](n node, name string, table map[string]T) (v T, err error) {
-	c, ok := n.(*constText)
+	c, ok := n.(*constString)
 	if ok {
 		if v, ok = table[strings.ToLower(c.v)]; ok {
 			return v, nil
@@ -42,42 +44,41 @@ func named[T any](n node, name string, table map[string]T) (v T, err error) {
 	return v, fmt.Errorf("the %s must be one of %s", name, strings.Join(slices.Sorted(maps.Keys(table)), ", "))
 }
 
-func dateTruncOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func dateTruncOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	unit, err := named(args[0], "unit", units)
-	if err = errors.Join(err, want(types, aText, aTime)); err != nil {
+	if err = errors.Join(err, checkArgs(argTypes, aString, aTime)); err != nil {
 		return nil, nil, err
 	}
-	return &extract{dateToTime(args[1], types[1], timestampUS),
-		func(t time.Time) int64 { return unit(t).UnixMicro() }}, timestampUS, nil
+	return &extract{alignUnits(args[1], argTypes[1], types.Timestamp),
+		func(t time.Time) int64 { return unit(t).UnixMicro() }}, types.Timestamp, nil
 }
 
-func datePartOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func datePartOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	part, err := named(args[0], "part", parts)
-	if err = errors.Join(err, want(types, aText, aTime)); err != nil {
+	if err = errors.Join(err, checkArgs(argTypes, aString, aTime)); err != nil {
 		return nil, nil, err
 	}
-	return &extract{dateToTime(args[1], types[1], timestampUS), part}, intType, nil
+	return &extract{alignUnits(args[1], argTypes[1], types.Timestamp), part}, types.Int64, nil
 }
 
 // formatTimeOf formats a time, in UTC, with a format such as %Y-%m-%d.
-func formatTimeOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	if err := want(types, aTime, aText); err != nil {
+func formatTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := checkArgs(argTypes, aTime, aString); err != nil {
 		return nil, nil, err
 	}
-	format, ok := args[1].(*constText)
+	format, ok := args[1].(*constString)
 	if !ok {
-		return nil, nil, errors.New("the format must be a constant text, such as '%Y-%m-%d'")
+		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
 	}
-	at := dateToTime(args[0], types[0], timestampUS)
-	return &strict{[]node{at}, texts, func(f *frame, a []*vec, out *vec) {
-		out.runs = formatted(format.v, a[0].ints)
-		out.text = rowText(out.runs)
-	}}, textType, nil
+	at := alignUnits(args[0], argTypes[0], types.Timestamp)
+	return &strict{[]node{at}, types.Bytes, func(f *frame, a []*result, out *result) {
+		out.runs = formatRuns(format.v, a[0].Ints)
+		out.str = expandRuns(out.runs)
+	}}, types.String, nil
 }
 
-// finer has the letters of a format that show more than the day of a time. A time has the same text as any other
-// in the same unit if the format has none of the letters before it.
-var finer = []struct {
+// directiveUnits lists the strftime directives that are finer than a day, finest first.
+var directiveUnits = []struct {
 	letters string
 	unit    time.Duration
 }{
@@ -86,10 +87,10 @@ var finer = []struct {
 	{"HkIlMpPR", time.Minute},
 }
 
-// resolution returns the unit of time in which all times have the same text. Letters that stand for themselves
-// make it finer than it needs to be.
+// resolution returns the length in microseconds of the intervals in which a format's output is
+// constant. Literal letters may make it underestimate, which is safe.
 func resolution(format string) int64 {
-	for _, f := range finer {
+	for _, f := range directiveUnits {
 		if strings.ContainsAny(format, f.letters) {
 			return f.unit.Microseconds()
 		}

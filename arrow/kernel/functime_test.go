@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/ncruces/go-strftime"
 )
 
@@ -17,12 +16,12 @@ func TestFormattedTimes(t *testing.T) {
 	for _, format := range []string{"%Y-%m-%d", "%H:%M:%S", "%T.%L", "%S %f", "%N", "%Q", "%s", "Lorem", "%H:%M",
 		"%R %p", "%I", "%r", "%c", "%v", "%x", "%X", "%F", "%D", "%j", "%U %W %V %G %g %u %w %a %A", "%Z %z", "%+", "%l %k %P",
 		"%C %y %e %h %b %B %-d %%"} {
-		runs := formatted(format, times)
-		text := rowText(runs)
+		runs := formatRuns(format, times)
+		text := expandRuns(runs)
 		offsets, column := runsToBuffers(runs, len(times))
-		ends := arrow.Int32Traits.CastFromBytes(offsets.Bytes())
+		ends := offsets
 		for i, at := range times {
-			if got := string(column.Bytes()[ends[i]:ends[i+1]]); got != text(i) {
+			if got := string(column[ends[i]:ends[i+1]]); got != text(i) {
 				t.Errorf("%s of %d is %q in a column, want %q", format, at, got, text(i))
 			}
 			if got, want := text(i), strftime.Format(format, time.UnixMicro(at).UTC()); got != want {

@@ -15,70 +15,67 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// epochUnits are the units for a time since 1970, as powers of ten of a microsecond.
+// epochUnits maps each unit to its length in microseconds, as a power of ten.
 var epochUnits = map[string]int32{"s": 6, "ms": 3, "us": 0, "ns": -3}
 
-// toTimestampOf converts a number to a time. The number counts seconds since 1970, or the unit in
-// the second argument.
-func toTimestampOf(args []node, dataTypes []arrow.DataType) (node, arrow.DataType, error) {
+// toTimestampOf compiles to_timestamp, which converts Unix time in seconds or in the given unit.
+func toTimestampOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	unit, power := "s", epochUnits["s"]
 	if len(args) == 2 {
 		var err error
 		if power, err = named(args[1], "unit", epochUnits); err != nil {
 			return nil, nil, err
 		}
-		unit = strings.ToLower(args[1].(*constText).v)
+		unit = strings.ToLower(args[1].(*constString).v)
 	}
 	since := &sinceEpoch{unit: unit, power: power}
-	switch t := dataTypes[0]; {
+	switch t := argTypes[0]; {
 	case isFloat(t):
 		since.a = args[0]
-	case isText(t):
+	case types.IsString(t):
 		const digits = 9 // after the decimal point: nanoseconds
-		since.a, since.scale = &textToDecimal{args[0], decimal.Computed(digits)}, digits
+		since.a, since.scale = &parseString{args[0], decimal.Computed(digits)}, digits
 	default:
-		d, scale, ok := exact(args[0], t)
+		d, scale, ok := toDecimal(args[0], t)
 		if !ok {
 			return nil, nil, fmt.Errorf("argument 1 has type %s, but must be a number", types.Name(t))
 		}
 		since.a, since.scale = d, scale
 	}
-	return since, timestampUS, nil
+	return since, types.Timestamp, nil
 }
 
-// sinceEpoch converts floats or decimals to times. Digits beyond microseconds are truncated, as in
-// all other conversions.
+// sinceEpoch converts Unix time to a timestamp. Floats are rounded to the nearest microsecond, and
+// decimals are rounded down.
 type sinceEpoch struct {
 	a     node
-	scale int32 // of decimals
+	scale int32 // for decimal input
 	unit  string
 	power int32
 }
 
-func (*sinceEpoch) shape() shape { return ints }
-
-func (o *sinceEpoch) eval(f *frame) *vec {
+func (o *sinceEpoch) eval(f *frame) *result {
 	a := o.a.eval(f)
-	out := &vec{ints: f.newInts(), null: a.null}
+	out := f.newResult(types.Int, a.Nulls)
 	factor := math.Pow(10, float64(o.power))
-	for i := range out.ints {
-		if out.isNull(i) {
+	for i := range out.Ints {
+		if out.IsNull(i) {
 			continue
 		}
-		if a.floats != nil {
-			us := math.Round(a.floats[i] * factor)
+		if a.Floats != nil {
+			us := math.Round(a.Floats[i] * factor)
 			if !(us >= math.MinInt64 && us < math.MaxInt64) {
-				f.fail(i, fmt.Sprintf("%v %s since 1970 is not a time", a.floats[i], o.unit))
+				f.fail(i, fmt.Sprintf("%v %s since 1970 is out of range for a timestamp", a.Floats[i], o.unit))
 				continue
 			}
-			out.ints[i] = int64(us)
+			out.Ints[i] = int64(us)
 			continue
 		}
-		us, ok := shifted(a.decs[i], o.power-o.scale)
+		us, ok := shifted(a.Decimals[i], o.power-o.scale)
 		if !ok {
-			f.fail(i, fmt.Sprintf("%s %s since 1970 is not a time", decimal.Format(a.decs[i], o.scale), o.unit))
+			f.fail(i, fmt.Sprintf("%s %s since 1970 is out of range for a timestamp", decimal.Format(a.Decimals[i], o.scale), o.unit))
 		}
-		out.ints[i] = us
+		out.Ints[i] = us
 	}
 	return out
 }
@@ -102,35 +99,34 @@ func shifted(v decimal.Num, power int32) (n int64, ok bool) {
 }
 
 // parseTimeOf parses a time with a format such as %Y-%m-%d. Without %z the time is in UTC.
-func parseTimeOf(args []node, types []arrow.DataType) (node, arrow.DataType, error) {
-	if err := want(types, aText); err != nil {
+func parseTimeOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	if err := checkArgs(argTypes, aString); err != nil {
 		return nil, nil, err
 	}
-	c, ok := args[1].(*constText)
+	c, ok := args[1].(*constString)
 	if !ok {
-		return nil, nil, errors.New("the format must be a constant text, such as '%Y-%m-%d'")
+		return nil, nil, errors.New("the format must be a string literal, such as '%Y-%m-%d'")
 	}
 	formats, err := timeFormats(c.v)
 	if err != nil {
 		return nil, nil, err
 	}
-	return &strict{args[:1], ints, func(f *frame, a []*vec, out *vec) {
-		out.ints = f.newInts()
+	return &strict{args[:1], types.Int, func(f *frame, a []*result, out *result) {
 		out.each(f.n, func(i int) {
 			for _, format := range formats {
-				if t, err := strftime.Parse(format, a[0].text(i)); err == nil {
-					out.ints[i] = t.UnixMicro()
+				if t, err := strftime.Parse(format, a[0].str(i)); err == nil {
+					out.Ints[i] = t.UnixMicro()
 					return
 				}
 			}
-			f.fail(i, fmt.Sprintf("%.60q is not a time of the format %s", a[0].text(i), c.v))
+			f.fail(i, fmt.Sprintf("%.60q is not a time of the format %s", a[0].str(i), c.v))
 		})
-	}}, timestampUS, nil
+	}}, types.Timestamp, nil
 }
 
-// timeFormats returns the formats to try for a format that a user has written. There are two if it
-// has a time zone, which may be written with or without a colon. Fractions of a second are removed
-// from the format, because the parser then accepts any number of digits.
+// timeFormats expands a user's format into the variants to try: a zone offset may or may not have a
+// colon. It drops fractional-second directives, because the parser then accepts any number of
+// digits.
 func timeFormats(format string) ([]string, error) {
 	if strings.Contains(format, "%Z") || strings.Contains(format, "%+") {
 		return nil, errors.New("names of time zones are ambiguous: use %z, which reads offsets such as +01:00")

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -15,39 +14,38 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// function describes a scalar function. bind checks the types of the arguments, of which there are
-// at least min and at most max, and returns the node that computes the function.
+// function describes a scalar function with min to max arguments. bind checks their types and
+// returns the node that evaluates the call.
 type function struct {
 	min, max int
-	bind     func(args []node, types []arrow.DataType) (node, arrow.DataType, error)
+	bind     binder
 }
 
-// many is the max of a function with any number of arguments.
+type binder func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error)
+
+// many is the max of a variadic function.
 const many = math.MaxInt
 
 // functions lists all scalar functions by name. They behave as in DuckDB; testdata/functions.csv
 // holds the expected results.
 var functions = map[string]function{
-	"lower":     textOf(strings.ToLower),
-	"upper":     textOf(strings.ToUpper),
-	"reverse":   textOf(reversed),
-	"trim":      trimmed(strings.Trim),
-	"ltrim":     trimmed(strings.TrimLeft),
-	"rtrim":     trimmed(strings.TrimRight),
-	"length":    {1, 1, lengthOf},
-	"substring": {2, 3, substringOf},
-	"left":      {2, 2, endOf(func(s string, n int) string { return substring(s, 1, n) })},
-	"right": {2, 2, endOf(func(s string,
-		n int) string {
-		return substring(s, utf8.RuneCountInString(s)-n+1, n)
-	})},
+	"lower":          stringFunction(strings.ToLower),
+	"upper":          stringFunction(strings.ToUpper),
+	"reverse":        stringFunction(reversed),
+	"trim":           trimFunction(strings.Trim),
+	"ltrim":          trimFunction(strings.TrimLeft),
+	"rtrim":          trimFunction(strings.TrimRight),
+	"length":         {1, 1, lengthOf},
+	"substring":      {2, 3, substringOf},
+	"left":           {2, 2, endOf(func(s string, n int) string { return substring(s, 1, n) })},
+	"right":          {2, 2, endOf(lastChars)},
 	"replace":        {3, 3, replaceOf},
 	"split_part":     {3, 3, splitPartOf},
 	"concat":         {1, many, concatOf},
 	"||":             {2, 2, joinOf},
-	"starts_with":    textTest(strings.HasPrefix),
-	"ends_with":      textTest(strings.HasSuffix),
-	"contains":       textTest(strings.Contains),
+	"starts_with":    stringPredicate(strings.HasPrefix),
+	"ends_with":      stringPredicate(strings.HasSuffix),
+	"contains":       stringPredicate(strings.Contains),
 	"like":           {2, 2, likeOf(false)},
 	"ilike":          {2, 2, likeOf(true)},
 	"regexp_matches": {2, 2, regexpMatchesOf},
@@ -57,9 +55,9 @@ var functions = map[string]function{
 
 	"abs":   {1, 1, absOf},
 	"round": {1, 2, roundOf},
-	"floor": {1, 1, wholeOf(math.Floor)},
-	"ceil":  {1, 1, wholeOf(math.Ceil)},
-	"trunc": {1, 1, wholeOf(math.Trunc)},
+	"floor": {1, 1, roundingOf(math.Floor)},
+	"ceil":  {1, 1, roundingOf(math.Ceil)},
+	"trunc": {1, 1, roundingOf(math.Trunc)},
 	"sqrt":  {1, 1, floatOf(math.Sqrt)},
 	"ln":    {1, 1, floatOf(math.Log)},
 	"exp":   {1, 1, floatOf(math.Exp)},
@@ -78,8 +76,8 @@ var functions = map[string]function{
 	"between":  {3, 3, betweenOf},
 }
 
-// otherFunctions has functions that users may expect from SQL, with their equivalents.
-var otherFunctions = map[string]string{
+// functionHints suggests replacements for functions from other SQL dialects.
+var functionHints = map[string]string{
 	"char_length":         "length(s)",
 	"concat_ws":           "s || ',' || t",
 	"date":                "cast(t as date)",
@@ -123,9 +121,9 @@ var otherFunctions = map[string]string{
 const aggregateInstead = "an aggregate, because expressions see one row at a time"
 
 // call compiles a call of the function with the given name.
-func call(name string, args []node, types []arrow.DataType) (node, arrow.DataType, error) {
+func call(name string, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
 	f, ok := functions[name]
-	if other := otherFunctions[name]; !ok && other != "" {
+	if other := functionHints[name]; !ok && other != "" {
 		return nil, nil, fmt.Errorf("unknown function %q: use %s", name, other)
 	}
 	if !ok {
@@ -136,7 +134,7 @@ func call(name string, args []node, types []arrow.DataType) (node, arrow.DataTyp
 	if len(args) < f.min || len(args) > f.max {
 		return nil, nil, fmt.Errorf("%s takes %s, not %d", name, f.arity(), len(args))
 	}
-	n, t, err := f.bind(args, types)
+	n, t, err := f.bind(args, argTypes)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -156,10 +154,10 @@ func (f function) arity() string {
 	return fmt.Sprintf("%d to %d arguments", f.min, f.max)
 }
 
-// want checks the types of the arguments; the last kind also applies to all further ones. Null fits
-// every type.
-func want(dataTypes []arrow.DataType, is ...kind) error {
-	for i, t := range dataTypes {
+// checkArgs checks argument types. The last kind applies to all remaining arguments, and null matches
+// every kind.
+func checkArgs(argTypes []arrow.DataType, is ...kind) error {
+	for i, t := range argTypes {
 		if k := is[min(i, len(is)-1)]; !isNull(t) && !k.has(t) {
 			return fmt.Errorf("argument %d has type %s, but must be %s", i+1, types.Name(t), k.name)
 		}
@@ -174,27 +172,24 @@ type kind struct {
 }
 
 var (
-	aText   = kind{"text", isText}
+	aString = kind{"a string", types.IsString}
 	aNumber = kind{"a number", func(t arrow.DataType) bool { return isNumber(t) || isDecimal(t) }}
 	anInt   = kind{"an integer", isInt}
-	aTime   = kind{"a time", isTime}
+	aTime   = kind{"a timestamp or a date", isInstant}
 )
 
-// strict is a function that returns null if any argument is null. run only has to compute the other
-// rows.
+// strict is a function that returns null if any argument is null. run may skip the null rows.
 type strict struct {
-	args []node
-	s    shape
-	run  func(f *frame, args []*vec, out *vec)
+	args   []node
+	layout types.Layout
+	run    func(f *frame, args []*result, out *result)
 }
 
-func (o *strict) shape() shape { return o.s }
-
-func (o *strict) eval(f *frame) *vec {
-	args, out := make([]*vec, len(o.args)), &vec{}
+func (o *strict) eval(f *frame) *result {
+	args, out := make([]*result, len(o.args)), f.newResult(o.layout, nil)
 	for i, a := range o.args {
 		args[i] = a.eval(f)
-		out.null = f.eitherNull(out.null, args[i].null)
+		out.Nulls = f.eitherNull(out.Nulls, args[i].Nulls)
 	}
 	o.run(f, args, out)
 	return out
@@ -202,43 +197,34 @@ func (o *strict) eval(f *frame) *vec {
 
 // eitherNull returns the rows that are null in a or b, either of which may be nil.
 func (f *frame) eitherNull(a, b []bool) []bool {
-	if a == nil || b == nil {
-		if a == nil {
-			return b
-		}
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
 		return a
 	}
 	out := f.newBools()
-	for i := range out {
-		out[i] = a[i] || b[i]
-	}
+	combine(true, a, b, out)
 	return out
 }
 
 // each calls f for each row that is not null.
-func (v *vec) each(n int, f func(i int)) {
+func (v *result) each(n int, f func(i int)) {
 	for i := range n {
-		if !v.isNull(i) {
+		if !v.IsNull(i) {
 			f(i)
 		}
 	}
 }
 
-// textRows sets out to text that is computed once per row, however often it is read. Rows whose value is
-// not needed stay empty, because functions of text are slow compared with the test.
-func textRows(f *frame, out *vec, of func(i int) string) {
+// materialize materializes a string result, so that each row is computed once however often it is
+// read. String functions are expensive, so it skips masked rows.
+func materialize(f *frame, out *result, of func(i int) string) {
 	all := make([]string, f.n)
 	out.each(f.n, func(i int) {
 		if f.needs(i) {
 			all[i] = of(i)
 		}
 	})
-	out.text = func(i int) string { return all[i] }
+	out.str = func(i int) string { return all[i] }
 }
-
-var (
-	boolType  = arrow.FixedWidthTypes.Boolean
-	textType  = arrow.BinaryTypes.String
-	intType   = arrow.PrimitiveTypes.Int64
-	floatType = arrow.PrimitiveTypes.Float64
-)

@@ -61,7 +61,7 @@ func constant(t *testing.T, text string) string {
 		if p.Type().ID() == arrow.DATE32 {
 			return time.Unix(v*86400, 0).UTC().Format(time.DateOnly)
 		}
-		if isTime(p.Type()) {
+		if isInstant(p.Type()) {
 			return time.UnixMicro(v).UTC().Format(time.RFC3339Nano)
 		}
 		return fmt.Sprint(v)
@@ -76,24 +76,24 @@ func TestFunctionErrors(t *testing.T) {
 		"ifnull(a, 1)":              `unknown function "ifnull": use coalesce(a, b)`,
 		"SUM(a)":                    `unknown function "sum": use an aggregate`,
 		"lower()":                   "lower takes one argument, not 0",
-		"lower(a)":                  "lower: argument 1 has type int64, but must be text",
+		"lower(a)":                  "lower: argument 1 has type int64, but must be a string",
 		"substring(s)":              "substring takes 2 to 3 arguments, not 1",
 		"round(x, a)":               "must be a constant",
 		"date_trunc('age', t)":      "the unit must be one of day, hour",
 		"regexp_extract(s, '(')":    "missing closing )",
 		"json_text(s, '$.a.')":      `at "."`,
-		"json_text(s, s)":           "must be a constant text",
+		"json_text(s, s)":           "must be a string literal",
 		"greatest(a, s)":            "cannot return int64 in one row and string in another",
 		"a in (1, 'x')":             "does not compare int64 with string",
-		"format_time(t, s)":         "must be a constant text",
+		"format_time(t, s)":         "must be a string literal",
 		"left(s, 'x')":              "argument 2 has type string, but must be an integer",
 		"to_timestamp(true)":        "must be a number",
 		"to_timestamp(a, 'h')":      "the unit must be one of ms, ns, s, us",
 		"parse_time(s, '%Q')":       "unsupported directive: %Q",
 		"parse_time(s, '%H:%M %Z')": "use %z",
-		"t > 'yesterday'":           `"yesterday" is not a time: write it as in`,
+		"t > 'yesterday'":           `"yesterday" is not a valid timestamp, such as`,
 		"a > t":                     "> does not compare int64 with timestamp",
-		"parse_time(a, '%Y')":       "argument 1 has type int64, but must be text",
+		"parse_time(a, '%Y')":       "argument 1 has type int64, but must be a string",
 	} {
 		e, err := parser.Parse(text)
 		if err != nil {

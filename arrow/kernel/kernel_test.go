@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -26,7 +27,7 @@ var schema = arrow.NewSchema([]arrow.Field{
 	{Name: "p", Type: arrow.FixedWidthTypes.Boolean, Nullable: true},
 	{Name: "q", Type: arrow.FixedWidthTypes.Boolean, Nullable: true},
 	{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true},
-	{Name: "t", Type: timestampUS, Nullable: true},
+	{Name: "t", Type: types.Timestamp, Nullable: true},
 	{Name: "d", Type: arrow.FixedWidthTypes.Date32, Nullable: true}}, nil)
 
 // plainRow is a row of plain Go values: int64, float64, bool, string or nil.

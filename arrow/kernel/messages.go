@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// symbols are the operators of expressions as users write them.
+// symbols holds the spelling of operators in error messages.
 var symbols = map[plan.ExprOp]string{
 	plan.OpAdd: "+", plan.OpSub: "-", plan.OpMul: "*", plan.OpDiv: "/", plan.OpMod: "%", plan.OpNeg: "-",
 	plan.OpEq: "=", plan.OpNe: "!=", plan.OpLt: "<", plan.OpLe: "<=", plan.OpGt: ">", plan.OpGe: ">=",
@@ -18,7 +18,7 @@ var symbols = map[plan.ExprOp]string{
 
 func symbolOf(op plan.ExprOp) string { return cmp.Or(symbols[op], string(op)) }
 
-// doesNotTake returns the error of an operation whose operands have the wrong types.
-func doesNotTake(op plan.ExprOp, dataTypes []arrow.DataType) error {
-	return fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), types.Names(dataTypes))
+// operandTypeError returns the error for operands of the wrong types.
+func operandTypeError(op plan.ExprOp, argTypes []arrow.DataType) error {
+	return fmt.Errorf("%s does not take %s: cast(a as TYPE) converts a value", symbolOf(op), types.Names(argTypes))
 }

@@ -1,9 +1,13 @@
 package kernel
 
-import "github.com/sabot-stream/sabot/arrow/decimal"
+import (
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+)
 
-// scratch recycles the memory for intermediate values between calls of Select. Without it, values
-// come from the heap and may outlive the evaluation, as in Eval.
+// scratch pools intermediate vectors between evaluations of a predicate. Eval does not use it,
+// because its result outlives the call.
 type scratch struct {
 	ints   pool[int64]
 	floats pool[float64]
@@ -61,4 +65,21 @@ func (f *frame) newDecs() []decimal.Num {
 		return make([]decimal.Num, f.n)
 	}
 	return f.scratch.decs.take(f.n)
+}
+
+// newResult returns a result with the given nulls and zeroed values. For the layout Bytes, the
+// caller must set str.
+func (f *frame) newResult(layout types.Layout, nulls []bool) *result {
+	out := &result{Vector: vector.Vector{Layout: layout, Len: f.n, Nulls: nulls}}
+	switch layout {
+	case types.Int, types.Uint:
+		out.Ints = f.newInts()
+	case types.Float:
+		out.Floats = f.newFloats()
+	case types.Bool:
+		out.Bools = f.newBools()
+	case types.Decimal:
+		out.Decimals = f.newDecs()
+	}
+	return out
 }

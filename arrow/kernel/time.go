@@ -2,6 +2,8 @@ package kernel
 
 import (
 	"time"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // truncate rounds times down to multiples of a width.
@@ -10,13 +12,11 @@ type truncate struct {
 	width int64
 }
 
-func (*truncate) shape() shape { return ints }
-
-func (o *truncate) eval(f *frame) *vec {
+func (o *truncate) eval(f *frame) *result {
 	a := o.a.eval(f)
-	out := &vec{ints: f.newInts(), null: a.null}
-	for i, x := range a.ints {
-		out.ints[i] = floorDiv(x, o.width) * o.width
+	out := f.newResult(types.Int, a.Nulls)
+	for i, x := range a.Ints {
+		out.Ints[i] = floorDiv(x, o.width) * o.width
 	}
 	return out
 }
@@ -27,13 +27,11 @@ type extract struct {
 	f func(time.Time) int64
 }
 
-func (*extract) shape() shape { return ints }
-
-func (o *extract) eval(f *frame) *vec {
+func (o *extract) eval(f *frame) *result {
 	a := o.a.eval(f)
-	out := &vec{ints: f.newInts(), null: a.null}
-	for i, x := range a.ints {
-		out.ints[i] = o.f(time.UnixMicro(x).UTC())
+	out := f.newResult(types.Int, a.Nulls)
+	for i, x := range a.Ints {
+		out.Ints[i] = o.f(time.UnixMicro(x).UTC())
 	}
 	return out
 }

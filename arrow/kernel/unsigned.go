@@ -2,18 +2,19 @@ package kernel
 
 import (
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// unsigned is a column of uint64 as decimals without fraction. Integers are computed as int64, into which half of its
-// values do not fit: operations that need not compute with them take this node instead of the column.
+// unsigned reads a uint64 column as decimals. Comparisons and casts use it, because the upper half
+// of the range overflows the int64 in which integers are computed.
 type unsigned struct{ column }
 
-// unsignedType has room for all values of uint64.
+// unsignedType can hold every uint64.
 var unsignedType = &arrow.Decimal128Type{Precision: 20}
 
-// unsignedOf returns n and its type t, with a column of uint64 as decimals.
+// unsignedOf converts n to decimals if it is a uint64 column, and otherwise returns it unchanged.
 func unsignedOf(n node, t arrow.DataType) (node, arrow.DataType) {
 	if c, ok := n.(*column); ok && t.ID() == arrow.UINT64 {
 		return &unsigned{*c}, unsignedType
@@ -21,13 +22,11 @@ func unsignedOf(n node, t arrow.DataType) (node, arrow.DataType) {
 	return n, t
 }
 
-func (*unsigned) shape() shape { return decimals }
-
-func (o *unsigned) eval(f *frame) *vec {
-	c := f.cols[o.i].(*array.Uint64)
-	v := &vec{decs: f.newDecs(), null: f.nullsOf(c)}
-	for i, x := range c.Uint64Values() {
-		v.decs[i] = decimal128.FromU64(x)
+func (o *unsigned) eval(f *frame) *result {
+	c := o.read(f)
+	v := f.newResult(types.Decimal, c.Nulls)
+	for i, x := range c.Ints {
+		v.Decimals[i] = decimal128.FromU64(uint64(x))
 	}
 	return v
 }

@@ -15,8 +15,8 @@ func TestLargeUnsignedIntegers(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "u", Type: arrow.PrimitiveTypes.Uint64, Nullable: true},
 		{Name: "i", Type: arrow.PrimitiveTypes.Int64}, {Name: "x", Type: arrow.PrimitiveTypes.Float64}}, nil)
 	b := batch.NewBuilder(schema)
-	most := uint64(math.MaxUint64)
-	for _, u := range []uint64{most, 7} {
+	limit := uint64(math.MaxUint64)
+	for _, u := range []uint64{limit, 7} {
 		b.AppendInt(0, int64(u))
 		b.AppendInt(1, -1)
 		b.AppendFloat(2, 7.5)

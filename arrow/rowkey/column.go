@@ -19,7 +19,7 @@ func (c Column) Len() int { return max(0, len(c.Offsets)-1) }
 // At returns key i, without copying it.
 func (c Column) At(i int) []byte { return c.Bytes[c.Offsets[i]:c.Offsets[i+1]:c.Offsets[i+1]] }
 
-// resize makes room for n keys of the same size, whose bytes the caller must write. It reuses c's memory.
+// resize lays out n keys of equal size, reusing c's buffers. The caller must write the key bytes.
 func (c *Column) resize(n, size int) {
 	if cap(c.Bytes) < n*size {
 		c.Bytes = uncleared.Make(n * size)
@@ -33,7 +33,7 @@ func (c *Column) resize(n, size int) {
 	}
 }
 
-// Width returns the length of the keys if all are as long, and otherwise 0.
+// Width returns the common length of the keys, or 0 if their lengths differ.
 func (c Column) Width() int {
 	if c.Len() == 0 {
 		return 0
@@ -44,8 +44,7 @@ func (c Column) Width() int {
 	return 0
 }
 
-// AllEqual reports whether all keys are equal, of which there must be some. The first and the last key nearly always
-// decide.
+// AllEqual reports whether all keys are equal. The column must not be empty.
 func (c Column) AllEqual() bool {
 	n := c.Len()
 	if !bytes.Equal(c.At(0), c.At(n-1)) {
@@ -55,6 +54,7 @@ func (c Column) AllEqual() bool {
 	if !uniform {
 		return false
 	}
+	// Keys of equal width are all equal if the buffer equals itself shifted by one key.
 	all := c.Bytes[c.Offsets[0]:c.Offsets[n]]
 	return bytes.Equal(all[w:], all[:len(all)-int(w)])
 }

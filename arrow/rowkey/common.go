@@ -1,9 +1,14 @@
 package rowkey
 
-import "github.com/apache/arrow-go/v18/arrow"
+import (
+	"github.com/apache/arrow-go/v18/arrow"
 
-// Common returns fields that can hold the keys of both a and b, with the names of a, or nil if equal values would have
-// different bytes. Integers of different sizes have the same, unless only one is signed.
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// Common returns fields, named as in a, that can hold the keys of both a and b. It returns nil if
+// equal values would be encoded differently. Integers of any width are compatible if they have the
+// same signedness.
 func Common(a, b []arrow.Field) []arrow.Field {
 	if len(a) != len(b) {
 		return nil
@@ -13,9 +18,9 @@ func Common(a, b []arrow.Field) []arrow.Field {
 		x, y := f.Type, b[i].Type
 		switch {
 		case arrow.TypeEqual(x, y):
-		case !arrow.IsInteger(x.ID()) || !arrow.IsInteger(y.ID()) || arrow.IsUnsignedInteger(x.ID()) != arrow.IsUnsignedInteger(y.ID()):
+		case !types.IsInteger(x) || !types.IsInteger(y) || types.LayoutOf(x) != types.LayoutOf(y):
 			return nil
-		case y.(arrow.FixedWidthDataType).BitWidth() > x.(arrow.FixedWidthDataType).BitWidth():
+		case types.Describe(y).Width > types.Describe(x).Width:
 			f.Type = y
 		}
 		out[i] = f

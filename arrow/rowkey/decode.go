@@ -11,36 +11,52 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Decoder decodes keys. It is safe for concurrent use.
-type Decoder struct{ fields []arrow.Field }
+type Decoder struct{ fields []field }
+
+type field struct {
+	name   string
+	layout types.Layout
+	binary bool // Decode returns []byte instead of string
+}
 
 // NewDecoder returns a decoder for keys with the given fields.
 func NewDecoder(fields []arrow.Field) (*Decoder, error) {
 	if _, err := NewEncoder(fields); err != nil {
 		return nil, err
 	}
-	return &Decoder{fields}, nil
+	d := &Decoder{}
+	for _, f := range fields {
+		d.fields = append(d.fields, field{f.Name, types.LayoutOf(f.Type), f.Type.ID() == arrow.BINARY})
+	}
+	return d, nil
 }
 
 var errMalformed = errors.New("malformed bytes")
 
-// Decode sets dst, which has one element per field, to the values of a key: nil, bool, int64
-// (signed integers, dates in days, timestamps in microseconds), uint64, float64, string, []byte or
-// decimal128.Num. Bytes after the last field are ignored. If the key is malformed, the error is of
-// kind Corrupt.
+// Decode sets dst, which has one element per field, to the physical values of a key: nil, bool,
+// int64, uint64, float64, decimal128.Num, string, or []byte for binary. It ignores trailing bytes.
+// A malformed key is an error of kind Corrupt.
 func (d *Decoder) Decode(key []byte, dst []any) error {
-	_, err := d.decode(key, dst)
-	return err
+	for i, f := range d.fields {
+		n, err := fieldLen(f.layout, key)
+		if err != nil {
+			return d.malformed(f, err)
+		}
+		dst[i], key = decodeField(f, key[:n]), key[n:]
+	}
+	return nil
 }
 
 // Len returns the length of the key at the start of b.
 func (d *Decoder) Len(b []byte) (int, error) {
 	at := 0
 	for _, f := range d.fields {
-		n, err := fieldLen(f.Type, b[at:])
+		n, err := fieldLen(f.layout, b[at:])
 		if err != nil {
 			return 0, d.malformed(f, err)
 		}
@@ -49,25 +65,12 @@ func (d *Decoder) Len(b []byte) (int, error) {
 	return at, nil
 }
 
-func (d *Decoder) malformed(f arrow.Field, err error) error {
-	return base.WithKind(base.Corrupt, fmt.Errorf("decode key field %q: %w", f.Name, err))
+func (d *Decoder) malformed(f field, err error) error {
+	return base.WithKind(base.Corrupt, fmt.Errorf("decode key field %q: %w", f.name, err))
 }
 
-func (d *Decoder) decode(key []byte, dst []any) (int, error) {
-	at := 0
-	for i, f := range d.fields {
-		n, err := fieldLen(f.Type, key[at:])
-		if err != nil {
-			return 0, d.malformed(f, err)
-		}
-		dst[i] = decodeField(f.Type, key[at:at+n])
-		at += n
-	}
-	return at, nil
-}
-
-// fieldLen returns the length of the field at the start of b, including its first byte.
-func fieldLen(t arrow.DataType, b []byte) (int, error) {
+// fieldLen returns the encoded length of the field at the start of b, including its null marker.
+func fieldLen(layout types.Layout, b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, errMalformed
 	}
@@ -77,16 +80,16 @@ func fieldLen(t arrow.DataType, b []byte) (int, error) {
 	if b[0] != value {
 		return 0, errMalformed
 	}
-	n := 9
-	switch t.ID() {
-	case arrow.NULL:
+	n := intWidth
+	switch layout {
+	case types.Null:
 		return 0, errMalformed
-	case arrow.BOOL:
+	case types.Bool:
 		n = 2
-	case arrow.DECIMAL128:
+	case types.Decimal:
 		n = 17
-	case arrow.STRING, arrow.BINARY:
-		return textLen(b)
+	case types.Bytes:
+		return stringLen(b)
 	}
 	if len(b) < n {
 		return 0, errMalformed
@@ -94,8 +97,8 @@ func fieldLen(t arrow.DataType, b []byte) (int, error) {
 	return n, nil
 }
 
-// textLen returns the length of a field of text or binary data at the start of b.
-func textLen(b []byte) (int, error) {
+// stringLen returns the encoded length of the byte string at the start of b.
+func stringLen(b []byte) (int, error) {
 	for i := 1; ; i += 2 {
 		n := bytes.IndexByte(b[i:], 0)
 		if i += n; n < 0 || i+1 == len(b) {
@@ -111,12 +114,12 @@ func textLen(b []byte) (int, error) {
 	}
 }
 
-// Split appends the position at which each field of a key ends to ends. Text, Int and Value read the
-// fields between them.
+// Split appends the end offset of each field of a key to ends. Pass the resulting substrings to
+// String, Int or Value.
 func (d *Decoder) Split(key []byte, ends []int) ([]int, error) {
 	at := 0
 	for _, f := range d.fields {
-		n, err := fieldLen(f.Type, key[at:])
+		n, err := fieldLen(f.layout, key[at:])
 		if err != nil {
 			return ends, d.malformed(f, err)
 		}
@@ -126,8 +129,7 @@ func (d *Decoder) Split(key []byte, ends []int) ([]int, error) {
 	return ends, nil
 }
 
-// String returns the value of a field of text, given exactly its bytes. It shares their memory. Null is
-// empty text.
+// String decodes a single string field, and returns "" for null. The result may alias field.
 func String(field string) string {
 	if field[0] == null {
 		return ""
@@ -139,7 +141,7 @@ func String(field string) string {
 	return string(unescape([]byte(text)))
 }
 
-// Int returns the value of a field with a signed integer, given exactly its bytes. Null is 0.
+// Int decodes a single field with the layout Int, and returns 0 for null.
 func Int(field string) int64 {
 	if field[0] == null {
 		return 0
@@ -148,32 +150,36 @@ func Int(field string) int64 {
 	return int64(binary.BigEndian.Uint64(b) ^ sign)
 }
 
-// Value returns the value of field i, as Decode does, given exactly its bytes.
-func (d *Decoder) Value(i int, field string) any { return decodeField(d.fields[i].Type, []byte(field)) }
+// Value decodes field number i like Decode.
+func (d *Decoder) Value(i int, field string) any { return decodeField(d.fields[i], []byte(field)) }
 
-// decodeField returns the value of a field, given exactly its bytes.
-func decodeField(t arrow.DataType, b []byte) any {
+// decodeField decodes b, which is exactly one field.
+func decodeField(f field, b []byte) any {
 	if b[0] == null {
 		return nil
 	}
-	switch t.ID() {
-	case arrow.BOOL:
+	switch f.layout {
+	case types.Bool:
 		return b[1] != 0
-	case arrow.UINT8, arrow.UINT16, arrow.UINT32, arrow.UINT64:
+	case types.Uint:
 		return binary.BigEndian.Uint64(b[1:])
-	case arrow.FLOAT32, arrow.FLOAT64:
+	case types.Float:
 		return floatOf(binary.BigEndian.Uint64(b[1:]))
-	case arrow.STRING:
-		if text := b[1 : len(b)-2]; bytes.IndexByte(text, 0) < 0 {
-			return string(text)
+	case types.Bytes:
+		if f.binary {
+			return bytes.Clone(unescape(b[1 : len(b)-2]))
 		}
 		return string(unescape(b[1 : len(b)-2]))
-	case arrow.BINARY:
-		return unescape(b[1 : len(b)-2])
-	case arrow.DECIMAL128:
-		return decimal128.New(int64(binary.BigEndian.Uint64(b[1:])^sign), binary.BigEndian.Uint64(b[9:]))
+	case types.Decimal:
+		return decodeDecimal(b)
+	case types.Int:
+		return int64(binary.BigEndian.Uint64(b[1:]) ^ sign)
 	}
-	return int64(binary.BigEndian.Uint64(b[1:]) ^ sign)
+	return nil
+}
+
+func decodeDecimal(b []byte) decimal128.Num {
+	return decimal128.New(int64(binary.BigEndian.Uint64(b[1:])^sign), binary.BigEndian.Uint64(b[9:]))
 }
 
 // floatOf is the inverse of orderedFloat.
@@ -187,16 +193,12 @@ func floatOf(u uint64) float64 {
 	return math.Float64frombits(^u)
 }
 
-// unescape returns a copy of b in which each 0x00 0xff is 0x00.
+// unescape replaces each 0x00 0xff with 0x00. The result may alias b.
 func unescape(b []byte) []byte {
-	out := make([]byte, 0, len(b))
-	for i := 0; i < len(b); i++ {
-		out = append(out, b[i])
-		if b[i] == 0 {
-			i++
-		}
+	if bytes.IndexByte(b, 0) < 0 {
+		return b
 	}
-	return out
+	return bytes.ReplaceAll(b, []byte{0, 0xff}, []byte{0})
 }
 
 // Appender receives decoded values by column. batch.Builder implements it.
@@ -214,37 +216,33 @@ type Appender interface {
 func (d *Decoder) AppendTo(key []byte, a Appender) error {
 	at := 0
 	for i, f := range d.fields {
-		n, err := fieldLen(f.Type, key[at:])
+		n, err := fieldLen(f.layout, key[at:])
 		if err != nil {
 			return d.malformed(f, err)
 		}
-		appendField(f.Type, key[at:at+n], a, i)
+		appendField(f.layout, key[at:at+n], a, i)
 		at += n
 	}
 	return nil
 }
 
-func appendField(t arrow.DataType, b []byte, a Appender, col int) {
+func appendField(layout types.Layout, b []byte, a Appender, col int) {
 	if b[0] == null {
 		a.AppendNull(col)
 		return
 	}
-	switch t.ID() {
-	case arrow.BOOL:
+	switch layout {
+	case types.Bool:
 		a.AppendBool(col, b[1] != 0)
-	case arrow.UINT8, arrow.UINT16, arrow.UINT32, arrow.UINT64:
+	case types.Uint:
 		a.AppendInt(col, int64(binary.BigEndian.Uint64(b[1:])))
-	case arrow.FLOAT32, arrow.FLOAT64:
+	case types.Float:
 		a.AppendFloat(col, floatOf(binary.BigEndian.Uint64(b[1:])))
-	case arrow.STRING, arrow.BINARY:
-		v := b[1 : len(b)-2]
-		if bytes.IndexByte(v, 0) >= 0 {
-			v = unescape(v)
-		}
-		a.AppendBytes(col, v)
-	case arrow.DECIMAL128:
-		a.AppendDecimal(col, decodeField(t, b).(decimal128.Num))
-	default:
+	case types.Bytes:
+		a.AppendBytes(col, unescape(b[1:len(b)-2]))
+	case types.Decimal:
+		a.AppendDecimal(col, decodeDecimal(b))
+	case types.Int:
 		a.AppendInt(col, int64(binary.BigEndian.Uint64(b[1:])^sign))
 	}
 }

@@ -39,8 +39,8 @@ func HashOf(key []byte) uint64 { return xxh3.Hash(key) }
 // Hash32 returns the part of a hash that determines the partition.
 func Hash32(h uint64) uint32 { return uint32(h >> 32) }
 
-// Constants of xxh3-64 for input of 4 to 32 bytes, without a seed: words of the default secret, and the factors that
-// mix the result.
+// The xxh3-64 constants for unseeded inputs of 4 to 32 bytes: words of the default secret, and the
+// avalanche multipliers.
 const (
 	secret0 = 0xbe4ba423396cfeb8
 	secret1 = 0x1cad21f72c81017c
@@ -56,8 +56,8 @@ const (
 	mixLength = 0x9e3779b185ebca87
 )
 
-// hashAll sets dst to the hashes of c's keys. Most keys are a number, a short text or both. The library takes longer to
-// find out how long such a key is than to hash it, so the loop has the cases that occur.
+// hashAll sets dst to the hashes of c's keys. It inlines the short-input cases of xxh3, because for
+// typical keys the library's dispatch costs more than the hash.
 func hashAll(c Column, dst []uint64) {
 	from := c.Offsets[0]
 	for i, to := range c.Offsets[1 : len(dst)+1] {
@@ -66,14 +66,14 @@ func hashAll(c Column, dst []uint64) {
 		switch n := len(key); {
 		case n > 8 && n <= 16:
 			lo, hi := binary.LittleEndian.Uint64(key)^flipLo, binary.LittleEndian.Uint64(key[n-8:])^flipHi
-			h := uint64(n) + bits.ReverseBytes64(lo) + hi + folded(lo, hi)
+			h := uint64(n) + bits.ReverseBytes64(lo) + hi + mulFold(lo, hi)
 			h = (h ^ h>>37) * mix16
 			dst[i] = h ^ h>>32
 		case n > 16 && n <= 32:
 			end := key[n-16:]
 			h := uint64(n)*mixLength +
-				folded(binary.LittleEndian.Uint64(key)^secret0, binary.LittleEndian.Uint64(key[8:])^secret1) +
-				folded(binary.LittleEndian.Uint64(end)^secret2, binary.LittleEndian.Uint64(end[8:])^secret3)
+				mulFold(binary.LittleEndian.Uint64(key)^secret0, binary.LittleEndian.Uint64(key[8:])^secret1) +
+				mulFold(binary.LittleEndian.Uint64(end)^secret2, binary.LittleEndian.Uint64(end[8:])^secret3)
 			h = (h ^ h>>37) * mix16
 			dst[i] = h ^ h>>32
 		case n >= 4 && n <= 8:
@@ -88,8 +88,8 @@ func hashAll(c Column, dst []uint64) {
 	}
 }
 
-// folded returns the product of two numbers, its upper half added to the lower one without carry.
-func folded(a, b uint64) uint64 {
+// mulFold returns the XOR of the two halves of a 128-bit product.
+func mulFold(a, b uint64) uint64 {
 	hi, lo := bits.Mul64(a, b)
 	return hi ^ lo
 }

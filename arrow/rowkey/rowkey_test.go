@@ -171,10 +171,10 @@ func TestEncodeAgreesWithScalars(t *testing.T) {
 
 // The faster path for keys of strings agrees with AppendString, even if there are zero bytes.
 func TestTextKeys(t *testing.T) {
-	texts := []string{"", "a\x00", "\x00\x00b", "a\x00b\x00", "a", "", "long enough to be no short text"}
+	strs := []string{"", "a\x00", "\x00\x00b", "a\x00b\x00", "a", "", "long enough to be no short text"}
 	b := array.NewStringBuilder(memory.NewGoAllocator())
 	defer b.Release()
-	b.AppendValues(texts, nil)
+	b.AppendValues(strs, nil)
 	col := b.NewArray()
 	defer col.Release()
 	e, err := NewEncoder([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String},
@@ -184,9 +184,9 @@ func TestTextKeys(t *testing.T) {
 	}
 	var got Column
 	for _, from := range []int{0, 3, 4} { // the strings from the fifth on have no zero bytes
-		part := array.NewSlice(col, int64(from), int64(len(texts)))
+		part := array.NewSlice(col, int64(from), int64(len(strs)))
 		e.Encode([]arrow.Array{part, part}, part.Len(), &got)
-		for i, s := range texts[from:] {
+		for i, s := range strs[from:] {
 			if want := AppendString(AppendString(nil, s), s); !bytes.Equal(got.At(i), want) {
 				t.Errorf("%q: %x, want %x", s, got.At(i), want)
 			}
@@ -259,11 +259,11 @@ func BenchmarkEncodeAndHash(b *testing.B) {
 	const n = 8192
 	sb := array.NewStringBuilder(memory.NewGoAllocator())
 	defer sb.Release()
-	codes := make([]string, n)
-	for i := range codes {
-		codes[i] = string([]byte{byte('A' + i%26), byte('A' + i/26%26), byte('A' + i/676%26)})
+	indices := make([]string, n)
+	for i := range indices {
+		indices[i] = string([]byte{byte('A' + i%26), byte('A' + i/26%26), byte('A' + i/676%26)})
 	}
-	sb.AppendValues(codes, nil)
+	sb.AppendValues(indices, nil)
 	col := sb.NewArray()
 	defer col.Release()
 	e, err := NewEncoder([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}})
@@ -284,7 +284,7 @@ func BenchmarkEncodeAndHash(b *testing.B) {
 		h := make([]uint64, n)
 		for range b.N {
 			buf = buf[:0]
-			for i, s := range codes {
+			for i, s := range indices {
 				at := len(buf)
 				buf = append(append(append(buf, 1), s...), 0, 1)
 				h[i] = xxh3.Hash(buf[at:])

@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// Codec encodes values as bytes: structs, slices and pointers, nested in any way, of types that can
-// be columns.
+// Codec serializes Go values for state: scalars that can be columns, and structs, slices and
+// pointers built from them.
 //
-// The bytes begin with a hash of the field names and kinds of the type. Decoding them as a type
-// with other fields is therefore an error, and never returns wrong values. The order of the bytes
-// has no meaning.
+// The encoding starts with a fingerprint of the type's field names and kinds, so decoding into a
+// different type fails instead of returning wrong values. It does not preserve order.
 type Codec struct {
-	typ  reflect.Type
-	sign uint32
+	typ         reflect.Type
+	fingerprint uint32
 }
 
 var errShort = errors.New("unexpected end of data")
 
-// NewCodec returns the codec for a type.
+// NewCodec returns the codec for t, or an error if t cannot be serialized.
 func NewCodec(t reflect.Type) (*Codec, error) {
 	h := uint32(2166136261)
 	if err := describe(t, &h, 0); err != nil {
@@ -39,10 +38,10 @@ func mix(h *uint32, s string) {
 	*h = (*h ^ 0xff) * 16777619
 }
 
-// describe adds a type to the hash, or returns an error if it is not supported.
+// describe mixes t into the fingerprint, or returns an error if t is not supported.
 func describe(t reflect.Type, h *uint32, depth int) error {
 	if depth > 8 {
-		return errors.New("it is nested too deep")
+		return errors.New("it is nested too deeply")
 	}
 	if TypeOf(t) != nil {
 		mix(h, TypeOf(t).Name()+t.Kind().String())
@@ -51,7 +50,7 @@ func describe(t reflect.Type, h *uint32, depth int) error {
 	switch t.Kind() {
 	case reflect.Slice, reflect.Pointer:
 		if t.Kind() == reflect.Slice && t.Elem().Size() == 0 {
-			return fmt.Errorf("%s has elements without content: keep its length", t)
+			return fmt.Errorf("%s has zero-size elements: store its length instead", t)
 		}
 		mix(h, t.Kind().String())
 		return describe(t.Elem(), h, depth+1)
@@ -71,18 +70,18 @@ func describe(t reflect.Type, h *uint32, depth int) error {
 	return fmt.Errorf("%s is neither scalar, struct, slice nor pointer", t)
 }
 
-// Shape returns the hash of the field names and kinds of the codec's type.
-func (c *Codec) Shape() uint32 { return c.sign }
+// Shape returns the fingerprint of the codec's type.
+func (c *Codec) Shape() uint32 { return c.fingerprint }
 
 // Append appends the encoding of a value of the codec's type.
 func (c *Codec) Append(dst []byte, v reflect.Value) []byte {
-	return appendValue(binary.BigEndian.AppendUint32(dst, c.sign), v)
+	return appendValue(binary.BigEndian.AppendUint32(dst, c.fingerprint), v)
 }
 
 // Decode sets v, which must be settable, from bytes that Append wrote.
 func (c *Codec) Decode(b []byte, v reflect.Value) error {
-	if len(b) < 4 || binary.BigEndian.Uint32(b) != c.sign {
-		return fmt.Errorf("the stored state has other fields than %s", c.typ)
+	if len(b) < 4 || binary.BigEndian.Uint32(b) != c.fingerprint {
+		return fmt.Errorf("the stored state does not match the fields of %s", c.typ)
 	}
 	rest, err := decodeValue(b[4:], v)
 	if err == nil && len(rest) > 0 {

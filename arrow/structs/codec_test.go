@@ -123,11 +123,11 @@ func TestCodecShapes(t *testing.T) {
 func TestCodecRefuses(t *testing.T) {
 	type tree struct{ Left, Right *tree }
 	for want, v := range map[string]any{
-		"row.tree cannot be kept in state: it is nested too deep":                                             tree{},
+		"structs.tree cannot be kept in state: it is nested too deeply":                                             tree{},
 		"chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer":             make(chan int),
 		"map[string]int cannot be kept in state: map[string]int is neither scalar, struct, slice nor pointer": map[string]int{},
-		"row.onlyHidden cannot be kept in state: field a of row.onlyHidden is not exported":                   onlyHidden{},
-		"[]row.empty cannot be kept in state: []row.empty has elements without content: keep its length":      []empty{},
+		"structs.onlyHidden cannot be kept in state: field a of structs.onlyHidden is not exported":                   onlyHidden{},
+		"[]structs.empty cannot be kept in state: []structs.empty has zero-size elements: store its length instead":      []empty{},
 	} {
 		if _, err := NewCodec(reflect.TypeOf(v)); err == nil || err.Error() != want {
 			t.Errorf("error %v, want %q", err, want)

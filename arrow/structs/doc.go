@@ -17,6 +17,6 @@
 //
 // A decimal column can be read into a string, which receives all digits, or into a float64.
 //
-// Decoder reads rows from columns, and Encoder writes them. Builder builds columns one value at a
-// time. Codec encodes whole values, such as structs and slices, as bytes for state.
+// Decoder reads rows from columns, and Encoder writes them. Both use reflection only to find field
+// offsets, not per row. Codec serializes whole values, including nested values, for state.
 package structs

@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Encoder converts structs of type T to columns. Only one goroutine may use it.
+// Encoder converts structs of type T to columns. It is not safe for concurrent use.
 type Encoder[T any] struct {
 	schema *arrow.Schema
 	add    []appender
@@ -20,7 +20,7 @@ type Encoder[T any] struct {
 // appender appends the value of a field to its column.
 type appender struct {
 	add    func(p unsafe.Pointer)
-	offset uintptr // of the field
+	offset uintptr // within the struct
 }
 
 // NewEncoder returns an encoder for rows of type T.
@@ -56,10 +56,10 @@ func (e *Encoder[T]) Append(v *T) {
 // Len returns the number of rows since the last Flush.
 func (e *Encoder[T]) Len() int { return e.b.Len() }
 
-// StringBytes returns the total size of their string and binary values.
+// StringBytes returns the total size of the buffered string and binary values.
 func (e *Encoder[T]) StringBytes() int { return e.b.StringBytes() }
 
-// Truncate removes all rows from row n on.
+// Truncate keeps only the first n rows.
 func (e *Encoder[T]) Truncate(n int) { e.b.Truncate(n) }
 
 // Flush returns the columns and empties the encoder. The caller must release them.
@@ -80,8 +80,8 @@ func (e *Encoder[T]) adder(col int, f field) func(unsafe.Pointer) {
 	}
 }
 
-// plain returns the function that appends the value at an address. It knows its column, because finding it takes as long
-// as appending to it.
+// plain returns a function that appends the non-pointer value at an address. Specializing it per
+// field keeps reflection out of the row loop.
 func (e *Encoder[T]) plain(col int, f field) func(unsafe.Pointer) {
 	b := e.b
 	switch f.typ {

@@ -9,11 +9,13 @@ import (
 	"unicode"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// field is an exported field of a struct, with its column.
+// field maps an exported struct field to a column.
 type field struct {
-	name    string // of the column
+	name    string // column name
 	goName  string
 	offset  uintptr
 	typ     reflect.Type // without the pointer
@@ -24,7 +26,6 @@ type field struct {
 var (
 	timeType     = reflect.TypeFor[time.Time]()
 	durationType = reflect.TypeFor[time.Duration]()
-	timestampUS  = &arrow.TimestampType{Unit: arrow.Microsecond}
 )
 
 // fieldsOf returns the fields of a struct type that are columns.
@@ -39,8 +40,8 @@ func fieldsOf(t reflect.Type) ([]field, error) {
 	return out, err
 }
 
-// appendFields appends the fields of the struct type t, which lies at an offset in the type of a row. The fields of
-// an embedded struct are columns of the row, whether its own type is exported or not.
+// appendFields appends the fields of struct t, which is embedded in row at the given offset.
+// Embedded structs are flattened, even if their type is unexported.
 func appendFields(out []field, row, t reflect.Type, offset uintptr) ([]field, error) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -81,44 +82,26 @@ func appendFields(out []field, row, t reflect.Type, offset uintptr) ([]field, er
 
 // TypeOf returns the Arrow type for a Go type that can be a column, or nil.
 func TypeOf(t reflect.Type) arrow.DataType {
-	switch t {
-	case timeType:
-		return timestampUS
-	case durationType:
-		return arrow.PrimitiveTypes.Int64
-	}
-	switch t.Kind() {
-	case reflect.Bool:
-		return arrow.FixedWidthTypes.Boolean
-	case reflect.Int, reflect.Int64:
-		return arrow.PrimitiveTypes.Int64
-	case reflect.Int8:
-		return arrow.PrimitiveTypes.Int8
-	case reflect.Int16:
-		return arrow.PrimitiveTypes.Int16
-	case reflect.Int32:
-		return arrow.PrimitiveTypes.Int32
-	case reflect.Uint, reflect.Uint64:
+	switch k := t.Kind(); {
+	case t == timeType:
+		return types.Timestamp
+	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return types.Binary
+	case k == reflect.Uint:
 		return arrow.PrimitiveTypes.Uint64
-	case reflect.Uint8:
-		return arrow.PrimitiveTypes.Uint8
-	case reflect.Uint16:
-		return arrow.PrimitiveTypes.Uint16
-	case reflect.Uint32:
-		return arrow.PrimitiveTypes.Uint32
-	case reflect.Float32:
-		return arrow.PrimitiveTypes.Float32
-	case reflect.Float64:
-		return arrow.PrimitiveTypes.Float64
-	case reflect.String:
-		return arrow.BinaryTypes.String
-	case reflect.Slice:
-		if t.Elem().Kind() == reflect.Uint8 {
-			return arrow.BinaryTypes.Binary
-		}
+	case int(k) < len(typeOfKind):
+		return typeOfKind[k]
 	}
 	return nil
 }
+
+// typeOfKind relies on Go's basic types having the same names as the column types.
+var typeOfKind = func() (byKind [reflect.String + 1]arrow.DataType) {
+	for name, t := range scalars {
+		byKind[t.Kind()] = types.Named(name)
+	}
+	return byKind
+}()
 
 // Schema returns the schema of the columns of a struct type.
 func Schema(t reflect.Type) (*arrow.Schema, error) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Layout returns a type in Go syntax, with all fields of named types. A program that does not have
-// the type can use it to decode the bytes of the type's Codec.
+// Layout describes t in Go syntax, with named types expanded. It lets a program that lacks the
+// type, such as the command-line tool, decode the output of the type's Codec.
 func Layout(t reflect.Type) string {
 	switch {
 	case t == timeType:

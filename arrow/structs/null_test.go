@@ -36,7 +36,7 @@ func TestNullWithoutPointer(t *testing.T) {
 		}
 		var p plain
 		err = d.Decode(0, &p)
-		want := "column \"" + fields[i].name + "\" is null, but field " + fields[i].goName + " of row.plain is not a pointer"
+		want := "column \"" + fields[i].name + "\" is null, but field " + fields[i].goName + " of structs.plain is not a pointer"
 		if err == nil || err.Error() != want {
 			t.Errorf("error %v, want %q", err, want)
 		}

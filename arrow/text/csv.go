@@ -44,8 +44,7 @@ func SplitCSV(record []byte, comma byte, dst []CSVField) ([]CSVField, error) {
 	}
 }
 
-// quotedField returns the text up to the closing quote, with doubled quotes reduced to one, and the
-// rest of the record.
+// quotedField unescapes a field up to its closing quote, and returns the rest of the record.
 func quotedField(b []byte) (text, rest []byte, err error) {
 	i := bytes.IndexByte(b, '"')
 	if i >= 0 && (i+1 == len(b) || b[i+1] != '"') {

@@ -1,6 +1,9 @@
-// Package text parses and formats values as JSON, CSV fields and plain strings. Files, messages,
-// casts and type inference share it, so that they agree on which input is valid.
+// Package text implements the syntax of JSON (RFC 8259) and CSV (RFC 4180) for files, messages and
+// type inference. The text form of each column type is defined in package types.
 //
-// In JSON output, each row is an object, timestamps are RFC 3339 with microseconds, decimals are
-// numbers with all their digits, and binary values are base64. NaN and the infinities are null.
+// The JSON scanner builds no tree and does not allocate. Its inner loops examine eight bytes at a
+// time (SWAR, SIMD within a register).
+//
+// In JSON output, each row is an object. Numeric types are numbers, with all digits for decimals,
+// and null for NaN and the infinities. Other types are strings in their text form.
 package text

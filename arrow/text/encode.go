@@ -6,9 +6,10 @@ import (
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 )
 
-// WriteJSONLines appends each row of rec to b as an object on a line of its own.
+// WriteJSONLines appends the rows of rec to b, one JSON object per line.
 func WriteJSONLines(b *bytes.Buffer, rec arrow.RecordBatch) error {
 	rows, err := NewJSONRows(rec)
 	if err != nil {
@@ -25,14 +26,14 @@ func WriteJSONLines(b *bytes.Buffer, rec arrow.RecordBatch) error {
 	return nil
 }
 
-// JSONRows encodes the rows of a record batch one at a time. Its columns are looked at once, so that
-// rows need no type switch and no memory of their own.
+// JSONRows encodes the rows of a record batch as JSON objects. It resolves the column types once,
+// so that encoding a row needs no type switch.
 type JSONRows struct {
-	names   [][]byte // with the characters around them: {"id": and ,"shop":
+	names   [][]byte // with punctuation: {"id": or ,"shop":
 	columns []Formatter
 }
 
-// NewJSONRows returns an encoder of the rows of rec, which must not be released before the last use.
+// NewJSONRows returns an encoder for rec, which is valid until rec is released.
 func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) {
 	r := &JSONRows{}
 	for i, c := range rec.Columns() {
@@ -50,7 +51,7 @@ func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) {
 	return r, nil
 }
 
-// Append appends a row as an object, without a line end.
+// Append appends row i as an object, without a newline.
 func (r *JSONRows) Append(dst []byte, i int) ([]byte, error) {
 	if len(r.columns) == 0 {
 		return append(dst, "{}"...), nil
@@ -65,8 +66,10 @@ func (r *JSONRows) Append(dst []byte, i int) ([]byte, error) {
 	return append(dst, '}'), nil
 }
 
-// Format returns a value as Encode writes it.
+// Format returns row i of a column as JSON.
 func Format(c arrow.Array, i int) (string, error) {
-	b, err := JSONFormatter(c)(nil, i)
+	row := array.NewSlice(c, int64(i), int64(i)+1)
+	defer row.Release()
+	b, err := JSONFormatter(row)(nil, 0)
 	return string(b), err
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Every string is read back by encoding/json as encoding/json writes it.
@@ -54,11 +56,11 @@ func TestFloatsAsInTheStandardLibrary(t *testing.T) {
 func TestNumbersAsText(t *testing.T) {
 	for want, v := range map[string]float64{"1300860.52": 1300860.52, "-20000000": -2e7, "1e+21": 1e21, "NaN": math.NaN(),
 		"+Inf": math.Inf(1), "0.000001": 1e-6} {
-		if got := string(appendNumber(nil, v, 64)); got != want {
+		if got := string(types.Describe(types.Float64).Format(nil, types.Float64, types.Value{Float: v})); got != want {
 			t.Errorf("%v is written as %s, want %s", v, got, want)
 		}
 	}
-	if got := string(appendFloat(nil, float64(float32(0.1)), 32)); got != "0.1" {
+	if got := string(appendFloat(nil, types.Describe(arrow.PrimitiveTypes.Float32), float64(float32(0.1)))); got != "0.1" {
 		t.Errorf("the float32 0.1 is written as %s", got)
 	}
 }

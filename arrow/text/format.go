@@ -4,28 +4,13 @@ import (
 	"encoding/binary"
 	"unicode/utf8"
 	"unsafe"
-
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot/arrow/types"
 )
-
-// FormatTimestamp returns a timestamp[us] as text.
-func FormatTimestamp(us arrow.Timestamp) string { return string(AppendTimestamp(nil, us)) }
-
-// FormatDate returns a date as text.
-func FormatDate(days arrow.Date32) string { return string(types.AppendDate(nil, int64(days))) }
-
-// AppendTimestamp appends a timestamp[us] as text.
-func AppendTimestamp(dst []byte, us arrow.Timestamp) []byte {
-	return types.AppendTime(dst, int64(us))
-}
 
 // AppendJSONString appends a string in quotes. Bytes that are not valid UTF-8 become U+FFFD.
 func AppendJSONString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	for {
-		n, ascii := plain(s)
+		n, ascii := unescapedPrefix(s)
 		if !ascii && !utf8.ValidString(s[:n]) {
 			for _, r := range s[:n] {
 				dst = utf8.AppendRune(dst, r)
@@ -41,18 +26,18 @@ func AppendJSONString(dst []byte, s string) []byte {
 	}
 }
 
-// plain returns the length of the part of s before the first character that JSON escapes, and
-// whether this part is ASCII. It looks at eight bytes at a time: in each term of special, the top
-// bit of a byte is set if the byte is a quote, a backslash or a control character. Above the lowest
-// such byte the bits may be wrong, so the last bytes are compared one by one.
-func plain(s string) (n int, ascii bool) {
-	const low, high = 0x0101010101010101, 0x8080808080808080
+// unescapedPrefix returns the length of the longest prefix of s that needs no JSON escapes, and whether that
+// prefix is ASCII.
+func unescapedPrefix(s string) (n int, ascii bool) {
+	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
 	b := unsafe.Slice(unsafe.StringData(s), len(s))
 	seen := uint64(0)
+	// Each term of special sets the top bit of a byte that is a quote, a backslash or a control
+	// character. The second loop finds the exact position.
 	for ; n+8 <= len(b); n += 8 {
 		w := binary.LittleEndian.Uint64(b[n:])
-		quote, backslash := w^(low*'"'), w^(low*'\\')
-		if special := (quote-low)&^quote | (backslash-low)&^backslash | (w-low*0x20)&^w; special&high != 0 {
+		quote, backslash := w^(lowBits*'"'), w^(lowBits*'\\')
+		if special := (quote-lowBits)&^quote | (backslash-lowBits)&^backslash | (w-lowBits*0x20)&^w; special&highBits != 0 {
 			break
 		}
 		seen |= w
@@ -60,7 +45,7 @@ func plain(s string) (n int, ascii bool) {
 	for ; n < len(s) && s[n] != '"' && s[n] != '\\' && s[n] >= 0x20; n++ {
 		seen |= uint64(s[n])
 	}
-	return n, seen&high == 0
+	return n, seen&highBits == 0
 }
 
 func escape(dst []byte, c byte) []byte {

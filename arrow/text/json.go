@@ -8,14 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// The functions of this file that return a position take a position in a JSON text and return the
-// one after the token or value there. If that is invalid, they return ^p, a negative number, where
-// p is the position of the mistake.
+// The Skip functions take the position of a token or value, and return the position after it. For a
+// syntax error at position p they return ^p, which is negative.
 //
-// They follow RFC 8259, but accept control characters in strings, which careless producers write,
-// and the numbers NaN, Infinity and -Infinity, which Python writes.
+// Beyond RFC 8259, they accept unescaped control characters in strings, and the numbers NaN,
+// Infinity and -Infinity that Python writes.
 
-// maxDepth is how deep the values of a message may be nested.
+// maxDepth limits the nesting of values, and thereby the recursion.
 const maxDepth = 300
 
 // SkipSpace returns the position of the next character that is not white space, or len(m).
@@ -26,15 +25,15 @@ func SkipSpace(m []byte, at int) int {
 	return at
 }
 
-// StringStop returns the position of the next quote or backslash, or len(m). It looks at eight
-// bytes at a time: the top bit of a byte of found is set if the byte is either of them. Above the
-// lowest such byte the bits may be wrong, and are not looked at.
+// StringStop returns the position of the next quote or backslash, or len(m).
 func StringStop(m []byte, at int) int {
-	const low, high = 0x0101010101010101, 0x8080808080808080
+	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
 	for ; at+8 <= len(m); at += 8 {
 		w := binary.LittleEndian.Uint64(m[at:])
-		quote, backslash := w^(low*'"'), w^(low*'\\')
-		if found := ((quote-low)&^quote | (backslash-low)&^backslash) & high; found != 0 {
+		quote, backslash := w^(lowBits*'"'), w^(lowBits*'\\')
+		// The zero-byte test sets the top bit of each matching byte. False positives occur only
+		// above the first match.
+		if found := ((quote-lowBits)&^quote | (backslash-lowBits)&^backslash) & highBits; found != 0 {
 			return at + bits.TrailingZeros64(found)>>3
 		}
 	}
@@ -44,31 +43,32 @@ func StringStop(m []byte, at int) int {
 	return at
 }
 
-// ShortInteger parses an integer of up to 18 digits, which cannot overflow. The end is 0 if there
-// is anything else. It takes up to eight digits at a time: after the subtraction of '0', the top
-// bit of a byte of others is set if the byte is not a digit. The digits are then moved to the end of
-// the word, where three steps add up pairs, fours and eights of them.
+// ShortInteger is the fast path for integers of up to 18 digits, which cannot overflow. For any
+// other input, end is 0.
 func ShortInteger(m []byte, at int) (v int64, end int) {
-	const high = 0x8080808080808080
+	const highBits = 0x8080808080808080
 	negative := at < len(m) && m[at] == '-'
 	if negative {
 		at++
 	}
 	first, n := at, 8
 	for ; n == 8 && at+8 <= len(m); at += n {
+		// Convert eight characters to digit values. The top bits of others mark the non-digits.
 		w := binary.LittleEndian.Uint64(m[at:]) ^ 0x3030303030303030
-		if others := (w + 0x7676767676767676 | w) & high; others != 0 {
+		if others := (w + 0x7676767676767676 | w) & highBits; others != 0 {
 			n = bits.TrailingZeros64(others) >> 3
 		}
+		// Shift out the non-digits, then combine the digits in groups of two, four and eight.
 		w <<= 64 - 8*n
 		w = (w*10 + w>>8) & 0x00ff00ff00ff00ff
 		w = (w*100 + w>>16) & 0x0000ffff0000ffff
 		w = (w*10000 + w>>32) & 0xffffffff
 		v = v*powers[n&15] + int64(w)
 	}
-	for ; n == 8 && at < len(m) && m[at]-'0' < 10; at++ { // the last bytes of the message
+	for ; n == 8 && at < len(m) && m[at]-'0' < 10; at++ { // fewer than eight bytes remain
 		v = v*10 + int64(m[at]-'0')
 	}
+	// Leave overflow, leading zeros, truncated input and floats to the general parser.
 	if n := at - first; n == 0 || n > 18 || n > 1 && m[first] == '0' || at == len(m) {
 		return 0, 0
 	}
@@ -83,8 +83,8 @@ func ShortInteger(m []byte, at int) (v int64, end int) {
 
 var powers = [16]int64{1, 10, 100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000}
 
-// SkipString skips a string, whose opening quote is at position at. Escaped reports whether it has
-// a backslash.
+// SkipString skips the string whose opening quote is at position at, and reports whether the string
+// contains escapes.
 func SkipString(m []byte, at int) (end int, escaped bool) {
 	for at++; ; escaped = true {
 		at = StringStop(m, at)
@@ -119,7 +119,8 @@ func hex4(m []byte, at int) (rune, bool) {
 	return rune(v), err == nil && m[at] != '+'
 }
 
-// Unescape appends the text of a string without its quotes, which SkipString has accepted.
+// Unescape appends the unescaped form of s, the unquoted content of a string that SkipString has
+// accepted.
 func Unescape(dst, s []byte) []byte {
 	for {
 		n := StringStop(s, 0)
@@ -143,7 +144,7 @@ func Unescape(dst, s []byte) []byte {
 		case 'u':
 			r, _ := hex4(s, 0)
 			s = s[4:]
-			if utf16.IsSurrogate(r) { // the first half of a pair, unless something is missing
+			if utf16.IsSurrogate(r) { // an unpaired surrogate becomes U+FFFD
 				second, ok := rune(0), false
 				if len(s) >= 6 && s[0] == '\\' && s[1] == 'u' {
 					second, ok = hex4(s, 2)
@@ -159,7 +160,6 @@ func Unescape(dst, s []byte) []byte {
 	}
 }
 
-// skipNumber skips a number.
 func skipNumber(m []byte, at int) int {
 	if at < len(m) && m[at] == '-' {
 		at++
@@ -171,6 +171,7 @@ func skipNumber(m []byte, at int) int {
 		}
 		return at > from
 	}
+	// The integer part has no leading zeros.
 	switch {
 	case HasWord(m, at, "Infinity"):
 		return at + len("Infinity")
@@ -181,6 +182,7 @@ func skipNumber(m []byte, at int) int {
 	case !digits():
 		return ^at
 	}
+	// The fraction and the exponent are optional, but each needs at least one digit.
 	if at < len(m) && m[at] == '.' {
 		if at++; !digits() {
 			return ^at
@@ -197,6 +199,7 @@ func skipNumber(m []byte, at int) int {
 	return at
 }
 
+// HasWord reports whether m contains word at position at.
 func HasWord(m []byte, at int, word string) bool {
 	return len(m)-at >= len(word) && string(m[at:at+len(word)]) == word
 }
@@ -255,9 +258,9 @@ func skipNested(m []byte, at, depth int) int {
 	}
 }
 
-// Members calls each for the members of an object. A name or a string comes without quotes and
-// escapes, and any other value as it is written; first is the first character of the value. Both
-// are valid only during the call. Members reports whether m is an object.
+// Members calls each for every member of an object, and reports whether m is a valid object. Names
+// and string values are unquoted and unescaped; other values are passed verbatim. first is the
+// first byte of the raw value. The slices are valid only during the call.
 func Members(m []byte, each func(name []byte, first byte, value []byte)) bool {
 	at := SkipSpace(m, 0)
 	if end := SkipValue(m, at, 0); end < 0 || SkipSpace(m, end) < len(m) || m[at] != '{' {

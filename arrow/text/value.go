@@ -1,7 +1,6 @@
 package text
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"math"
 	"strconv"
@@ -9,16 +8,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Formatter appends the value at an index of a column.
+// Formatter appends row i of the column for which it was created.
 type Formatter func(dst []byte, i int) ([]byte, error)
 
-// JSONFormatter returns the function that appends the values of a column as JSON.
+// JSONFormatter returns a formatter that writes the values of c, including nulls, as JSON.
 func JSONFormatter(c arrow.Array) Formatter {
-	values := ofType(c)
+	values := nonNullJSON(c)
 	if c.NullN() == 0 {
 		return values
 	}
@@ -30,87 +29,57 @@ func JSONFormatter(c arrow.Array) Formatter {
 	}
 }
 
-func ofType(c arrow.Array) Formatter {
+func nonNullJSON(c arrow.Array) Formatter {
 	switch c := c.(type) {
 	case *array.String:
 		return func(dst []byte, i int) ([]byte, error) { return AppendJSONString(dst, c.Value(i)), nil }
-	case *array.Timestamp, *array.Date32, *array.Binary:
-		texts := PlainFormatter(c)
-		return func(dst []byte, i int) ([]byte, error) {
-			dst, err := texts(append(dst, '"'), i)
-			return append(dst, '"'), err
-		}
-	case *array.Float64:
-		return func(dst []byte, i int) ([]byte, error) { return AppendFloat(dst, c.Value(i)), nil }
-	case *array.Float32:
-		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, float64(c.Value(i)), 32), nil }
 	case *array.Struct:
 		return object(c)
 	case *array.List:
 		return list(c)
+	case *array.Dictionary:
+		entries := JSONFormatter(c.Dictionary())
+		return func(dst []byte, i int) ([]byte, error) { return entries(dst, c.GetValueIndex(i)) }
 	}
-	return PlainFormatter(c)
+	d := types.Describe(c.DataType())
+	if d.Layout == types.Float {
+		floats := vector.Of(c).Floats
+		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, d, floats[i]), nil }
+	}
+	plain := PlainFormatter(c)
+	if d.Numeric || d.Layout == types.Bool || !hasTextForm(d) {
+		return plain
+	}
+	// The text forms of the remaining types need quotes, but no escapes.
+	return func(dst []byte, i int) ([]byte, error) {
+		dst, err := plain(append(dst, '"'), i)
+		return append(dst, '"'), err
+	}
 }
 
-// PlainFormatter returns the function that appends the values of a column as plain text: as JSON, but
-// without quotes around strings, and with the other floats as NaN, +Inf and -Inf. The values must
-// not be null.
+func hasTextForm(d *types.Descriptor) bool {
+	return d.Layout != types.Unknown && d.Layout != types.Null
+}
+
+// PlainFormatter returns a formatter that writes the text form of the non-null values of c. Types
+// without a text form, which occur in views of state, are written as JSON.
 func PlainFormatter(c arrow.Array) Formatter {
-	switch c := c.(type) {
-	case *array.String:
-		return func(dst []byte, i int) ([]byte, error) { return append(dst, c.Value(i)...), nil }
-	case *array.Binary:
+	d := types.Describe(c.DataType())
+	if !hasTextForm(d) {
 		return func(dst []byte, i int) ([]byte, error) {
-			return base64.StdEncoding.AppendEncode(dst, c.Value(i)), nil
+			out, err := json.Marshal(c.GetOneForMarshal(i))
+			return append(dst, out...), err
 		}
-	case *array.Boolean:
-		return func(dst []byte, i int) ([]byte, error) { return strconv.AppendBool(dst, c.Value(i)), nil }
-	case *array.Timestamp:
-		return func(dst []byte, i int) ([]byte, error) { return AppendTimestamp(dst, c.Value(i)), nil }
-	case *array.Date32:
-		return func(dst []byte, i int) ([]byte, error) {
-			return types.AppendDate(dst, int64(c.Value(i))), nil
-		}
-	case *array.Decimal128:
-		scale := c.DataType().(*arrow.Decimal128Type).Scale
-		return func(dst []byte, i int) ([]byte, error) {
-			return append(dst, decimal.Format(c.Value(i), scale)...), nil
-		}
-	case *array.Float64:
-		return func(dst []byte, i int) ([]byte, error) { return appendNumber(dst, c.Value(i), 64), nil }
-	case *array.Float32:
-		return func(dst []byte, i int) ([]byte, error) {
-			return appendNumber(dst, float64(c.Value(i)), 32), nil
-		}
-	case *array.Int8:
-		return signed(c.Int8Values())
-	case *array.Int16:
-		return signed(c.Int16Values())
-	case *array.Int32:
-		return signed(c.Int32Values())
-	case *array.Int64:
-		return signed(c.Int64Values())
-	case *array.Uint8:
-		return unsigned(c.Uint8Values())
-	case *array.Uint16:
-		return unsigned(c.Uint16Values())
-	case *array.Uint32:
-		return unsigned(c.Uint32Values())
-	case *array.Uint64:
-		return unsigned(c.Uint64Values())
 	}
-	return func(dst []byte, i int) ([]byte, error) { // types of state, which no job has in its rows
-		out, err := json.Marshal(c.GetOneForMarshal(i))
-		return append(dst, out...), err
+	v := vector.Of(c)
+	// The two most common cases skip the indirect call through the type table.
+	switch {
+	case d.Layout == types.Int && d.Numeric:
+		return func(dst []byte, i int) ([]byte, error) { return strconv.AppendInt(dst, v.Ints[i], 10), nil }
+	case d.Type == types.String:
+		return func(dst []byte, i int) ([]byte, error) { return append(dst, v.Bytes(i)...), nil }
 	}
-}
-
-func signed[T int8 | int16 | int32 | int64](v []T) Formatter {
-	return func(dst []byte, i int) ([]byte, error) { return strconv.AppendInt(dst, int64(v[i]), 10), nil }
-}
-
-func unsigned[T uint8 | uint16 | uint32 | uint64](v []T) Formatter {
-	return func(dst []byte, i int) ([]byte, error) { return strconv.AppendUint(dst, uint64(v[i]), 10), nil }
+	return func(dst []byte, i int) ([]byte, error) { return d.Format(dst, v.Type, v.Value(i)), nil }
 }
 
 // object appends a struct with its fields in order.
@@ -155,27 +124,14 @@ func list(c *array.List) Formatter {
 	}
 }
 
-// AppendFloat appends a number with as many digits as it needs, in the format of encoding/json.
-func AppendFloat(dst []byte, v float64) []byte { return appendFloat(dst, v, 64) }
+// AppendFloat appends a JSON number, or null if v is not finite.
+func AppendFloat(dst []byte, v float64) []byte {
+	return appendFloat(dst, types.Describe(types.Float64), v)
+}
 
-// appendFloat is AppendFloat for a number that has had so many bits.
-func appendFloat(dst []byte, v float64, bits int) []byte {
+func appendFloat(dst []byte, d *types.Descriptor, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return append(dst, "null"...)
 	}
-	return appendNumber(dst, v, bits)
-}
-
-// appendNumber writes numbers as people do, and only very large and very small ones with an exponent.
-func appendNumber(dst []byte, v float64, bits int) []byte {
-	if a := math.Abs(v); a == 0 || a >= 1e-6 && a < 1e21 {
-		return strconv.AppendFloat(dst, v, 'f', -1, bits)
-	}
-	if dst = strconv.AppendFloat(dst, v, 'e', -1, bits); math.IsNaN(v) || math.IsInf(v, 0) {
-		return dst
-	}
-	if n := len(dst); dst[n-4] == 'e' && dst[n-2] == '0' { // e-09
-		dst = append(dst[:n-2], dst[n-1])
-	}
-	return dst
+	return d.Format(dst, d.Type, types.Value{Float: v})
 }

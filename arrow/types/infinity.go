@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// The greatest timestamp and the greatest date stand for infinity, and their negatives for -infinity.
-// PostgreSQL and DuckDB have these values.
+// As in PostgreSQL and DuckDB, the largest timestamp and date mean infinity, and their negations
+// mean -infinity.
 const (
 	InfiniteTime = math.MaxInt64
 	InfiniteDate = math.MaxInt32
 )
 
-// Infinity returns "infinity" or "-infinity" if v has reached a limit, InfiniteTime or InfiniteDate.
-// Otherwise it returns "".
+// Infinity returns "infinity" or "-infinity" if v is infinite, and "" otherwise. The limit is
+// InfiniteTime or InfiniteDate.
 func Infinity(v, limit int64) string {
 	switch {
 	case v >= limit:

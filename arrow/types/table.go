@@ -29,6 +29,7 @@ type Descriptor struct {
 	Layout  Layout         // also determines the key encoding; see package rowkey
 	Width   int            // bytes per value in an Arrow array; 0 for bits and variable widths
 	Numeric bool           // supports arithmetic, and is a number in JSON
+	Example string         // shows the syntax of a temporal type in error messages
 
 	// Samples are edge values in text form, in ascending order. The tests carry them through
 	// every operator and format.
@@ -92,7 +93,7 @@ var table = []*Descriptor{
 		parse:   parseBinary, format: formatBinary, toGo: binaryToGo,
 	},
 	{
-		Name: "timestamp", Type: Timestamp, Layout: Int, Width: 8,
+		Name: "timestamp", Type: Timestamp, Layout: Int, Width: 8, Example: "2024-02-29 12:34:56",
 		Samples: []string{
 			"-infinity", "0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "1970-01-01T00:00:00Z",
 			"2024-02-29T12:34:56.789Z", "9999-12-31T23:59:59.999999Z", "infinity",
@@ -100,7 +101,7 @@ var table = []*Descriptor{
 		parse: parseTimestamp, format: formatTimestamp, toGo: timestampToGo, fromGo: timestampFromGo,
 	},
 	{
-		Name: "date", Type: Date, Layout: Int, Width: 4,
+		Name: "date", Type: Date, Layout: Int, Width: 4, Example: "2024-02-29",
 		Samples: []string{"-infinity", "0001-01-01", "1969-12-31", "1970-01-01", "2024-02-29", "9999-12-31", "infinity"},
 		parse:   parseDate, format: formatDate, toGo: dateToGo, fromGo: dateFromGo,
 	},

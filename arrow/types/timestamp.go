@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// timeLayouts has a layout for each form of offset, by the offset's length: none, Z, +01, +0100,
-// +01:00, +010000 and +01:00:00. The first layout of a pair has a T, the second a space.
+// timeLayouts is indexed by the length of the zone offset (none, Z, +01, +0100, +01:00, +010000 or
+// +01:00:00), and then by the separator (T or space).
 var timeLayouts = func() (all [10][2]string) {
 	for n, zone := range map[int]string{0: "", 1: "Z07", 3: "Z07", 5: "Z0700", 6: "Z07:00", 7: "Z070000", 9: "Z07:00:00"} {
 		all[n] = [2]string{"2006-01-02T15:04:05" + zone, "2006-01-02 15:04:05" + zone}
@@ -14,8 +14,9 @@ var timeLayouts = func() (all [10][2]string) {
 	return all
 }()
 
-// ParseTime parses a date and a time of day, as in 2024-01-02T03:04:05Z or 2024-01-02 03:04:05+01.
-// It accepts every form of ISO 8601 offset, also after a space. Times without one are UTC.
+// ParseTime parses a timestamp such as 2024-01-02T03:04:05Z or 2024-01-02 03:04:05+01, with
+// nanosecond precision. Any ISO 8601 offset is accepted, optionally after a space. The default is
+// UTC.
 func ParseTime(s string) (time.Time, bool) {
 	const date, clock = len("2006-01-02"), len("2006-01-02T15:04:05")
 	if len(s) < clock {
@@ -37,8 +38,7 @@ func ParseTime(s string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// ParseMicros parses a text as ParseTime does. It returns the microseconds since 1970, rounded
-// down.
+// ParseMicros is like ParseTime, but returns microseconds since 1970, rounded down.
 func ParseMicros(s string) (int64, bool) {
 	if us, ok := parseUTC(s); ok {
 		return us, true
@@ -47,13 +47,14 @@ func ParseMicros(s string) (int64, bool) {
 	return t.UnixMicro(), ok
 }
 
-// parseUTC parses times without an offset, which are most of them, several times faster than
-// package time does.
+// parseUTC is the fast path for UTC timestamps, several times faster than time.Parse. If it fails,
+// the caller falls back to ParseTime.
 func parseUTC(s string) (us int64, ok bool) {
 	if len(s) < len("2006-01-02T15:04:05") || s[4] != '-' || s[7] != '-' || s[10] != 'T' && s[10] != ' ' ||
 		s[13] != ':' || s[16] != ':' {
 		return 0, false
 	}
+	// The date and the clock have fixed positions, so digits are validated once, at the end.
 	bad := uint(0)
 	two := func(at int) int {
 		tens, ones := uint(s[at])-'0', uint(s[at+1])-'0'
@@ -72,6 +73,7 @@ func parseUTC(s string) (us int64, ok bool) {
 	if len(rest) > 0 && rest[len(rest)-1] == 'Z' {
 		rest = rest[:len(rest)-1]
 	}
+	// The fraction has up to nine digits. All are validated, but only the first six are kept.
 	fraction := int64(0)
 	if len(rest) > 0 {
 		if rest[0] != '.' || len(rest) < 2 || len(rest) > 10 {
@@ -103,10 +105,10 @@ func daysIn(year, month int) int {
 	return 30 + (month+month>>3)&1
 }
 
-// daysSince1970 counts the days of the Gregorian calendar. Years begin in March here, so that the
-// leap day is their last one.
+// daysSince1970 converts a date in the proleptic Gregorian calendar. It starts years in March,
+// which puts the leap day last (Howard Hinnant's days_from_civil).
 func daysSince1970(year, month, day int) int {
-	year += 400 // so that all divisions are of positive numbers
+	year += 400 // keeps the dividends positive
 	if month < 3 {
 		year--
 		month += 12

@@ -1,10 +1,8 @@
-// Package uncleared allocates memory whose content is undefined.
+// Package uncleared allocates memory without zeroing it. Callers must write every byte before they
+// read it.
 //
-//	b := uncleared.Make(n) // all bytes must be written before they are read
-//
-// make clears memory first, which takes as long as filling it. That was up to a tenth of a job's processor time for large
-// buffers that are filled at once, such as encoded rows. Memory that is never written costs nothing either, so a buffer
-// may be larger than necessary.
+// Zeroing a large buffer costs about as much as filling it, which adds up to a tenth of a job's CPU
+// time. Untouched pages also never become resident, so reserving extra capacity is cheap.
 package uncleared
 
 import (
@@ -12,16 +10,16 @@ import (
 	"unsafe"
 )
 
-// smallBytes is the size up to which the runtime gets cleared memory at hardly any cost.
+// smallBytes is the size up to which zeroing is negligible.
 const smallBytes = 1 << 10
 
-// Make returns n bytes with any content.
+// Make returns n uninitialized bytes.
 func Make(n int) []byte {
 	if n <= smallBytes {
 		return make([]byte, n)
 	}
-	// A strings.Builder is the only way in the standard library to such memory. Nothing else refers to it once the
-	// builder is gone, so it may be written.
+	// strings.Builder is the standard library's only allocator that skips zeroing. The builder is
+	// discarded, so nothing else refers to its buffer.
 	var b strings.Builder
 	b.Grow(n)
 	b.WriteByte(0) // an empty builder would return no pointer
@@ -33,20 +31,20 @@ type Value interface {
 	~bool | ~int8 | ~uint8 | ~int32 | ~uint32 | ~int64 | ~uint64 | ~float64
 }
 
-// WithCap returns an empty slice with room for n values.
+// WithCap returns an empty slice with uninitialized capacity for n values.
 func WithCap[T Value](n int) []T {
 	var zero T
 	b := Make(n * int(unsafe.Sizeof(zero)))
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), n)[:0]
 }
 
-// Buffer is a sequence of bytes that grows.
+// Buffer is a growable byte buffer that does not zero its spare capacity.
 type Buffer struct{ data []byte }
 
 // NewBuffer returns a Buffer that appends to data.
 func NewBuffer(data []byte) *Buffer { return &Buffer{data} }
 
-// Grow makes room for n more bytes.
+// Grow reserves capacity for n more bytes.
 func (b *Buffer) Grow(n int) {
 	if n <= cap(b.data)-len(b.data) {
 		return
@@ -66,5 +64,5 @@ func (b *Buffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Bytes returns all bytes.
+// Bytes returns the content without copying it.
 func (b *Buffer) Bytes() []byte { return b.data }

@@ -10,15 +10,15 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 )
 
-var repeatsSchema = arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
+var dictionarySchema = arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
 
 // Columns have the appended texts, whether they become dictionaries or not, and also if a dictionary is full or given up
 // within a batch.
-func TestRepeats(t *testing.T) {
+func TestDictionary(t *testing.T) {
 	long := strings.Repeat("x", shortString)
 	for _, c := range []struct {
 		name  string
-		texts int // number of different ones
+		strs  int // number of different ones
 		size  int
 		rows  int  // of each batch
 		coded bool // the last one is a dictionary
@@ -30,13 +30,13 @@ func TestRepeats(t *testing.T) {
 		{"larger than a dictionary", 2, maxDictionaryBytes + 1, 5, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, b := rand.New(rand.NewPCG(1, 2)), NewBuilder(repeatsSchema)
+			r, b := rand.New(rand.NewPCG(1, 2)), NewBuilder(dictionarySchema)
 			b.EnableDictionaries()
 			var last arrow.Array
 			for range 4 {
 				var want []string
 				for range c.rows {
-					v := fmt.Sprint(r.IntN(c.texts), long, strings.Repeat("y", c.size))
+					v := fmt.Sprint(r.IntN(c.strs), long, strings.Repeat("y", c.size))
 					switch r.IntN(10) {
 					case 0:
 						b.AppendNull(0)
@@ -79,8 +79,8 @@ func TestRepeats(t *testing.T) {
 }
 
 // A column of nulls has no dictionary, for which readers would have to be prepared.
-func TestRepeatsOfNull(t *testing.T) {
-	b := NewBuilder(repeatsSchema)
+func TestDictionaryOfNulls(t *testing.T) {
+	b := NewBuilder(dictionarySchema)
 	b.EnableDictionaries()
 	b.AppendNull(0)
 	if c := b.Build()[0]; c.DataType().ID() != arrow.STRING || c.NullN() != 1 {

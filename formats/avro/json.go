@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -26,7 +24,7 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	case s.logical == "date":
 		return append(types.AppendDate(append(dst, '"'), in.long()), '"')
 	case s.kind == long && s.logical != "":
-		return append(text.AppendTimestamp(append(dst, '"'), arrow.Timestamp(in.micros(s))), '"')
+		return append(types.AppendTime(append(dst, '"'), in.micros(s)), '"')
 	case s.logical == "uuid" && s.kind == fixed:
 		return appendUUID(dst, in.take(16))
 	}

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // appendField appends a field as JSON, with the conventions of JSON Lines output. Unlike protojson,
@@ -98,7 +98,7 @@ func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
 	fields := m.Descriptor().Fields()
 	if m.Descriptor().FullName() == "google.protobuf.Timestamp" {
 		us := m.Get(fields.ByNumber(1)).Int()*1_000_000 + m.Get(fields.ByNumber(2)).Int()/1000
-		return append(text.AppendTimestamp(append(dst, '"'), arrow.Timestamp(us)), '"')
+		return append(types.AppendTime(append(dst, '"'), us), '"')
 	}
 	dst = append(dst, '{')
 	first := true

@@ -145,7 +145,7 @@ func TestBindErrors(t *testing.T) {
 		"empty expression": {func(s *stream) *stream { return s.Filter(sabot.Expr{}) },
 			`@: filter "filter-1": an expression is empty`},
 		"cast to nil": {func(s *stream) *stream { return s.Select(sabot.Cast(col("user"), nil).As("x")) },
-			`@: project "project-1": cannot cast to "": use int64, float64, decimal(p, s), string, bool, timestamp or date`},
+			`@: project "project-1": cannot cast to ""`},
 		"select with clashing types": {func(s *stream) *stream { return s.Select(col("user").Add(1).As("x")) },
 			`@: project "project-1": + does not take string and int64: cast(a as TYPE) converts a value`},
 		"truncation to zero": {func(s *stream) *stream { return s.Select(sabot.TruncateTime(col("t"), 0).As("x")) },

@@ -14,29 +14,29 @@ import (
 )
 
 // coded returns a column of texts as a dictionary, which has a text that no row has.
-func coded(c arrow.Array, texts arrow.Array) arrow.Array {
+func coded(c arrow.Array, strs arrow.Array) arrow.Array {
 	b := array.NewInt32Builder(memory.DefaultAllocator)
 	for i := range c.Len() {
 		if c.IsNull(i) {
 			b.AppendNull()
 			continue
 		}
-		for k := range texts.Len() {
-			if texts.ValueStr(k) == c.ValueStr(i) {
+		for k := range strs.Len() {
+			if strs.ValueStr(k) == c.ValueStr(i) {
 				b.Append(int32(k))
 			}
 		}
 	}
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String}
-	return array.NewDictionaryArray(typ, b.NewArray(), texts)
+	return array.NewDictionaryArray(typ, b.NewArray(), strs)
 }
 
 // An expression has the same values and errors if its text comes as a dictionary, whether each text is evaluated once or
 // not yet.
 func TestDictionaries(t *testing.T) {
-	texts := array.NewStringBuilder(memory.DefaultAllocator)
-	texts.AppendValues([]string{"x", "-7", "not a number", "12", "", "1.5", "ab", "a"}, nil)
-	all := texts.NewArray()
+	strs := array.NewStringBuilder(memory.DefaultAllocator)
+	strs.AppendValues([]string{"x", "-7", "not a number", "12", "", "1.5", "ab", "a"}, nil)
+	all := strs.NewArray()
 	s := schema.FieldIndices("s")[0]
 	for _, text := range []string{
 		"s", "upper(s)", "upper(lower(s)) || s", "s || 'x'", "length(s)", "cast(s, 'int64')", "cast(s, 'float64') * 2", "s = 'a'",
@@ -52,14 +52,14 @@ func TestDictionaries(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
-		repeats, _ := Compile(e, schema)
+		encoded, _ := Compile(e, schema)
 		for seed := range uint64(4) {
 			const n = 6 // fewer than texts, so that the first batch is evaluated by row
 			cols, _ := data(n, seed)
 			want, wantErr := plain.Eval(cols, n)
 			cols = slices.Clone(cols)
 			cols[s] = coded(cols[s], all)
-			got, gotErr := repeats.Eval(cols, n)
+			got, gotErr := encoded.Eval(cols, n)
 			for i := range n {
 				if got.IsNull(i) != want.IsNull(i) || !want.IsNull(i) && got.ValueStr(i) != want.ValueStr(i) {
 					t.Errorf("%s, batch %d, row %d: %s, want %s", text, seed, i, got.ValueStr(i), want.ValueStr(i))

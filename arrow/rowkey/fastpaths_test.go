@@ -13,22 +13,22 @@ import (
 
 // mixedColumns returns a column of integers, and two of text: one with the same text in runs of rows, and one with
 // different texts of equal length.
-func mixedColumns(r *rand.Rand, n int, texts []string) ([]arrow.Array, func(i int) []byte) {
-	ints, runs, codes := array.NewInt64Builder(memory.DefaultAllocator), array.NewStringBuilder(memory.DefaultAllocator),
+func mixedColumns(r *rand.Rand, n int, strs []string) ([]arrow.Array, func(i int) []byte) {
+	ints, runs, indices := array.NewInt64Builder(memory.DefaultAllocator), array.NewStringBuilder(memory.DefaultAllocator),
 		array.NewStringBuilder(memory.DefaultAllocator)
-	text := texts[0]
+	text := strs[0]
 	keys := make([][]byte, n)
 	for i := range n {
 		if r.IntN(10) == 0 {
-			text = texts[r.IntN(len(texts))]
+			text = strs[r.IntN(len(strs))]
 		}
 		v, code := r.Int64(), fmt.Sprintf("%04d", r.IntN(5000))
 		ints.Append(v)
 		runs.Append(text)
-		codes.Append(code)
+		indices.Append(code)
 		keys[i] = AppendString(AppendString(AppendInt64(nil, v), text), code)
 	}
-	return []arrow.Array{ints.NewArray(), runs.NewArray(), codes.NewArray()}, func(i int) []byte { return keys[i] }
+	return []arrow.Array{ints.NewArray(), runs.NewArray(), indices.NewArray()}, func(i int) []byte { return keys[i] }
 }
 
 // Keys are the same however the columns are encoded: all rows at once if the keys have one length, or row by row.
@@ -40,7 +40,7 @@ func TestMixedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got Column
-	for name, texts := range map[string][]string{
+	for name, strs := range map[string][]string{
 		"equal":      {"2026-12-23"},
 		"empty":      {""},
 		"uniform":    {"monday", "friday", "sunday"},
@@ -49,7 +49,7 @@ func TestMixedKeys(t *testing.T) {
 		"mixed":      {"", "monday", "a text of more than sixteen bytes", "x"},
 	} {
 		for _, n := range []int{0, 1, 2, 3, 100} {
-			cols, want := mixedColumns(r, n, texts)
+			cols, want := mixedColumns(r, n, strs)
 			if e.Encode(cols, n, &got); got.Len() != n {
 				t.Errorf("%s: %d keys of %d rows", name, got.Len(), n)
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // Rows have the same keys and hashes, whether their texts come as a dictionary or not.
-func TestTexts(t *testing.T) {
+func TestDictionaryEncoder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	e, err := NewEncoder([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String, Nullable: true}})
 	if err != nil {
@@ -24,20 +24,20 @@ func TestTexts(t *testing.T) {
 	var hashes []uint64
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String}
 	for round := range 40 {
-		var texts []string
+		var strs []string
 		for i := range 1 + r.IntN(50) {
-			texts = append(texts, strings.Repeat("a", r.IntN(4)*r.IntN(20))+fmt.Sprint(i, "\x00"[:r.IntN(2)]))
+			strs = append(strs, strings.Repeat("a", r.IntN(4)*r.IntN(20))+fmt.Sprint(i, "\x00"[:r.IntN(2)]))
 		}
 		all := array.NewStringBuilder(memory.DefaultAllocator)
-		all.AppendStringValues(texts, nil)
+		all.AppendStringValues(strs, nil)
 		dictionary := all.NewArray()
 		for range 3 {
 			index, plain := array.NewInt32Builder(memory.DefaultAllocator), array.NewStringBuilder(memory.DefaultAllocator)
 			n := r.IntN(100)
 			for range n {
-				if k := r.IntN(len(texts)); round%2 == 0 || r.IntN(5) > 0 {
+				if k := r.IntN(len(strs)); round%2 == 0 || r.IntN(5) > 0 {
 					index.Append(int32(k))
-					plain.Append(texts[k])
+					plain.Append(strs[k])
 				} else {
 					index.AppendNull()
 					plain.AppendNull()

@@ -15,9 +15,9 @@ import (
 // splitPart returns the same as cutting the whole text.
 func TestSplitPart(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
-	text := func(most int) string {
+	text := func(limit int) string {
 		var b strings.Builder
-		for range r.IntN(most) {
+		for range r.IntN(limit) {
 			b.WriteRune([]rune("aä,")[r.IntN(3)])
 		}
 		return b.String()

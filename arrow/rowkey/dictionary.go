@@ -9,30 +9,31 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// DictionaryEncoder encodes the keys of rows whose only key column is a dictionary of texts. Each text is encoded and hashed once for
-// all batches that have the same dictionary. Only one goroutine may use it.
+// DictionaryEncoder encodes keys that consist of one dictionary-encoded string column. It encodes
+// and hashes each entry once, and caches the results while batches share the dictionary. It is not
+// safe for concurrent use.
 type DictionaryEncoder struct {
-	of     arrow.ArrayData // the dictionary
-	keys   Column          // of its texts, and at last of null, with some bytes behind them
+	source arrow.ArrayData // identifies the cached dictionary
+	keys   Column          // one key per entry, then the null key, then padding
 	hashes []uint64
-	width  int         // length of the keys of all texts, if it is the same and at most 8; otherwise 0
-	narrow []narrowKey // these keys
+	width  int         // the common key length if it is at most 8; otherwise 0
+	narrow []narrowKey // the keys, if width is set
 }
 
-// narrowKey is a key of up to 8 bytes with its hash, which are read together.
+// narrowKey stores a key of up to 8 bytes next to its hash, in the same cache line.
 type narrowKey struct{ hash, bytes uint64 }
 
-// shortKey is the number of bytes that are copied for each key, however short it is.
+// shortKey is the size of the fixed-length copy that replaces a call to memmove for short keys.
 const shortKey = 16
 
-// Encode sets dst to the keys of the rows, and returns their hashes. It reuses the memory of both.
+// Encode sets dst to the keys of the rows and returns their hashes, reusing dst and hashes.
 func (t *DictionaryEncoder) Encode(e *Encoder, rows *array.Dictionary, dst *Column, hashes []uint64) []uint64 {
-	if of := rows.Dictionary(); t.of != of.Data() {
+	if of := rows.Dictionary(); t.source != of.Data() {
 		e.Encode([]arrow.Array{of}, of.Len(), &t.keys)
 		t.width = t.keys.Width()
 		t.keys.Bytes = AppendNull(t.keys.Bytes)
 		t.keys.Offsets = append(t.keys.Offsets, int32(len(t.keys.Bytes)))
-		t.of, t.hashes = of.Data(), Hash(t.keys, t.hashes[:0])
+		t.source, t.hashes = of.Data(), Hash(t.keys, t.hashes[:0])
 		t.keys.Bytes = append(t.keys.Bytes, make([]byte, shortKey)...)
 		t.findNarrow()
 	}
@@ -43,7 +44,8 @@ func (t *DictionaryEncoder) Encode(e *Encoder, rows *array.Dictionary, dst *Colu
 	return t.pick(of, dst, hashes)
 }
 
-// DictionaryIndices returns the number of each row's text in a dictionary. The number of null is that behind the last text.
+// DictionaryIndices returns the dictionary index of each row. Null rows get the index after the
+// last entry. The result must not be modified.
 func DictionaryIndices(rows *array.Dictionary) []int32 {
 	numbers := rows.Indices().(*array.Int32).Int32Values()
 	if rows.NullN() == 0 {
@@ -67,7 +69,7 @@ func (t *DictionaryEncoder) findNarrow() {
 	}
 }
 
-// pickNarrow is pick for keys of the same small width.
+// pickNarrow is the fast path of pick that writes each key as one word.
 func (t *DictionaryEncoder) pickNarrow(of []int32, dst *Column, hashes []uint64) []uint64 {
 	dst.resize(len(of), t.width)
 	if cap(dst.Bytes) < len(dst.Bytes)+8 {
@@ -87,7 +89,7 @@ func (t *DictionaryEncoder) pickNarrow(of []int32, dst *Column, hashes []uint64)
 	return hashes
 }
 
-// pick sets dst to the keys of the given texts, and returns their hashes.
+// pick sets dst to the cached keys at the given indices, and returns their hashes.
 func (t *DictionaryEncoder) pick(of []int32, dst *Column, hashes []uint64) []uint64 {
 	if cap(hashes) < len(of) {
 		hashes = uncleared.WithCap[uint64](len(of))

@@ -1,15 +1,15 @@
 package uncleared
 
-// Chunks is a sequence of bytes in several parts, which stay where they are as it grows.
+// Chunks is an append-only byte sequence stored as a list of slices, so growing never copies it.
 type Chunks struct {
 	list     [][]byte
 	size     int
-	block    []byte // memory for copied bytes
-	from, to int    // the last piece, if open, and otherwise the next one begins at from
-	open     bool   // the last piece is in the block
+	block    []byte // receives the bytes of Write
+	from, to int    // the open chunk within block
+	open     bool   // the last chunk is in block and can grow
 }
 
-const leastBlock, largestBlock = 4 << 10, 256 << 10
+const minBlock, maxBlock = 4 << 10, 256 << 10
 
 // Write implements io.Writer. It copies b.
 func (p *Chunks) Write(b []byte) (int, error) {
@@ -17,7 +17,7 @@ func (p *Chunks) Write(b []byte) (int, error) {
 	p.size += n
 	for len(b) > 0 {
 		if p.to == len(p.block) {
-			p.block = Make(min(max(leastBlock, 2*len(p.block), len(b)), largestBlock))
+			p.block = Make(min(max(minBlock, 2*len(p.block), len(b)), maxBlock))
 			p.from, p.to, p.open = 0, 0, false
 		}
 		k := copy(p.block[p.to:], b)
@@ -30,17 +30,17 @@ func (p *Chunks) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// Keep appends pieces without a copy. Their memory must not be changed any more.
-func (p *Chunks) Keep(pieces ...[]byte) {
-	for _, b := range pieces {
+// Keep appends chunks without copying them. The caller must not modify them afterwards.
+func (p *Chunks) Keep(chunks ...[]byte) {
+	for _, b := range chunks {
 		p.size += len(b)
 	}
-	p.list = append(p.list, pieces...)
+	p.list = append(p.list, chunks...)
 	p.from, p.open = p.to, false
 }
 
 // Len returns the number of bytes.
 func (p *Chunks) Len() int { return p.size }
 
-// List returns the parts.
+// List returns the chunks in order.
 func (p *Chunks) List() [][]byte { return p.list }

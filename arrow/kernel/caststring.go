@@ -1,0 +1,103 @@
+package kernel
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// parseString casts strings to another type.
+type parseString struct {
+	a  node
+	to arrow.DataType
+}
+
+func (o *parseString) eval(f *frame) *result {
+	a := o.a.eval(f)
+	out := f.newResult(layoutOf(o.to), a.Nulls)
+	for i := range f.n {
+		if out.IsNull(i) {
+			continue
+		}
+		v, ok := types.Parse(o.to, a.str(i))
+		if !ok {
+			v, ok = parseRounded(o.to, a.str(i))
+		}
+		if !ok {
+			f.fail(i, fmt.Sprintf("%.40q is not a valid %s", a.str(i), types.Name(o.to)))
+		}
+		switch out.Layout {
+		case types.Bool:
+			out.Bools[i] = v.Int != 0
+		case types.Int:
+			out.Ints[i] = v.Int
+		case types.Float:
+			out.Floats[i] = v.Float
+		case types.Decimal:
+			out.Decimals[i] = v.Decimal
+		}
+	}
+	return out
+}
+
+// parseRounded accepts values that are too precise for t. Unlike a decoder, an explicit cast may
+// round the digits of a decimal, and drop the time of day from a date.
+func parseRounded(t arrow.DataType, s string) (types.Value, bool) {
+	switch t := t.(type) {
+	case *arrow.Date32Type:
+		v, ok := types.Parse(types.Timestamp, s)
+		return types.Value{Int: dateOf(v.Int)}, ok
+	case *arrow.Decimal128Type:
+		v, scale, ok := decimal.Parse(strings.TrimSpace(s))
+		if ok {
+			v, _, ok = decimal.Rescale(v, scale, t.Scale)
+		}
+		return types.Value{Decimal: v}, ok && decimal.Fits(v, t.Precision)
+	}
+	return types.Value{}, false
+}
+
+// formatString casts values of another type to strings.
+type formatString struct {
+	a    node
+	from arrow.DataType
+}
+
+func (o *formatString) eval(f *frame) *result {
+	a, t := o.a.eval(f).Vector, o.from
+	if a.Layout = layoutOf(t); isDuration(t) {
+		t = types.Int64
+	}
+	// Floats keep the %g form, which differs from their text form in when it uses an exponent.
+	// Existing jobs have such strings in their keys.
+	if isFloat(t) {
+		return lazyStrings(a.Nulls, func(i int) string { return strconv.FormatFloat(a.Floats[i], 'g', -1, 64) })
+	}
+	d, buf := types.Describe(t), []byte(nil)
+	return lazyStrings(a.Nulls, func(i int) string {
+		buf = d.Format(buf[:0], t, a.Value(i))
+		return string(buf)
+	})
+}
+
+// coerceLiteral parses a string literal that is compared with a temporal type, so that
+// at >= '2024-02-29' needs no cast. It returns any other operand unchanged.
+func coerceLiteral(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
+	c, ok := n.(*constString)
+	if !ok || layoutOf(other) != types.Int || isInt(other) {
+		return n, t, nil
+	}
+	if isInstant(other) { // a date may be compared with a timestamp
+		other = types.Timestamp
+	}
+	v, ok := types.Parse(other, c.v)
+	if !ok {
+		return nil, nil, fmt.Errorf("%q is not a valid %s, such as '%s'", c.v, types.Name(other), types.Describe(other).Example)
+	}
+	return &constInt{v.Int}, other, nil
+}

@@ -1,0 +1,143 @@
+package kernel
+
+import (
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// dictionaryCache wraps a subexpression whose only input is one string column. If the column is
+// dictionary-encoded, the subexpression is evaluated once per entry, and the results are cached
+// across batches.
+type dictionaryCache struct {
+	node
+	column int
+	typ    arrow.DataType
+
+	source  arrow.ArrayData // identifies the cached dictionary
+	rows    int             // rows seen with this dictionary
+	values  *result         // the result for each entry and then for null; nil until evaluated
+	failed  map[int32]string
+	entries arrow.Array // values as a string array; built on demand
+}
+
+// withDictionaryCache wraps n in an dictionaryCache if e reads only one string column.
+func (c compiler) withDictionaryCache(e plan.Expr, n node, t arrow.DataType) node {
+	names := e.Columns()
+	if len(names) == 0 {
+		return n
+	}
+	for _, name := range names {
+		if name != names[0] {
+			return n
+		}
+	}
+	i := c.in.FieldIndices(names[0])[0]
+	if !types.IsString(c.in.Field(i).Type) {
+		return n
+	}
+	return &dictionaryCache{node: n, column: i, typ: t}
+}
+
+func (o *dictionaryCache) eval(f *frame) *result {
+	d, ok := f.cols[o.column].(*array.Dictionary)
+	if !ok || !o.prepare(d, f.n) {
+		return o.node.eval(f)
+	}
+	rows := rowkey.DictionaryIndices(d)
+	for i, x := range rows {
+		if len(o.failed) == 0 {
+			break
+		}
+		if why, ok := o.failed[x]; ok {
+			f.fail(i, why)
+		}
+	}
+	return o.values.at(f, rows)
+}
+
+// prepare accounts for n more rows of d, and reports whether cached results are available. It fills
+// the cache only after seeing as many rows as d has entries, which amortizes the cost.
+func (o *dictionaryCache) prepare(d *array.Dictionary, n int) bool {
+	entries := d.Dictionary()
+	if o.source != entries.Data() {
+		o.source, o.rows, o.values, o.entries = entries.Data(), 0, nil, nil
+	}
+	if o.values != nil {
+		return true
+	}
+	if o.rows += n; o.rows < entries.Len() {
+		return false
+	}
+	unmasked := &frame{cols: make([]arrow.Array, o.column+1), n: entries.Len() + 1}
+	unmasked.cols[o.column] = withNull(entries)
+	o.values = o.node.eval(unmasked)
+	o.failed = unmasked.failed
+	return true
+}
+
+// withNull returns the entries of a dictionary, followed by a null.
+func withNull(entries arrow.Array) arrow.Array {
+	n := entries.Len()
+	b := array.NewInt32Builder(memory.DefaultAllocator)
+	defer b.Release()
+	for i := range n {
+		b.Append(int32(i))
+	}
+	b.AppendNull()
+	all := b.NewArray()
+	defer all.Release()
+	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: entries.DataType()}
+	return array.NewDictionaryArray(typ, all, entries)
+}
+
+// at gathers the given rows of v.
+func (v *result) at(f *frame, rows []int32) *result {
+	out := lazyStrings(pick(f.newBools, v.Nulls, rows), func(i int) string { return v.str(int(rows[i])) })
+	out.Layout = v.Layout
+	out.Ints, out.Floats = pick(f.newInts, v.Ints, rows), pick(f.newFloats, v.Floats, rows)
+	out.Bools, out.Decimals = pick(f.newBools, v.Bools, rows), pick(f.newDecs, v.Decimals, rows)
+	return out
+}
+
+func pick[T any](alloc func() []T, from []T, rows []int32) []T {
+	if from == nil {
+		return nil
+	}
+	out := alloc()
+	for i, x := range rows {
+		out[i] = from[x]
+	}
+	return out
+}
+
+// dictionary returns the result as a dictionary that reuses the indices and validity of c. It
+// returns nil unless the expression maps every entry to a string, and null to null.
+func (o *dictionaryCache) dictionary(c arrow.Array) arrow.Array {
+	d, ok := c.(*array.Dictionary)
+	if !ok || !types.IsString(o.typ) || !o.prepare(d, d.Len()) || len(o.failed) > 0 {
+		return nil
+	}
+	n := d.Dictionary().Len()
+	for i, null := range o.values.Nulls {
+		if null != (i == n) {
+			return nil
+		}
+	}
+	if o.values.Nulls == nil && d.NullN() > 0 { // null maps to a value
+		return nil
+	}
+	if o.entries == nil {
+		o.entries = toArray(&result{str: o.values.str}, o.typ, n)
+	}
+	from := d.Data()
+	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: o.typ}
+	values := o.entries.Data().(*array.Data)
+	data := array.NewDataWithDictionary(typ, d.Len(), from.Buffers(), from.NullN(), from.Offset(), values)
+	defer data.Release()
+	return array.MakeFromData(data)
+}

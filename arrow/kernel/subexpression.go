@@ -1,0 +1,87 @@
+package kernel
+
+import (
+	"fmt"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// commonExpr is a common subexpression, which is evaluated once per batch.
+type commonExpr struct{ of node }
+
+// cachedResult is the result of a common subexpression, with its unmasked errors.
+type cachedResult struct {
+	v      *result
+	failed map[int32]string
+}
+
+// eval replays the errors for each occurrence, because occurrences may have different masks.
+func (o *commonExpr) eval(f *frame) *result {
+	k, ok := f.cache[o]
+	if !ok {
+		if f.cache == nil {
+			f.cache = map[*commonExpr]cachedResult{}
+		}
+		unmasked := &frame{cols: f.cols, n: f.n, scratch: f.scratch, cache: f.cache}
+		k.v = o.of.eval(unmasked)
+		k.failed = unmasked.failed
+		f.cache[o] = k
+	}
+	for i, why := range k.failed {
+		f.fail(int(i), why)
+	}
+	return k.v
+}
+
+// subexpressions implements common subexpression elimination.
+type subexpressions struct {
+	counts map[string]int
+	nodes  map[string]compiled
+}
+
+type compiled struct {
+	node
+	typ arrow.DataType
+}
+
+func findSubexpressions(e plan.Expr) subexpressions {
+	r := subexpressions{counts: map[string]int{}, nodes: map[string]compiled{}}
+	r.count(e)
+	return r
+}
+
+// count counts the occurrences of each non-constant subexpression of e.
+func (r subexpressions) count(e plan.Expr) {
+	if len(e.Args) == 0 || len(e.Columns()) == 0 {
+		return
+	}
+	text := fmt.Sprintf("%#v", e)
+	if r.counts[text]++; r.counts[text] > 1 {
+		return // the first occurrence has counted the operands
+	}
+	for _, a := range e.Args {
+		r.count(a)
+	}
+}
+
+// once compiles e, and returns the same node for all occurrences of a common subexpression.
+func (r subexpressions) once(e plan.Expr, compile func() (node, arrow.DataType, error)) (node, arrow.DataType, error) {
+	text := ""
+	if len(e.Args) > 0 {
+		text = fmt.Sprintf("%#v", e)
+	}
+	if r.counts[text] < 2 {
+		return compile()
+	}
+	if c, ok := r.nodes[text]; ok {
+		return c.node, c.typ, nil
+	}
+	n, t, err := compile()
+	if err != nil {
+		return nil, nil, err
+	}
+	r.nodes[text] = compiled{&commonExpr{n}, t}
+	return r.nodes[text].node, t, nil
+}

@@ -1,0 +1,57 @@
+package kernel
+
+import (
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// An expression that returns its operand must return an array of the type that it declares.
+func TestResultsHaveTheirDeclaredType(t *testing.T) {
+	x := plan.Col("x")
+	for _, d := range types.All() {
+		exprs := []plan.Expr{plan.Call("nullif", x, nil), plan.Coalesce(x, nil), plan.Call("greatest", x, x)}
+		if types.IsInteger(d.Type) || d.Layout == types.Decimal {
+			exprs = append(exprs, plan.Call("round", x, 2))
+		}
+		schema := arrow.NewSchema([]arrow.Field{{Name: "x", Type: d.Type}}, nil)
+		b := vector.NewBuilder(schema)
+		var want []types.Value
+		for _, s := range d.Samples[:2] {
+			v, _ := types.Parse(d.Type, s)
+			want = append(want, v)
+			b.Append(0, v)
+		}
+		cols := b.Build()
+		for i, e := range exprs {
+			p, err := Compile(e, schema)
+			if err != nil {
+				t.Fatalf("%s, expression %d: %v", d.Name, i, err)
+			}
+			got, err := p.Eval(cols, 2)
+			if err != nil || !arrow.TypeEqual(got.DataType(), p.Type()) ||
+				vector.ValueAt(got, 0) != want[0] || vector.ValueAt(got, 1) != want[1] {
+				t.Errorf("%s, expression %d: %s %v, %v; want %s %v", d.Name, i, got.DataType(), got, err, p.Type(), cols[0])
+			}
+		}
+	}
+}
+
+// A cached pattern must not alias a batch, whose memory the next batch may reuse.
+func TestPatternSurvivesReusedMemory(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: "p", Type: types.String}}, nil)
+	p, err := Compile(plan.Call("like", "a", plan.Col("p")), schema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := vector.Vector{Type: types.String, Len: 1, Offsets: []int32{0, 1}, Data: []byte{0}}
+	for _, v.Data[0] = range []byte("ab") {
+		if got, err := p.Test([]arrow.Array{v.Array()}, 1, nil); err != nil || got[0] != (v.Data[0] == 'a') {
+			t.Errorf("'a' like '%s' is %v, %v", v.Data, got, err)
+		}
+	}
+}
