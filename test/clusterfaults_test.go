@@ -21,8 +21,8 @@ func TestClusterOnMinIO(t *testing.T) {
 	for _, ex := range examples {
 		t.Run(ex, func(t *testing.T) {
 			t.Parallel()
-			pattern, written, err := deal.Deal(t.TempDir(), flights,
-				deal.How{Seed: 5, Files: 6, Displace: 50 * time.Second, Format: "parquet", Nulls: 0.05})
+			pattern, written, err := deal.Write(t.TempDir(), flights,
+				deal.Options{Seed: 5, Files: 6, Displace: 50 * time.Second, Format: "parquet", Nulls: 0.05})
 			if err != nil {
 				t.Fatal(err)
 			}

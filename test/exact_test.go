@@ -36,8 +36,8 @@ func TestExactDealt(t *testing.T) {
 	for _, format := range []string{"parquet", "csv", "jsonl"} {
 		for _, ex := range examples {
 			t.Run(ex+"/"+format, func(t *testing.T) {
-				pattern, written, err := deal.Deal(t.TempDir(), flights,
-					deal.How{Seed: 3, Files: 8, Displace: 50 * time.Second, Format: format, Nulls: 0.1})
+				pattern, written, err := deal.Write(t.TempDir(), flights,
+					deal.Options{Seed: 3, Files: 8, Displace: 50 * time.Second, Format: format, Nulls: 0.1})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -57,8 +57,8 @@ func TestExactDealt(t *testing.T) {
 // late, or as dead.
 func TestCountedLateAndDeadAddUp(t *testing.T) {
 	flights := mustFlights(t, slice)
-	pattern, written, err := deal.Deal(t.TempDir(), flights,
-		deal.How{Seed: 5, Files: 8, Displace: 3 * time.Hour, Format: "parquet"})
+	pattern, written, err := deal.Write(t.TempDir(), flights,
+		deal.Options{Seed: 5, Files: 8, Displace: 3 * time.Hour, Format: "parquet"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +106,8 @@ func TestExactWhole(t *testing.T) {
 			})
 		}
 		t.Run(ex+"/dealt", func(t *testing.T) {
-			pattern, written, err := deal.Deal(t.TempDir(), flights,
-				deal.How{Seed: 11, Files: 8, Displace: 50 * time.Second, Format: "parquet", Nulls: 0.05})
+			pattern, written, err := deal.Write(t.TempDir(), flights,
+				deal.Options{Seed: 11, Files: 8, Displace: 50 * time.Second, Format: "parquet", Nulls: 0.05})
 			if err != nil {
 				t.Fatal(err)
 			}

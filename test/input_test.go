@@ -28,8 +28,8 @@ const (
 // flights.
 func dealt(t *testing.T, format string) (j *job, text []byte, written []oracle.Flight) {
 	t.Helper()
-	how := deal.How{Seed: 1, Files: 1, Format: format}
-	pattern, written, err := deal.Deal(t.TempDir(), mustFlights(t, slice)[:inputRows], how)
+	how := deal.Options{Seed: 1, Files: 1, Format: format}
+	pattern, written, err := deal.Write(t.TempDir(), mustFlights(t, slice)[:inputRows], how)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,8 +20,8 @@ import (
 func TestJobFile(t *testing.T) {
 	t.Parallel()
 	flights := mustFlights(t, slice)
-	pattern, written, err := deal.Deal(t.TempDir(), flights,
-		deal.How{Seed: 3, Files: 4, Displace: 50e9, Format: "parquet"})
+	pattern, written, err := deal.Write(t.TempDir(), flights,
+		deal.Options{Seed: 3, Files: 4, Displace: 50e9, Format: "parquet"})
 	if err != nil {
 		t.Fatal(err)
 	}

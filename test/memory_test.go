@@ -162,8 +162,8 @@ func TestManyFiles(t *testing.T) {
 	flights := mustFlights(t, slice)
 	for _, format := range []string{"parquet", "arrow", "csv", "jsonl"} {
 		t.Run(format, func(t *testing.T) {
-			pattern, written, err := deal.Deal(t.TempDir(), flights,
-				deal.How{Seed: 5, Files: *manyFiles, Displace: 50e9, Format: format})
+			pattern, written, err := deal.Write(t.TempDir(), flights,
+				deal.Options{Seed: 5, Files: *manyFiles, Displace: 50e9, Format: format})
 			if err != nil {
 				t.Fatal(err)
 			}

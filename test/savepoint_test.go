@@ -16,8 +16,8 @@ func TestClusterSavepoints(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	flights := mustFlights(t, slice)
-	pattern, written, err := deal.Deal(t.TempDir(), flights,
-		deal.How{Seed: 9, Files: 6, Displace: 50e9, Format: "parquet"})
+	pattern, written, err := deal.Write(t.TempDir(), flights,
+		deal.Options{Seed: 9, Files: 6, Displace: 50e9, Format: "parquet"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 // stopped. The log of the test shows the time until it leads and until it commits rows.
 func TestTakeoverTakes(t *testing.T) {
 	tier.Full(t)
-	pattern, _, err := deal.Deal(t.TempDir(), mustFlights(t, slice), deal.How{Seed: 5, Files: 1, Format: "parquet"})
+	pattern, _, err := deal.Write(t.TempDir(), mustFlights(t, slice), deal.Options{Seed: 5, Files: 1, Format: "parquet"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,8 +44,8 @@ type placed struct {
 	Clicks, Value int64
 }
 
-// visit identifies a user in a time slot.
-type visit struct {
+// userSlot identifies a user in a time slot.
+type userSlot struct {
 	Slot time.Time
 	User int64
 }
@@ -62,18 +62,18 @@ type leader struct {
 // leaders sums the clicks of each user in time slots, and emits the user with the most clicks at
 // the end of each slot.
 func leaders(p *sabot.Proc[string, placed, leader]) {
-	sums := sabot.NewMap[visit, int64](p, "sums")
+	totals := sabot.NewMap[userSlot, int64](p, "sums")
 	slots := sabot.NewCounter(p, "slots")
 	over := p.Timer("over", sabot.ByEventTime, func(until time.Time) error {
 		best := leader{Country: p.Key(), Until: until}
-		for v, n := range sums.All() {
+		for v, n := range totals.All() {
 			if !v.Slot.Add(expect.Slot).Equal(until) {
 				continue
 			}
 			if n > best.Clicks || n == best.Clicks && v.User < best.User {
 				best.User, best.Clicks = v.User, n
 			}
-			sums.Remove(v)
+			totals.Remove(v)
 		}
 		slots.Inc()
 		best.Nth = slots.Get()
@@ -81,9 +81,9 @@ func leaders(p *sabot.Proc[string, placed, leader]) {
 		return nil
 	})
 	p.OnRow(func(r placed) error {
-		v := visit{r.At.Truncate(expect.Slot), r.User}
-		n, _ := sums.Get(v)
-		sums.Put(v, n+r.Clicks)
+		v := userSlot{r.At.Truncate(expect.Slot), r.User}
+		n, _ := totals.Get(v)
+		totals.Put(v, n+r.Clicks)
 		over.Set(v.Slot.Add(expect.Slot))
 		return nil
 	})

@@ -1,8 +1,9 @@
-// Package deal writes flights to files as test input: spread over several files that overlap in
-// time, out of order, in several formats, and with nulls.
+// Package deal writes flights as test input: spread over files that overlap in time, out of order,
+// in several formats, and with nulls.
 package deal
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -23,40 +24,40 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 
-// How configures the files.
-type How struct {
+// Options configures the files.
+type Options struct {
 	Seed     uint64
 	Files    int
-	Displace time.Duration // a row may follow rows that are later by less than this
+	Displace time.Duration // exclusive bound on out-of-orderness
 	Format   string        // parquet, arrow, csv or jsonl
-	Nulls    float64       // share of delays that are replaced by null
+	Nulls    float64       // fraction of delays that are replaced by null
 }
 
-// Deal writes the flights to dir/part-*.<format>. It returns the pattern of the files, and the
+// Write writes the flights to dir/part-*.<format>. It returns the pattern of the files, and the
 // flights as written.
-func Deal(dir string, flights []oracle.Flight, how How) (pattern string, written []oracle.Flight, err error) {
-	r := rand.New(rand.NewPCG(how.Seed, 7))
-	parts := make([][]oracle.Flight, how.Files)
+func Write(dir string, flights []oracle.Flight, opt Options) (pattern string, written []oracle.Flight, err error) {
+	r := rand.New(rand.NewPCG(opt.Seed, 7))
+	parts := make([][]oracle.Flight, opt.Files)
 	for _, f := range flights {
-		if r.Float64() < how.Nulls {
+		if r.Float64() < opt.Nulls {
 			f.Delay = nil
 		}
-		k := r.IntN(how.Files)
+		k := r.IntN(opt.Files)
 		parts[k] = append(parts[k], f)
 		written = append(written, f)
 	}
 	for k, p := range parts {
-		displace(r, p, how.Displace)
-		path := filepath.Join(dir, fmt.Sprintf("part-%02d.%s", k, how.Format))
-		if err := write(path, how.Format, p); err != nil {
+		displace(r, p, opt.Displace)
+		path := filepath.Join(dir, fmt.Sprintf("part-%02d.%s", k, opt.Format))
+		if err := write(path, opt.Format, p); err != nil {
 			return "", nil, err
 		}
 	}
-	return filepath.Join(dir, "part-*."+how.Format), written, nil
+	return filepath.Join(dir, "part-*."+opt.Format), written, nil
 }
 
-// displace sorts the flights by their time plus a random duration below d. A flight therefore
-// follows only flights that are later by less than d.
+// displace creates bounded disorder by sorting the flights by their time plus a random jitter below
+// d.
 func displace(r *rand.Rand, flights []oracle.Flight, d time.Duration) {
 	if d == 0 {
 		return
@@ -69,7 +70,7 @@ func displace(r *rand.Rand, flights []oracle.Flight, d time.Duration) {
 	for i, f := range flights {
 		keyed[i] = at{f.Date + r.Int64N(d.Microseconds()), f}
 	}
-	slices.SortStableFunc(keyed, func(a, b at) int { return int(max(-1, min(1, a.t-b.t))) })
+	slices.SortStableFunc(keyed, func(a, b at) int { return cmp.Compare(a.t, b.t) })
 	for i, k := range keyed {
 		flights[i] = k.f
 	}
@@ -150,9 +151,8 @@ func writeColumns(f *os.File, format string, flights []oracle.Flight) error {
 	}
 	b := array.NewRecordBuilder(memory.DefaultAllocator, schema)
 	defer b.Release()
-	for len(flights) > 0 {
-		n := min(len(flights), 50_000)
-		for _, x := range flights[:n] {
+	for chunk := range slices.Chunk(flights, 50_000) {
+		for _, x := range chunk {
 			b.Field(0).(*array.TimestampBuilder).Append(arrow.Timestamp(x.Date))
 			if x.Delay == nil {
 				b.Field(1).AppendNull()
@@ -169,7 +169,6 @@ func writeColumns(f *os.File, format string, flights []oracle.Flight) error {
 		if err != nil {
 			return err
 		}
-		flights = flights[n:]
 	}
 	return w.Close()
 }

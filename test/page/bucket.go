@@ -13,25 +13,25 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// bucket answers like a process that serves the page.
+// bucket is a fake backend for the web UI.
 type bucket struct {
 	jobs    []*job
 	token   string // for reading; empty: none is needed
 	control string
 }
 
-// job has the replies about a job.
+// job holds the canned responses for one job.
 type job struct {
-	name   string
-	state  func(now time.Time) web.Job // as of now, because a running job makes progress
-	past   func(now time.Time) web.Job // the same at its savepoint
-	shares web.Assignments
-	dead   web.DeadLetters
-	tables []web.Table
-	rows   web.Rows // of every table
+	name        string
+	state       func(now time.Time) web.Job // depends on the time, so that a running job advances
+	past        func(now time.Time) web.Job // the same at its savepoint
+	assignments web.Assignments
+	dead        web.DeadLetters
+	tables      []web.Table
+	rows        web.Rows // of every table
 }
 
-// handler serves the page as every process does, and makes up the replies.
+// handler serves the real static assets with a fake API.
 func (b bucket) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", web.New(web.Options{}))
@@ -58,7 +58,7 @@ func (b bucket) replies() http.Handler {
 		}
 		return j.state(time.Now())
 	})
-	about("/shares", func(j *job, _ url.Values) any { return j.shares })
+	about("/shares", func(j *job, _ url.Values) any { return j.assignments })
 	about("/dead-letters", func(j *job, _ url.Values) any { return j.dead })
 	about("/state", func(j *job, _ url.Values) any { return web.Tables{Checkpoint: 812, Tables: j.tables} })
 	about("/state/{table}", func(j *job, q url.Values) any {
@@ -116,13 +116,13 @@ func (b bucket) act(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	texts := map[string]string{
+	messages := map[string]string{
 		"savepoint": "Checkpoint 1812 is kept as " + strconv.Quote(cmp.Or(body.Name, "1812")) + ".",
 		"rescale":   fmt.Sprintf("The job will have %d partitions after the next checkpoint.", body.Partitions),
 		"drain":     "Worker " + body.Worker + " takes a last checkpoint.",
 		"stop":      "The job ends after a last checkpoint.",
 	}
-	reply(w, map[string]string{"text": texts[r.PathValue("action")]})
+	reply(w, map[string]string{"text": messages[r.PathValue("action")]})
 }
 
 func reply(w http.ResponseWriter, body any) {

@@ -1,5 +1,5 @@
-// Command page serves the web page over replies that it makes up: a bucket with a job in each state. Use it
-// to work on the page.
+// Command page serves the web UI with fake data, including a job in every state. Use it for UI
+// development:
 //
 //	cd test/page && go run .
 package main

@@ -10,20 +10,20 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// everyState returns a job in each state that the page has to make recognisable.
+// everyState returns a job in each state that the UI must distinguish.
 func everyState() []*job {
 	return []*job{flights(), orders(), lostWorkers(), brokenStore(), stopped(), finished(), large()}
 }
 
-func (s story) job() *job {
+func (s scenario) job() *job {
 	return &job{
-		name:   s.name,
-		state:  s.at,
-		past:   s.before,
-		shares: s.shares(),
-		dead:   web.DeadLetters{Groups: []web.DeadGroup{}},
-		tables: []web.Table{},
-		rows:   web.Rows{Columns: []web.Column{}, Rows: []json.RawMessage{}},
+		name:        s.name,
+		state:       s.at,
+		past:        s.before,
+		assignments: s.assignments(),
+		dead:        web.DeadLetters{Groups: []web.DeadGroup{}},
+		tables:      []web.Table{},
+		rows:        web.Rows{Columns: []web.Column{}, Rows: []json.RawMessage{}},
 	}
 }
 
@@ -36,11 +36,11 @@ func worker(i int, change func(w *status.Worker)) status.Worker {
 		Splits:       4,
 		Partitions:   16,
 		StateBytes:   int64(310+17*i) << 20,
-		LagRows:      ptr(int64(1200 * i)),
-		Lag:          ptr(0.4 + 0.1*float64(i)),
-		Busy:         ptr(0.48 + 0.05*float64(i)),
-		Blocked:      ptr(0.0),
-		Queue:        ptr(0.06),
+		LagRows:      new(int64(1200 * i)),
+		Lag:          new(0.4 + 0.1*float64(i)),
+		Busy:         new(0.48 + 0.05*float64(i)),
+		Blocked:      new(0.0),
+		Queue:        new(0.06),
 		HeartbeatAge: 0.3,
 		Lanes:        []status.Lane{},
 	}
@@ -50,13 +50,13 @@ func worker(i int, change func(w *status.Worker)) status.Worker {
 	return w
 }
 
-// load sets the shares of time of a stage on its operators.
+// load sets a stage's utilization on its operators.
 func load(stage int, busy, blocked, queue float64, nodes ...operator) []operator {
 	for i := range nodes {
 		n := &nodes[i].Node
 		n.Stage, n.Busy, n.Blocked = stage, &busy, &blocked
 		if i < 2 { // the first one does most of the work
-			n.Own = ptr(busy * []float64{0.8, 0.15}[i])
+			n.Own = new(busy * []float64{0.8, 0.15}[i])
 		}
 		if stage > 0 {
 			n.Queue = &queue
@@ -94,20 +94,19 @@ func flightNodes() []operator {
 	return append(load(0, 0.71, 0.02, 0, source, node("key-by", "key-by-1", 1, 1, "flights")), load(1, 0.38, 0, 0.04, window, sink)...)
 }
 
-// flights reads the past from a file, in one process.
+// flights is a single-process backfill from a file.
 func flights() *job {
-	s := story{
+	s := scenario{
 		name: "flights", state: web.Running, rate: 2_910_000, pace: steady, age: 0.4, ran: 9 * time.Minute,
-		lag: func(ago float64) float64 { return 0 }, delay: 25 * 365 * 24 * time.Hour, nodes: flightNodes(),
+		delay: 25 * 365 * 24 * time.Hour, nodes: flightNodes(),
 		workers: []status.Worker{worker(1, func(w *status.Worker) { w.Name = "laptop"; w.Splits, w.Partitions = 1, 8 })},
 		splits:  1, parts: 8,
 	}
-	s.lag = nil
 	return s.job()
 }
 
 func finished() *job {
-	s := story{
+	s := scenario{
 		name: "flights-2001", state: web.Finished, rate: 1_200_000, pace: steady, ran: 14 * time.Minute, stopped: 3 * time.Hour,
 		delay: 25 * 365 * 24 * time.Hour, nodes: flightNodes(), splits: 12, parts: 8,
 	}
@@ -154,7 +153,7 @@ func shopNodes(busy, blocked, queue float64) []operator {
 
 // orders is healthy, has dead letters, state and a savepoint.
 func orders() *job {
-	s := story{
+	s := scenario{
 		name: "orders", state: web.Running, rate: 84_000, pace: steady, age: 0.7, ran: 30 * time.Hour,
 		lag: func(float64) float64 { return 0.9 }, delay: 4 * time.Second, nodes: shopNodes(0.52, 0, 0.08),
 		workers: []status.Worker{worker(1, nil), worker(2, nil), worker(3, nil)},
@@ -168,7 +167,7 @@ func orders() *job {
 // lostWorkers has just lost two of its five workers.
 func lostWorkers() *job {
 	silent := worker(4, func(w *status.Worker) { w.HeartbeatAge, w.Busy, w.Blocked, w.Queue = 7.2, nil, nil, nil })
-	s := story{
+	s := scenario{
 		name: "clicks", state: web.Stuck, rate: 410_000, age: 8.6, ran: 52 * time.Hour, delay: 14 * time.Second,
 		pace: func(ago float64) float64 {
 			if ago < 40 {
@@ -191,8 +190,8 @@ func lostWorkers() *job {
 		x.Status.Moving = true
 		return x
 	}
-	for i := range j.shares.Partitions {
-		if p := &j.shares.Partitions[i]; p.Worker == "worker-5" {
+	for i := range j.assignments.Partitions {
+		if p := &j.assignments.Partitions[i]; p.Worker == "worker-5" {
 			p.Worker = ""
 		}
 	}
@@ -202,10 +201,10 @@ func lostWorkers() *job {
 // brokenStore cannot write to its bucket.
 func brokenStore() *job {
 	fails := func(w *status.Worker) {
-		w.Trouble, w.TroubleFor, w.Busy, w.Blocked = "put of clicks/packs/8c41f02e is not answered", 187, ptr(0.0), ptr(1.0)
-		w.Snapshot, w.SnapshotPhase, w.SnapshotFor, w.Queue = 1, "upload", 186, ptr(1.0)
+		w.Trouble, w.TroubleFor, w.Busy, w.Blocked = "put of clicks/packs/8c41f02e is not answered", 187, new(0.0), new(1.0)
+		w.Snapshot, w.SnapshotPhase, w.SnapshotFor, w.Queue = 1, "upload", 186, new(1.0)
 	}
-	return story{
+	return scenario{
 		name: "invoices", state: web.Stuck, rate: 12_500, age: 188, ran: 76 * time.Hour, delay: 3 * time.Second,
 		pace: func(ago float64) float64 {
 			if ago < 188 {
@@ -227,16 +226,16 @@ func brokenStore() *job {
 }
 
 func stopped() *job {
-	return story{
+	return scenario{
 		name: "returns", state: web.Stopped, rate: 3_100, pace: steady, ran: 210 * time.Hour, stopped: 16 * time.Hour,
 		lag: func(float64) float64 { return 0.5 }, delay: 2 * time.Second, nodes: shopNodes(0.2, 0, 0), splits: 6, parts: 16,
 		savepoint: 20 * time.Hour,
 	}.job()
 }
 
-// large has 4,096 partitions and 1,000 splits, and a stage that the others wait for.
+// large has 4,096 partitions, 1,000 splits and a stage that causes backpressure.
 func large() *job {
-	s := story{
+	s := scenario{
 		name: "sessions", state: web.Slow, rate: 6_200_000, age: 1.2, ran: 700 * time.Hour, delay: 95 * time.Second,
 		pace: steady, lag: func(ago float64) float64 { return 610 * math.Exp(-ago/1500) }, nodes: shopNodes(0.99, 0.86, 0.97),
 		slow:   []string{"the queue of stage 1 at worker-7 is 97 % full, and so are 23 more: its lanes are busy for 99 % of the time"},
@@ -244,8 +243,8 @@ func large() *job {
 	}
 	for i := range 24 {
 		s.workers = append(s.workers, worker(i+1, func(w *status.Worker) {
-			w.Busy, w.Blocked, w.Queue, w.Splits, w.Partitions = ptr(0.99), ptr(0.86), ptr(0.97), 41, 170
-			w.Lag, w.LagRows = ptr(610.0), ptr(int64(158_000_000))
+			w.Busy, w.Blocked, w.Queue, w.Splits, w.Partitions = new(0.99), new(0.86), new(0.97), 41, 170
+			w.Lag, w.LagRows = new(610.0), new(int64(158_000_000))
 		}))
 	}
 	return s.job()

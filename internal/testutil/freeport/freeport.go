@@ -9,34 +9,34 @@ import (
 	"sync"
 )
 
-// Linux takes the ports of outgoing connections from 32768 on, other systems from 49152 on.
+// The range lies below the ephemeral ports, which start at 32768 on Linux and 49152 elsewhere.
 const lowest, end = 10_000, 32_768
 
-// marks holds a UDP socket for each port that New returned.
-var marks struct {
+// reservations holds a UDP socket for each port that New has returned.
+var reservations struct {
 	sync.Mutex
 	open []net.PacketConn
 }
 
-// New returns an address of this machine for a server that starts later, and perhaps more than once.
+// New reserves a loopback address for a server that starts later and may restart.
 //
-// A port that the system chooses for ":0" is not safe once its listener is closed: the system may choose
-// it again, or give it to an outgoing connection. New chooses from lower ports instead. Until this process
-// ends, it keeps the UDP port of the same number, so that no other caller gets the address.
+// Listening on ":0" and closing the listener would be racy, because the kernel may reuse an
+// ephemeral port at any time. New picks a lower port instead, and holds the UDP port of the same
+// number as a lock against other callers until the process exits.
 func New() (string, error) {
 	var failed error
 	for range 100 {
 		addr := fmt.Sprintf("127.0.0.1:%d", lowest+rand.IntN(end-lowest))
-		mark, err := net.ListenPacket("udp", addr)
+		lock, err := net.ListenPacket("udp", addr)
 		if err == nil {
 			var l net.Listener
 			if l, err = net.Listen("tcp", addr); err == nil {
-				marks.Lock()
-				defer marks.Unlock()
-				marks.open = append(marks.open, mark)
+				reservations.Lock()
+				defer reservations.Unlock()
+				reservations.open = append(reservations.open, lock)
 				return addr, l.Close()
 			}
-			err = errors.Join(err, mark.Close())
+			err = errors.Join(err, lock.Close())
 		}
 		failed = err
 	}
@@ -49,7 +49,7 @@ func Port(addr string) string {
 	return port
 }
 
-// Must returns an address like New, and ends the test if there is none.
+// Must is like New, but fails the test on an error.
 func Must(t interface {
 	Helper()
 	Fatal(args ...any)

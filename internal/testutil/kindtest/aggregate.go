@@ -9,16 +9,16 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// total is a result of the sample of running aggregates, or the change of one.
+// total is a changelog row of aggregateSample.
 type total struct {
 	Key                        string
 	N, Sum, Notes, Even, Least int64
-	Results                    int64 // different sums: always one
+	Results                    int64 // distinct sums; always 1
 	Op                         string
 }
 
-// aggregateSample aggregates the results of another aggregation by the same key. They change with each
-// checkpoint, so the state of both must be right for the old ones to cancel out.
+// aggregateSample chains two aggregations on the same key. Retractions cancel out only if the state
+// of both is correct.
 var aggregateSample = withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
 		even := sabot.Col("value").Mod(2).Eq(0)
@@ -43,7 +43,7 @@ var aggregateSample = withResults(Sample{
 	Table:  Operator,
 	Column: "n",
 	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows)) },
-}, wantTotals, remains(func(t *total) *string { return &t.Op }))
+}, wantTotals, materialize(func(t *total) *string { return &t.Op }))
 
 // wantTotals returns the result for the rows of a key.
 func wantTotals(rows []Row) []total {
@@ -62,14 +62,14 @@ func wantTotals(rows []Row) []total {
 	return []total{t}
 }
 
-// remains returns the function that returns the results that are left after all changes. Op returns the field with the
-// kind of a change.
-func remains[T comparable](op func(*T) *string) func(published []T) ([]T, error) {
+// materialize returns a function that applies a changelog and returns the remaining rows. op
+// returns a row's change kind field, which is cleared.
+func materialize[T comparable](op func(*T) *string) func(published []T) ([]T, error) {
 	return func(published []T) (out []T, err error) {
 		n := map[T]int{}
 		for _, c := range published {
 			change := 1
-			if *op(&c) == "delete" {
+			if *op(&c) != "insert" {
 				change = -1
 			}
 			*op(&c) = ""

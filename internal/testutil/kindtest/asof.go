@@ -6,10 +6,10 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// asOfAge is the greatest age of a match.
+// asOfAge is the maximum age of a match.
 const asOfAge = 8 * time.Minute
 
-// asOfSample joins each row with the latest one of the same key that is not later and has an even value.
+// asOfSample joins each row with its key's latest even-valued row at or before the same time.
 var asOfSample = withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
 		even := rows.Filter(sabot.Col("value").Mod(2).Eq(0))
@@ -19,15 +19,15 @@ var asOfSample = withResults(Sample{
 	},
 	Table:  Operator + ".left",
 	Column: "value",
-	Stored: func(rows []Row, low time.Time) (sum int64) {
+	Stored: func(rows []Row, watermark time.Time) (sum int64) {
 		for _, r := range rows {
-			if !r.At.Before(low) {
+			if !r.At.Before(watermark) {
 				sum += r.Value
 			}
 		}
 		return sum
 	},
-}, func(rows []Row) (out []couple) {
+}, func(rows []Row) (out []joinedRow) {
 	for _, a := range rows {
 		match := Row{Value: -1, Note: "none"}
 		for _, b := range rows {
@@ -39,7 +39,7 @@ var asOfSample = withResults(Sample{
 				match = b
 			}
 		}
-		out = append(out, couple{a.Key, a.Value, a.Note, match.Value, match.Note})
+		out = append(out, joinedRow{a.Key, a.Value, a.Note, match.Value, match.Note})
 	}
 	return out
-}, func(published []couple) ([]couple, error) { return published, nil })
+}, nil)

@@ -6,14 +6,14 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// different is the number and sum of a key's different values, or a change of them.
-type different struct {
+// distinctRow is a changelog row of distinctSample.
+type distinctRow struct {
 	Key         string
 	N, Sum, Few int64
 	Op          string
 }
 
-// distinctSample has sets of integers, which state holds as the changes of each checkpoint.
+// distinctSample covers integer sets, which are stored as one delta per checkpoint.
 var distinctSample = withResults(Sample{
 	Name: " of distinct integers",
 	Add: func(rows *sabot.Stream) *sabot.Stream {
@@ -25,11 +25,11 @@ var distinctSample = withResults(Sample{
 	},
 	Table:  Operator + ".distinct.value",
 	Column: "value",
-	Stored: func(rows []Row, _ time.Time) int64 { return differentValues(rows)[0].Sum },
-}, differentValues, remains(func(d *different) *string { return &d.Op }))
+	Stored: func(rows []Row, _ time.Time) int64 { return distinctValues(rows)[0].Sum },
+}, distinctValues, materialize(func(d *distinctRow) *string { return &d.Op }))
 
-func differentValues(rows []Row) []different {
-	d, some, all := different{Key: rows[0].Key}, map[int64]bool{}, map[int64]bool{}
+func distinctValues(rows []Row) []distinctRow {
+	d, some, all := distinctRow{Key: rows[0].Key}, map[int64]bool{}, map[int64]bool{}
 	for _, r := range rows {
 		if !all[r.Value] {
 			d.N, d.Sum = d.N+1, d.Sum+r.Value
@@ -40,5 +40,5 @@ func differentValues(rows []Row) []different {
 		}
 	}
 	d.Few = int64(len(some))
-	return []different{d}
+	return []distinctRow{d}
 }

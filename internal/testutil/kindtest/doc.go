@@ -1,7 +1,7 @@
-// Package kindtest has a sample of every stateful kind of operator. Tests that run over the list of
-// kinds put it through everything that can happen to state: kills, rescales, savepoints, changed
-// jobs, a memory limit, and readers from outside.
+// Package kindtest provides a sample job and a brute-force oracle for every kind of stateful
+// operator. Conformance tests run each sample through crashes, rescaling, savepoints, upgrades, a
+// memory limit and external reads.
 //
-// To add a kind, write its Sample in a file of its own and list it in samples.go. The sample should use
-// everything that the kind can store.
+// To add a kind, write its Sample in a new file and list it in samples.go. The sample should
+// exercise all of the operator's state.
 package kindtest

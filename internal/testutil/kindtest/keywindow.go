@@ -7,22 +7,22 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// part is the result of one of several windows that have all rows of a key between them.
+// part is the result of one of the windows that partition a key's rows.
 type part struct {
 	Key                    string
 	WindowStart, WindowEnd time.Time
 	N, Sum                 int64
 }
 
-// clockSample has windows of processing time that are longer than the test, so that each key has one,
-// which ends with the input.
+// clockSample uses processing-time windows that outlast the test, so each key fires once, at the
+// end of input.
 var clockSample = withResults(Sample{
 	Add:    addParts(sabot.Tumbling(100 * 365 * 24 * time.Hour).ByClock()),
 	Table:  Operator,
 	Column: "n",
 	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows)) },
 }, totalOf, func(published []part) ([]part, error) {
-	return addUp(published, func(ps []part) error {
+	return sumByKey(published, func(ps []part) error {
 		if len(ps) > 1 {
 			return fmt.Errorf("a key has %d results of one window: %+v", len(ps), ps)
 		}
@@ -33,14 +33,14 @@ var clockSample = withResults(Sample{
 // countRows is the number of rows in the windows of countSample.
 const countRows = 7
 
-// countSample has windows of a few rows each. Which rows these are depends on the order of arrival.
+// countSample uses count windows, whose contents depend on the arrival order.
 var countSample = withResults(Sample{
 	Add:    addParts(sabot.CountWindow(countRows)),
 	Table:  Operator,
 	Column: "n",
 	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows) % countRows) },
 }, totalOf, func(published []part) ([]part, error) {
-	return addUp(published, func(ps []part) error {
+	return sumByKey(published, func(ps []part) error {
 		short := 0
 		for _, p := range ps {
 			if p.N != countRows {
@@ -69,8 +69,8 @@ func totalOf(rows []Row) []part {
 	return []part{p}
 }
 
-// addUp returns the sum of the results of each key, after it has checked these.
-func addUp(published []part, check func([]part) error) (out []part, err error) {
+// sumByKey checks each key's results and returns their totals.
+func sumByKey(published []part, check func([]part) error) (out []part, err error) {
 	byKey := map[string][]part{}
 	for _, p := range published {
 		byKey[p.Key] = append(byKey[p.Key], p)

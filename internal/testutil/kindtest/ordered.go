@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// typed is a row with a column of every type that Go knows.
+// typed has a column for each supported kind of Go type.
 type typed struct {
 	Key     string
 	At      time.Time
@@ -23,9 +23,8 @@ type typed struct {
 	Raw     []byte
 }
 
-// waiting is a row as the process function in time order gets it. The prices are decimals and the days
-// dates.
-type waiting struct {
+// bufferedRow is the process function's input. Price is a decimal column, and Day a date column.
+type bufferedRow struct {
 	Value   int64
 	Narrow  int8
 	Natural uint64
@@ -37,8 +36,7 @@ type waiting struct {
 	Day     time.Time
 }
 
-// step is the output of the function for each row. Chain depends on all earlier rows and timers of the
-// key, and on their order.
+// step is the output for one row. Chain is a hash chain over the key's earlier rows and timers.
 type step struct {
 	Key      string
 	At       time.Time
@@ -58,15 +56,15 @@ var orderedSample = withResults(Sample{
 	},
 	Table:  Operator + ".waiting",
 	Column: "copies",
-	Stored: func(rows []Row, low time.Time) (n int64) {
+	Stored: func(rows []Row, watermark time.Time) (n int64) {
 		for _, r := range rows {
-			if !r.At.Before(low) {
+			if !r.At.Before(watermark) {
 				n++
 			}
 		}
 		return n
 	},
-}, wantHistory, func(published []step) ([]step, error) { return published, nil })
+}, wantHistory, nil)
 
 func typedOf(r Row) typed {
 	t := typed{
@@ -88,8 +86,8 @@ func typedOf(r Row) typed {
 // historySpan is the time between the timers of history.
 const historySpan = time.Minute
 
-// history folds rows and timers into a number, in the order in which it gets them.
-func history(p *sabot.Proc[string, waiting, step]) {
+// history hashes rows and timers in delivery order, so that any reordering changes the output.
+func history(p *sabot.Proc[string, bufferedRow, step]) {
 	n := sabot.NewCounter(p, "n")
 	chain := sabot.NewValue[int64](p, "chain")
 	link := func(text string) int64 {
@@ -101,7 +99,7 @@ func history(p *sabot.Proc[string, waiting, step]) {
 		link(at.String())
 		return nil
 	})
-	p.OnRow(func(r waiting) error {
+	p.OnRow(func(r bufferedRow) error {
 		n.Inc()
 		tick.Set(p.Now().Truncate(historySpan).Add(historySpan))
 		p.Emit(step{p.Key(), p.Now(), n.Get(), link(r.text())})
@@ -109,7 +107,7 @@ func history(p *sabot.Proc[string, waiting, step]) {
 	})
 }
 
-func (r waiting) text() string {
+func (r bufferedRow) text() string {
 	even := r.Even != nil && *r.Even
 	r.Even = nil
 	return fmt.Sprint(r, even)
@@ -130,7 +128,7 @@ func wantHistory(rows []Row) (out []step) {
 			chain, ticks = linked(chain, ticks[0].String()), ticks[1:]
 		}
 		t := typedOf(r)
-		row := waiting{t.Value, t.Narrow, t.Natural, t.Share, t.Ratio, t.Even, t.Raw, fmt.Sprintf("%d.00", r.Value),
+		row := bufferedRow{t.Value, t.Narrow, t.Natural, t.Share, t.Ratio, t.Even, t.Raw, fmt.Sprintf("%d.00", r.Value),
 			r.At.Truncate(24 * time.Hour)}
 		chain = linked(chain, row.text())
 		if next := r.At.Truncate(historySpan).Add(historySpan); len(ticks) == 0 || ticks[len(ticks)-1].Before(next) {

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// recent is a row with the sum over it and the rows before it.
+// recent is a row with its moving sum.
 type recent struct {
 	Key   string
 	At    time.Time
@@ -19,7 +19,7 @@ type recent struct {
 
 const rowsBefore = 2
 
-// overSample has the sum of each row and the two before it. Late rows change it.
+// overSample computes a moving sum over three rows, which late rows revise.
 var overSample = withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
 		return rows.KeyBy("key").Over(Operator, sabot.RowsBefore(rowsBefore), sabot.Sum("value").As("sum")).Final("final")
@@ -30,7 +30,7 @@ var overSample = withResults(Sample{
 	Stored: func(rows []Row, _ time.Time) (sum int64) {
 		seen := map[Row]bool{}
 		for _, r := range rows {
-			if !seen[r] { // equal rows are stored once, with their number
+			if !seen[r] { // duplicates are stored once, with a count
 				sum += r.Value
 			}
 			seen[r] = true
@@ -50,4 +50,4 @@ var overSample = withResults(Sample{
 		out = append(out, x)
 	}
 	return out
-}, func(published []recent) ([]recent, error) { return published, nil })
+}, nil)

@@ -14,15 +14,15 @@ type quarter struct {
 	Sum, Total, N int64
 	Range         string
 	Last          string // the sums of the last one to three quarters
-	Days          int64  // with rows: a test has one
+	Days          int64  // days with rows; always 1
 }
 
-// span is state whose type only Go knows.
+// span is a state value of a custom Go type.
 type span struct{ Least, Most int64 }
 
 const quarterSpan = 15 * time.Minute
 
-// forever is a TTL that never passes during a test.
+// forever is a TTL that never expires during a test.
 const forever = 100 * 365 * 24 * time.Hour
 
 // processSample has a process function with state and timers of every kind.
@@ -33,13 +33,13 @@ var processSample = withResults(Sample{
 	Table:  Operator,
 	Column: "rows",
 	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows)) },
-}, wantQuarters, func(published []quarter) ([]quarter, error) { return published, nil })
+}, wantQuarters, nil)
 
 // quarters sums the values of each quarter in a map. When a timer ends the quarter, it emits the
 // sum together with values that it has kept since the first row.
 func quarters(p *sabot.Proc[string, Row, quarter]) {
 	rows := sabot.NewCounter(p, "rows")
-	sums := sabot.NewMap[time.Time, int64](p, "sums", sabot.TTL(forever))
+	totals := sabot.NewMap[time.Time, int64](p, "sums", sabot.TTL(forever))
 	days := sabot.NewMap[string, bool](p, "days", sabot.TTL(forever), sabot.TTLClock(sabot.ByProcessingTime))
 	total := sabot.NewValue[int64](p, "total", sabot.TTL(forever), sabot.TTLClock(sabot.ByProcessingTime))
 	around := sabot.NewValue[span](p, "range", sabot.TTL(forever))
@@ -48,8 +48,8 @@ func quarters(p *sabot.Proc[string, Row, quarter]) {
 	never := p.Timer("never", sabot.ByProcessingTime, func(time.Time) error { return nil })
 	over := p.Timer("over", sabot.ByEventTime, func(at time.Time) error {
 		from := at.Add(time.Microsecond - quarterSpan)
-		sum, _ := sums.Get(from)
-		sums.Remove(from)
+		sum, _ := totals.Get(from)
+		totals.Remove(from)
 		before, _ := total.Get()
 		total.Put(before + sum)
 		n.Inc()
@@ -63,17 +63,17 @@ func quarters(p *sabot.Proc[string, Row, quarter]) {
 			last.Clear()
 		}
 		last.Append(sum)
-		var sums []int64
+		var totals []int64
 		for _, sum := range last.All() {
-			sums = append(sums, sum)
+			totals = append(totals, sum)
 		}
-		p.Emit(quarter{p.Key(), from, sum, before + sum, n.Get(), fmt.Sprint(r), fmt.Sprint(sums), int64(days.Len())})
+		p.Emit(quarter{p.Key(), from, sum, before + sum, n.Get(), fmt.Sprint(r), fmt.Sprint(totals), int64(days.Len())})
 		return nil
 	})
 	p.OnRow(func(r Row) error {
 		from := r.At.Truncate(quarterSpan)
-		sum, _ := sums.Get(from)
-		sums.Put(from, sum+r.Value)
+		sum, _ := totals.Get(from)
+		totals.Put(from, sum+r.Value)
 		days.Put(r.At.Format(time.DateOnly), true)
 		rows.Inc()
 		over.Set(from.Add(quarterSpan - time.Microsecond))
@@ -84,18 +84,18 @@ func quarters(p *sabot.Proc[string, Row, quarter]) {
 
 // wantQuarters returns the output of quarters for the rows of a key.
 func wantQuarters(rows []Row) (out []quarter) {
-	sums := map[time.Time]int64{}
+	totals := map[time.Time]int64{}
 	var order []time.Time
 	for _, r := range rows {
 		from := r.At.Truncate(quarterSpan)
-		if _, ok := sums[from]; !ok {
+		if _, ok := totals[from]; !ok {
 			order = append(order, from)
 		}
-		sums[from] += r.Value
+		totals[from] += r.Value
 	}
 	total, last, around := int64(0), []int64{}, span{1 << 62, 0}
 	for i, from := range order {
-		sum := sums[from]
+		sum := totals[from]
 		if total += sum; len(last) == 3 {
 			last = nil
 		}

@@ -2,6 +2,7 @@ package kindtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 
 // Row is an input row of the samples.
@@ -19,15 +21,15 @@ type Row struct {
 	Note  string
 }
 
-// Tardiness is how long after the watermark a late row may come.
+// Tardiness bounds how far a late row is behind the watermark.
 const Tardiness = 5 * time.Minute
 
 // Operator is the name of the operator in every sample.
 const Operator = "sample"
 
-// Sample is an operator with state, and its results by brute force.
+// Sample is a stateful operator with a brute-force oracle.
 type Sample struct {
-	// Name tells the samples of a kind apart. The first one has none.
+	// Name distinguishes the samples of a kind. It is empty for the first.
 	Name string
 	// Add adds the operator to a stream of Row.
 	Add func(rows *sabot.Stream) *sabot.Stream
@@ -35,18 +37,17 @@ type Sample struct {
 	Late bool
 	// Sink returns a sink for the operator's results. It passes each output, a slice of rows, to keep.
 	Sink func(keep func(id connectors.OutputID, rows any) error) connectors.Sink
-	// Check compares the published outputs with those of brute force.
+	// Check compares the published outputs with the oracle's result.
 	Check func(rows []Row, outputs []any) error
 
-	// Table is one of the operator's tables and Column one of its columns, an int64. Stored returns
-	// the sum of the column over the stored rows of a key, after the given rows of the key, at a
-	// watermark.
+	// Table and Column name an int64 column of the operator's state. Stored returns the column's
+	// expected sum for one key, given the key's input rows and the watermark.
 	Table, Column string
-	Stored        func(rows []Row, low time.Time) int64
+	Stored        func(rows []Row, watermark time.Time) int64
 }
 
-// withResults returns s with results of type T. For the rows of a key, in order of time, want
-// returns the final ones. Final removes those of the published results that later ones replace.
+// withResults completes s for results of type T. want computes a key's final results from its rows
+// in time order. final, if not nil, removes superseded results from the published rows.
 func withResults[T any](s Sample, want func(rows []Row) []T, final func(published []T) ([]T, error)) Sample {
 	s.Sink = func(keep func(connectors.OutputID, any) error) connectors.Sink {
 		return callback.Committed(func(_ context.Context, id connectors.OutputID, rows []T) error {
@@ -58,14 +59,22 @@ func withResults[T any](s Sample, want func(rows []Row) []T, final func(publishe
 		for _, o := range outputs {
 			published = append(published, o.([]T)...)
 		}
-		published, err := final(published)
-		if err != nil {
-			return err
+		if final != nil {
+			var err error
+			if published, err = final(published); err != nil {
+				return err
+			}
 		}
 		for _, of := range ByKey(rows) {
 			expected = append(expected, want(of)...)
 		}
-		return differ(lines(expected), lines(published))
+		if len(expected) == 0 {
+			return errors.New("no results are expected, so the sample proves nothing")
+		}
+		if diff := oracle.Diff(lines(expected), lines(published)); diff != "" {
+			return errors.New(diff)
+		}
+		return nil
 	}
 	return s
 }
@@ -89,24 +98,4 @@ func lines[T any](rows []T) []string {
 	}
 	slices.Sort(out)
 	return out
-}
-
-// differ returns an error that names the first difference between sorted lines.
-func differ(want, got []string) error {
-	for i := range max(len(want), len(got)) {
-		w, g := "nothing", "nothing"
-		if i < len(want) {
-			w = want[i]
-		}
-		if i < len(got) {
-			g = got[i]
-		}
-		if w != g {
-			return fmt.Errorf("%d results, want %d; the first difference is\n got %s\nwant %s", len(got), len(want), g, w)
-		}
-	}
-	if len(want) == 0 {
-		return fmt.Errorf("no results are expected, so the sample proves nothing")
-	}
-	return nil
 }

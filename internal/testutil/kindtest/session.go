@@ -21,9 +21,9 @@ var sessionSample = withResults(Sample{
 	Late:   true,
 	Table:  Operator,
 	Column: "n",
-	Stored: func(rows []Row, low time.Time) (n int64) {
+	Stored: func(rows []Row, watermark time.Time) (n int64) {
 		for _, s := range sessions(rows) {
-			if !s.WindowEnd.Add(sessionLateness).Before(low) {
+			if !s.WindowEnd.Add(sessionLateness).Before(watermark) {
 				n += s.N
 			}
 		}
@@ -44,8 +44,8 @@ func sessions(rows []Row) (out []result) {
 	return out
 }
 
-// lastSessions returns the results that no later one replaces, without the number of the pane. A
-// result replaces all earlier ones of the key that lie within its window.
+// lastSessions returns the final sessions, with the firing number cleared. A firing supersedes the
+// key's earlier firings that lie within its window.
 func lastSessions(published []result) (out []result, err error) {
 	within := func(a, b result) bool { return !a.WindowStart.Before(b.WindowStart) && !a.WindowEnd.After(b.WindowEnd) }
 	byKey, merged := map[string][]result{}, false
@@ -61,7 +61,7 @@ func lastSessions(published []result) (out []result, err error) {
 					replaces++
 				}
 			}
-			merged = merged || replaces > int(r.Pane) // more results than panes
+			merged = merged || replaces > int(r.Pane) // it supersedes more than its own earlier firings
 			if r.Pane = 0; !replaced {
 				out = append(out, r)
 			}

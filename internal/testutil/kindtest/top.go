@@ -2,14 +2,13 @@ package kindtest
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot"
 )
 
-// place is a row among the best ones of its key.
+// place is a top-N row with its rank.
 type place struct {
 	Key   string
 	At    time.Time
@@ -28,19 +27,13 @@ type placeChange struct {
 	Op    string
 }
 
-func (c placeChange) row() place { return place{c.Key, c.At, c.Value, c.Note, c.Place} }
-
-func inserted(p place) placeChange {
-	return placeChange{p.Key, p.At, p.Value, p.Note, p.Place, "insert"}
-}
-
 const places = 3
 
 func best(rows *sabot.Stream, name string) *sabot.Stream {
 	return rows.KeyBy("key").Top(name, places, sabot.Desc("value"), sabot.Rank("place"))
 }
 
-// topSample has the best rows of each key with their ranks, which change as rows arrive.
+// topSample emits the changelog of each key's top rows.
 var topSample = withResults(Sample{
 	Add:    func(rows *sabot.Stream) *sabot.Stream { return best(rows, Operator).Changes() },
 	Table:  Operator,
@@ -48,20 +41,20 @@ var topSample = withResults(Sample{
 	Stored: storedPlaces,
 }, func(rows []Row) (out []placeChange) {
 	for _, p := range placesOf(rows) {
-		out = append(out, inserted(p))
+		out = append(out, placeChange{p.Key, p.At, p.Value, p.Note, p.Place, ""})
 	}
 	return out
-}, remaining)
+}, materialize(func(c *placeChange) *string { return &c.Op }))
 
-// finalSample has the same rows at the end of the input.
+// finalSample emits the same rows only at the end of input.
 var finalSample = withResults(Sample{
 	Add:    func(rows *sabot.Stream) *sabot.Stream { return best(rows, "best").Final(Operator) },
 	Table:  Operator,
 	Column: "value",
 	Stored: storedPlaces,
-}, placesOf, func(published []place) ([]place, error) { return published, nil })
+}, placesOf, nil)
 
-// placesOf returns the best rows of a key.
+// placesOf returns a key's top rows.
 func placesOf(rows []Row) (out []place) {
 	rows = slices.Clone(rows)
 	slices.SortFunc(rows, func(a, b Row) int {
@@ -78,29 +71,4 @@ func storedPlaces(rows []Row, _ time.Time) (sum int64) {
 		sum += p.Value
 	}
 	return sum
-}
-
-// remaining adds up changes, and returns the rows that remain as inserts.
-func remaining(published []placeChange) (out []placeChange, err error) {
-	sums, changed := map[place]int{}, false
-	for _, c := range published {
-		if c.Op == "insert" {
-			sums[c.row()]++
-		} else {
-			sums[c.row()]--
-			changed = true
-		}
-	}
-	for p, n := range sums {
-		if n < 0 || n > 1 {
-			return nil, fmt.Errorf("%+v was inserted %d times more often than deleted", p, n)
-		}
-		if n == 1 {
-			out = append(out, inserted(p))
-		}
-	}
-	if !changed {
-		return nil, fmt.Errorf("no row was deleted, so the test proves nothing")
-	}
-	return out, nil
 }

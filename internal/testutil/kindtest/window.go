@@ -74,17 +74,17 @@ var windowSample = withResults(Sample{
 	Late:   true,
 	Table:  Operator,
 	Column: "n",
-	Stored: func(rows []Row, low time.Time) (n int64) {
+	Stored: func(rows []Row, watermark time.Time) (n int64) {
 		for _, r := range rows {
 			for _, end := range endsOf(r.At) {
-				if end.Add(hopLateness).After(low) {
+				if end.Add(hopLateness).After(watermark) {
 					n++
 				}
 			}
 		}
 		return n
 	},
-}, hops, lastPanes)
+}, hops, lastFirings)
 
 // endsOf returns the ends of the windows that contain a time.
 func endsOf(at time.Time) (ends []time.Time) {
@@ -94,7 +94,7 @@ func endsOf(at time.Time) (ends []time.Time) {
 	return ends
 }
 
-// hops returns the last result of each window of a key, without the number of the pane.
+// hops returns the final result of each of a key's windows, with firing number 0.
 func hops(rows []Row) (out []result) {
 	in := map[time.Time][]Row{}
 	for _, r := range rows {
@@ -110,23 +110,23 @@ func hops(rows []Row) (out []result) {
 	return out
 }
 
-// lastPanes returns the last result of each window, without the number of the pane. It checks that
-// the panes of a window are numbered without gaps, and that late rows have changed some results.
-func lastPanes(published []result) (out []result, err error) {
+// lastFirings returns each window's last firing, with its number cleared. It checks that firings
+// are numbered consecutively, and that late rows caused at least one.
+func lastFirings(published []result) (out []result, err error) {
 	type window struct {
 		key string
 		end time.Time
 	}
-	panes := map[window][]result{}
+	firings := map[window][]result{}
 	for _, r := range published {
 		w := window{r.Key, r.WindowEnd}
-		panes[w] = append(panes[w], r)
+		firings[w] = append(firings[w], r)
 	}
-	for w, all := range panes {
+	for w, all := range firings {
 		slices.SortFunc(all, func(a, b result) int { return int(a.Pane - b.Pane) })
 		for i, r := range all {
 			if r.Pane != int64(i) || i > 0 && r.N <= all[i-1].N {
-				return nil, fmt.Errorf("the window of %v has the panes %+v", w, all)
+				return nil, fmt.Errorf("the window of %v has the firings %+v", w, all)
 			}
 		}
 		last := all[len(all)-1]
@@ -134,7 +134,7 @@ func lastPanes(published []result) (out []result, err error) {
 		out = append(out, last)
 	}
 	if len(out) == len(published) {
-		return nil, fmt.Errorf("no window has a second pane: the test needs late rows")
+		return nil, fmt.Errorf("no window fired twice: the test needs late rows")
 	}
 	return out, nil
 }

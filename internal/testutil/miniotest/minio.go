@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -20,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// User and Password are those of every server that Start starts.
+// Root credentials of every test server.
 const (
 	User     = "sabot-test"
 	Password = "sabot-test-secret"
@@ -36,25 +35,15 @@ type Server struct {
 	cmd  *exec.Cmd
 }
 
-// Binary returns the path of the MinIO program: SABOT_MINIO, or what `make minio` has built; empty when there is none.
-func Binary() string {
-	if path := os.Getenv("SABOT_MINIO"); path != "" {
-		return path
-	}
-	path := tier.Tool("minio")
-	if _, err := os.Stat(path); err != nil {
-		return ""
-	}
-	return path
-}
+// Binary returns the path of MinIO from SABOT_MINIO or `make minio`, or "" if it is not installed.
+func Binary() string { return tier.Find("SABOT_MINIO", "minio") }
 
-// Start starts a server with an empty disk, which ends with the test.
-// It puts the test in the integration tier.
+// Start runs an empty server until the test ends. It puts the test in the integration tier.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	tier.Integration(t)
 	if Binary() == "" {
-		t.Fatal("there is no MinIO: `make minio` builds it, or SABOT_MINIO names it")
+		t.Fatal("MinIO is not installed: run make minio, or set SABOT_MINIO")
 	}
 	s := &Server{t: t, dir: t.TempDir(), addr: freeport.Must(t)}
 	s.Endpoint = "http://" + s.addr
@@ -63,7 +52,7 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
-// Resume starts the server again on its disk, and waits until it answers.
+// Resume restarts the server with its existing data and waits until it is ready.
 func (s *Server) Resume() {
 	s.t.Helper()
 	s.cmd = exec.Command(Binary(), "server", s.dir, "--address", s.addr, "--quiet")
@@ -71,29 +60,22 @@ func (s *Server) Resume() {
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatalf("start MinIO: %v", err)
 	}
-	for range 300 {
+	tier.Wait(s.t, "MinIO to start", func() bool {
 		resp, err := http.Get(s.Endpoint + "/minio/health/ready")
-		if err == nil {
-			_ = resp.Body.Close() // only the status counts
-			if resp.StatusCode == http.StatusOK {
-				return
-			}
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	s.t.Fatal("MinIO does not answer after 30 s")
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	})
 }
 
-// Stop kills the server; what it has confirmed stays on its disk.
+// Stop kills the server. Acknowledged writes survive.
 func (s *Server) Stop() {
-	_ = s.cmd.Process.Kill() // it may have ended
-	_ = s.cmd.Wait()         // says that it was killed
+	_ = s.cmd.Process.Kill() // it may have exited already
+	_ = s.cmd.Wait()         // reports the kill
 }
 
-// Freeze stops the server without ending it: it answers nothing until Thaw.
+// Freeze suspends the server until Thaw, so that requests hang.
 func (s *Server) Freeze() { s.signal(syscall.SIGSTOP) }
 
-// Thaw lets a frozen server go on.
+// Thaw resumes a frozen server.
 func (s *Server) Thaw() { s.signal(syscall.SIGCONT) }
 
 func (s *Server) signal(sig syscall.Signal) {
@@ -106,7 +88,7 @@ func (s *Server) signal(sig syscall.Signal) {
 // Disk returns the folder in which the server keeps a bucket.
 func (s *Server) Disk(bucket string) string { return filepath.Join(s.dir, bucket) }
 
-// Bucket creates a bucket and returns its URL as Sabot takes it.
+// Bucket creates a bucket and returns its s3:// URL.
 func (s *Server) Bucket(name string) string {
 	s.t.Helper()
 	c, err := minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(User, Password, "")})
@@ -119,7 +101,7 @@ func (s *Server) Bucket(name string) string {
 	return fmt.Sprintf("s3://%s?endpoint=%s&path_style=true", name, url.QueryEscape(s.Endpoint))
 }
 
-// Env returns the environment by which a process reaches the server.
+// Env returns the environment variables with the server's credentials.
 func Env() []string {
 	return []string{"AWS_ACCESS_KEY_ID=" + User, "AWS_SECRET_ACCESS_KEY=" + Password, "AWS_REGION=us-east-1"}
 }

@@ -2,8 +2,8 @@ package miniotest
 
 import "github.com/minio/minio-go/v7/pkg/credentials"
 
-// Role returns the environment by which a process reaches the server with the rights of a policy alone, as
-// with a role on AWS. The policy is JSON.
+// Role returns environment variables with temporary credentials that are restricted to a JSON IAM
+// policy.
 func (s *Server) Role(policy string) []string {
 	s.t.Helper()
 	role, err := credentials.NewSTSAssumeRole(s.Endpoint, credentials.STSAssumeRoleOptions{
@@ -18,7 +18,7 @@ func (s *Server) Role(policy string) []string {
 	}
 	v, err := role.GetWithContext(nil)
 	if err != nil {
-		s.t.Fatalf("take a role with the policy %s: %v", policy, err)
+		s.t.Fatalf("assume a role with the policy %s: %v", policy, err)
 	}
 	return []string{"AWS_ACCESS_KEY_ID=" + v.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + v.SecretAccessKey,
 		"AWS_SESSION_TOKEN=" + v.SessionToken, "AWS_REGION=us-east-1"}

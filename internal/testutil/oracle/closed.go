@@ -5,8 +5,8 @@ const (
 	hour   = 60 * minute
 )
 
-// Closed returns the flights whose hour is over when the example waits for more input: its watermark is a
-// minute behind the latest flight.
+// Closed returns the flights whose hourly window has fired while the input is still open. The
+// example's watermark trails the latest flight by a minute.
 func Closed(flights []Flight) (closed []Flight) {
 	latest := flights[0].Date
 	for _, f := range flights {

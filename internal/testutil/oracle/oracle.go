@@ -85,14 +85,14 @@ func Hourly(flights []Flight) []string {
 		start  int64
 	}
 	type sum struct{ n, sum, values, greatest int64 }
-	sums := map[key]*sum{}
+	groups := map[key]*sum{}
 	const hour = 3600_000_000
 	for _, f := range flights {
 		k := key{f.Origin, f.Date - mod(f.Date, hour)}
-		s := sums[k]
+		s := groups[k]
 		if s == nil {
 			s = &sum{greatest: math.MinInt64}
-			sums[k] = s
+			groups[k] = s
 		}
 		s.n++
 		if f.Delay != nil {
@@ -102,7 +102,7 @@ func Hourly(flights []Flight) []string {
 		}
 	}
 	var out []string
-	for k, s := range sums {
+	for k, s := range groups {
 		avg, greatest := "null", "null"
 		if s.values > 0 {
 			avg, greatest = fmt.Sprint(float64(s.sum)/float64(s.values)), fmt.Sprint(s.greatest)

@@ -1,7 +1,7 @@
-// Selecttests prints the arguments with which go test runs the integration tier without repeating the
-// unit tier: a -run flag, followed by packages. Run it in the root of the module.
+// Command selecttests prints the go test arguments that run the integration tier without repeating
+// the unit tier: a -run flag, followed by packages. Run it from the module root.
 //
-// It selects every test that can reach tier.Integration, directly or through helpers. References are
+// It selects every test that reaches tier.Integration in the reference graph. References are
 // matched by name without type checking, which errs on the side of selecting a test.
 package main
 

@@ -1,4 +1,4 @@
-// Package servertest starts real servers for the tests of connectors: on a free port of 127.0.0.1,
-// with an empty temporary folder, and without containers. A test whose server is not installed
-// fails and says how to get it.
+// Package servertest runs real servers for connector tests, without containers. Each server gets a
+// free loopback port and a temporary folder. If a server is not installed, the test fails with
+// installation instructions.
 package servertest

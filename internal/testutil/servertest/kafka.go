@@ -26,8 +26,8 @@ type Kafka struct {
 	server *exec.Cmd
 }
 
-// kafkaProperties configures a broker. Kafka's defaults expect three of them. A broker that was killed may return only
-// when its old session has ended, so sessions are short.
+// kafkaProperties configures a single broker; the defaults expect three. Sessions are short because
+// a killed broker cannot rejoin until its old session expires.
 const kafkaProperties = `
 process.roles=broker,controller
 node.id=1
@@ -51,24 +51,8 @@ broker.session.timeout.ms=1500
 auto.create.topics.enable=false
 `
 
-// kafkaJars returns the folder with Kafka's jars: SABOT_KAFKA or, in the module's root, the folder
-// that make kafka fills. It returns an empty string if there is none.
-func kafkaJars() string {
-	if dir := os.Getenv("SABOT_KAFKA"); dir != "" {
-		return dir
-	}
-	dir, err := os.Getwd() // the folder of the package under test
-	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		jars := filepath.Join(dir, ".tools", "kafka")
-		if found, _ := filepath.Glob(filepath.Join(jars, "kafka_*.jar")); len(found) > 0 { // the pattern is valid
-			return jars
-		}
-	}
-	return ""
-}
-
-// SharedKafka is a broker for all tests of a package. It is started by the first test that needs
-// it, and ended by TestMain. The zero value is ready to use.
+// SharedKafka is a broker that a package's tests share. It starts on first use, and TestMain must
+// stop it. The zero value is ready to use.
 type SharedKafka struct {
 	once   sync.Once
 	server *Kafka
@@ -76,7 +60,7 @@ type SharedKafka struct {
 }
 
 // errNoKafka reports that the server is not installed.
-var errNoKafka = errors.New("there is no installation of Apache Kafka")
+var errNoKafka = errors.New("the Kafka broker is not installed")
 
 // Get returns the broker. It puts the test in the integration tier.
 func (s *SharedKafka) Get(t testing.TB) *Kafka {
@@ -98,7 +82,7 @@ func (s *SharedKafka) Stop() {
 }
 
 func newKafka() (*Kafka, error) {
-	k := &Kafka{jars: kafkaJars()}
+	k := &Kafka{jars: tier.Find("SABOT_KAFKA", "kafka")}
 	if k.jars == "" {
 		return nil, fmt.Errorf("%w: run make kafka, or set SABOT_KAFKA to a folder with its jars", errNoKafka)
 	}
@@ -147,7 +131,7 @@ func (k *Kafka) java(class string, args ...string) *exec.Cmd {
 	return exec.Command("java", append(java, args...)...)
 }
 
-// Resume starts the broker again on its data, and waits until it answers.
+// Resume restarts the broker with its existing data and waits until it is ready.
 func (k *Kafka) Resume() error {
 	log, err := os.OpenFile(filepath.Join(k.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -169,8 +153,8 @@ func (k *Kafka) Resume() error {
 	return fmt.Errorf("no answer after two minutes:\n%s", out)
 }
 
-// answers reports whether the broker answers the smallest request, which asks for the versions of its
-// protocol. It consists of a header only: length, key 18, version 0, number 1, no client id.
+// answers reports whether the broker responds to a version request: length 10, API key 18, version
+// 0, correlation id 1, null client id.
 func (k *Kafka) answers() bool {
 	conn, err := net.DialTimeout("tcp", k.Addr, time.Second)
 	if err != nil {
@@ -187,7 +171,7 @@ func (k *Kafka) answers() bool {
 	return err == nil
 }
 
-// Stop kills the broker. Its data stays.
+// Stop kills the broker but keeps its data.
 func (k *Kafka) Stop() {
 	if k.server == nil || k.server.Process == nil {
 		return

@@ -28,24 +28,8 @@ type Kinesis struct {
 //go:embed loopback.js
 var loopback []byte
 
-// kinesisProgram returns the folder of the npm package kinesis-local: SABOT_KINESIS or, in the
-// module's root, the one that make kinesis installs. It returns an empty string if there is none.
-func kinesisProgram() string {
-	if dir := os.Getenv("SABOT_KINESIS"); dir != "" {
-		return dir
-	}
-	dir, err := os.Getwd() // the folder of the package under test
-	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		program := filepath.Join(dir, ".tools", "kinesis", "node_modules", "kinesis-local")
-		if _, err := os.Stat(program); err == nil {
-			return program
-		}
-	}
-	return ""
-}
-
-// SharedKinesis is a server for all tests of a package. It is started by the first test that needs
-// it, and ended by TestMain. The zero value is ready to use.
+// SharedKinesis is a server that a package's tests share. It starts on first use, and TestMain must
+// stop it. The zero value is ready to use.
 type SharedKinesis struct {
 	once   sync.Once
 	server *Kinesis
@@ -63,7 +47,7 @@ func (s *SharedKinesis) Get(t testing.TB) *Kinesis {
 	if s.err != nil {
 		t.Fatal(s.err)
 	}
-	// The SDK needs some credentials, and the server takes all.
+	// The SDK requires credentials, but the server accepts any.
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
 	t.Setenv("AWS_REGION", "us-east-1")
@@ -78,7 +62,7 @@ func (s *SharedKinesis) Stop() {
 }
 
 func newKinesis() (*Kinesis, error) {
-	program := kinesisProgram()
+	program := tier.Find("SABOT_KINESIS", "kinesis/node_modules/kinesis-local")
 	if program == "" {
 		return nil,
 			fmt.Errorf("%w: run make kinesis, or set SABOT_KINESIS to the folder of the npm package kinesis-local",

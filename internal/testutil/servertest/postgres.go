@@ -32,7 +32,7 @@ type Postgres struct {
 	databases atomic.Int64
 }
 
-// postgresPrograms returns the folder of Postgres' programs, or an empty string.
+// postgresPrograms returns the folder of the Postgres binaries, or "".
 func postgresPrograms() string {
 	if dir := os.Getenv("SABOT_POSTGRES"); dir != "" {
 		return dir
@@ -49,7 +49,7 @@ func postgresPrograms() string {
 	return filepath.Dir(found[len(found)-1])
 }
 
-// StartPostgres starts a server with an empty database. It ends with the test.
+// StartPostgres runs an empty server until the test ends.
 func StartPostgres(t testing.TB) *Postgres {
 	t.Helper()
 	var s SharedPostgres
@@ -57,8 +57,8 @@ func StartPostgres(t testing.TB) *Postgres {
 	return s.Get(t)
 }
 
-// SharedPostgres is a server for all tests of a package. It is started by the first test that needs
-// it, and ended by TestMain. The zero value is ready to use.
+// SharedPostgres is a server that a package's tests share. It starts on first use, and TestMain
+// must stop it. The zero value is ready to use.
 type SharedPostgres struct {
 	once   sync.Once
 	server *Postgres
@@ -97,7 +97,7 @@ func newPostgres() (*Postgres, error) {
 	if p.addr, err = freeport.New(); err != nil {
 		return nil, err
 	}
-	// The folder is not one of t.TempDir, whose parent other users cannot enter.
+	// Avoid t.TempDir, whose parent is inaccessible to the postgres user.
 	if p.dir, err = os.MkdirTemp("", "sabot-postgres-"); err != nil {
 		return nil, err
 	}
@@ -111,8 +111,7 @@ func newPostgres() (*Postgres, error) {
 	return p, nil
 }
 
-// initialize creates the data of the server. Postgres refuses to run as root, so root starts it as
-// another user.
+// initialize runs initdb. Postgres refuses to run as root, so root switches to another user.
 func (p *Postgres) initialize() error {
 	if os.Getuid() == 0 {
 		u, err := user.Lookup("postgres")
@@ -177,7 +176,7 @@ func (p *Postgres) command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// Resume starts the server again on its data, and waits until it answers.
+// Resume restarts the server with its existing data and waits until it is ready.
 func (p *Postgres) Resume() error {
 	p.server = p.command("postgres", "-D", p.data())
 	log, err := os.OpenFile(filepath.Join(p.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -199,7 +198,7 @@ func (p *Postgres) Resume() error {
 	return fmt.Errorf("no answer after 30 s: %w\n%s", err, p.Log())
 }
 
-// Stop ends the server and all its connections at once, as a crash does. Committed rows stay.
+// Stop performs an immediate shutdown, which is equivalent to a crash.
 func (p *Postgres) Stop() {
 	if p.server == nil || p.server.Process == nil {
 		return
@@ -300,14 +299,14 @@ func (d *Database) Int(query string) int64 {
 	return n
 }
 
-// For returns the same database with a connection of its own, which reports to t and ends with it.
+// For returns a separate connection to the same database, scoped to t.
 func (d *Database) For(t testing.TB) *Database {
 	other := &Database{t: t, URL: d.URL, Name: d.Name}
 	t.Cleanup(other.close)
 	return other
 }
 
-// Transact executes a transaction, and repeats it if the server aborts it to resolve a deadlock.
+// Transact executes a transaction, retrying on deadlock.
 func (d *Database) Transact(sql string) {
 	d.t.Helper()
 	for {
@@ -322,7 +321,7 @@ func (d *Database) Transact(sql string) {
 	}
 }
 
-// DropSlots drops the replication slots of the database, and ends the connections that read them.
+// DropSlots terminates the database's replication connections and drops their slots.
 func (d *Database) DropSlots() {
 	d.t.Helper()
 	d.Exec(`do $$ begin loop begin

@@ -1,5 +1,5 @@
-// Package solo takes a Go function out of a job, so that tests and benchmarks can run its operator
-// alone.
+// Package solo extracts a user-defined function from a job, so that tests and benchmarks can run
+// its operator in isolation.
 package solo
 
 import (

@@ -58,6 +58,15 @@ func IsFull() bool { return selected() == full }
 // Tool returns the path at which the Makefile installs a test tool. The file may not exist.
 func Tool(name string) string { return filepath.Join(repository, ".tools", name) }
 
+// Find returns the value of the environment variable env or, if that is empty, the path of the tool
+// that the Makefile has installed. It returns "" if there is neither.
+func Find(env, tool string) string {
+	if _, err := os.Stat(Tool(tool)); err != nil || os.Getenv(env) != "" {
+		return os.Getenv(env)
+	}
+	return Tool(tool)
+}
+
 // repository is found at startup, because tests may change the working directory.
 var repository = func() string {
 	dir, _ := os.Getwd()

@@ -23,7 +23,7 @@ const (
 
 var start = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 
-// Source returns a generator of this number of clicks, 50 per second of event time.
+// Source returns a generator of clicks, at 50 per second of event time.
 func Source(clicks int64) datagen.Source {
 	return datagen.Source{Seed: 11, Rows: clicks, Splits: Splits, Start: start, Step: 20 * time.Millisecond,
 		Disorder: Disorder, Keys: Users, Skew: Skew}
@@ -40,11 +40,11 @@ type windowed[K comparable] struct {
 	start time.Time
 }
 
-type sums struct{ clicks, value, users, most int64 }
+type totals struct{ clicks, value, users, most int64 }
 
-// Of computes the expected output for this number of clicks.
+// Of computes the expected output for the given number of clicks.
 func Of(clicks int64) Published {
-	users := map[windowed[int64]]sums{}
+	users := map[windowed[int64]]totals{}
 	for r := range Source(clicks).All() {
 		k := windowed[int64]{r.Key, r.At.Truncate(Window)}
 		s := users[k]
@@ -52,7 +52,7 @@ func Of(clicks int64) Published {
 		s.value += r.Value
 		users[k] = s
 	}
-	countries, visits := map[windowed[string]]sums{}, map[windowed[string]]map[int64]int64{}
+	countries, slotClicks := map[windowed[string]]totals{}, map[windowed[string]]map[int64]int64{}
 	out := Published{}
 	for k, s := range users {
 		out.add("users", k.key, us(k.start), us(k.start.Add(Window)), s.clicks, s.value)
@@ -61,22 +61,22 @@ func Of(clicks int64) Published {
 		t.users, t.clicks, t.most = t.users+1, t.clicks+s.clicks, max(t.most, s.value)
 		countries[c] = t
 		v := windowed[string]{c.key, k.start.Truncate(Slot)}
-		if visits[v] == nil {
-			visits[v] = map[int64]int64{}
+		if slotClicks[v] == nil {
+			slotClicks[v] = map[int64]int64{}
 		}
-		visits[v][k.key] += s.clicks
+		slotClicks[v][k.key] += s.clicks
 	}
 	for k, s := range countries {
 		out.add("countries", k.key, us(k.start), us(k.start.Add(Long)), s.users, s.clicks, s.most)
 	}
 	slots := map[string][]time.Time{}
-	for k := range visits {
+	for k := range slotClicks {
 		slots[k.key] = append(slots[k.key], k.start)
 	}
 	for _, s := range slots {
 		slices.SortFunc(s, time.Time.Compare)
 	}
-	for k, byUser := range visits {
+	for k, byUser := range slotClicks {
 		best, most := int64(0), int64(0)
 		for user, n := range byUser {
 			if n > most || n == most && user < best {

@@ -1,9 +1,9 @@
-// Command check compares the published result of a Nexmark query with the expected one:
+// Command check compares a Nexmark query's output with the oracle's result:
 //
 //	go run ./test/oracle/check q5 events out
 //
-// Events is the folder that sabot nexmark generate has written, and out that of the result. The exit
-// code is 1 if they differ.
+// The arguments are the query, the folder from sabot nexmark generate, and the output folder. The
+// exit code is 1 if the results differ.
 package main
 
 import (

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// final returns the rows that remain.
+// final materializes an append-only, retract or upsert stream.
 func (l *changelog) final() ([]Row, error) {
 	upserts, final := len(l.changes) > 0 && l.changes[0].seq >= 0, true
 	for _, c := range l.changes {
@@ -15,7 +15,7 @@ func (l *changelog) final() ([]Row, error) {
 			return nil, fmt.Errorf("some files have a column op or seq, and others do not")
 		}
 		if l.query.Key == "" && c.op != "" && c.op != "insert" {
-			return nil, fmt.Errorf("the query only appends rows, but there is a %s of %s", c.op, c.row.text(l.query.columns()))
+			return nil, fmt.Errorf("the query only appends rows, but there is a %s of %s", c.op, c.row.format(l.query.columns()))
 		}
 	}
 	switch {
@@ -31,7 +31,7 @@ func (l *changelog) final() ([]Row, error) {
 	return l.sum()
 }
 
-// adds reports whether a change puts its row into the result; otherwise it takes the row back.
+// adds reports whether a change inserts its row rather than retracting it.
 func (c change) adds() (bool, error) {
 	switch c.op {
 	case "", "insert", "update_after":
@@ -42,11 +42,11 @@ func (c change) adds() (bool, error) {
 	return false, fmt.Errorf("op is %q", c.op)
 }
 
-// sum adds and takes back rows, in whatever order they are.
+// sum materializes a retract stream as a multiset, so the order of changes does not matter.
 func (l *changelog) sum() (out []Row, err error) {
 	n, rows, columns := map[string]int{}, map[string]Row{}, l.query.columns()
 	for _, c := range l.changes {
-		text := c.row.text(columns)
+		text := c.row.format(columns)
 		rows[text] = c.row
 		adds, err := c.adds()
 		if err != nil {
@@ -60,7 +60,7 @@ func (l *changelog) sum() (out []Row, err error) {
 	}
 	for text, count := range n {
 		if count < 0 {
-			return nil, fmt.Errorf("this row is taken back more often than it was added: %s", text)
+			return nil, fmt.Errorf("this row is retracted more often than it was inserted: %s", text)
 		}
 		for range count {
 			out = append(out, rows[text])
@@ -69,7 +69,7 @@ func (l *changelog) sum() (out []Row, err error) {
 	return out, nil
 }
 
-// latest returns the row of each key's change with the highest seq, unless that is a deletion.
+// latest materializes an upsert stream: for each key, the change with the highest seq wins.
 func (l *changelog) latest() (out []Row, err error) {
 	type version struct {
 		key string
@@ -80,7 +80,7 @@ func (l *changelog) latest() (out []Row, err error) {
 		columns[i].hidden = !slices.Contains(strings.Fields(l.query.Key), c.name)
 	}
 	for _, c := range l.changes {
-		v := version{c.row.text(columns), c.seq}
+		v := version{c.row.format(columns), c.seq}
 		if seen[v] {
 			return nil, fmt.Errorf("two changes of %s have the seq %d", v.key, v.seq)
 		}

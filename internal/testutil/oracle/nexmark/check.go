@@ -37,27 +37,27 @@ func (e *Events) Check(query, outputDir string) (string, error) {
 // order. It returns "" if there are none.
 func Difference(query string, want, got []Row) string {
 	q := Queries[query]
-	// Texts of millions of rows take gigabytes, so they are made only to show a difference.
+	// Millions of formatted rows take gigabytes, so compare checksums first.
 	if seed := maphash.MakeSeed(); len(want) == len(got) && q.sum(seed, want) == q.sum(seed, got) {
 		return ""
 	}
-	return oracle.Diff(q.texts(want), q.texts(got))
+	return oracle.Diff(q.lines(want), q.lines(got))
 }
 
-// sum adds up hashes of the rows, which gives the same for any order.
+// sum returns an order-independent checksum of the rows.
 func (q Query) sum(seed maphash.Seed, rows []Row) (sum uint64) {
 	columns := q.columns()
 	for _, r := range rows {
-		sum += maphash.String(seed, r.text(columns))
+		sum += maphash.String(seed, r.format(columns))
 	}
 	return sum
 }
 
-// texts returns sorted texts of the rows.
-func (q Query) texts(rows []Row) []string {
+// lines formats and sorts the rows.
+func (q Query) lines(rows []Row) []string {
 	out, columns := make([]string, len(rows)), q.columns()
 	for i, r := range rows {
-		out[i] = r.text(columns)
+		out[i] = r.format(columns)
 	}
 	slices.Sort(out)
 	return out

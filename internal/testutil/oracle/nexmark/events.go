@@ -16,13 +16,13 @@ type Time int64
 
 const second Time = 1_000_000
 
-// clock returns the time as Go's type, in UTC.
+// clock converts t to a time.Time in UTC.
 func (t Time) clock() time.Time { return time.UnixMicro(int64(t)).UTC() }
 
 func (t Time) day() string    { return t.clock().Format(time.DateOnly) }
 func (t Time) minute() string { return t.clock().Format("15:04") }
 
-// start returns the start of the window of the given size in which t lies.
+// start returns the start of the tumbling window that contains t.
 func (t Time) start(size Time) Time {
 	if t < 0 {
 		return -((-t + size - 1) / size * size)
@@ -71,19 +71,19 @@ func Read(dir string) (*Events, error) {
 		return nil, err
 	}
 	for i := range t.rows {
-		e.Persons = append(e.Persons, Person{ID: t.ints["id"][i], Name: t.texts["name"][i], Email: t.texts["emailAddress"][i],
-			CreditCard: t.texts["creditCard"][i], City: t.texts["city"][i], State: t.texts["state"][i],
-			Extra: t.texts["extra"][i], At: Time(t.ints["dateTime"][i])})
+		e.Persons = append(e.Persons, Person{ID: t.ints["id"][i], Name: t.strs["name"][i], Email: t.strs["emailAddress"][i],
+			CreditCard: t.strs["creditCard"][i], City: t.strs["city"][i], State: t.strs["state"][i],
+			Extra: t.strs["extra"][i], At: Time(t.ints["dateTime"][i])})
 	}
 	t, err = load(dir, "auction", "id initialBid reserve dateTime expires seller category", "itemName description extra")
 	if err != nil {
 		return nil, err
 	}
 	for i := range t.rows {
-		e.Auctions = append(e.Auctions, Auction{ID: t.ints["id"][i], Item: t.texts["itemName"][i],
-			Description: t.texts["description"][i], InitialBid: t.ints["initialBid"][i], Reserve: t.ints["reserve"][i],
+		e.Auctions = append(e.Auctions, Auction{ID: t.ints["id"][i], Item: t.strs["itemName"][i],
+			Description: t.strs["description"][i], InitialBid: t.ints["initialBid"][i], Reserve: t.ints["reserve"][i],
 			At: Time(t.ints["dateTime"][i]), Expires: Time(t.ints["expires"][i]), Seller: t.ints["seller"][i],
-			Category: t.ints["category"][i], Extra: t.texts["extra"][i]})
+			Category: t.ints["category"][i], Extra: t.strs["extra"][i]})
 	}
 	t, err = load(dir, "bid", "auction bidder price dateTime", "channel url extra")
 	if err != nil {
@@ -91,35 +91,35 @@ func Read(dir string) (*Events, error) {
 	}
 	for i := range t.rows {
 		e.Bids = append(e.Bids, Bid{Auction: t.ints["auction"][i], Bidder: t.ints["bidder"][i], Price: t.ints["price"][i],
-			Channel: t.texts["channel"][i], URL: t.texts["url"][i], At: Time(t.ints["dateTime"][i]),
-			Extra: t.texts["extra"][i]})
+			Channel: t.strs["channel"][i], URL: t.strs["url"][i], At: Time(t.ints["dateTime"][i]),
+			Extra: t.strs["extra"][i]})
 	}
 	t, err = load(dir, "side_input", "key", "value")
 	if err != nil {
 		return nil, err
 	}
 	for i := range t.rows {
-		e.Side[t.ints["key"][i]] = t.texts["value"][i]
+		e.Side[t.ints["key"][i]] = t.strs["value"][i]
 	}
 	return e, nil
 }
 
-// table has the columns of a file by name. Times are among the ints.
+// table holds a file's columns by name. Timestamps are stored as integers.
 type table struct {
-	rows  int
-	ints  map[string][]int64
-	texts map[string][]string
+	rows int
+	ints map[string][]int64
+	strs map[string][]string
 }
 
-// load reads a file and checks that it has the columns, whose names are separated by spaces.
-func load(dir, name, ints, texts string) (*table, error) {
+// load reads a file and checks that it has the space-separated columns.
+func load(dir, name, ints, strs string) (*table, error) {
 	path := filepath.Join(dir, name+".parquet")
 	from, err := oracle.ReadTable(path)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Release()
-	t := &table{rows: int(from.NumRows()), ints: map[string][]int64{}, texts: map[string][]string{}}
+	t := &table{rows: int(from.NumRows()), ints: map[string][]int64{}, strs: map[string][]string{}}
 	for c := range int(from.NumCols()) {
 		column := from.Column(c)
 		for _, chunk := range column.Data().Chunks() {
@@ -130,7 +130,7 @@ func load(dir, name, ints, texts string) (*table, error) {
 				case *array.Timestamp:
 					t.ints[column.Name()] = append(t.ints[column.Name()], int64(chunk.Value(i)))
 				case *array.String:
-					t.texts[column.Name()] = append(t.texts[column.Name()], strings.Clone(chunk.Value(i)))
+					t.strs[column.Name()] = append(t.strs[column.Name()], strings.Clone(chunk.Value(i)))
 				}
 			}
 		}
@@ -140,8 +140,8 @@ func load(dir, name, ints, texts string) (*table, error) {
 			return nil, fmt.Errorf("%s has no column %s of integers or times", path, c)
 		}
 	}
-	for _, c := range strings.Fields(texts) {
-		if len(t.texts[c]) != t.rows {
+	for _, c := range strings.Fields(strs) {
+		if len(t.strs[c]) != t.rows {
 			return nil, fmt.Errorf("%s has no column %s of text", path, c)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// group returns the bids with the same key.
+// group groups bids by key.
 func group[K comparable](bids []Bid, key func(Bid) K) map[K][]Bid {
 	out := map[K][]Bid{}
 	for _, b := range bids {
@@ -14,7 +14,7 @@ func group[K comparable](bids []Bid, key func(Bid) K) map[K][]Bid {
 	return out
 }
 
-// ranks counts bids: all, and those of each of three ranges of prices.
+// ranks returns the total bid count, followed by the counts in three price ranges.
 func ranks(bids []Bid) Row {
 	var n [4]int64
 	for _, b := range bids {
@@ -34,7 +34,7 @@ func rank(b Bid) int {
 	return 3
 }
 
-// distinct is like ranks, but counts different ids.
+// distinct is like ranks, but counts distinct ids.
 func distinct(bids []Bid, id func(Bid) int64) Row {
 	var seen [4]map[int64]bool
 	for i := range seen {

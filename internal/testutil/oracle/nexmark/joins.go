@@ -20,8 +20,7 @@ func (e *Events) personsByID() map[int64]Person {
 	return out
 }
 
-// winners returns the winning bid of each auction that has a valid one: the highest, and of equal ones
-// the earliest.
+// winners returns each auction's highest valid bid. The earliest bid wins a tie.
 func (e *Events) winners() map[int64]Bid {
 	auctions, out := e.auctionsByID(), map[int64]Bid{}
 	for _, b := range e.Bids {

@@ -27,7 +27,7 @@ func TestChangelogs(t *testing.T) {
 	} {
 		l := changelog{query: q, changes: test.changes}
 		rows, err := l.final()
-		got := strings.Join(q.texts(rows), ", ")
+		got := strings.Join(q.lines(rows), ", ")
 		if err != nil {
 			got = err.Error()
 		}
@@ -76,7 +76,7 @@ func TestRules(t *testing.T) {
 			[]Row{{int64(0), int64(0), int64(0), "x", "7"}, {int64(0), int64(0), int64(0), "APPLE", "0"}}},
 	} {
 		q := Queries[test.query]
-		if got, want := q.texts(q.Rows(&test.events)), q.texts(test.want); !slices.Equal(got, want) {
+		if got, want := q.lines(q.Rows(&test.events)), q.lines(test.want); !slices.Equal(got, want) {
 			t.Errorf("%s: %s returns\n%s\nwant\n%s", name, test.query, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
@@ -87,13 +87,13 @@ func TestProcessingTime(t *testing.T) {
 	row := func(bidder, n int64, start, end Time) Row { return Row{bidder, n, start, end} }
 	q := Queries["q12"]
 	got, err := q.Reduce([]Row{row(1, 2, 0, 10*second), row(1, 3, 20*second, 30*second), row(2, 1, 0, 10*second)})
-	want := q.texts([]Row{row(1, 5, 0, 0), row(2, 1, 0, 0)})
-	if err != nil || !slices.Equal(q.texts(got), want) {
-		t.Errorf("got %v and error %v, want %v", q.texts(got), err, want)
+	want := q.lines([]Row{row(1, 5, 0, 0), row(2, 1, 0, 0)})
+	if err != nil || !slices.Equal(q.lines(got), want) {
+		t.Errorf("got %v and error %v, want %v", q.lines(got), err, want)
 	}
 	for _, bad := range [][]Row{{row(1, 2, 0, 10*second), row(1, 3, 0, 10*second)}, {row(1, 2, 5*second, 15*second)}} {
 		if _, err := q.Reduce(bad); err == nil {
-			t.Errorf("no error for %v", q.texts(bad))
+			t.Errorf("no error for %v", q.lines(bad))
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 )
 
-// Published reads the result of a query from all Parquet files below a folder. It applies the changes
-// of a changelog, so that the final rows remain.
+// Published reads a query's output from the Parquet files under dir, and materializes it if it is a
+// changelog.
 func Published(query, dir string) ([]Row, error) { return published(query, dir, kinds) }
 
-// PublishedByFlink is like Published for files of Apache Flink, which does not write that times are in UTC.
+// PublishedByFlink is like Published, but expects Flink's timestamp and decimal types.
 func PublishedByFlink(query, dir string) ([]Row, error) {
 	types := maps.Clone(kinds)
 	types["time"] = &arrow.TimestampType{Unit: arrow.Microsecond}
@@ -108,7 +108,7 @@ func (l *changelog) read(dir, path string) error {
 	return l.values(t, column{name: "seq", kind: "int"}, func(i int, v any) { rows[i].seq = v.(int64) })
 }
 
-// folder returns the value of a column from the names of the folders in which a file lies.
+// folder returns the value of a Hive-style partition column from a file's path.
 func folder(dir, path, column string) (string, error) {
 	below, err := filepath.Rel(dir, path)
 	if err != nil {
@@ -119,7 +119,7 @@ func folder(dir, path, column string) (string, error) {
 			return url.PathUnescape(value)
 		}
 	}
-	return "", fmt.Errorf("it lies in no folder of %s", column)
+	return "", fmt.Errorf("the path has no partition folder for %s", column)
 }
 
 // kinds are the types in which columns are published.

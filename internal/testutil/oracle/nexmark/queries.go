@@ -8,14 +8,13 @@ import (
 
 // Query describes the result of a query and computes it.
 type Query struct {
-	// Columns are the names and types of the result: int, text, time, or decimal with three digits after
-	// the point.
+	// Columns lists the result's names and types: int, text, time, or decimal with scale 3.
 	Columns string
 	Key     string // columns that identify a row of a changelog; empty: the query is append-only
-	Folders string // columns whose values are in the names of folders
+	Folders string // Hive-style partition columns
 	// Rows returns the expected rows, in any order.
 	Rows func(*Events) []Row
-	// Reduce turns the published rows into those that Rows returns, if there is more than one right result.
+	// Reduce, if set, normalizes a nondeterministic result for comparison with Rows.
 	Reduce func([]Row) ([]Row, error)
 }
 
@@ -72,7 +71,7 @@ var Queries = map[string]Query{
 // column is a column of a result.
 type column struct {
 	name, kind string
-	hidden     bool // text leaves it out
+	hidden     bool // omitted by Row.format
 }
 
 func (q Query) columns() (out []column) {
@@ -83,8 +82,8 @@ func (q Query) columns() (out []column) {
 	return out
 }
 
-// text returns the row for people, with the names of its columns. Different rows have different texts.
-func (r Row) text(columns []column) string {
+// format renders a row with its column names. Distinct rows give distinct strings.
+func (r Row) format(columns []column) string {
 	var b []byte
 	for i, c := range columns {
 		if c.hidden {

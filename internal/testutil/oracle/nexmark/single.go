@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The queries of this file look at one bid at a time.
+// The queries in this file are stateless.
 
 func q0(e *Events) (out []Row) {
 	for _, b := range e.Bids {
@@ -14,7 +14,7 @@ func q0(e *Events) (out []Row) {
 	return out
 }
 
-// euros converts a price: it is 0.908 of it.
+// euros converts a price at the rate 0.908.
 func euros(price int64) Decimal { return Decimal(price * 908) }
 
 func q1(e *Events) (out []Row) {
@@ -85,7 +85,7 @@ func q21(e *Events) (out []Row) {
 
 func q22(e *Events) (out []Row) {
 	for _, b := range e.Bids {
-		// https:, nothing, the host, and then the folders
+		// The path starts at index 3, after the scheme and the host.
 		parts := append(strings.Split(b.URL, "/"), "", "", "", "", "", "")
 		out = append(out, Row{b.Auction, b.Bidder, b.Price, b.Channel, parts[3], parts[4], parts[5]})
 	}

@@ -31,8 +31,8 @@ func q5(e *Events) (out []Row) {
 	return out
 }
 
-// q7 takes the highest price from a window without its end, but then looks for bids of that price up to
-// and including the end.
+// q7 computes the maximum over a half-open window, but joins it with the bids in the closed
+// interval.
 func q7(e *Events) (out []Row) {
 	const size = 10 * second
 	highest := map[Time]int64{}
@@ -75,14 +75,14 @@ func q12(e *Events) (out []Row) {
 	return out
 }
 
-// q12Totals adds up the counts of each bidder, and checks the windows.
+// q12Totals checks the window bounds and sums each bidder's counts.
 func q12Totals(published []Row) (out []Row, err error) {
 	type key struct{ bidder, start any }
 	seen, totals := map[key]bool{}, map[int64]int64{}
 	for _, r := range published {
 		start, end := r[2].(Time), r[3].(Time)
 		if start.start(10*second) != start || end != start+10*second {
-			return nil, fmt.Errorf("bidder %d has a window from %s to %s, which is none of 10 s", r[0], start.clock(), end.clock())
+			return nil, fmt.Errorf("bidder %d has a window from %s to %s, which is not an aligned 10 s window", r[0], start.clock(), end.clock())
 		}
 		if k := (key{r[0], start}); seen[k] {
 			return nil, fmt.Errorf("bidder %d has two rows for the window that starts at %s", r[0], start.clock())

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// shares divides the splits and partitions between the workers.
-func (s story) shares() web.Assignments {
+// assignments divides the splits and partitions between the workers.
+func (s scenario) assignments() web.Assignments {
 	x := web.Assignments{Splits: []status.Split{}, Partitions: []status.Partition{}}
 	now := time.Now()
 	owner := func(i, n int) string {
@@ -26,9 +26,9 @@ func (s story) shares() web.Assignments {
 			ID:        fmt.Sprintf("%s/%d", s.nodes[0].Name, i),
 			Worker:    owner(i, s.splits),
 			Rows:      int64(1e7 * wave(float64(i*91))),
-			LagRows:   ptr(int64(lag * 900)),
+			LagRows:   new(int64(lag * 900)),
 			Lag:       &lag,
-			Watermark: ptr(text(now.Add(-s.delay - time.Duration(lag*float64(time.Second))).Truncate(time.Second))),
+			Watermark: new(timestamp(now.Add(-s.delay - time.Duration(lag*float64(time.Second))).Truncate(time.Second))),
 			Idle:      i%97 == 41,
 		})
 	}
@@ -43,7 +43,7 @@ func (s story) shares() web.Assignments {
 				Partition:  i,
 				Partitions: 1,
 				Worker:     owner(i, s.parts),
-				Watermark:  ptr(text(now.Add(-s.delay - time.Duration(size*size*float64(time.Second))))),
+				Watermark:  new(timestamp(now.Add(-s.delay - time.Duration(size*size*float64(time.Second))))),
 				StateBytes: int64(size * 3.1e7 / float64(stage*stage*stage)),
 				Segments:   3 + i%5,
 			})
@@ -55,7 +55,7 @@ func (s story) shares() web.Assignments {
 func deadLetters() web.DeadLetters {
 	letter := func(ago time.Duration, split int, row int64, reason, record string) web.DeadLetter {
 		return web.DeadLetter{
-			At: text(time.Now().Add(-ago)), Reason: reason, Split: fmt.Sprintf("orders/%d", split), Row: &row, Record: record,
+			At: timestamp(time.Now().Add(-ago)), Reason: reason, Split: fmt.Sprintf("orders/%d", split), Row: &row, Record: record,
 		}
 	}
 	const number, field = `column "amount": "12,50" is not a decimal number`, `the record has no field "id"`
@@ -94,7 +94,7 @@ func shopRows() web.Rows {
 	for i := range 40 {
 		at := time.Now().Add(-time.Duration(i) * time.Minute).Truncate(time.Second)
 		r.Strings = append(r.Strings, []string{
-			fmt.Sprintf("o-88%05d", i*713), text(at), []string{"berlin-3", "porto-1", "lyon-2"}[i%3], fmt.Sprintf("%.2f", 8+41*wave(float64(i))),
+			fmt.Sprintf("o-88%05d", i*713), timestamp(at), []string{"berlin-3", "porto-1", "lyon-2"}[i%3], fmt.Sprintf("%.2f", 8+41*wave(float64(i))),
 		})
 	}
 	return r

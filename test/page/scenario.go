@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// story is how a job went. Its replies follow from it.
-type story struct {
+// scenario describes a fake job's history, from which all responses are derived.
+type scenario struct {
 	name      string
 	state     web.State
 	rate      float64 // rows read per second when all is well
@@ -22,14 +22,14 @@ type story struct {
 	stuck     []string
 	slow      []string
 	workers   []status.Worker
-	stopped   time.Duration // since when no process runs it
+	stopped   time.Duration // time since the job stopped
 	splits    int
 	parts     int
 	dead      int64
 	savepoint time.Duration // age of the savepoint
 }
 
-// operator is a node with the rows that it takes and passes on for each row that the job reads.
+// operator is a node with its input and output rows per source row.
 type operator struct {
 	web.Node
 	in, out float64
@@ -39,17 +39,15 @@ const interval = 15 // seconds between two samples
 
 func steady(float64) float64 { return 1 }
 
-func ptr[T any](x T) *T { return &x }
+func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-func text(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
-
-// wave makes a rate look measured. It depends on nothing but the time.
+// wave returns a deterministic noise factor near 1.
 func wave(t float64) float64 {
 	return 1 + 0.09*math.Sin(t/310) + 0.05*math.Sin(t/47) + 0.035*math.Sin(t*1.7) + 0.03*math.Sin(t*0.61)
 }
 
 // at returns the job as of now.
-func (s story) at(now time.Time) web.Job {
+func (s scenario) at(now time.Time) web.Job {
 	end := now.Add(-s.stopped)
 	commit := end.Add(-time.Duration(s.age * float64(time.Second))).Truncate(time.Second)
 	live := s.state == web.Running || s.state == web.Slow || s.state == web.Stuck
@@ -59,7 +57,7 @@ func (s story) at(now time.Time) web.Job {
 		State:    s.state,
 		Live:     live,
 		Controls: live,
-		Now:      text(now),
+		Now:      timestamp(now),
 		Status: &status.Job{
 			Job:        s.name,
 			Run:        "8c41f02e",
@@ -69,7 +67,7 @@ func (s story) at(now time.Time) web.Job {
 			RowsRead:   read,
 			RowsLate:   read / 41_000,
 			RowsDead:   s.dead,
-			Watermark:  ptr(text(commit.Add(-s.delay).Truncate(time.Second))),
+			Watermark:  new(timestamp(commit.Add(-s.delay).Truncate(time.Second))),
 			Stuck:      append([]string{}, s.stuck...),
 			Slow:       append([]string{}, s.slow...),
 			Workers:    append([]status.Worker{}, s.workers...),
@@ -77,8 +75,8 @@ func (s story) at(now time.Time) web.Job {
 			Partitions: []status.Partition{},
 		},
 		Summary: web.Summary{
-			StartedAt:     text(end.Add(-s.ran)),
-			CommittedAt:   text(commit),
+			StartedAt:     timestamp(end.Add(-s.ran)),
+			CommittedAt:   timestamp(commit),
 			Objects:       318,
 			Partitions:    s.parts,
 			Splits:        s.splits,
@@ -95,7 +93,7 @@ func (s story) at(now time.Time) web.Job {
 		}
 		if len(n.Inputs) == 0 && s.lag != nil {
 			lag := s.lag(0)
-			n.LagSeconds, n.LagRows = &lag, ptr(int64(lag*s.rate))
+			n.LagSeconds, n.LagRows = &lag, new(int64(lag*s.rate))
 		}
 		if !live {
 			n.Busy, n.Blocked, n.Queue, n.Own = nil, nil, nil, nil
@@ -109,7 +107,7 @@ func (s story) at(now time.Time) web.Job {
 }
 
 // history returns the samples of the hour before end.
-func (s story) history(end time.Time) []web.Sample {
+func (s scenario) history(end time.Time) []web.Sample {
 	list := []web.Sample{}
 	last := end.Truncate(interval * time.Second)
 	for at := last.Add(-time.Hour); !at.After(last); at = at.Add(interval * time.Second) {
@@ -129,13 +127,13 @@ func (s story) history(end time.Time) []web.Sample {
 			Checkpoints: interval,
 			RowsIn:      int64(rows),
 			Workers:     max(1, len(s.workers)),
-			Delay:       ptr(s.delay.Seconds() * wave(t*3)),
+			Delay:       new(s.delay.Seconds() * wave(t*3)),
 			Operators:   map[string][]int64{},
-			Slowest:     cut(t, ago, s),
+			Slowest:     snapshot(t, ago, s),
 		}
 		if s.lag != nil {
 			lag := s.lag(ago) * (1 + 0.02*math.Sin(t*1.7))
-			x.LagSeconds, x.LagRows = &lag, ptr(int64(lag*s.rate))
+			x.LagSeconds, x.LagRows = &lag, new(int64(lag*s.rate))
 		}
 		for _, o := range s.nodes {
 			x.Operators[o.Name] = []int64{int64(rows * o.in), int64(rows * o.out)}
@@ -148,7 +146,7 @@ func (s story) history(end time.Time) []web.Sample {
 	return list
 }
 
-func cut(t, ago float64, s story) *web.Snapshot {
+func snapshot(t, ago float64, s scenario) *web.Snapshot {
 	w := wave(5*t) * wave(t*7.3)
 	slow := 1.0
 	if math.Mod(t, 600) < interval { // a compaction
@@ -169,29 +167,29 @@ func cut(t, ago float64, s story) *web.Snapshot {
 	return c
 }
 
-func (s story) pins(now time.Time) []web.Checkpoint {
+func (s scenario) pins(now time.Time) []web.Checkpoint {
 	if s.savepoint == 0 {
 		return []web.Checkpoint{}
 	}
 	at := now.Add(-s.savepoint)
 	list := []web.Checkpoint{{
 		ID: "before-upgrade", Name: "before-upgrade", Kind: "savepoint", Checkpoint: uint64(at.Unix() % 1_000_000),
-		CreatedAt: text(at), Readable: true,
+		CreatedAt: timestamp(at), Readable: true,
 	}}
 	for i := range 5 {
 		at := now.Truncate(10 * time.Minute).Add(-time.Duration(i) * 10 * time.Minute)
 		n := uint64(at.Unix() % 1_000_000)
 		list = append(list, web.Checkpoint{
-			ID: at.UTC().Format("150405"), Kind: "retained", Checkpoint: n, CreatedAt: text(at), Readable: i > 0,
+			ID: at.UTC().Format("150405"), Kind: "retained", Checkpoint: n, CreatedAt: timestamp(at), Readable: i > 0,
 		})
 	}
 	return list
 }
 
 // before returns the reply about the savepoint.
-func (s story) before(now time.Time) web.Job {
+func (s scenario) before(now time.Time) web.Job {
 	j := s.at(now.Add(-s.savepoint))
-	j.State, j.Live, j.Controls, j.Now = web.Past, false, false, text(now)
+	j.State, j.Live, j.Controls, j.Now = web.Past, false, false, timestamp(now)
 	j.Status.CommitAge = s.savepoint.Seconds()
 	j.Status.Workers, j.Status.Stuck, j.Status.Slow = []status.Worker{}, []string{}, []string{}
 	for i := range j.Graph {
