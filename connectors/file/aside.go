@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// errUnfinished is the error of a growing text file that ends in the middle of a record.
+// errUnfinished reports that a growing text file ends in the middle of a record.
 var errUnfinished = sabot.WithKind(sabot.Invalid, errors.New("its last line has no line end. "+
 	"The line is read when it gets one, or when the file is closed and has been unchanged for the settle time"))
 
-// setAside turns an error that concerns only one file into a connectors.SetAside. It returns other
-// errors unchanged, such as an outage of the bucket, for which the engine retries.
+// setAside wraps an error that affects only one file in a connectors.SetAside. Other errors, such
+// as a bucket outage, are returned unchanged so that the engine retries.
 func setAside(err error) error {
 	var moved *movedError
 	var local *fs.PathError
@@ -30,16 +30,16 @@ func setAside(err error) error {
 }
 
 // watchedReader reads a watched file, whose errors must not stop the job.
-type watchedReader struct{ *ahead }
+type watchedReader struct{ *prefetcher }
 
 // Read implements connectors.Reader.
 func (r watchedReader) Read(ctx context.Context) (connectors.Chunk, error) {
-	c, err := r.ahead.Read(ctx)
+	c, err := r.prefetcher.Read(ctx)
 	return c, setAside(err)
 }
 
-// verifyCompressed decompresses a whole text file to verify its checksums, which come after the data that
-// they protect. Otherwise rows with flipped bits would be published before the damage is found.
+// verifyCompressed decompresses a whole text file up front. gzip and zstd store their checksums
+// after the data, so corrupt rows would otherwise be published before the mismatch is seen.
 func verifyCompressed(ctx context.Context, path string, in input) error {
 	t, err := newText(path, borrowed{in})
 	if err != nil {
@@ -56,8 +56,8 @@ func verifyCompressed(ctx context.Context, path string, in input) error {
 	return err
 }
 
-// pinned returns an input that ends where a watched text file ended at version v, however much is
-// appended. It returns in itself for other files, and if the text has changed in another way.
+// pinned limits a watched text file to its size at version v, which hides later appends. It returns
+// in unchanged for other files, and after any change other than an append.
 func (s Source) pinned(path string, in input, v version) input {
 	local, ok := in.(*localInput)
 	if !ok || s.Watch <= 0 || !s.appendable(path) {
@@ -70,7 +70,7 @@ func (s Source) pinned(path string, in input, v version) input {
 	return &pinnedInput{SectionReader: io.NewSectionReader(in, 0, v.size), file: local, v: v}
 }
 
-// pinnedInput is the beginning of a local file that may grow.
+// pinnedInput is a fixed-length prefix of a local file that may still grow.
 type pinnedInput struct {
 	*io.SectionReader
 	file *localInput

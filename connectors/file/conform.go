@@ -19,9 +19,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 )
 
-// wider returns a type for a column that has different types in two files, or nil if there is none.
-// pandas, for example, writes integers as floats if one of them is null.
-func wider(a, b arrow.DataType) arrow.DataType {
+// commonType returns the type to which both a and b can be promoted, or nil. Files of one data set
+// often disagree: pandas, for example, writes an integer column as floats if it contains a null.
+func commonType(a, b arrow.DataType) arrow.DataType {
 	number := func(t arrow.DataType) bool { return arrow.IsInteger(t.ID()) || arrow.IsFloating(t.ID()) }
 	x, aDecimal := a.(*arrow.Decimal128Type)
 	y, bDecimal := b.(*arrow.Decimal128Type)
@@ -48,14 +48,14 @@ func wider(a, b arrow.DataType) arrow.DataType {
 // change. The caller must release the result. The error continues a sentence that names the column.
 func conform(c arrow.Array, to arrow.Field) (arrow.Array, error) {
 	from := batch.Canonical(c.DataType())
-	asBytes := from.ID() == arrow.STRING && to.Type.ID() == arrow.BINARY // early releases read JSON columns so
+	asBytes := from.ID() == arrow.STRING && to.Type.ID() == arrow.BINARY // early releases read JSON as binary
 	switch same := arrow.TypeEqual(from, to.Type); {
 	case !to.Nullable && c.NullN() > 0:
 		return nil, errors.New("has nulls, but was a required column in the files of the job's first start")
 	case same && validUTF8(c):
 		c.Retain()
 		return c, nil
-	case !asBytes && (wider(from, to.Type) == nil || to.Type.ID() == arrow.FLOAT32):
+	case !asBytes && (commonType(from, to.Type) == nil || to.Type.ID() == arrow.FLOAT32):
 		return nil, fmt.Errorf("is %s, not %s", from, to.Type)
 	}
 	plain, err := batch.DecodeDictionary(c)
@@ -73,7 +73,7 @@ func conform(c arrow.Array, to arrow.Field) (arrow.Array, error) {
 	return cast, nil
 }
 
-// validUTF8 reports whether all strings of a column, if it has any, are valid.
+// validUTF8 reports whether every string is valid UTF-8. It returns true for other column types.
 func validUTF8(c arrow.Array) bool {
 	if d, ok := c.(*array.Dictionary); ok {
 		c = d.Dictionary()
@@ -82,7 +82,7 @@ func validUTF8(c arrow.Array) bool {
 	if !ok || s.Len() == 0 || isASCII(s.ValueBytes()) {
 		return true
 	}
-	// If the strings are valid together, each is valid unless a character spans two of them.
+	// If the concatenation is valid, so is each string, unless a character spans a boundary.
 	all, offsets := s.ValueBytes(), s.ValueOffsets()
 	return utf8.Valid(all) && !slices.ContainsFunc(offsets, func(at int32) bool {
 		return int(at-offsets[0]) < len(all) && !utf8.RuneStart(all[at-offsets[0]])
@@ -100,7 +100,7 @@ func isASCII(b []byte) bool {
 	return seen&0x8080808080808080 == 0
 }
 
-// repairUTF8 returns a copy of a column in which invalid bytes are U+FFFD.
+// repairUTF8 returns a copy of c with invalid bytes replaced by U+FFFD.
 func repairUTF8(c *array.String) arrow.Array {
 	b := array.NewStringBuilder(memory.DefaultAllocator)
 	defer b.Release()
@@ -114,23 +114,43 @@ func repairUTF8(c *array.String) arrow.Array {
 	return b.NewArray()
 }
 
-// checkDecimals rejects decimal types that cannot exist. Kernels and writers would panic on them.
-func checkDecimals(path string, schema *arrow.Schema) error {
-	for _, f := range schema.Fields() {
-		d, ok := batch.Canonical(f.Type).(*arrow.Decimal128Type)
-		if ok && (d.Precision < 1 || d.Precision > decimal.MaxDigits || d.Scale < 0 || d.Scale > d.Precision) {
-			return sabot.WithKind(sabot.Invalid,
-				fmt.Errorf("read %s: column %q has the invalid type %s: the file is damaged", path, f.Name, d))
-		}
-	}
-	return nil
-}
-
-// allNullable returns a schema in which every column may be null.
 func allNullable(schema *arrow.Schema) *arrow.Schema {
 	fields := schema.Fields()
 	for i := range fields {
 		fields[i].Nullable = true
 	}
 	return arrow.NewSchema(fields, nil)
+}
+
+// project selects and converts the columns of schema. It takes ownership of rec, and the caller
+// must release the result.
+func project(rec arrow.RecordBatch, schema *arrow.Schema, dictionaries bool) (arrow.RecordBatch, error) {
+	defer rec.Release()
+	fields, cols := make([]arrow.Field, schema.NumFields()), make([]arrow.Array, schema.NumFields())
+	for i, f := range schema.Fields() {
+		at := rec.Schema().FieldIndices(f.Name)
+		if len(at) == 0 {
+			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is missing", f.Name))
+		}
+		fields[i], cols[i] = rec.Schema().Field(at[0]), rec.Column(at[0])
+	}
+	wanted := array.NewRecordBatch(arrow.NewSchema(fields, nil), cols, rec.NumRows())
+	defer wanted.Release()
+	normalize := batch.Normalize
+	if dictionaries {
+		normalize = batch.NormalizeKeepDictionaries
+	}
+	norm, err := normalize(wanted)
+	if err != nil {
+		return nil, err
+	}
+	defer norm.Release()
+	out := make([]arrow.Array, len(cols))
+	for i, f := range schema.Fields() {
+		if out[i], err = conform(norm.Column(i), f); err != nil {
+			return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q %w", f.Name, err))
+		}
+		defer out[i].Release()
+	}
+	return array.NewRecordBatch(batch.SchemaOf(schema, out), out, norm.NumRows()), nil
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A file that has disappeared may come back, as when a volume is mounted late. Its entry is kept for
-// keepMissing, and beyond that while it is among the keptMissing that disappeared last.
+// A missing file may reappear, for example when a volume is mounted late. Its tombstone is dropped
+// only when it is older than tombstoneTTL and not among the newest minTombstones.
 const (
-	keepMissing = 24 * time.Hour
-	keptMissing = 10_000
+	tombstoneTTL  = 24 * time.Hour
+	minTombstones = 10_000
 )
 
 // decide turns the candidates and the unmatched entries into splits.
@@ -29,14 +29,16 @@ func (p *poll) decide(context.Context) error {
 		p.undecided = p.undecided || c.deferred
 		if utf8.ValidString(c.path) {
 			p.decideFile(c)
-		} else if c.err != nil { // a manifest cannot hold the name
+		} else if c.err != nil { // manifests can only store valid UTF-8
 			misnamed[connectors.SplitID(strconv.Quote(c.path))] = c.err
 		}
 	}
+	// Entries that no candidate has matched or displaced belong to missing files. If the poll left
+	// new files for later, the missing file may be among them under another name.
 	var missing []*entry
-	for _, e := range p.loose {
+	for _, e := range p.stale {
 		switch {
-		case e.heir != nil || e.occupant != nil:
+		case e.successor != nil || e.occupant != nil:
 		case e.busy || p.found.More || misnamed[e.ID] != nil:
 			delete(misnamed, e.ID)
 			p.keep(e)
@@ -48,6 +50,7 @@ func (p *poll) decide(context.Context) error {
 			}
 		}
 	}
+	// Files with invalid names are reported under a quoted ID.
 	for id, err := range misnamed {
 		s := splitOf(string(id), version{born: unknownBirth})
 		s.Ended, s.Problem = true, err.Error()
@@ -58,10 +61,10 @@ func (p *poll) decide(context.Context) error {
 	return nil
 }
 
-// decideFile adds the split of a candidate, and disposes of the entry that had its name.
+// decideFile adds the split for a candidate and retires the entry previously at its path.
 func (p *poll) decideFile(c *candidate) {
 	old := c.previous
-	if old != nil && old.heir != nil {
+	if old != nil && old.successor != nil {
 		old = nil
 	}
 	switch {
@@ -71,11 +74,12 @@ func (p *poll) decideFile(c *candidate) {
 	case c.deferred:
 		return
 	case c.origin != nil && c.origin == c.previous && !c.origin.Ended && c.same && c.warning == "":
-		p.keep(c.origin) // it was only touched, which its reader accepts
+		p.keep(c.origin) // only metadata changed, which the reader tolerates
 		return
 	case c.origin == nil && old != nil && old.consumed() && p.awaitRewrite(old, c):
 		return
 	}
+	// The new split takes the old entry's ID, so the old entry must be replaced or tombstoned.
 	s := p.splitFor(c)
 	switch {
 	case old == nil:
@@ -91,7 +95,7 @@ func (p *poll) decideFile(c *candidate) {
 	p.add(s)
 }
 
-// displace returns the tombstone of an entry whose name now belongs to another split.
+// displace returns the tombstone for an entry whose path now holds a different file.
 func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 	s := p.tombstone(old)
 	s.ID += connectors.SplitID(fmt.Sprintf("%s%016x", replacedMark, xxh3.HashString(s.Version)))
@@ -117,9 +121,9 @@ func (p *poll) splitFor(c *candidate) connectors.Split {
 	switch {
 	case e != nil && e.v.role == roleAdopted:
 		v.role = roleAdopted
-	case c.err != nil: // without a stamp, it is a candidate again at the next poll
+	case c.err != nil: // omit the stamp, so that the next poll inspects the file again
 		v = version{size: v.size, born: unknownBirth}
-	case !done && p.appendable(c.path) && p.mayGrow(c.listed):
+	case !done && p.appendable(c.path) && p.mayGrow(c.listedFile):
 		v.role = roleGrowing
 	}
 	s := splitOf(c.path, v)
@@ -136,8 +140,8 @@ func (p *poll) splitFor(c *candidate) connectors.Split {
 	return s
 }
 
-// rewriting returns why it is too early to say that a watched file has new content, or nil. A file
-// that is uploaded a second time passes through states in which it is empty, short or unreadable.
+// rewriting returns the reason to believe that a watched file is still being rewritten, or nil. A
+// re-uploaded file is temporarily empty, short or unreadable, and must not be treated as new yet.
 func (p *poll) rewriting(old *entry, c *candidate) error {
 	f, _ := formatOf(c.path, p.Format) // the reader reports an unknown format
 	similar := c.v.head == "" || c.v.head == old.v.head || f == Arrow
@@ -148,7 +152,7 @@ func (p *poll) rewriting(old *entry, c *candidate) error {
 		return errors.New("it has been emptied since it was read")
 	case !p.isText(c.path) && c.v.head == "":
 		return errors.New("it has changed since it was read, and is now incomplete or damaged")
-	case c.v.size < old.v.size && similar && p.mayGrow(c.listed):
+	case c.v.size < old.v.size && similar && p.mayGrow(c.listedFile):
 		return errors.New("it is shorter than when it was read, and may still be being written")
 	}
 	return nil
@@ -175,11 +179,11 @@ func (p *poll) awaitRewrite(old *entry, c *candidate) bool {
 	return true
 }
 
-// decideMissing handles a file that the previous poll still found.
+// decideMissing handles a file that has disappeared since the previous poll.
 func (p *poll) decideMissing(e *entry) error {
 	s := p.tombstone(e)
 	switch {
-	case e.Version == "": // an early release has read it
+	case e.Version == "": // read by an early release
 		p.keep(e)
 		return nil
 	case !e.consumed() && !e.pending():
@@ -211,7 +215,7 @@ func (p *poll) tombstone(e *entry) connectors.Split {
 	return e.amended(v)
 }
 
-// expire keeps the tombstones that are still needed, and forgets the others.
+// expire drops the tombstones that are past their retention.
 func (p *poll) expire(missing []*entry) {
 	since := func(e *entry) time.Time {
 		seconds, _ := strconv.ParseInt(e.v.missing, 10, 64) // written by tombstone
@@ -219,7 +223,7 @@ func (p *poll) expire(missing []*entry) {
 	}
 	slices.SortStableFunc(missing, func(a, b *entry) int { return since(b).Compare(since(a)) })
 	for i, e := range missing {
-		if i >= keptMissing && p.now().Sub(since(e)) > keepMissing {
+		if i >= minTombstones && p.now().Sub(since(e)) > tombstoneTTL {
 			p.forget(e)
 		} else {
 			p.keep(e)

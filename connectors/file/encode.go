@@ -5,28 +5,34 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/parquet/columnwriter"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/parquet"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// encode returns the rows in a format. Equal rows give equal bytes.
+// encode serializes rows deterministically.
 func encode(f Format, rows array.RecordReader) (objstore.Pieces, error) {
 	var b uncleared.Chunks
 	err := Write(&b, f, rows)
 	return b.List(), err
 }
 
-// Write writes rows to w in the same format as a Sink. It holds one batch in memory, or one row
-// group of Parquet. It neither closes w nor releases the reader.
+// Write encodes rows to w as a Sink would. It buffers at most one batch or one Parquet row group.
+// It neither closes w nor releases the reader.
 func Write(w io.Writer, f Format, rows array.RecordReader) error {
 	to, err := newWriter(w, f, rows.Schema())
 	if err != nil {
@@ -40,27 +46,28 @@ func Write(w io.Writer, f Format, rows array.RecordReader) error {
 	return errors.Join(rows.Err(), to.Close())
 }
 
-// writer writes a file in one of the formats. Close completes the file, but does not close the
-// destination.
+// writer encodes one file. Close finishes the file but does not close the destination.
 type writer interface {
 	Write(arrow.RecordBatch) error
 	Close() error
 }
 
-// grouper is a writer that holds rows in memory until their row group ends.
-type grouper interface {
-	endRowGroup() error
+// rowGroupWriter is a writer that buffers rows until their row group ends.
+type rowGroupWriter interface {
+	EndRowGroup() error
 }
 
 func newWriter(w io.Writer, f Format, schema *arrow.Schema) (writer, error) {
 	switch f {
 	case Parquet:
-		schema = inUTC(withoutDictionaries(schema))
-		to, err := newParquetWriter(w, schema)
-		return utcWriter{to, schema}, err
+		to, err := parquet.NewWriter(w, inUTC(schema))
+		if err != nil {
+			return nil, err
+		}
+		return utcWriter{to, to.Schema}, nil
 	case Arrow:
 		schema = inUTC(schema)
-		w, err := ipc.NewFileWriter(unclosed{w}, ipc.WithSchema(schema))
+		w, err := ipc.NewFileWriter(w, ipc.WithSchema(schema))
 		return utcWriter{w, schema}, err
 	case CSV:
 		return newCSVWriter(w, schema)
@@ -68,26 +75,8 @@ func newWriter(w io.Writer, f Format, schema *arrow.Schema) (writer, error) {
 	return &jsonlWriter{to: w}, nil
 }
 
-// withoutDictionaries returns a schema with the types of the values in place of dictionaries of texts. Batches may
-// have both.
-func withoutDictionaries(s *arrow.Schema) *arrow.Schema {
-	fields, meta := s.Fields(), s.Metadata()
-	for i, f := range fields {
-		if d, ok := f.Type.(*arrow.DictionaryType); ok && columnwriter.IsTexts(d) {
-			fields[i].Type = d.ValueType
-		}
-	}
-	return arrow.NewSchema(fields, &meta)
-}
-
-// FormatOf returns the format that a file's extension stands for. If there is none, the error is
-// Invalid.
+// FormatOf returns the format for a file's extension, or an Invalid error if it is unknown.
 func FormatOf(path string) (Format, error) { return formatOf(path, "") }
-
-// unclosed hides Close from the format writers, which would otherwise close the destination.
-type unclosed struct{ io.Writer }
-
-func (unclosed) Close() error { return nil }
 
 // csvWriter writes a header and a record for each row.
 type csvWriter struct {
@@ -146,3 +135,65 @@ func (w *jsonlWriter) Write(rows arrow.RecordBatch) error {
 
 // Close implements writer.
 func (w *jsonlWriter) Close() error { return nil }
+
+// WriteFile encodes rows to a local file as a Sink would. It replaces an existing file atomically.
+func WriteFile(path string, f Format, rows array.RecordReader) error {
+	tmp := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"-"+clock.Real().Random(8))
+	out, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666) // the umask applies, as to any new file
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	err = errors.Join(Write(out, f, rows), out.Close())
+	if err == nil {
+		err = os.Rename(tmp, path)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(tmp))
+	}
+	return nil
+}
+
+// utcWriter labels timestamps without a zone as UTC. Other tools would treat them as local time.
+type utcWriter struct {
+	writer
+	schema *arrow.Schema
+}
+
+// Write implements writer.
+func (w utcWriter) Write(rows arrow.RecordBatch) error {
+	columns := slices.Clone(rows.Columns())
+	for i, c := range columns {
+		want := w.schema.Field(i).Type
+		if c.DataType().ID() != arrow.TIMESTAMP {
+			continue
+		}
+		d := c.Data()
+		data := array.NewData(want, d.Len(), d.Buffers(), nil, d.NullN(), d.Offset())
+		columns[i] = array.MakeFromData(data)
+		data.Release()
+		defer columns[i].Release()
+	}
+	rec := array.NewRecordBatch(batch.SchemaOf(w.schema, columns), columns, rows.NumRows())
+	defer rec.Release()
+	return w.writer.Write(rec)
+}
+
+// EndRowGroup implements rowGroupWriter.
+func (w utcWriter) EndRowGroup() error {
+	if g, ok := w.writer.(rowGroupWriter); ok {
+		return g.EndRowGroup()
+	}
+	return nil
+}
+
+// inUTC sets the zone of all timestamp columns that lack one.
+func inUTC(schema *arrow.Schema) *arrow.Schema {
+	fields := slices.Clone(schema.Fields())
+	for i, f := range fields {
+		if t, ok := f.Type.(*arrow.TimestampType); ok && t.TimeZone == "" {
+			fields[i].Type = &arrow.TimestampType{Unit: t.Unit, TimeZone: "UTC"}
+		}
+	}
+	meta := schema.Metadata()
+	return arrow.NewSchema(fields, &meta)
+}

@@ -11,7 +11,7 @@ import (
 // Format is a file format.
 type Format string
 
-// File formats. The empty Format stands for the one of the file's extension.
+// The supported formats. If Format is empty, the file extension selects the format.
 const (
 	Parquet Format = "parquet" // .parquet, .pq
 	Arrow   Format = "arrow"   // .arrow, .feather, .ipc: the Arrow IPC file format; .arrows: the stream format
@@ -32,15 +32,15 @@ var byExtension = map[string]Format{
 	".json":    JSONL,
 }
 
-// formatOf returns the format that the user has set, or the one of the file's extension.
-func formatOf(path string, said Format) (Format, error) {
-	switch said {
+// formatOf returns the configured format or, if it is empty, the format for the path's extension.
+func formatOf(path string, configured Format) (Format, error) {
+	switch configured {
 	case Parquet, Arrow, CSV, JSONL:
-		return said, nil
+		return configured, nil
 	case "":
 	default:
 		return "", sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("unknown file format %q; use one of %s, %s, %s or %s", said, Parquet, Arrow, CSV, JSONL))
+			fmt.Errorf("unknown file format %q; use one of %s, %s, %s or %s", configured, Parquet, Arrow, CSV, JSONL))
 	}
 	if remote(path) {
 		path, _, _ = strings.Cut(path, "?")

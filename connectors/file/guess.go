@@ -14,28 +14,28 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// kinds is a set of types that values in text form may have.
-type kinds uint8
+// typeSet is a bit set of the types that can be inferred.
+type typeSet uint8
 
 const (
-	integer kinds = 1 << iota
-	real
-	boolean
-	moment
+	intType typeSet = 1 << iota
+	floatType
+	boolType
+	timestampType
 )
 
-// guess is the evidence for the type of one column.
+// guess infers a column's type by elimination.
 type guess struct {
-	name string
-	seen bool  // some value is not null
-	not  kinds // types that cannot represent every value exactly
+	name     string
+	seen     bool    // some value is not null
+	excluded typeSet // types that cannot represent every value exactly
 }
 
 // guesses holds the columns seen so far, in order of appearance.
 type guesses struct {
 	all []*guess
 	at  map[string]int
-	buf []byte // for numbers
+	buf []byte // scratch space for jsonNumber
 }
 
 func newGuesses(names ...string) *guesses {
@@ -57,52 +57,51 @@ func (g *guesses) column(name string) *guess {
 	return g.all[i]
 }
 
-// add adds the evidence of other.
+// add merges other into g.
 func (g *guesses) add(other *guesses) {
 	for _, o := range other.all {
 		c := g.column(o.name)
-		c.seen, c.not = c.seen || o.seen, c.not|o.not
+		c.seen, c.excluded = c.seen || o.seen, c.excluded|o.excluded
 	}
 }
 
-// text adds a value. A type is tested only as long as it is still possible, since most columns
-// settle within a few rows.
-func (c *guess) text(s string) {
+// observe eliminates the types that cannot represent s. Most types are eliminated within a few rows
+// and are not tested again.
+func (c *guess) observe(s string) {
 	c.seen = true
-	if c.not&integer == 0 && !exactInt(s) {
-		c.not |= integer
+	if c.excluded&intType == 0 && !exactInt(s) {
+		c.excluded |= intType
 	}
-	short := c.not&integer == 0 && len(s) <= 15 // a float64 can represent such an integer as well
-	if c.not&real == 0 && !short && !exactReal(s) {
-		c.not |= real
+	short := c.excluded&intType == 0 && len(s) <= 15 // always exact as a float64
+	if c.excluded&floatType == 0 && !short && !exactFloat(s) {
+		c.excluded |= floatType
 	}
-	if c.not&boolean == 0 && s != "true" && s != "false" {
-		c.not |= boolean
+	if c.excluded&boolType == 0 && s != "true" && s != "false" {
+		c.excluded |= boolType
 	}
-	if c.not&moment == 0 && !exactTime(s) {
-		c.not |= moment
+	if c.excluded&timestampType == 0 && !exactTime(s) {
+		c.excluded |= timestampType
 	}
 }
 
-// field returns the column with the narrowest type that represents every value exactly. Text
-// represents everything.
+// field returns the narrowest remaining type, falling back to string.
 func (c *guess) field() arrow.Field {
 	f := arrow.Field{Name: c.name, Type: arrow.BinaryTypes.String, Nullable: true}
 	switch {
 	case !c.seen:
-	case c.not&integer == 0:
+	case c.excluded&intType == 0:
 		f.Type = arrow.PrimitiveTypes.Int64
-	case c.not&real == 0:
+	case c.excluded&floatType == 0:
 		f.Type = arrow.PrimitiveTypes.Float64
-	case c.not&boolean == 0:
+	case c.excluded&boolType == 0:
 		f.Type = arrow.FixedWidthTypes.Boolean
-	case c.not&moment == 0:
+	case c.excluded&timestampType == 0:
 		f.Type = &arrow.TimestampType{Unit: arrow.Microsecond}
 	}
 	return f
 }
 
-// exactInt reports whether s is an int64 that prints as s. 02134 and +49 are not.
+// exactInt reports whether s round-trips through int64. 02134 and +49 do not.
 func exactInt(s string) bool {
 	digits := strings.TrimPrefix(s, "-")
 	if digits == "" || digits[0] == '+' || digits[0] == '0' && len(s) > 1 {
@@ -112,10 +111,10 @@ func exactInt(s string) bool {
 	return err == nil
 }
 
-// exactReal reports whether s is a number that a float64 prints back with as many digits. 12.50 and
-// 1.5e-07 are. 02.5, +1.5, Inf, 12e5 (more often a code) and 0.1234567890123456789 are not. A whole
-// number must also be an int64.
-func exactReal(s string) bool {
+// exactFloat reports whether s round-trips through float64. It accepts 12.50 and 1.5e-07, but not
+// 02.5, +1.5, Inf, 12e5 (usually an identifier) or 0.1234567890123456789. An integer must fit
+// int64.
+func exactFloat(s string) bool {
 	digits := strings.TrimPrefix(s, "-")
 	mantissa, exponent := digits, ""
 	if i := strings.IndexAny(digits, "eE"); i >= 0 {
@@ -133,6 +132,7 @@ func exactReal(s string) bool {
 			return false
 		}
 	}
+	// The syntax is acceptable. Now check that parsing loses no significant digit.
 	v, err := strconv.ParseFloat(s, 64)
 	if err != nil {
 		return false
@@ -149,14 +149,7 @@ func exactReal(s string) bool {
 	return printed[0] == significant[0] && strings.HasPrefix(string(printed[min(2, len(printed)):]), significant[1:])
 }
 
-func allDigits(s string) bool {
-	for _, c := range []byte(s) {
-		if c < '0' || c > '9' {
-			return false
-		}
-	}
-	return true
-}
+func allDigits(s string) bool { return strings.Trim(s, "0123456789") == "" }
 
 // exactTime reports whether s is a time with at most microsecond precision.
 func exactTime(s string) bool {
@@ -164,26 +157,26 @@ func exactTime(s string) bool {
 	return ok && t.Nanosecond()%int(time.Microsecond) == 0
 }
 
-// seeCSV adds a CSV record and reports whether it fits the columns.
-func (s Source) seeCSV(rec []byte, g *guesses) bool {
+// observeCSV observes a record and reports whether it has the expected number of fields.
+func (s Source) observeCSV(rec []byte, g *guesses) bool {
 	fields, err := text.SplitCSV(rec, s.comma(), nil)
 	if err != nil || len(fields) != len(g.all) {
 		return false
 	}
 	for i, f := range fields {
 		if len(f.Text) > 0 && !slices.Contains(s.CSV.Null, string(f.Text)) {
-			g.all[i].text(text.UnsafeString(f.Text))
+			g.all[i].observe(text.UnsafeString(f.Text))
 		}
 	}
 	return true
 }
 
-// seeJSON adds a record and reports whether it is a JSON object.
-func seeJSON(rec []byte, g *guesses) bool {
+// observeJSON observes a record and reports whether it is a JSON object.
+func observeJSON(rec []byte, g *guesses) bool {
 	i := -1
 	return text.Members(rec, func(name []byte, first byte, value []byte) {
 		var c *guess
-		if i++; i < len(g.all) && g.all[i].name == string(name) { // the usual case
+		if i++; i < len(g.all) && g.all[i].name == string(name) { // fast path: same field order
 			c = g.all[i]
 		} else {
 			c = g.column(string(name))
@@ -191,24 +184,24 @@ func seeJSON(rec []byte, g *guesses) bool {
 		switch first {
 		case 'n':
 		case '"':
-			c.not |= integer | real | boolean // a number in quotes is text
-			c.text(text.UnsafeString(value))
+			c.excluded |= intType | floatType | boolType // a quoted number is a string
+			c.observe(text.UnsafeString(value))
 		case 't', 'f':
 			c.seen = true
-			c.not |= integer | real | moment
+			c.excluded |= intType | floatType | timestampType
 		case '{', '[': // kept as JSON
 			c.seen = true
-			c.not |= integer | real | boolean | moment
+			c.excluded |= intType | floatType | boolType | timestampType
 		default:
-			c.not |= boolean | moment
+			c.excluded |= boolType | timestampType
 			g.buf = jsonNumber(value, g.buf[:0])
-			c.text(text.UnsafeString(g.buf))
+			c.observe(text.UnsafeString(g.buf))
 		}
 	})
 }
 
-// jsonNumber appends a number as it is written, but always with a sign in its exponent: in JSON,
-// 12e5 cannot be a code.
+// jsonNumber appends v with an explicit exponent sign, so that exactFloat accepts it. In JSON, an
+// unquoted 12e5 is always a number.
 func jsonNumber(v, dst []byte) []byte {
 	dst = append(dst, v...)
 	if i := bytes.IndexAny(dst, "eE") + 1; i > 0 && i < len(dst) && dst[i] != '-' && dst[i] != '+' {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// headBytes limits the part of a text file that the head of its version covers.
+	// headBytes limits the prefix of a text file that headSum covers.
 	headBytes = 4 << 10
 	// eagerVerifyBytes is the size up to which the consumed prefix of a text file is verified after
 	// every append. Doing so for larger files would make tailing a log quadratic.
@@ -27,9 +27,9 @@ const (
 	verifyRate = 16 << 20
 )
 
-// identify returns the version of a file, with the fingerprints that recognize it later. If it
-// fails, the version has only the fields from the listing.
-func (s Source) identify(ctx context.Context, f listed) (version, error) {
+// identify returns a file's version, including the fingerprints used to recognize it later. On
+// error, the version has only the fields known from the listing.
+func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 	f.stamp.born = unknownBirth
 	if !utf8.ValidString(f.path) {
 		return f.stamp, sabot.WithKind(sabot.Invalid, fmt.Errorf("the name %q is not valid UTF-8: rename the file", f.path))
@@ -57,8 +57,8 @@ func (s Source) identify(ctx context.Context, f listed) (version, error) {
 	return v, nil
 }
 
-// headSum returns a checksum that survives appending to a text file or compressing it, and repairing a
-// page of a Parquet file. It is empty if the file is too incomplete to have a row.
+// headSum fingerprints the first row of a text file or the footer of a Parquet file, so it survives
+// appends, compression and page repairs. It is empty if the file has no complete row.
 func (s Source) headSum(path string, in input, v version) string {
 	var head io.Reader
 	switch f, _ := formatOf(path, s.Format); f { // the reader reports an unknown format
@@ -103,7 +103,7 @@ func firstRow(in input, header bool) io.Reader {
 	return nil
 }
 
-// borrowed is an input that someone else closes.
+// borrowed wraps an input without taking ownership: Close does nothing.
 type borrowed struct{ input }
 
 func (borrowed) Close() error { return nil }
@@ -114,8 +114,8 @@ func (v version) inodeNumber() string {
 	return number
 }
 
-// sameInode reports whether two versions belong to one local file. File systems reuse inodes at
-// once, so the creation time must match too or, where it is unknown, the modification time.
+// sameInode reports whether two versions belong to the same local file. Inode numbers are reused
+// immediately, so the birth time must match too or, if it is unknown, the mtime.
 func (v version) sameInode(o version) bool {
 	if v.inode == "" || v.inodeNumber() != o.inodeNumber() {
 		return false
@@ -126,7 +126,7 @@ func (v version) sameInode(o version) bool {
 	return v.born == o.born
 }
 
-// sameTime reports whether two versions of local files were last written at the same instant.
+// sameTime reports whether two local versions have the same mtime.
 func (v version) sameTime(o version) bool { return v.modified != "" && v.modified == o.modified }
 
 // sameEnds reports whether two versions have the same size, beginning and end.
@@ -134,7 +134,7 @@ func (v version) sameEnds(o version) bool {
 	return v.size == o.size && v.ends != "" && v.ends == o.ends
 }
 
-// continuation says how to resume a file that contains the rows that the job has read.
+// continuation describes where to resume a file that starts with already consumed rows.
 type continuation struct {
 	start    connectors.Position
 	same     bool // the content has not changed
@@ -142,8 +142,8 @@ type continuation struct {
 	verifyAt string // see version.verifyAt
 }
 
-// continues checks whether a candidate begins with the rows that the job has read from an entry. It
-// returns nil if it does not. Cheap evidence comes first, and reading the file last.
+// continues checks whether a candidate starts with the rows consumed from an entry, and returns nil
+// if not. It reads the file only if the metadata is inconclusive.
 func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continuation, error) {
 	was, now, renamed := e.v, c.v, e.path() != c.path
 	before, _ := formatOf(e.path(), p.Format) // the reader reports an unknown format
@@ -173,6 +173,7 @@ func (p *poll) continues(ctx context.Context, e *entry, c *candidate) (*continua
 		compare = p.continuesText
 	}
 	next, err := compare(in, e, c)
+	// The comparison is void if the file has changed since it was fingerprinted.
 	if st := in.stamp(); st.size != now.size || st.modified != now.modified || st.tag != now.tag || in.changed() != nil {
 		return nil, &movedError{fmt.Errorf("%s was modified while it was read", c.path)}
 	}
@@ -184,7 +185,8 @@ func unverified(path string) string {
 		"verify these rows. They are assumed to be unchanged and are not read again"
 }
 
-// extends reports whether an input is longer than a version, and has that version's ends.
+// extends reports whether an input looks like version was plus an append. It compares only both
+// ends of the old content.
 func extends(in input, was version) bool {
 	if in.Size() <= was.size {
 		return false
@@ -225,7 +227,7 @@ func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 // decompressed text before them.
 func (p *poll) continuesText(in input, e *entry, c *candidate) (*continuation, error) {
 	at, _ := cutSum(e.Position)
-	m, err := parseMark(c.path, at)
+	m, err := parseCursor(c.path, at)
 	if err != nil {
 		return nil, err
 	}
@@ -284,8 +286,9 @@ func prefixCRC(path string, in input, n int64) (sum int64, last byte, err error)
 	return int64(crc.Sum32()), b[0], err
 }
 
-// realign continues a text file whose last line had no line end when it was read, up to the mark.
-func (s Source) realign(in input, path string, m mark) (*continuation, error) {
+// realign finds the resume position of a file whose last consumed line, ending at m, was
+// unterminated.
+func (s Source) realign(in input, path string, m cursor) (*continuation, error) {
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
@@ -294,7 +297,7 @@ func (s Source) realign(in input, path string, m mark) (*continuation, error) {
 		return nil, err
 	}
 	f, _ := formatOf(path, s.Format) // it is known to be text
-	r := &records{path: path, text: t, comma: s.commaOf(f), mark: startOfText}
+	r := &recordScanner{path: path, text: t, comma: s.commaOf(f), cursor: startOfText}
 	defer r.close()
 	if err := r.begin(); err != nil {
 		return nil, err

@@ -15,16 +15,15 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Types are inferred from all records if the files have at most sampleWhole bytes together.
-// Otherwise inference reads pieces: the start, the middle and the end of several files, or more
-// pieces of a few.
+// Inputs of up to fullScanBytes in total are scanned completely. Larger inputs are sampled in
+// evenly spaced ranges of evenly spaced files.
 const (
-	sampleWhole   = 16 << 20
-	samplePieces  = 48
-	samplePiece   = 256 << 10
-	piecesPerFile = 3
-	maxInferred   = 2000 // maximum number of columns
-	streamRows    = 1000 // rows read from a stream, which may be slow
+	fullScanBytes    = 16 << 20
+	sampleRanges     = 48
+	sampleRangeBytes = 256 << 10
+	rangesPerFile    = 3
+	maxInferred      = 2000 // maximum number of columns
+	streamRows       = 1000 // rows read from a stream, which may be slow
 )
 
 // textFile is a CSV or JSON lines file whose types are to be inferred.
@@ -34,22 +33,21 @@ type textFile struct {
 	size   int64
 	names  []string // columns of a CSV file
 	rows   place    // start of the first row
-	// forward is set if the text can be read only from its beginning: it is compressed, or a
-	// stream.
+	// forward is set for compressed files and pipes, which cannot seek.
 	forward bool
 	growing bool // its header may be incomplete
 }
 
-// stretch is a part of a text file.
-type stretch struct {
+// sampleRange is a byte range of a text file.
+type sampleRange struct {
 	*textFile
-	from, to int64 // in bytes; a record belongs to the stretch in which it begins
+	from, to int64 // a record belongs to the range in which it starts
 }
 
-// infer returns columns that can hold every value in the sampled records.
+// infer returns a schema that can represent every sampled value.
 func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, error) {
 	for _, f := range files {
-		if err := s.open(ctx, f, files[0]); err != nil {
+		if err := s.inspectHeader(ctx, f, files[0]); err != nil {
 			return nil, err
 		}
 	}
@@ -59,13 +57,14 @@ func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, er
 	all.SetLimit(8)
 	for i, p := range pieces {
 		all.Go(func() (err error) {
-			seen[i], err = s.look(ctx, p)
+			seen[i], err = s.inferRange(ctx, p)
 			return err
 		})
 	}
 	if err := all.Wait(); err != nil {
 		return nil, err
 	}
+	// Merge in file order, so that the column order does not depend on goroutine scheduling.
 	columns := newGuesses()
 	for _, f := range files { // later files may have more columns
 		columns.add(newGuesses(f.names...))
@@ -91,8 +90,8 @@ func (s Source) infer(ctx context.Context, files []*textFile) (*arrow.Schema, er
 	return arrow.NewSchema(fields, nil), nil
 }
 
-// open reads the beginning of a file. A CSV file must have all columns of the first file.
-func (s Source) open(ctx context.Context, f, first *textFile) error {
+// inspectHeader fills in f from the start of the file. A CSV file must have all columns of first.
+func (s Source) inspectHeader(ctx context.Context, f, first *textFile) error {
 	in, err := openRecords(ctx, f.path, s.commaOf(f.format), 0, 1)
 	if err != nil {
 		return err
@@ -109,7 +108,7 @@ func (s Source) open(ctx context.Context, f, first *textFile) error {
 	f.forward = !in.text.seek(0)
 	for i, n := range f.names {
 		if slices.Contains(f.names[:i], n) {
-			return twoColumns(f.path, n)
+			return duplicateColumnError(f.path, n)
 		}
 	}
 	for _, n := range first.names {
@@ -128,53 +127,53 @@ func (s Source) commaOf(f Format) byte {
 	return 0
 }
 
-// sample chooses the stretches to read.
-func sample(files []*textFile) (out []stretch) {
+// sample chooses the ranges to read.
+func sample(files []*textFile) (out []sampleRange) {
 	total := int64(0)
 	for _, f := range files {
 		total += f.size
 	}
-	fair := max(samplePiece, sampleWhole/int64(len(files)))
-	if total <= sampleWhole {
+	fair := max(sampleRangeBytes, fullScanBytes/int64(len(files)))
+	if total <= fullScanBytes {
 		for _, f := range files {
 			to := f.size
-			if f.forward { // the size is that of the compressed data, or unknown
+			if f.forward { // the decompressed size is unknown
 				to = f.rows.offset + fair
 			}
-			out = append(out, stretch{f, f.rows.offset, to})
+			out = append(out, sampleRange{f, f.rows.offset, to})
 		}
 		return out
 	}
-	chosen := min(len(files), samplePieces/piecesPerFile)
-	each := int64(samplePieces / chosen)
+	chosen := min(len(files), sampleRanges/rangesPerFile)
+	each := int64(sampleRanges / chosen)
 	for i := range chosen {
 		f := files[i*(len(files)-1)/max(1, chosen-1)] // the first, the last, and some in between
 		if f.forward {
-			out = append(out, stretch{f, f.rows.offset, f.rows.offset + each*samplePiece})
+			out = append(out, sampleRange{f, f.rows.offset, f.rows.offset + each*sampleRangeBytes})
 			continue
 		}
-		if f.size-f.rows.offset <= each*samplePiece {
-			out = append(out, stretch{f, f.rows.offset, f.size})
+		if f.size-f.rows.offset <= each*sampleRangeBytes {
+			out = append(out, sampleRange{f, f.rows.offset, f.size})
 			continue
 		}
 		for k := range each {
-			from := f.rows.offset + (f.size-f.rows.offset-samplePiece)*k/(each-1)
-			out = append(out, stretch{f, from, from + samplePiece})
+			from := f.rows.offset + (f.size-f.rows.offset-sampleRangeBytes)*k/(each-1)
+			out = append(out, sampleRange{f, from, from + sampleRangeBytes})
 		}
 	}
 	return out
 }
 
-// look returns the evidence in the records of a stretch. It skips records that cannot be read,
-// since the job will treat them as bad records.
-func (s Source) look(ctx context.Context, p stretch) (*guesses, error) {
+// inferRange observes the records in a range. It skips malformed records, which become dead
+// letters.
+func (s Source) inferRange(ctx context.Context, p sampleRange) (*guesses, error) {
 	comma := s.commaOf(p.format)
 	in, err := openRecords(ctx, p.path, 0, p.from, 1)
 	if err != nil {
 		return nil, err
 	}
 	defer in.close()
-	inside := p.from > p.rows.offset // the stretch begins inside a record, whose rest is skipped
+	inside := p.from > p.rows.offset // the range starts mid-record, so skip to the next line
 	if inside {
 		if _, _, err = in.next(); err != nil && !errors.Is(err, errTooLong) {
 			return newGuesses(p.names...), ignoreEOF(err)
@@ -185,7 +184,7 @@ func (s Source) look(ctx context.Context, p stretch) (*guesses, error) {
 	for n := 0; in.offset < p.to && (n < streamRows || !isStream(p.path)); n++ {
 		rec, _, err := in.next()
 		if errors.Is(err, io.EOF) || n > 0 && sabot.KindOf(err) == sabot.Invalid {
-			break // if the text is damaged, the job's reader reports it when it gets there
+			break // the job's reader reports corruption when it gets there
 		}
 		if err != nil && !errors.Is(err, errTooLong) {
 			return nil, err
@@ -194,17 +193,16 @@ func (s Source) look(ctx context.Context, p stretch) (*guesses, error) {
 			continue
 		}
 		if comma == 0 {
-			seeJSON(rec, seen)
-		} else if !s.seeCSV(rec, seen) && inside {
-			// The stretch may have begun inside quotes. All records so far were then lines of a
-			// quoted field, so start over.
+			observeJSON(rec, seen)
+		} else if !s.observeCSV(rec, seen) && inside {
+			// The range may have started inside a quoted field, whose lines were mistaken for
+			// records. Discard the evidence so far.
 			seen, inside = newGuesses(p.names...), false
 		}
 	}
 	return seen, nil
 }
 
-// ignoreEOF returns err unless it is io.EOF.
 func ignoreEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -212,17 +210,17 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// sampled describes the source of the inferred types to the user.
-func sampled(files []*textFile) string {
+// describeSample names the input of type inference, for messages.
+func describeSample(files []*textFile) string {
 	total := int64(0)
 	for _, f := range files {
 		total += f.size
 	}
-	text, _, _ := strings.Cut(named(files[0].path), "?") // without query parameters, which may hold credentials
+	text, _, _ := strings.Cut(displayName(files[0].path), "?") // the query may hold credentials
 	if len(files) > 1 {
 		text = fmt.Sprintf("%d files", len(files))
 	}
-	if total > sampleWhole {
+	if total > fullScanBytes {
 		return "samples of " + text
 	}
 	return text

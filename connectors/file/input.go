@@ -19,14 +19,14 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// input is an open file, which may be local or an object in a bucket.
+// input is an open local file or bucket object.
 type input interface {
 	io.Reader
 	io.ReaderAt
 	io.Seeker
 	io.Closer
 	Size() int64
-	// stamp returns the version of the content at the time of opening, without reading the content.
+	// stamp returns the version fields that were known from metadata when the input was opened.
 	stamp() version
 	// changed returns an error if the content has been replaced or modified since the input was
 	// opened. The caller must then discard all data read from it.
@@ -39,7 +39,7 @@ func remote(location string) bool {
 	return ok && scheme != "file" && !strings.ContainsAny(scheme, "/.*")
 }
 
-// withQuery adds the query parameters of the source's URL to the id of an object, which has none.
+// withQuery appends the source URL's query parameters, which split IDs omit, to an object's ID.
 func withQuery(id, url string) string {
 	if _, query, ok := strings.Cut(url, "?"); ok && remote(id) {
 		return id + "?" + query
@@ -47,7 +47,6 @@ func withQuery(id, url string) string {
 	return id
 }
 
-// openInput opens a location.
 func openInput(ctx context.Context, location string) (input, error) {
 	if remote(location) {
 		return openObject(ctx, location)
@@ -67,7 +66,6 @@ func openInput(ctx context.Context, location string) (input, error) {
 	return in, nil
 }
 
-// localInput is a file in a file system.
 type localInput struct {
 	*os.File
 	opened version
@@ -80,7 +78,7 @@ func (l *localInput) open() error {
 	return err
 }
 
-// localStamp returns the part of a version that the file system keeps.
+// localStamp returns the version fields that come from stat.
 func localStamp(st *unix.Stat_t) version {
 	return version{
 		size:     st.Size,
@@ -106,13 +104,13 @@ func (l *localInput) changed() error {
 	return nil
 }
 
-// movedError reports that a location no longer has the file of a split.
+// movedError reports that a split's file has been moved, deleted or modified.
 type movedError struct{ error }
 
 func (e *movedError) Unwrap() error { return e.error }
 
-// causeOf returns the failed request behind a decoder's error, if there is one. Decoders would report
-// an outage of the bucket as a damaged file.
+// causeOf returns the failed request that caused a decoder error, or else err. Decoders would
+// otherwise report a bucket outage as a corrupt file.
 func causeOf(in input, err error) error {
 	if o, ok := in.(*objectInput); ok && err != nil && o.failed != nil {
 		return o.failed
@@ -120,31 +118,30 @@ func causeOf(in input, err error) error {
 	return err
 }
 
-// noMatchError reports that a pattern matches nothing, although the place exists.
+// noMatchError reports that the folder or bucket exists, but no file matches the pattern.
 type noMatchError struct{ error }
 
-// Unwrap returns connectors.ErrNoInput: files may follow.
+// Unwrap returns connectors.ErrNoInput, because files may still arrive.
 func (*noMatchError) Unwrap() error { return connectors.ErrNoInput }
 
 // globs are the characters that make a name a pattern.
 const globs = "*?[{"
 
-// Objects are read in blocks. The last two are cached, because file formats read back and forth.
-// Long reads from larger objects bypass the cache: columns that are read side by side would
-// otherwise evict each other's blocks.
+// Objects are read through a small LRU block cache, because decoders seek back and forth. Long
+// reads of large objects bypass it: interleaved column reads would thrash the cache.
 const (
-	blockBytes = 4 << 20
-	keptBlocks = 2
-	ownRequest = 128 << 10
+	blockBytes        = 4 << 20
+	cachedBlocks      = 2
+	uncachedReadBytes = 128 << 10
 )
 
-// objectInput is an object that is being read.
+// objectInput reads one version of an object using conditional range requests.
 type objectInput struct {
+	io.ReadSeeker
 	bucket    objstore.Bucket
 	key       string
 	opened    version
-	pos       int64
-	blocks    []block // the most recently used one last
+	blocks    []block // most recently used last
 	gone      error   // set if the object has been replaced or deleted
 	failed    error   // the last request that failed
 	blockSize int64
@@ -171,7 +168,9 @@ func openObject(ctx context.Context, location string) (input, error) {
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
-	return &objectInput{bucket: b, key: key, opened: version{size: size, tag: string(v)}, blockSize: blockBytes}, nil
+	o := &objectInput{bucket: b, key: key, opened: version{size: size, tag: string(v)}, blockSize: blockBytes}
+	o.ReadSeeker = io.NewSectionReader(cachedObject{o}, 0, size)
+	return o, nil
 }
 
 func (o *objectInput) Size() int64 { return o.opened.size }
@@ -181,13 +180,13 @@ func (o *objectInput) stamp() version { return o.opened }
 func (o *objectInput) changed() error { return o.gone }
 
 func (o *objectInput) Close() error {
-	o.blocks = nil // the engine may keep the reader of a file that it has read
+	o.blocks = nil // the engine may retain a closed reader
 	return o.bucket.Close()
 }
 
 // ReadAt implements io.ReaderAt.
 func (o *objectInput) ReadAt(p []byte, off int64) (n int, err error) {
-	if len(p) < ownRequest || o.opened.size <= keptBlocks*blockBytes || off >= o.opened.size {
+	if len(p) < uncachedReadBytes || o.opened.size <= cachedBlocks*blockBytes || off >= o.opened.size {
 		return o.readBlocks(p, off)
 	}
 	data, err := o.get(off, int64(len(p)))
@@ -225,7 +224,7 @@ func (o *objectInput) get(at, n int64) ([]byte, error) {
 	return data, err
 }
 
-// block returns the block that begins at an offset.
+// block returns the block that starts at an offset, fetching it on a cache miss.
 func (o *objectInput) block(at int64) (block, error) {
 	if i := slices.IndexFunc(o.blocks, func(b block) bool { return b.at == at }); i >= 0 {
 		b := o.blocks[i]
@@ -236,34 +235,14 @@ func (o *objectInput) block(at int64) (block, error) {
 	if err != nil {
 		return block{}, err
 	}
-	if len(o.blocks) == keptBlocks {
+	if len(o.blocks) == cachedBlocks {
 		o.blocks = slices.Delete(o.blocks, 0, 1)
 	}
 	o.blocks = append(o.blocks, block{at, data})
 	return o.blocks[len(o.blocks)-1], nil
 }
 
-// Read implements io.Reader.
-func (o *objectInput) Read(p []byte) (int, error) {
-	n, err := o.readBlocks(p, o.pos)
-	o.pos += int64(n)
-	if n > 0 {
-		err = nil
-	}
-	return n, err
-}
+// cachedObject always reads through the block cache, which suits sequential access.
+type cachedObject struct{ *objectInput }
 
-// Seek implements io.Seeker.
-func (o *objectInput) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += o.pos
-	case io.SeekEnd:
-		offset += o.opened.size
-	}
-	if offset < 0 {
-		return 0, fmt.Errorf("seek to %d in %s", offset, o.key)
-	}
-	o.pos = offset
-	return offset, nil
-}
+func (o cachedObject) ReadAt(p []byte, off int64) (int, error) { return o.readBlocks(p, off) }

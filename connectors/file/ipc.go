@@ -14,38 +14,39 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 )
 
 // arrowFile is an Arrow IPC file or stream.
 type arrowFile struct {
 	in      input
-	file    *ipc.FileReader // nil: a stream
+	file    *ipc.FileReader // nil for the stream format
 	stream  *ipc.Reader
 	i       int
-	batches []int64 // offsets in a file
-	checked int64   // offset of the next message in a stream
+	batches []int64 // file format: offsets of the record batches
+	checked int64   // stream format: offset of the first unvalidated message
 }
 
 // newArrowFile reads the schema of an Arrow IPC file or stream.
 func newArrowFile(path string, f input) (a *arrowFile, err error) {
-	defer recoverMalformed(path, &err)
+	defer arrowcheck.Recover(path, &err)
 	a = &arrowFile{in: f}
 	var magic [6]byte
 	_, err = f.ReadAt(magic[:], 0)
 	if err == nil && string(magic[:]) == "ARROW1" {
-		if a.batches, err = checkFooter(f); err == nil {
-			a.file, err = ipc.NewFileReader(f, ipc.WithAllocator(memoryFor(f)))
+		if a.batches, err = arrowcheck.Footer(f); err == nil {
+			a.file, err = ipc.NewFileReader(f, ipc.WithAllocator(arrowcheck.Allocator(f)))
 		}
 	} else if err == nil {
-		if _, a.checked, err = checkMessage(f, 0); err == nil {
-			a.stream, err = ipc.NewReader(f, ipc.WithAllocator(memoryFor(f)))
+		if _, a.checked, err = arrowcheck.Message(f, 0); err == nil {
+			a.stream, err = ipc.NewReader(f, ipc.WithAllocator(arrowcheck.Allocator(f)))
 		}
 	}
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w", path, unexpectedEOF(err)))
+			fmt.Errorf("read %s: it is not an Arrow IPC file or stream, or it is truncated: %w", path, arrowcheck.UnexpectedEOF(err)))
 	}
-	return a, checkDecimals(path, a.schema())
+	return a, arrowcheck.Decimals(path, a.schema())
 }
 
 func (a *arrowFile) schema() *arrow.Schema {
@@ -55,22 +56,23 @@ func (a *arrowFile) schema() *arrow.Schema {
 	return a.stream.Schema()
 }
 
-// next returns the next record, which the caller must release, or io.EOF.
+// next returns the next batch, which the caller must release, or io.EOF.
 func (a *arrowFile) next() (arrow.RecordBatch, error) {
 	if a.file != nil {
 		if a.i >= a.file.NumRecords() {
 			return nil, io.EOF
 		}
-		if _, _, err := checkMessage(a.in, a.batches[a.i]); err != nil {
+		if _, _, err := arrowcheck.Message(a.in, a.batches[a.i]); err != nil {
 			return nil, err
 		}
 		rec, err := a.file.RecordBatchAt(a.i)
 		a.i++
-		return rec, unexpectedEOF(err)
+		return rec, arrowcheck.UnexpectedEOF(err)
 	}
-	for kind := byte(dictionaryMessage); kind == dictionaryMessage; {
+	// One Read consumes any dictionary messages and then a batch, so validate all of them first.
+	for kind := byte(arrowcheck.DictionaryMessage); kind == arrowcheck.DictionaryMessage; {
 		var err error
-		if kind, a.checked, err = checkMessage(a.in, a.checked); err != nil {
+		if kind, a.checked, err = arrowcheck.Message(a.in, a.checked); err != nil {
 			return nil, err
 		}
 		if kind == 0 && a.checked < a.in.Size() { // the rest would be lost silently
@@ -84,15 +86,15 @@ func (a *arrowFile) next() (arrow.RecordBatch, error) {
 	if err == nil {
 		rec.Retain()
 	}
-	return rec, unexpectedEOF(err)
+	return rec, arrowcheck.UnexpectedEOF(err)
 }
 
-// done returns the share of the input that next has read.
-func (a *arrowFile) done() float64 {
+// progress returns the fraction of the input that has been read.
+func (a *arrowFile) progress() float64 {
 	if a.file != nil {
 		return float64(a.i) / float64(max(1, a.file.NumRecords()))
 	}
-	const endMark = 8 // end-of-stream marker after the last record, if the writer wrote one
+	const endMark = 8 // size of the optional end-of-stream marker
 	at, err := a.in.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return 0
@@ -108,21 +110,7 @@ func (a *arrowFile) close() error {
 	return a.in.Close()
 }
 
-func arrowSchema(ctx context.Context, path string) (*arrow.Schema, error) {
-	in, err := openInput(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	a, err := newArrowFile(path, in)
-	if err != nil {
-		in.Close()
-		return nil, err
-	}
-	defer a.close()
-	return columnsIn(a.schema()), nil
-}
-
-// arrowReader reads an Arrow IPC file or stream. A position is the number of rows before it.
+// arrowReader reads an Arrow IPC file or stream. Its position is a row count.
 type arrowReader struct {
 	path    string
 	in      *arrowFile
@@ -130,11 +118,10 @@ type arrowReader struct {
 	maxRows int
 	row     int64
 	skip    int64
-	rec     arrow.RecordBatch // rest of the last record
-	begun   float64           // share of the input before that record
-	ended   float64           // and after it
-	length  int64             // rows of that record
-	closed  bool
+	rec     arrow.RecordBatch // unread rest of the current batch
+	begun   float64           // progress before the current batch
+	ended   float64           // progress after the current batch
+	length  int64             // rows in the current batch
 }
 
 func openArrow(path string, file input, schema *arrow.Schema, rows int, at connectors.Position) (*arrowReader, error) {
@@ -146,7 +133,7 @@ func openArrow(path string, file input, schema *arrow.Schema, rows int, at conne
 	if err != nil {
 		return nil, err
 	}
-	if err := lacking(path, schema, in.schema()); err != nil {
+	if err := checkColumns(path, schema, in.schema()); err != nil {
 		return nil, errors.Join(err, in.close())
 	}
 	return &arrowReader{path: path, in: in, schema: schema, maxRows: rows, row: row, skip: row}, nil
@@ -154,11 +141,11 @@ func openArrow(path string, file input, schema *arrow.Schema, rows int, at conne
 
 // Read implements connectors.Reader.
 func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
-	defer recoverMalformed(r.path, &err)
+	defer arrowcheck.Recover(r.path, &err)
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
-	// Get the next record, without the rows before the position to resume from.
+	// IPC has no row index, so resuming decodes and discards the batches before the position.
 	for r.rec == nil {
 		rec, err := r.in.next()
 		if errors.Is(err, io.EOF) {
@@ -171,28 +158,23 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 		if r.skip < n {
 			r.rec = rec.NewSlice(r.skip, n)
 		}
-		r.begun, r.ended, r.length = r.ended, r.in.done(), n
+		r.begun, r.ended, r.length = r.ended, r.in.progress(), n
 		r.skip = max(0, r.skip-n)
 		rec.Release()
 	}
-	// A record may have any size, so return as much of it as fits a chunk and keep the rest.
-	n := int64(batch.Fit(r.rec.Columns(), int(min(int64(r.maxRows), r.rec.NumRows())), batch.MaxBytes))
-	part, rest := r.rec.NewSlice(0, n), r.rec
-	r.rec = nil
-	if n < rest.NumRows() {
-		r.rec = rest.NewSlice(n, rest.NumRows())
-	}
-	rest.Release()
+	// A batch may be arbitrarily large, so return one chunk of it at a time.
+	part := takeRows(&r.rec, r.maxRows, batch.MaxBytes)
+	n := part.NumRows()
 	r.row += n
 	c = connectors.Chunk{After: connectors.Position(fmt.Sprintf("row %d", r.row)), Done: r.ended}
 	if r.rec != nil {
 		c.Done -= (r.ended - r.begun) * float64(r.rec.NumRows()) / float64(r.length)
 	}
-	rows, err := ordered(part, r.schema, false)
+	rows, err := project(part, r.schema, false)
 	if err != nil {
 		return connectors.Chunk{}, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: %w", r.path, err))
 	}
-	// Only the selected columns are validated, since the others are not used.
+	// Validate after projecting, so that unused columns cost nothing.
 	for i, col := range rows.Columns() {
 		if err := checkArray(col); err != nil {
 			rows.Release()
@@ -204,9 +186,8 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 	return c, nil
 }
 
-// checkArray validates the parts of an array that the Arrow reader takes from the file unchecked
-// and that later code relies on: its buffers must be long enough for its rows, and its null count
-// must be right.
+// checkArray validates the buffer lengths and the null count. arrow-go trusts the file for both,
+// and kernels would panic or return wrong results.
 func checkArray(c arrow.Array) error {
 	d := c.Data()
 	end := d.Offset() + d.Len()
@@ -236,15 +217,14 @@ func checkArray(c arrow.Array) error {
 
 // Close implements connectors.Reader.
 func (r *arrowReader) Close() error {
-	if r.closed {
+	if r.in == nil {
 		return nil
 	}
-	r.closed = true
 	if r.rec != nil {
 		r.rec.Release()
 		r.rec = nil
 	}
 	err := r.in.close()
-	r.in = nil // the engine may keep the reader
+	r.in = nil // the engine may retain a closed reader
 	return err
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// replacedMark follows the path in the id of a file whose name now belongs to another file.
+// replacedMark follows the path in the ID of a tombstone whose path now holds a different file.
 const replacedMark = "//replaced "
 
-// entry is a file as the last checkpoint records it.
+// entry is the last checkpoint's record of a file.
 type entry struct {
 	connectors.Split
 	v        version
 	archived bool
 
-	busy     bool       // a reader may still advance its position, so the poll must not replace it
-	awaited  bool       // its file has moved, and is being rewritten
-	occupant *candidate // the changed file that the poll found under its name; nil: none
-	heir     *candidate // the file that continues it; nil: none
+	busy      bool       // a reader may still advance its position, so the poll must not replace it
+	awaited   bool       // the file has moved and is being rewritten
+	occupant  *candidate // the changed file now at its path, or nil
+	successor *candidate // the file that continues it, or nil
 }
 
 func (e *entry) path() string {
@@ -39,19 +39,19 @@ func (e *entry) finished() bool {
 	return e.Ended && (e.Problem == "" && e.v.rest == "" || e.v.rest == restNone)
 }
 
-// pending reports whether the file was still to be read, rather than finished or found unreadable.
+// pending reports whether the file is neither finished nor set aside as unreadable.
 func (e *entry) pending() bool { return !e.Ended || e.Interrupted }
 
-// legacy reports whether the entry was written by a release that knew files only by name.
+// legacy reports whether the entry predates fingerprints.
 func (e *entry) legacy() bool { return e.v.born == "" && e.v.listed == "" }
 
 // unchanged reports whether a listing shows the file exactly as it was recorded.
-func (e *entry) unchanged(f listed) bool {
+func (e *entry) unchanged(f listedFile) bool {
 	return !e.legacy() && e.v.missing == "" && e.v.size == f.stamp.size && e.v.modified == f.stamp.modified &&
 		e.v.inode == f.stamp.inode && e.v.listed == f.stamp.listed
 }
 
-// amended returns a successor that changes only the recorded version, and is not opened.
+// amended returns an ended successor split that only updates the recorded version.
 func (e *entry) amended(v version) connectors.Split {
 	s := splitOf(string(e.ID), v)
 	s.Replaces, s.Start, s.Ended = e.ID, e.Position, true
@@ -62,9 +62,9 @@ func splitOf(path string, v version) connectors.Split {
 	return connectors.Split{ID: connectors.SplitID(path), Version: v.String(), Bytes: v.size, Bounded: true}
 }
 
-// ledger is the list of all files that a job knows.
+// ledger lists all files known to a job.
 type ledger struct {
-	known   []connectors.Split                 // those in the manifest, sorted by id
+	known   []connectors.Split                 // from the manifest, sorted by ID
 	archive iter.Seq2[connectors.Split, error] // may be nil
 }
 
@@ -74,8 +74,7 @@ func newLedger(known []connectors.Split, archive iter.Seq2[connectors.Split, err
 
 func byID(a, b connectors.Split) int { return cmp.Compare(a.ID, b.ID) }
 
-// entries iterates over the manifest and the archive together, in the order of the ids. If both have
-// an id, the manifest is more recent.
+// entries merges the manifest and the archive in ID order. The manifest shadows the archive.
 func (l ledger) entries(yield func(*entry, error) bool) {
 	emit := func(s connectors.Split, archived bool) bool {
 		e := &entry{Split: s, archived: archived}
@@ -109,8 +108,8 @@ func (l ledger) entries(yield func(*entry, error) bool) {
 	}
 }
 
-// legacyEnd returns the greatest id if an early release wrote all entries, and otherwise "". With
-// ByName, such a release forgot the files before this one as soon as it had read them.
+// legacyEnd returns the greatest ID if all entries are legacy, and "" otherwise. With ByName, early
+// releases kept only this high-water mark and forgot the files before it.
 func (l ledger) legacyEnd() (string, error) {
 	end := ""
 	for e, err := range l.entries {

@@ -22,30 +22,29 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// listed is a file in a listing.
-type listed struct {
+// listedFile is an element of a listing.
+type listedFile struct {
 	path     string
 	modified time.Time
 	stamp    version // the fields that are known without opening the file
 }
 
-// statFile returns a local file as a listing shows it.
-func statFile(path string) (listed, error) {
+func statFile(path string) (listedFile, error) {
 	var st unix.Stat_t
 	err := unix.Stat(path, &st)
-	return listed{path, time.Unix(st.Mtim.Unix()), localStamp(&st)}, err
+	return listedFile{path, time.Unix(st.Mtim.Unix()), localStamp(&st)}, err
 }
 
-// watched is the pattern of the files that a source reads.
-type watched struct {
+// filePattern selects the files of a source.
+type filePattern struct {
 	pattern string
-	folder  bool   // the user has named a folder, and the pattern stands for all files below it
+	folder  bool   // the URL named a folder, which was expanded to a recursive glob
 	format  Format // as set by the user
 }
 
-// watched returns the files that the URL stands for. For a folder, these are all files below it.
-func (s Source) watched() watched {
-	w := watched{strings.TrimPrefix(s.URL, "file://"), false, s.Format}
+// pattern returns the pattern for the source's URL. A folder includes all its subfolders.
+func (s Source) pattern() filePattern {
+	w := filePattern{strings.TrimPrefix(s.URL, "file://"), false, s.Format}
 	if !remote(s.URL) {
 		if st, err := os.Stat(w.pattern); err == nil && st.IsDir() {
 			w.pattern, w.folder = filepath.Join(escapeGlobs(w.pattern), "**", "*"), true
@@ -54,7 +53,7 @@ func (s Source) watched() watched {
 	}
 	path, query, has := strings.Cut(s.URL, "?")
 	_, key := bucketurl.Split(path)
-	_, other := formatOf(path, "") // a name that tells no format is that of a folder
+	_, other := formatOf(path, "") // a key without a known extension is a folder
 	if s.Watch <= 0 && s.Format != "" {
 		other = nil
 	}
@@ -72,9 +71,9 @@ func escapeGlobs(path string) string {
 	return strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`, "{", `\{`, "}", `\}`).Replace(path)
 }
 
-// ignores reports whether a file is a sink's ownership record or, below a folder, has no known format.
-func (w watched) ignores(path string) bool {
-	if isRecord(path) {
+// ignores reports whether a path is a sink's owner record, or a file of unknown format in a folder.
+func (w filePattern) ignores(path string) bool {
+	if isOwnerRecord(path) {
 		return true
 	}
 	if !w.folder || w.format != "" {
@@ -86,7 +85,7 @@ func (w watched) ignores(path string) bool {
 
 // hidden reports whether wildcards skip a file or folder, such as _SUCCESS or _temporary. A pattern
 // selects such a name only by spelling out its first character. Partition folders are never hidden.
-func (w watched) hidden(name string) bool {
+func (w filePattern) hidden(name string) bool {
 	if !strings.HasPrefix(name, ".") && (!strings.HasPrefix(name, "_") || strings.Contains(name, "=")) {
 		return false
 	}
@@ -103,7 +102,7 @@ func (w watched) hidden(name string) bool {
 }
 
 // skips reports whether a listing skips a file because of its name.
-func (w watched) skips(path string) bool {
+func (w filePattern) skips(path string) bool {
 	folder, _ := doublestar.SplitPattern(w.pattern)
 	if !remote(folder) {
 		folder = filepath.Clean(folder)
@@ -112,24 +111,24 @@ func (w watched) skips(path string) bool {
 	return w.ignores(path) || ok && w.inHidden(below)
 }
 
-// from iterates over the files in the byte order of their paths. In a bucket, it starts at a path.
-func (w watched) from(ctx context.Context, from string) iter.Seq2[listed, error] {
-	return func(yield func(listed, error) bool) {
+// list yields the files in byte order of their paths. A bucket listing starts at the path from.
+func (w filePattern) list(ctx context.Context, from string) iter.Seq2[listedFile, error] {
+	return func(yield func(listedFile, error) bool) {
 		list := w.local
 		if remote(w.pattern) {
 			list = w.objects
 		}
-		if err := list(ctx, from, func(f listed) bool { return yield(f, nil) }); err != nil && !errors.Is(err, errStopped) {
-			yield(listed{}, err)
+		if err := list(ctx, from, func(f listedFile) bool { return yield(f, nil) }); err != nil && !errors.Is(err, errStopped) {
+			yield(listedFile{}, err)
 		}
 	}
 }
 
-// errStopped ends a listing of which the caller needs no more.
+// errStopped unwinds a listing when the consumer stops iterating.
 var errStopped = errors.New("the listing was stopped")
 
-// objects lists the files of a bucket.
-func (w watched) objects(ctx context.Context, from string, yield func(listed) bool) error {
+// objects lists the matching objects of a bucket.
+func (w filePattern) objects(ctx context.Context, from string, yield func(listedFile) bool) error {
 	root, pattern := bucketurl.Split(w.pattern)
 	if !doublestar.ValidatePattern(pattern) {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s is not a valid pattern", w.pattern))
@@ -140,6 +139,7 @@ func (w watched) objects(ctx context.Context, from string, yield func(listed) bo
 	}
 	defer b.Close()
 	base, _, _ := strings.Cut(root, "?")
+	// Object stores filter only by prefix, so list the literal prefix and match the glob here.
 	prefix := pattern
 	if i := strings.IndexAny(pattern, globs); i >= 0 {
 		prefix = pattern[:i]
@@ -160,7 +160,7 @@ func (w watched) objects(ctx context.Context, from string, yield func(listed) bo
 			return err
 		}
 		stamp := version{size: o.Size, listed: fmt.Sprintf("%d/%s", max(0, o.Modified.UnixMicro()), url.QueryEscape(o.Tag))}
-		if !yield(listed{base + "/" + o.Key, o.Modified, stamp}) {
+		if !yield(listedFile{base + "/" + o.Key, o.Modified, stamp}) {
 			return errStopped
 		}
 	}
@@ -168,12 +168,13 @@ func (w watched) objects(ctx context.Context, from string, yield func(listed) bo
 }
 
 // inHidden reports whether a path has a hidden element.
-func (w watched) inHidden(rest string) bool {
+func (w filePattern) inHidden(rest string) bool {
 	return slices.ContainsFunc(strings.Split(rest, "/"), w.hidden)
 }
 
-// local lists the files of a file system, always all of them.
-func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) error {
+// local lists the matching local files. doublestar's own walk would not yield them in byte order,
+// which the merge join with the ledger requires.
+func (w filePattern) local(ctx context.Context, _ string, yield func(listedFile) bool) error {
 	// The URL may name one file, even if it looks like a pattern.
 	if st, err := os.Stat(w.pattern); err == nil && !st.IsDir() {
 		f, err := statFile(filepath.Clean(w.pattern))
@@ -191,7 +192,8 @@ func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) e
 	if !strings.ContainsAny(pattern, globs) {
 		must = pattern
 	}
-	// A folder that is not mounted must not look like one whose files were deleted.
+	// Check before and after the walk, so that an unmounted volume does not look like deleted
+	// files.
 	mounted := func() error {
 		if _, err := os.Stat(must); err != nil {
 			return sabot.WithKind(sabot.Invalid, fmt.Errorf("look for new files: %w", err))
@@ -202,24 +204,24 @@ func (w watched) local(ctx context.Context, _ string, yield func(listed) bool) e
 		return err
 	}
 	deep := strings.Contains(rest, "{") || strings.Contains(rest, "**")
-	t := tree{watched: w, ctx: ctx, rest: rest, deep: deep, checked: map[string]bool{}}
+	t := tree{filePattern: w, ctx: ctx, rest: rest, deep: deep, checked: map[string]bool{}}
 	if err := t.walk(origin, "", yield); err != nil {
 		return err
 	}
 	return mounted()
 }
 
-// tree is a listing of the folders below one.
+// tree is the state of a recursive directory walk.
 type tree struct {
-	watched
+	filePattern
 	ctx     context.Context
 	checked map[string]bool // folders that are known not to be tables
-	rest    string          // the pattern below the first folder
+	rest    string          // the pattern, relative to the base folder
 	deep    bool            // the pattern may match files at any depth
 }
 
-// walk lists a folder, whose path below the first one is below.
-func (t *tree) walk(folder, below string, yield func(listed) bool) error {
+// walk lists a folder recursively. below is its path relative to the base folder.
+func (t *tree) walk(folder, below string, yield func(listedFile) bool) error {
 	if err := t.ctx.Err(); err != nil {
 		return err
 	}
@@ -254,8 +256,8 @@ func (t *tree) walk(folder, below string, yield func(listed) bool) error {
 	return nil
 }
 
-// entries returns the names in a folder that may matter, in the order of the paths below them. Those of
-// folders end in a slash. Depth is the number of folders above it, up to the first one.
+// entries returns the relevant names in a folder. Subfolders get a trailing slash, so that sorting
+// names also sorts full paths. depth is 0 for the base folder.
 func (t *tree) entries(folder string, depth int) (names []string, err error) {
 	f, err := os.Open(folder)
 	if err != nil {
@@ -263,7 +265,7 @@ func (t *tree) entries(folder string, depth int) (names []string, err error) {
 	}
 	defer f.Close()
 	for {
-		part, err := f.ReadDir(1024) // a folder may have many files
+		part, err := f.ReadDir(1024) // bounds memory in huge folders
 		for _, e := range part {
 			if name := t.entry(folder, depth, e); name != "" {
 				names = append(names, name)
@@ -279,13 +281,13 @@ func (t *tree) entries(folder string, depth int) (names []string, err error) {
 	}
 }
 
-// entry returns the name of an entry, or "" if nothing below it matters.
+// entry returns a directory entry's name as entries lists it, or "" to skip it.
 func (t *tree) entry(folder string, depth int, e fs.DirEntry) string {
 	path, dir := filepath.Join(folder, e.Name()), e.IsDir()
 	if e.Type()&fs.ModeSymlink != 0 {
 		st, err := os.Stat(path)
 		if err != nil {
-			return "" // it leads nowhere
+			return "" // dangling link
 		}
 		dir = st.IsDir()
 	}

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// distinctiveBytes is the size from which equal content shows that a file has moved. Smaller
-	// files, such as heartbeats, are often equal by chance.
+	// distinctiveBytes is the minimum size at which equal content is taken as evidence of a move.
+	// Smaller files, such as heartbeats, are often equal by chance.
 	distinctiveBytes = 1 << 10
 	// maxSuspects limits the comparisons among files that share a fingerprint.
 	maxSuspects = 8
 )
 
-// fingerprints returns the keys under which a file is looked up, the most specific one first.
+// fingerprints returns a file's index keys, most specific first.
 func (v version) fingerprints() []string {
 	keys := []string{v.inodeNumber(), v.ends + v.modified, v.ends, v.head}
 	return slices.Compact(slices.DeleteFunc(keys, func(k string) bool { return k == "" }))
@@ -48,9 +48,9 @@ func (x index[T]) find(v version, done func(T) bool) (found []T) {
 	return found
 }
 
-// matchRules say which entry a candidate may continue, from the strongest evidence to the weakest.
-// Each rule is applied to all candidates before the next one, so that a rotated log claims its entry
-// before the new file with its old name does.
+// matchRules pair candidates with entries, ordered from the strongest evidence to the weakest. Each
+// rule runs over all candidates before the next rule, so that a rotated log claims its entry before
+// the new file at its old path can.
 var matchRules = []func(e *entry, c *candidate) bool{
 	func(e *entry, c *candidate) bool { return e.consumed() && e == c.previous && e.v.sameInode(c.v) },
 	func(e *entry, c *candidate) bool { return (e.consumed() || e.busy) && provablyMoved(e, c) },
@@ -59,8 +59,8 @@ var matchRules = []func(e *entry, c *candidate) bool{
 	func(e *entry, c *candidate) bool { return !e.consumed() && (provablyMoved(e, c) || e.v.sameEnds(c.v)) },
 }
 
-// provablyMoved reports whether the file system links a candidate to an entry. A move across file
-// systems, and gzip, keep the modification time.
+// provablyMoved reports whether file system metadata links a candidate to an entry. gzip and moves
+// across file systems change the inode but preserve the mtime.
 func provablyMoved(e *entry, c *candidate) bool {
 	if e.v.sameTime(c.v) {
 		return e.v.sameInode(c.v) || e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
@@ -68,27 +68,29 @@ func provablyMoved(e *entry, c *candidate) bool {
 	return e.v.sameInode(c.v) && (e.path() != c.path || c.previous == nil || !c.previous.v.sameInode(c.v))
 }
 
-// probablyMoved reports whether a candidate may be a copy of an entry whose original is gone. This is
-// the only way to rename an object.
+// probablyMoved reports whether a candidate may be a copy of a deleted entry. Object stores can
+// rename only by copy and delete.
 func probablyMoved(e *entry, c *candidate) bool {
 	similar := e.v.sameEnds(c.v) || e.v.head != "" && e.v.head == c.v.head
 	justVanished := remote(c.path) && e.v.missing == ""
 	return similar && e.path() != c.path && (e.busy || justVanished || e.v.size >= distinctiveBytes)
 }
 
-// unmatched reports whether the content of a candidate is new, as far as is known yet.
+// unmatched reports whether a readable candidate has not been paired with an entry yet.
 func (c *candidate) unmatched() bool { return c.origin == nil && !c.deferred && c.err == nil }
 
+// match pairs candidates with stale entries. Metadata suggests a pair, and content confirms it.
 func (p *poll) match(ctx context.Context) error {
 	if len(p.candidates) == 0 {
 		return nil
 	}
-	loose := index[*entry]{}
-	for _, e := range p.loose {
+	stale := index[*entry]{}
+	for _, e := range p.stale {
 		if e.v.role != roleLink {
-			loose.add(e.v, e)
+			stale.add(e.v, e)
 		}
 	}
+	// Several rules may suggest the same pair. Comparing content is expensive, so do it once.
 	type pair struct {
 		e *entry
 		c *candidate
@@ -99,12 +101,12 @@ func (p *poll) match(ctx context.Context) error {
 			if !c.unmatched() {
 				continue
 			}
-			suspects := loose.find(c.v, func(e *entry) bool { return e.heir != nil })
+			suspects := stale.find(c.v, func(e *entry) bool { return e.successor != nil })
 			if c.previous != nil && c.previous.v.role != roleLink {
 				suspects = slices.Insert(suspects, 0, c.previous)
 			}
 			for _, e := range suspects {
-				if !c.unmatched() || e.heir != nil || tried[pair{e, c}] || !rule(e, c) {
+				if !c.unmatched() || e.successor != nil || tried[pair{e, c}] || !rule(e, c) {
 					continue
 				}
 				tried[pair{e, c}] = true
@@ -117,7 +119,7 @@ func (p *poll) match(ctx context.Context) error {
 	return p.findDuplicates(ctx)
 }
 
-// claim makes a candidate the heir of an entry if its content agrees.
+// claim makes a candidate the successor of an entry if the content matches.
 func (p *poll) claim(ctx context.Context, e *entry, c *candidate) (err error) {
 	if e.busy { // its final position is not known yet
 		c.deferred = true
@@ -133,7 +135,7 @@ func (p *poll) claim(ctx context.Context, e *entry, c *candidate) (err error) {
 			return err
 		}
 	}
-	e.heir, c.origin, c.continuation = c, e, *next
+	e.successor, c.origin, c.continuation = c, e, *next
 	switch {
 	case c.warning != "" || !e.consumed() || e.v.sameInode(c.v):
 	case e.path() != c.path:
@@ -145,8 +147,8 @@ func (p *poll) claim(ctx context.Context, e *entry, c *candidate) (err error) {
 	return nil
 }
 
-// findDuplicates looks for the new files among all others. A link to a known file is not read. A copy
-// is a file of its own, but the user is warned, because it may be the first half of a move.
+// findDuplicates compares the new files with all known files. A link to a known file is skipped. A
+// copy is read, but with a warning, because it may be the first half of a move.
 func (p *poll) findDuplicates(ctx context.Context) error {
 	if p.Watch <= 0 && p.entries == 0 { // the first start reads exactly the files that the user has named
 		return nil
@@ -155,9 +157,9 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 	if len(fresh) == 0 {
 		return nil
 	}
-	loose, compared := map[connectors.SplitID]bool{}, map[*candidate]int{}
-	for _, e := range p.loose {
-		loose[e.ID] = e.occupant == nil || !e.occupant.deferred
+	stale, compared := map[connectors.SplitID]bool{}, map[*candidate]int{}
+	for _, e := range p.stale {
+		stale[e.ID] = e.occupant == nil || !e.occupant.deferred
 	}
 	for e, err := range p.ledger.entries {
 		if err != nil {
@@ -166,7 +168,7 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 		for _, c := range fresh.find(e.v, func(c *candidate) bool { return !c.unmatched() }) {
 			switch {
 			case e.path() == c.path || e.v.role == roleLink || c.v.role == roleLink:
-			case e.v.sameInode(c.v) && !loose[e.ID]:
+			case e.v.sameInode(c.v) && !stale[e.ID]:
 				c.link(e.path())
 			case c.warning == "" && (e.consumed() || !e.Ended) && compared[c] < maxSuspects:
 				compared[c]++
@@ -179,8 +181,8 @@ func (p *poll) findDuplicates(ctx context.Context) error {
 
 // linkCandidates marks the candidates that are links to other candidates, and returns the new files.
 func (p *poll) linkCandidates() index[*candidate] {
-	// A file is read under a name that continues an entry, or else under its real name: a symbolic
-	// link such as latest.csv soon points elsewhere.
+	// Among several names of a file, prefer the name that continues an entry, then a regular name.
+	// A symbolic link such as latest.csv will soon point elsewhere.
 	var continued, regular, symbolic []*candidate
 	for _, c := range p.candidates {
 		switch st, err := os.Lstat(c.path); {
@@ -206,20 +208,20 @@ func (p *poll) linkCandidates() index[*candidate] {
 	return fresh
 }
 
-// link marks a candidate as another name of a file. If that file is no longer there, it was renamed
-// during the listing, and the next poll sees the result.
+// link marks a candidate as an alias of another path. If that path is gone, the file was renamed
+// during the listing, so the decision is deferred to the next poll.
 func (c *candidate) link(to string) {
 	c.v.role, c.warning, c.deferred = roleLink, "", !sameFile(to, c.path)
 }
 
-// warnOfCopy sets the warning of a new file if it repeats the rows of an entry.
+// warnOfCopy adds a warning to a new file that duplicates the rows of an entry.
 func (p *poll) warnOfCopy(ctx context.Context, e *entry, c *candidate) {
-	repeats := e.v.sameInode(c.v) || e.v.sameEnds(c.v)
-	if !repeats && e.consumed() && e.v.head != "" && e.v.head == c.v.head {
+	duplicates := e.v.sameInode(c.v) || e.v.sameEnds(c.v)
+	if !duplicates && e.consumed() && e.v.head != "" && e.v.head == c.v.head {
 		next, _ := p.continues(ctx, e, c) // the reader reports errors
-		repeats = next != nil
+		duplicates = next != nil
 	}
-	if repeats {
+	if duplicates {
 		p.incomplete = p.incomplete || string(e.ID) < p.from
 		c.warning = fmt.Sprintf("%s looks like a copy of %s. Both are read, so rows may be duplicated", c.path, e.path())
 	}

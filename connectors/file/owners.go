@@ -19,21 +19,19 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// The owners of a folder are recorded in an object in a subfolder. Spark, Hive and Trino skip names
-// that begin with an underscore, a glob such as out/* does not match files in subfolders, and the
-// name has no extension of a data format.
+// The owner record is hidden from readers of the outputs: Spark, Hive and Trino skip names with a
+// leading underscore, out/* does not match subfolders, and the name has no data file extension.
 const (
 	recordFolder = "_sabot"
 	recordKey    = recordFolder + "/owners"
 )
 
-// isRecord reports whether a path is the record of a sink's owners, which ** would match among the
-// outputs.
-func isRecord(path string) bool {
+// isOwnerRecord reports whether a path is a sink's owner record, which ** would otherwise match.
+func isOwnerRecord(path string) bool {
 	return path == recordKey || strings.HasSuffix(filepath.ToSlash(path), "/"+recordKey)
 }
 
-// recordFormat is the format version of the record. Newer ones are refused.
+// recordFormat is the newest supported version of the owner record.
 const recordFormat = 1
 
 type record struct {
@@ -44,7 +42,7 @@ type record struct {
 // Place implements connectors.OwnedSink.
 func (s Sink) Place() string { return s.URL }
 
-// existing opens the folder without creating it. If there is none, it returns nil.
+// existing opens the folder, or returns nil if it does not exist.
 func (s Sink) existing(ctx context.Context) (objstore.Bucket, error) {
 	b, err := bucketurl.OpenExisting(ctx, s.URL)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,8 +84,7 @@ func (s Sink) ownersIn(ctx context.Context, b objstore.Bucket) ([]connectors.Own
 	return r.Owners, string(version), nil
 }
 
-// mayPublish returns an Invalid error if the folder belongs only to other runs. In that case one of
-// them has replaced the outputs of this run while it was active.
+// mayPublish fences a zombie: it returns an Invalid error if another run has taken over the folder.
 func (s Sink) mayPublish(ctx context.Context, b objstore.Bucket, id connectors.OutputID) error {
 	owners, _, err := s.ownersIn(ctx, b)
 	if err != nil || len(owners) == 0 {
@@ -119,12 +116,12 @@ func (s Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version 
 	return err
 }
 
-// outputName matches the name of any output: job, run, sink, range, number and format. A run
-// consists of eight hexadecimal digits, which separate the job's name from the sink's.
+// outputName matches job-run-sink-range-number.format. Job and sink names may contain hyphens, so
+// the eight hex digits of the run serve as the delimiter.
 var outputName = regexp.MustCompile(`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
 
-// Published implements connectors.OwnedSink. It includes outputs of every format and partitioning, since
-// the job may have changed. It therefore lists the whole folder.
+// Published implements connectors.OwnedSink. It lists the whole folder, because earlier runs may
+// have used another format or partitioning.
 func (s Sink) Published(ctx context.Context, owners []connectors.Owner) ([]connectors.Published, error) {
 	b, err := s.existing(ctx)
 	if b == nil || err != nil {
@@ -161,8 +158,8 @@ func (s Sink) Published(ctx context.Context, owners []connectors.Owner) ([]conne
 	return out, nil
 }
 
-// ownerOf returns the run and the sink that have published a file, if it is one of the given runs, or
-// any run if there are none.
+// ownerOf parses the run and sink from an output's name. Unless owners is nil, the run must be
+// listed.
 func ownerOf(name string, owners []connectors.Owner) (owner connectors.Owner, sink string, ok bool) {
 	if owners == nil {
 		m := outputName.FindStringSubmatch(name)
@@ -181,7 +178,7 @@ func ownerOf(name string, owners []connectors.Owner) (owner connectors.Owner, si
 	return owner, "", false
 }
 
-// sinkOf returns the sink of an output from the part of its name that follows job and run.
+// sinkOf parses the sink from the part of an output's name after job and run.
 func sinkOf(rest string) (string, bool) {
 	for _, f := range []Format{Parquet, Arrow, CSV, JSONL} {
 		name, ok := strings.CutSuffix(rest, "."+string(f))
@@ -206,7 +203,7 @@ func (s Sink) Remove(ctx context.Context, names []string) error {
 	}
 	defer b.Close()
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(putsAtOnce)
+	all.SetLimit(maxConcurrentPuts)
 	for _, name := range names {
 		all.Go(func() error {
 			if err := b.Delete(ctx, name); err != nil {

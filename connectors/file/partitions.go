@@ -16,12 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// isPartition reports whether a column comes from the names of folders.
+// isPartition reports whether a column's values come from folder names.
 func (s Source) isPartition(name string) bool {
 	return s.Partitions != nil && s.Partitions.HasField(name)
 }
 
-// withoutPartitions returns the columns that the files themselves have.
+// withoutPartitions returns the columns stored in the files.
 func (s Source) withoutPartitions(schema *arrow.Schema) *arrow.Schema {
 	if schema == nil || s.Partitions == nil {
 		return schema
@@ -30,7 +30,7 @@ func (s Source) withoutPartitions(schema *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// withPartitions adds the columns that come from folders to those of the files.
+// withPartitions appends the partition columns to a file schema.
 func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema, error) {
 	if s.Partitions == nil {
 		return schema, nil
@@ -51,10 +51,13 @@ func (s Source) withPartitions(file string, schema *arrow.Schema) (*arrow.Schema
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), nil
 }
 
-// partitionsOf returns n rows of each column in schema that comes from the folders of a path. If a
-// folder is missing or its value does not fit, the error is a *formats.Bad.
+// partitionsOf returns the partition values of a path as constant columns of n rows. If a value is
+// missing or cannot be parsed, the error is a *formats.Bad.
 func (s Source) partitionsOf(path string, schema *arrow.Schema, n int) (map[string]arrow.Array, error) {
 	columns := map[string]arrow.Array{}
+	if s.Partitions == nil {
+		return columns, nil
+	}
 	for _, f := range s.Partitions.Fields() {
 		if i := schema.FieldIndices(f.Name); len(i) > 0 { // a run keeps the types of its first start
 			f = schema.Field(i[0])
@@ -87,11 +90,8 @@ func (s Source) partitionsOf(path string, schema *arrow.Schema, n int) (map[stri
 	return columns, nil
 }
 
-// checkPartitions checks that every file lies in folders for all partitions.
+// checkPartitions checks that every path has a valid value for every partition column.
 func (s Source) checkPartitions(files []connectors.Split) error {
-	if s.Partitions == nil {
-		return nil
-	}
 	for _, f := range files {
 		if _, err := s.partitionsOf(string(f.ID), s.Partitions, 1); err != nil {
 			return sabot.WithKind(sabot.Invalid, fmt.Errorf("%w; %s", err, formats.AsBad(err).Remedy))
@@ -100,8 +100,8 @@ func (s Source) checkPartitions(files []connectors.Split) error {
 	return nil
 }
 
-// openPartitioned opens a file whose folders have columns.
-func (s Source) openPartitioned(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+// openPresent opens a file and supplies the columns that it does not store.
+func (s Source) openSplit(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	columns, err := s.partitionsOf(string(split.ID), schema, 1)
 	if bad := formats.AsBad(err); bad != nil {
@@ -109,17 +109,19 @@ func (s Source) openPartitioned(ctx context.Context, env connectors.Env, schema 
 	}
 	s.known = slices.DeleteFunc(slices.Clone(s.known), s.isPartition)
 	own := s.withoutPartitions(schema)
-	if own.NumFields() == 0 { // a reader needs a column to count the rows
+	if own.NumFields() == 0 && s.Partitions != nil { // a reader needs a column to count the rows
 		if own, err = s.anyColumn(ctx, withQuery(string(split.ID), s.URL), nil); err != nil {
 			return nil, err
 		}
 		s.Schema, s.Like = nil, nil // a CSV file need not have it
 	}
-	r, absent, err := s.openSplit(ctx, env, own, split, at)
+	r, absent, err := s.openPresent(ctx, env, own, split, at)
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(columns, nullColumns(absent, 1))
+	if maps.Copy(columns, nullColumns(absent, 1)); len(columns) == 0 {
+		return r, nil
+	}
 	more := func(n int) (map[string]arrow.Array, error) {
 		columns, err := s.partitionsOf(string(split.ID), schema, n)
 		if err == nil {
@@ -127,11 +129,11 @@ func (s Source) openPartitioned(ctx context.Context, env connectors.Env, schema 
 		}
 		return columns, err
 	}
-	return &partitioned{guardedReader: r, schema: schema, columns: columns, rows: 1, more: more}, nil
+	return &constantReader{guardedReader: r, schema: schema, columns: columns, rows: 1, more: more}, nil
 }
 
-// anyColumn returns a column that every record of a file has. For text, whose records may be of any
-// kind, this is a column that is always null. Unless among is nil, the column is one of them.
+// anyColumn returns a column with which to count a file's rows. For text formats it is a dummy
+// column that is always null. A non-nil among restricts the choice.
 func (s Source) anyColumn(ctx context.Context, path string, among []string) (*arrow.Schema, error) {
 	f, err := formatOf(path, s.Format)
 	if err != nil {
@@ -152,17 +154,18 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 	return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: it has no column of a type that jobs support", path))
 }
 
-// partitioned adds columns to the rows of a file: the columns of its folders, and the columns that the file lacks.
-type partitioned struct {
+// constantReader adds constant columns to each chunk: partition values, and nulls for missing
+// columns.
+type constantReader struct {
 	*guardedReader
 	schema  *arrow.Schema
-	columns map[string]arrow.Array // which it adds
-	rows    int64                  // of these columns: as many as the largest chunk so far
+	columns map[string]arrow.Array // sliced for each chunk
+	rows    int64                  // length of the constant columns
 	more    func(rows int) (map[string]arrow.Array, error)
 }
 
 // Read implements connectors.Reader.
-func (r *partitioned) Read(ctx context.Context) (connectors.Chunk, error) {
+func (r *constantReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.guardedReader.Read(ctx)
 	if c.Rows == nil {
 		return c, err
@@ -191,12 +194,12 @@ func (r *partitioned) Read(ctx context.Context) (connectors.Chunk, error) {
 }
 
 // Close implements connectors.Reader.
-func (r *partitioned) Close() error {
+func (r *constantReader) Close() error {
 	r.release()
 	return r.guardedReader.Close()
 }
 
-func (r *partitioned) release() {
+func (r *constantReader) release() {
 	for _, c := range r.columns {
 		c.Release()
 	}
@@ -206,8 +209,8 @@ func (r *partitioned) release() {
 // misplacedPosition is the position after the dead letter of a misplaced file.
 const misplacedPosition = "misplaced"
 
-// misplaced reads a file that lacks a folder for a partition, or has one with an invalid value. The
-// file becomes a single dead letter, so that the job goes on with the others.
+// misplaced is the reader for a file with a missing or invalid partition value. It returns a single
+// dead letter for the whole file, so that the job can continue.
 type misplaced struct {
 	path string
 	why  *formats.Bad

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// maxMisses is the number of readers that may fail to find an unchanged file before the job stops.
+// maxMisses is how often workers may fail to find a file that polls do find before the job stops.
 const maxMisses = 5
 
 // poll compares the files that exist with the ledger, and decides what to read. It has four phases:
@@ -29,28 +29,28 @@ type poll struct {
 	Source
 	env     connectors.Env
 	ledger  ledger
-	from    string // where the listing of a bucket starts; files before it count as unchanged
-	retry   bool   // try the files that are set aside again, even if they have not changed
+	from    string // start of an incremental bucket listing; earlier files are assumed unchanged
+	retry   bool   // retry files that were set aside, even if unchanged
 	writers writers
 
-	loose      []*entry // entries whose files have changed or are gone
+	stale      []*entry // entries whose files have changed or are gone
 	candidates []*candidate
-	entries    int    // in the ledger
+	entries    int    // number of ledger entries
 	last       string // greatest id of an unchanged file
-	undecided  bool   // a file has to wait for a later poll, and may turn out to be a missing one
+	undecided  bool   // a file was deferred, and may turn out to be a renamed missing file
 	incomplete bool   // the result depends on a file before from
 	found      connectors.Discovery
 }
 
 // candidate is a new or changed file.
 type candidate struct {
-	listed
+	listedFile
 	v        version
-	previous *entry // recorded under the same name; nil: none
-	deferred bool   // it has to wait for a later poll
+	previous *entry // the entry at the same path, or nil
+	deferred bool   // left for a later poll
 	err      error  // why it cannot be read or compared
 
-	origin *entry // the entry that it continues; nil: its content is new
+	origin *entry // the entry that it continues, or nil if its content is new
 	continuation
 }
 
@@ -65,7 +65,7 @@ func (p *poll) run(ctx context.Context) (connectors.Discovery, error) {
 
 func (p *poll) add(s connectors.Split) { p.found.Splits = append(p.found.Splits, s) }
 
-// keep leaves an entry as it is.
+// keep carries an entry over unchanged.
 func (p *poll) keep(e *entry) {
 	if !e.archived {
 		p.add(e.Split)
@@ -79,15 +79,15 @@ func (p *poll) forget(e *entry) {
 	}
 }
 
-// pairs joins the sorted listing with the sorted ledger. It calls visit for each path, with a nil
-// entry for a new file, and with an empty listed for a file that is gone.
-func (p *poll) pairs(ctx context.Context, visit func(*entry, listed) error) error {
-	next, stop := iter.Pull2(p.watched().from(ctx, p.from))
+// mergeJoin is a full outer merge join of the listing and the ledger on the path. It calls emit
+// with a nil entry for a new file, and with a zero listedFile for a missing file.
+func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) error) error {
+	next, stop := iter.Pull2(p.pattern().list(ctx, p.from))
 	defer stop()
 	f, listErr, more := next()
 	visitNew := func(before func() bool) error {
 		for ; more && listErr == nil && before(); f, listErr, more = next() {
-			if err := visit(nil, f); err != nil {
+			if err := emit(nil, f); err != nil {
 				return err
 			}
 		}
@@ -102,12 +102,12 @@ func (p *poll) pairs(ctx context.Context, visit func(*entry, listed) error) erro
 		}
 		p.entries++
 		e.busy = !e.Ended && !p.env.Starting && p.Watch > 0
-		var here listed
+		var here listedFile
 		if more && f.path == string(e.ID) {
 			here = f
 			f, listErr, more = next()
 		}
-		if err := visit(e, here); err != nil {
+		if err := emit(e, here); err != nil {
 			return err
 		}
 	}
@@ -121,8 +121,8 @@ func (p *poll) scan(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	fresh := backlog{compare: p.readingOrder, room: p.room()}
-	err = p.pairs(ctx, func(e *entry, f listed) error {
+	fresh := backlog{compare: p.readingOrder, quota: p.quota()}
+	err = p.mergeJoin(ctx, func(e *entry, f listedFile) error {
 		switch {
 		case e == nil && f.path < legacyEnd:
 			s := adopt(f)
@@ -133,9 +133,9 @@ func (p *poll) scan(ctx context.Context) (err error) {
 			adopted = true
 			p.add(s)
 		case e == nil:
-			fresh.add(&candidate{listed: f})
+			fresh.add(&candidate{listedFile: f})
 		default:
-			return p.visit(e, f)
+			return p.classify(e, f)
 		}
 		return nil
 	})
@@ -145,38 +145,38 @@ func (p *poll) scan(ctx context.Context) (err error) {
 	return err
 }
 
-// visit handles an entry, given the file that has its name.
-func (p *poll) visit(e *entry, f listed) error {
+// classify sorts an entry into unchanged or stale, given the file now at its path.
+func (p *poll) classify(e *entry, f listedFile) error {
 	switch {
 	case f.path == "" && string(e.ID) < p.from,
-		f.path == "" && e.legacy() && !e.Ended && p.watched().skips(e.path()): // an early release took it for input
+		f.path == "" && e.legacy() && !e.Ended && p.pattern().skips(e.path()): // early releases read hidden files
 		p.keep(e)
 	case f.path == "":
-		p.loose = append(p.loose, e)
+		p.stale = append(p.stale, e)
 	case e.Version == "" && e.Ended:
 		s := adopt(f)
 		s.Replaces = e.ID
 		p.add(s)
 	case e.unchanged(f) && (e.v.verifyAt == "" || e.busy || !p.verificationDue(e)):
 		p.last = f.path
-		return p.revisit(e, f)
+		return p.keepOrRetry(e, f)
 	default:
-		e.occupant = &candidate{listed: f, previous: e, deferred: e.busy}
-		p.loose, p.candidates = append(p.loose, e), append(p.candidates, e.occupant)
+		e.occupant = &candidate{listedFile: f, previous: e, deferred: e.busy}
+		p.stale, p.candidates = append(p.stale, e), append(p.candidates, e.occupant)
 	}
 	return nil
 }
 
-// adopt records a file that an early release has read.
-func adopt(f listed) connectors.Split {
+// adopt creates an entry for a file that an early release read without recording a version.
+func adopt(f listedFile) connectors.Split {
 	f.stamp.born, f.stamp.role = unknownBirth, roleAdopted
 	s := splitOf(f.path, f.stamp)
 	s.Ended = true
 	return s
 }
 
-// revisit handles an unchanged file. If it is set aside, it may be due for another attempt.
-func (p *poll) revisit(e *entry, f listed) error {
+// keepOrRetry keeps an unchanged file, or reopens it if it was set aside and a retry is due.
+func (p *poll) keepOrRetry(e *entry, f listedFile) error {
 	v := e.v
 	complete := e.Problem != "" && v.role == roleGrowing && !p.mayGrow(f)
 	if e.Problem == "" || !p.retry && !e.Interrupted && !complete {
@@ -201,18 +201,18 @@ func (p *poll) revisit(e *entry, f listed) error {
 
 func fatal(err error) error { return sabot.WithKind(sabot.Invalid, &connectors.Fatal{Err: err}) }
 
-// room returns the number of new files that the poll may add.
-func (p *poll) room() int {
+// quota returns the number of new files that the poll may add.
+func (p *poll) quota() int {
 	if p.Watch <= 0 {
 		return math.MaxInt / 2
 	}
-	room := mostNew
+	quota := maxNewFiles
 	for _, s := range p.ledger.known {
 		if !s.Ended {
-			room--
+			quota--
 		}
 	}
-	return max(0, room)
+	return max(0, quota)
 }
 
 func (p *poll) readingOrder(a, b *candidate) int {
@@ -222,48 +222,48 @@ func (p *poll) readingOrder(a, b *candidate) int {
 	return cmp.Or(a.modified.Compare(b.modified), cmp.Compare(a.path, b.path))
 }
 
-// backlog selects the new files that are read first, in bounded memory.
+// backlog selects the first new files in reading order: a top-k selection in bounded memory.
 type backlog struct {
 	compare func(a, b *candidate) int
-	room    int // maximum number
+	quota   int
 	all     []*candidate
-	more    bool // others have been left out
+	more    bool // some files were left for a later poll
 }
 
 func (b *backlog) add(c *candidate) {
-	if b.all = append(b.all, c); len(b.all) >= b.room+mostNew {
+	if b.all = append(b.all, c); len(b.all) >= b.quota+maxNewFiles {
 		b.first()
 	}
 }
 
 func (b *backlog) first() []*candidate {
-	if len(b.all) > b.room {
+	if len(b.all) > b.quota {
 		slices.SortFunc(b.all, b.compare)
-		b.all, b.more = b.all[:b.room], true
+		b.all, b.more = b.all[:b.quota], true
 	}
 	return b.all
 }
 
-// inspect takes the fingerprints of the candidates.
+// inspect fingerprints the candidates.
 func (p *poll) inspect(ctx context.Context) error {
 	if err := cmp.Or(p.refuseHalfLines(), p.awaitWriters(ctx)); err != nil {
 		return err
 	}
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(openAtOnce)
+	all.SetLimit(maxConcurrentOpens)
 	for _, c := range p.candidates {
 		if c.deferred {
 			continue
 		}
 		all.Go(func() (err error) {
-			c.v, err = p.identify(ctx, c.listed)
+			c.v, err = p.identify(ctx, c.listedFile)
 			return p.tolerate(c, err)
 		})
 	}
 	return all.Wait()
 }
 
-// tolerate records an error that concerns only one watched file, and returns any other error.
+// tolerate records an error that affects only one watched file, and returns any other error.
 func (p *poll) tolerate(c *candidate, err error) error {
 	var aside *connectors.SetAside
 	switch {

@@ -8,19 +8,20 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 const (
 	// quietTime is how long a poll waits after the last write to a local file. Programs such as cp
-	// write under the final name, and a second write within one clock tick would leave no trace.
-	quietTime = 300 * time.Millisecond
-	// defaultSettle is the default of Source.Settle.
+	// write in place, and a second write within one timestamp tick would be undetectable.
+	quietTime     = 300 * time.Millisecond
 	defaultSettle = 20 * time.Second
 )
 
-// awaitWriters waits for watched files that have just been written, and defers files that keep
-// changing. A text file that only grows is read anyway, or a busy log would never be. With ByName, the new
-// files after either kind are deferred as well, to keep the order.
+// awaitWriters debounces recently written files and defers files that are still changing. A text
+// file that only grows is not deferred, or a busy log would starve. With ByName, new files that
+// sort after a changing new file are deferred to preserve the order.
 func (p *poll) awaitWriters(ctx context.Context) error {
 	if p.Watch <= 0 || remote(p.URL) { // objects appear atomically
 		return nil
@@ -34,10 +35,8 @@ func (p *poll) awaitWriters(ctx context.Context) error {
 	if wait == 0 {
 		return nil
 	}
-	select {
-	case <-time.After(wait):
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := clock.Real().Sleep(ctx, wait); err != nil {
+		return err
 	}
 	blocked := false
 	for _, c := range p.candidates {
@@ -50,11 +49,11 @@ func (p *poll) awaitWriters(ctx context.Context) error {
 	return nil
 }
 
-// refuseHalfLines fails if a source that does not watch, and so cannot wait, would read a line that
-// a process is still writing.
+// refuseHalfLines fails if an unwatched source, which cannot wait, would read a partly written
+// line.
 func (p *poll) refuseHalfLines() error {
 	for _, c := range p.candidates {
-		if p.Watch <= 0 && p.appendable(c.path) && endsMidLine(c.listed) && p.writers.has(c.path) {
+		if p.Watch <= 0 && p.appendable(c.path) && endsMidLine(c.listedFile) && p.writers.has(c.path) {
 			return fatal(fmt.Errorf("%s ends in the middle of a line and is still open for writing: "+
 				"start the job when the file is complete, or add watch to the source", c.path))
 		}
@@ -62,15 +61,14 @@ func (p *poll) refuseHalfLines() error {
 	return nil
 }
 
-func endsMidLine(f listed) bool {
+func endsMidLine(f listedFile) bool {
 	in, err := os.Open(f.path)
 	if err != nil {
 		return false // identify reports it
 	}
 	defer in.Close()
-	var last [1]byte
-	_, err = in.ReadAt(last[:], f.stamp.size-1)
-	return err == nil && last[0] != '\n' && last[0] != '\r'
+	last := byteAt(in, f.stamp.size-1)
+	return f.stamp.size > 0 && last != '\n' && last != '\r'
 }
 
 // appendable reports whether a location is a local, uncompressed text file.
@@ -84,8 +82,8 @@ func (s Source) isText(path string) bool {
 	return f == CSV || f == JSONL
 }
 
-// mayGrow reports whether a writer may still be in the middle of a watched local file.
-func (p *poll) mayGrow(f listed) bool {
+// mayGrow reports whether a watched local file may still be being written.
+func (p *poll) mayGrow(f listedFile) bool {
 	if p.Watch <= 0 || remote(f.path) {
 		return false
 	}
@@ -98,7 +96,7 @@ func (p *poll) mayGrow(f listed) bool {
 // writers finds the files that are open for writing. It sees only the processes that /proc shows to
 // this user, and none on systems without /proc. The zero value is ready for use.
 type writers struct {
-	descriptors map[string][]string // paths in /proc by the base name of their file; nil: not listed yet
+	descriptors map[string][]string // /proc paths by the target's base name; loaded lazily
 }
 
 func (w *writers) has(path string) bool {
@@ -113,12 +111,12 @@ func (w *writers) has(path string) bool {
 		}
 	}
 	return slices.ContainsFunc(w.descriptors[filepath.Base(path)], func(fd string) bool {
-		link, err := os.Lstat(fd) // the permissions of the link are the mode of the descriptor
+		link, err := os.Lstat(fd) // the link's permissions reflect the open mode
 		return err == nil && link.Mode()&0o200 != 0 && sameFile(fd, path)
 	})
 }
 
-// sameFile reports whether two local paths currently lead to the same file.
+// sameFile reports whether two local paths currently refer to the same file.
 func sameFile(a, b string) bool {
 	x, errA := os.Stat(a)
 	y, errB := os.Stat(b)

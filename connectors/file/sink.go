@@ -19,19 +19,19 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// Sink publishes each output of a job as one file, <URL>/<id>.<format>, as a whole or not at all.
-// If the file exists, the output has been published before. If a consumer removes files, one may
-// reappear when a stopped process of an earlier run continues.
+// Sink publishes each output of a job atomically as the file <URL>/<id>.<format>. Publishing is
+// idempotent: an existing file is left alone. If a consumer deletes files, a paused process that
+// resumes may create a file again.
 //
-// With PartitionBy, an output has one file for each combination of the columns' values, in folders such
-// as dt=2026-01-02/hour=7/. They appear one after another, each as a whole.
+// With PartitionBy, an output has one file per partition, in Hive-style folders such as
+// dt=2026-01-02/hour=7/. Each file appears atomically, but the set of files does not.
 type Sink struct {
 	URL       string        // a folder: path (created if necessary), file:// or bucket URL
-	Format    Format        // empty: as the folder's name says, such as out.csv, or else Parquet
-	RollBytes int64         // size at which an output is closed; 0: 128 MiB
-	RollAge   time.Duration // age at which an output is closed; 0: a minute
-	// PartitionBy are the columns whose values are in the names of folders, and not in the files. A Source
-	// reads them back as its Partitions.
+	Format    Format        // defaults to the folder's extension, as in out.csv, or else Parquet
+	RollBytes int64         // size at which an output is closed; defaults to 128 MiB
+	RollAge   time.Duration // age at which an output is closed; defaults to one minute
+	// PartitionBy lists the columns that are stored in folder names instead of in the files. Use
+	// Source.Partitions to read them back.
 	PartitionBy []string
 }
 
@@ -82,7 +82,7 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, schema *arrow.Schema)
 		return err
 	}
 	defer b.Close()
-	for _, err := range b.List(ctx, "check") { // checks that the folder can be reached
+	for _, err := range b.List(ctx, "check") { // fail early if the folder is unreachable
 		if err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array
 	}
 	defer b.Close()
 	if len(s.PartitionBy) > 0 {
-		return s.publishDivided(ctx, b, id, rows)
+		return s.publishPartitioned(ctx, b, id, rows)
 	}
 	body, err := encode(s.format(), rows)
 	if err != nil {
@@ -129,15 +129,15 @@ func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array
 	return s.put(ctx, b, id, "", body)
 }
 
-// fileName returns the name of an output's files. The names of sinks may contain a slash, and so does the range of rows
-// that a sink has refused. A file in a folder of its own would not be found by a glob, nor deleted by --fresh.
+// fileName returns an output's file name. IDs may contain slashes, which are escaped: globs and
+// --fresh would miss a file in a subfolder.
 func (s Sink) fileName(id connectors.OutputID) string {
 	return strings.ReplaceAll(id.String(), "/", "%2F") + "." + string(s.format())
 }
 
-// put creates a file of an output, unless it has been published before.
+// put creates an output file unless it already exists.
 func (s Sink) put(ctx context.Context, b objstore.Bucket, id connectors.OutputID, folder string, body objstore.Pieces) error {
-	if strings.Contains(id.String(), "/") { // earlier versions made a folder for it
+	if strings.Contains(id.String(), "/") { // early releases did not escape slashes
 		if _, _, err := b.Stat(ctx, folder+id.String()+"."+string(s.format())); !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}
@@ -149,8 +149,8 @@ func (s Sink) put(ctx context.Context, b objstore.Bucket, id connectors.OutputID
 	return err
 }
 
-// publishDivided publishes an output as one file for each partition.
-func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader) error {
+// publishPartitioned publishes an output as one file per partition.
+func (s Sink) publishPartitioned(ctx context.Context, b objstore.Bucket, id connectors.OutputID, rows array.RecordReader) error {
 	by, err := s.partitionColumns(rows.Schema())
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connecto
 	if err := s.mayPublish(ctx, b, id); err != nil {
 		return err
 	}
-	files, err := newDivision(s.format(), rows.Schema(), by)
+	files, err := newFanoutWriter(s.format(), rows.Schema(), by)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (s Sink) publishDivided(ctx context.Context, b objstore.Bucket, id connecto
 	if err := rows.Err(); err != nil {
 		return err
 	}
-	return files.encode(ctx, true)
+	return files.flush(ctx, true)
 }
 
 // Sweep implements connectors.Sweeper.

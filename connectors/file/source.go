@@ -16,24 +16,25 @@ import (
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
-// Source reads files.
+// Source reads Parquet, Arrow IPC, CSV or JSON lines files. Only URL is required.
 type Source struct {
 	URL    string        // a file, a folder or a glob: path, file:// or bucket URL
-	Format Format        // empty: by extension
-	Schema *arrow.Schema // columns of CSV and JSON lines; nil: Like, or inferred
-	Like   any           // like Schema, but a struct or a pointer to one; its fields are the columns
+	Format Format        // defaults to the format of each file's extension
+	Schema *arrow.Schema // columns of CSV and JSON lines; if nil, taken from Like or inferred
+	Like   any           // a struct or struct pointer whose fields define the columns
 	CSV    CSVOptions
-	// Partitions are columns whose values are in the names of folders: dt in
-	// in/dt=2026-01-01/a.parquet. Every file must lie in a folder for each of them.
+	// Partitions declares Hive-style partition columns, such as dt in in/dt=2026-01-01/a.parquet.
+	// Every path must have a value for each column.
 	Partitions *arrow.Schema
-	// Watch is how often to look for new files. The source then never
-	// ends. 0: read the files that exist at each start.
+	// Watch is the interval between polls for new and changed files. A watched source never ends.
+	// If Watch is 0, the source reads the files that exist at each start.
 	Watch time.Duration
-	Order Order // in which new files are read; empty: ByTime
-	// Settle is how long a watched local text must be unchanged before a last line without a line end
-	// counts as complete. Set it above the longest pause of the writer. 0: 20 seconds.
+	Order Order // reading order of new files; defaults to ByTime
+	// Settle is how long a watched local text file must be unchanged before an unterminated last
+	// line is read. It must exceed the writer's longest pause, and defaults to 20 seconds.
 	Settle time.Duration
 
 	known []string // all columns of the run if they were inferred; set by Open
@@ -41,9 +42,9 @@ type Source struct {
 
 // CSVOptions describe the format of CSV files.
 type CSVOptions struct {
-	Comma    rune     // separates fields; 0: ','
-	NoHeader bool     // the first line is a row; columns are named by the schema, or column_1 and so on
-	Null     []string // fields that stand for null, in addition to the empty one
+	Comma    rune     // field separator; defaults to ','
+	NoHeader bool     // the first line is data; names come from the schema, or are column_1, ...
+	Null     []string // values read as null, in addition to the empty field
 }
 
 // defaultRows is the maximum number of rows in a chunk if the engine does not set one.
@@ -65,15 +66,14 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	return s.describeUnwatched(ctx, env)
 }
 
-// columnsOf returns the columns that all of the given files have.
+// columnsOf returns the merged schema of the files, including partition columns.
 func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []connectors.Split) (*arrow.Schema, error) {
 	if err := s.checkPartitions(files); err != nil {
 		return nil, err
 	}
-	// Read the columns of all files first: inference needs all text files at once, so that one schema
-	// fits them all.
+	// Collect the text files first, because one schema is inferred for all of them.
 	schemas := make([]*arrow.Schema, len(files)) // nil: to be inferred
-	var texts []*textFile
+	var textFiles []*textFile
 	for i, split := range files {
 		p := withQuery(string(split.ID), s.URL)
 		f, err := formatOf(p, s.Format)
@@ -84,20 +84,20 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 			return nil, err
 		}
 		if schemas[i] == nil {
-			texts = append(texts, &textFile{path: p, format: f, size: split.Bytes})
+			textFiles = append(textFiles, &textFile{path: p, format: f, size: split.Bytes})
 		}
 	}
-	var inferred *arrow.Schema // one schema for all files, wide enough for each
+	var inferred *arrow.Schema
 	if _, ok := env.Known.Version(files[0].ID); ok {
-		inferred = s.withoutPartitions(env.Known.Schema) // a run keeps its columns
+		inferred = s.withoutPartitions(env.Known.Schema) // inference happens once per run
 	}
-	if inferred == nil && len(texts) > 0 {
+	if inferred == nil && len(textFiles) > 0 {
 		var err error
-		if inferred, err = s.infer(ctx, texts); err != nil {
+		if inferred, err = s.infer(ctx, textFiles); err != nil {
 			return nil, err
 		}
 		if env.Notice != nil {
-			env.Notice(fmt.Sprintf("Types inferred from %s, and kept for this run: %s.", sampled(texts),
+			env.Notice(fmt.Sprintf("Types inferred from %s, and kept for this run: %s.", describeSample(textFiles),
 				columns(inferred)))
 		}
 	}
@@ -106,17 +106,17 @@ func (s Source) columnsOf(ctx context.Context, env connectors.Env, files []conne
 			schemas[i] = inferred
 		}
 		if name := duplicate(schemas[i]); name != "" {
-			return nil, twoColumns(string(split.ID), name)
+			return nil, duplicateColumnError(string(split.ID), name)
 		}
 	}
-	schema, err := united(files, schemas)
+	schema, err := mergeSchemas(files, schemas)
 	if err != nil {
 		return nil, err
 	}
 	return s.withPartitions(string(files[0].ID), schema)
 }
 
-func twoColumns(path, name string) error {
+func duplicateColumnError(path, name string) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s has two columns %q; give each column its own name", path, name))
 }
 
@@ -124,8 +124,8 @@ func lacksColumn(first, name, other string) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf("%s has a column %q, but %s does not", first, name, other))
 }
 
-// declared returns the columns of the files that the user has set, or nil. Like may also have those
-// of the folders.
+// declared returns the file schema set by Schema or Like, or nil. Partition fields of Like are
+// omitted.
 func (s Source) declared() (*arrow.Schema, error) {
 	if s.Schema != nil {
 		for _, f := range s.Schema.Fields() {
@@ -149,13 +149,27 @@ func (s Source) declared() (*arrow.Schema, error) {
 
 // schemaOf returns the columns of a file, or nil if they must be inferred.
 func (s Source) schemaOf(ctx context.Context, path string, f Format) (*arrow.Schema, error) {
-	switch f {
-	case Parquet:
-		return parquetSchema(ctx, path)
-	case Arrow:
-		return arrowSchema(ctx, path)
+	if f == CSV || f == JSONL {
+		return s.declared()
 	}
-	return s.declared()
+	in, err := openInput(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	if f == Parquet {
+		p, err := parquet.Open(path, in)
+		if err != nil {
+			return nil, err
+		}
+		return normalizeFileSchema(p.Schema()), nil
+	}
+	a, err := newArrowFile(path, borrowed{in})
+	if err != nil {
+		return nil, err
+	}
+	defer a.close()
+	return normalizeFileSchema(a.schema()), nil
 }
 
 func columns(s *arrow.Schema) string {
@@ -166,7 +180,7 @@ func columns(s *arrow.Schema) string {
 	return strings.Join(parts, ", ")
 }
 
-// duplicate returns a name that two columns share, or "".
+// duplicate returns a duplicate column name, or "".
 func duplicate(s *arrow.Schema) string {
 	for _, f := range s.Fields() {
 		if len(s.FieldIndices(f.Name)) > 1 {
@@ -183,42 +197,25 @@ func (s Source) Open(
 	if env.MaxRows <= 0 {
 		env.MaxRows = defaultRows
 	}
-	if s.Schema == nil && s.Like == nil { // a user who declares columns leaves out other fields on purpose
+	if s.Schema == nil && s.Like == nil { // with a declared schema, extra fields are not reported
 		s.known = env.Columns
 	}
 	if strings.HasPrefix(split.Version, streamVersion) {
 		return s.openStream(schema, env.MaxRows, split, at)
 	}
-	var r connectors.Reader
-	var err error
-	if s.Partitions != nil {
-		r, err = s.openPartitioned(ctx, env, schema, split, at)
-	} else {
-		r, err = s.openWhole(ctx, env, schema, split, at)
-	}
+	r, err := s.openSplit(ctx, env, schema, split, at)
 	switch {
 	case err != nil && s.Watch > 0:
 		return nil, setAside(err)
 	case err != nil:
 		return nil, err
 	case s.Watch > 0:
-		return watchedReader{readAheadOf(ctx, r)}, nil
+		return watchedReader{newPrefetcher(ctx, r)}, nil
 	}
-	return readAheadOf(ctx, r), nil
+	return newPrefetcher(ctx, r), nil
 }
 
-// openWhole opens a file whose folders have no columns.
-func (s Source) openWhole(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
-	at connectors.Position) (connectors.Reader, error) {
-	r, absent, err := s.openSplit(ctx, env, schema, split, at)
-	if err != nil || absent == nil {
-		return r, err
-	}
-	more := func(n int) (map[string]arrow.Array, error) { return nullColumns(absent, n), nil }
-	return &partitioned{guardedReader: r, schema: schema, columns: nullColumns(absent, 1), rows: 1, more: more}, nil
-}
-
-// openColumns opens a file for columns that it has.
+// openColumns opens a file that must have all columns of schema.
 func (s Source) openColumns(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (r *guardedReader, err error) {
 	path := withQuery(string(split.ID), s.URL)
@@ -255,11 +252,11 @@ func (s Source) openFile(
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	if at == "" && errors.Is(changed, errTouched) {
-		changed = nil // the job has used none of its rows
+		changed = nil // no row has been consumed yet
 	}
 	text := f == CSV || f == JSONL
-	// Each position in a text has a checksum of the part before it, so a text reader can decide whether a touched file
-	// still has the content that the job has read.
+	// A text position has a checksum of the consumed prefix, so the text reader can verify a
+	// touched file.
 	if changed != nil && !(text && errors.Is(changed, errTouched)) {
 		return nil, changedError(path, was, changed)
 	}
@@ -286,10 +283,9 @@ func (s Source) openTextFile(ctx context.Context, env connectors.Env, path strin
 	if err != nil {
 		return nil, err
 	}
-	// Without random access, the reader has to read the part before its position, and compares its
-	// checksum.
+	// Disable seeking, which forces the reader to verify the consumed prefix.
 	if touched {
-		t = touchedText{t}
+		t = unseekableText{t}
 		if env.Log != nil {
 			env.Log.Warn("an input file was modified after the job's first start: "+
 				"the part that the job has read must be unchanged, "+
@@ -301,7 +297,7 @@ func (s Source) openTextFile(ctx context.Context, env connectors.Env, path strin
 		r.in.growing = was.role == roleGrowing && s.Watch > 0
 		err = r.begin(ctx)
 	}
-	if other := (*otherTextError)(nil); errors.As(err, &other) {
+	if other := (*prefixMismatchError)(nil); errors.As(err, &other) {
 		err = changedError(path, was, other)
 	}
 	if err != nil {

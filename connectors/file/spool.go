@@ -6,24 +6,23 @@ import (
 	"os"
 )
 
-// spoolPiece is the size at which a spool starts a new file. Releasing a file frees its disk space.
-const spoolPiece = 32 << 20
+// spoolFileBytes is the size of a spool file, and so the granularity at which disk space is freed.
+const spoolFileBytes = 32 << 20
 
-// spool holds a part of a stream in temporary files. The files are unlinked at once, so they vanish
-// with the process.
+// spool buffers part of a stream in temporary files. They are unlinked immediately, so a crash
+// leaves nothing behind.
 type spool struct {
-	pieces []piece
-	end    int64 // offset of the end of the last byte
+	files []spoolFile
+	end   int64 // stream offset after the last byte
 }
 
-type piece struct {
+type spoolFile struct {
 	file *os.File
 	from int64 // offset of its first byte in the stream
 }
 
-// append adds bytes at the end.
 func (s *spool) append(b []byte) error {
-	if n := len(s.pieces); n == 0 || s.end-s.pieces[n-1].from >= spoolPiece {
+	if n := len(s.files); n == 0 || s.end-s.files[n-1].from >= spoolFileBytes {
 		f, err := os.CreateTemp("", "sabot-input-*")
 		if err != nil {
 			return spoolError(err)
@@ -32,9 +31,9 @@ func (s *spool) append(b []byte) error {
 			f.Close()
 			return spoolError(err)
 		}
-		s.pieces = append(s.pieces, piece{f, s.end})
+		s.files = append(s.files, spoolFile{f, s.end})
 	}
-	last := s.pieces[len(s.pieces)-1]
+	last := s.files[len(s.files)-1]
 	if _, err := last.file.WriteAt(b, s.end-last.from); err != nil {
 		return spoolError(err)
 	}
@@ -48,10 +47,10 @@ func spoolError(err error) error {
 
 // read reads at an offset, which must not have been released. At the end it returns io.EOF.
 func (s *spool) read(b []byte, at int64) (int, error) {
-	for i, p := range s.pieces {
+	for i, p := range s.files {
 		to := s.end
-		if i+1 < len(s.pieces) {
-			to = s.pieces[i+1].from
+		if i+1 < len(s.files) {
+			to = s.files[i+1].from
 		}
 		if at >= p.from && at < to {
 			return p.file.ReadAt(b[:min(int64(len(b)), to-at)], at-p.from)
@@ -62,8 +61,8 @@ func (s *spool) read(b []byte, at int64) (int, error) {
 
 // release deletes the files that lie entirely before an offset.
 func (s *spool) release(before int64) {
-	for len(s.pieces) > 1 && s.pieces[1].from <= before {
-		s.pieces[0].file.Close() // the data is no longer needed
-		s.pieces = s.pieces[1:]
+	for len(s.files) > 1 && s.files[1].from <= before {
+		s.files[0].file.Close()
+		s.files = s.files[1:]
 	}
 }

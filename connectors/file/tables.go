@@ -15,13 +15,13 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// A table format keeps deleted and uncommitted data files next to the current ones, and only its log
-// tells them apart. Reading such a folder as plain files would return wrong rows, so it is refused.
+// Table formats keep deleted and uncommitted data files next to live files, and only their logs
+// distinguish them. Reading such a folder as plain files would return wrong rows, so it is refused.
 
 // tableLog is the folder that marks the root of a table.
 type tableLog struct {
 	folder string
-	suffix string // of a file that the folder must contain
+	suffix string // the folder must contain a file with this suffix
 	kind   string
 }
 
@@ -38,7 +38,7 @@ func (l tableLog) refuse(root string) error {
 			"Export the current rows to a plain folder", root, l.kind, l.folder)})
 }
 
-// insideTable reports whether the parent of a folder with data files may be the root of their table.
+// insideTable reports whether a folder may be a data or partition folder of a table.
 func insideTable(folder string) bool {
 	name := path.Base(folder)
 	return name == "data" || strings.Contains(name, "=")
@@ -56,19 +56,19 @@ func checkLocalTable(folder string, checked map[string]bool) error {
 			return l.refuse(folder)
 		}
 	}
-	// Delta Lake can also spread its files over folders with random names of two characters.
+	// Delta Lake can also use random two-character prefixes as folders.
 	if insideTable(folder) || len(filepath.Base(folder)) == 2 {
 		return checkLocalTable(filepath.Dir(folder), checked)
 	}
 	return nil
 }
 
-// bucketTables looks for tables during one listing of a bucket.
+// bucketTables detects table formats during one bucket listing.
 type bucketTables struct {
 	bucket  objstore.Bucket
 	base    string // URL of the bucket
 	prefix  string // of the listing
-	literal bool   // the URL names one object, which may well be part of a table
+	literal bool   // the URL names a single object, which may belong to a table
 	probed  bool
 	found   map[string]tableLog // by the root of the table, which is empty or ends in a slash
 	matched string              // the last key that the source reads
@@ -110,7 +110,7 @@ func (t *bucketTables) check(ctx context.Context, key string) error {
 	return t.probe(ctx)
 }
 
-// probe looks for a log that lies outside of the listing, as for the pattern table/dt=1/part-*.
+// probe looks for a log outside the listed prefix, as for the pattern table/dt=1/part-*.
 func (t *bucketTables) probe(ctx context.Context) error {
 	for folder := path.Dir(t.prefix + "x"); ; folder = path.Dir(folder) {
 		for _, l := range tableLogs {
@@ -119,7 +119,7 @@ func (t *bucketTables) probe(ctx context.Context) error {
 				continue
 			}
 			for o, err := range t.bucket.List(ctx, prefix) {
-				if err == nil && strings.HasSuffix(o.Key, l.suffix) { // permissions may cover only the files
+				if err == nil && strings.HasSuffix(o.Key, l.suffix) { // access may be limited to the data
 					return l.refuse(t.base + "/" + folder)
 				}
 				break

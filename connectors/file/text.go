@@ -19,31 +19,31 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// textReader reads CSV or JSON lines. A position is a mark.
+// textReader reads CSV or JSON lines. Its position is a cursor.
 type textReader struct {
-	source  Source
-	in      *records
-	schema  *arrow.Schema
-	build   *vector.Builder
-	maxRows int
-	columns *header         // CSV only; read once
-	from    *mark           // mark to start at; nil once reading has begun, or for the first row
-	blank   bool            // an empty line is a null of the only column
-	decode  formats.Decoder // nil until reading has begun
-	strays  []string        // columns of the CSV file that the source lacks; every record has them
+	source       Source
+	in           *recordScanner
+	schema       *arrow.Schema
+	build        *vector.Builder
+	maxRows      int
+	columns      *header         // CSV only; read once
+	from         *cursor         // resume position; nil at the first row or once reading has begun
+	blank        bool            // single-column CSV: an empty line is a null
+	decode       formats.Decoder // nil until reading has begun
+	extraColumns []string        // CSV columns that are not in the source's schema
 }
 
-// header is the beginning of a CSV file.
+// header is the parsed first line of a CSV file.
 type header struct {
 	names []string // nil: not read yet
-	rows  mark     // start of the first row
+	rows  cursor   // start of the first row
 }
 
 func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, rows int, at connectors.Position,
 	columns *header) (*textReader, error) {
 	r := &textReader{
 		source:  s,
-		in:      &records{path: path, text: t, mark: startOfText},
+		in:      &recordScanner{path: path, text: t, cursor: startOfText},
 		schema:  schema,
 		build:   vector.NewBuilder(schema),
 		maxRows: rows,
@@ -55,12 +55,12 @@ func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow
 	if at == "" {
 		return r, nil
 	}
-	from, err := parseMark(path, at)
+	from, err := parseCursor(path, at)
 	r.from = &from
 	return r, err
 }
 
-// begin reads the header and moves to the start mark. After errNotYet it must be called again.
+// begin reads the header, seeks and creates the decoder. After errNotYet it must be called again.
 func (r *textReader) begin(ctx context.Context) error {
 	switch {
 	case r.in.comma == 0:
@@ -72,7 +72,7 @@ func (r *textReader) begin(ctx context.Context) error {
 		r.from = &r.columns.rows
 	}
 	if r.from != nil {
-		if err := r.in.goTo(ctx, *r.from); err != nil {
+		if err := r.in.seek(ctx, *r.from); err != nil {
 			return err
 		}
 		r.from = nil
@@ -84,14 +84,15 @@ func (r *textReader) begin(ctx context.Context) error {
 		r.decode, err = formats.JSON{}.NewDecoder(ctx, topic, all)
 		return err
 	}
+	// CSV fields are matched by header name, because the column order may differ between files.
 	names := r.columns.names
 	if err := r.source.checkHeader(r.in.path, r.schema, names); err != nil {
 		return err
 	}
 	if known := r.source.known; known != nil {
-		r.strays = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(known, n) })
+		r.extraColumns = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(known, n) })
 	}
-	if len(r.strays) == len(names) && len(r.source.known) > 0 { // every row would consist of nulls
+	if len(r.extraColumns) == len(names) && len(r.source.known) > 0 { // every row would consist of nulls
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("read %s: its header has none of the source's columns", r.in.path))
 	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
@@ -115,8 +116,8 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			return c, ignoreNotYet(err)
 		}
 	}
-	// Read records until the chunk is full. Bad records count as well, since they take memory too.
-	read, raw := 0, 0 // records; bytes of bad ones
+	// Bad records count toward the chunk size, because they use memory too.
+	read, raw := 0, 0 // number of records; bytes of bad records
 	for ; read < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
 		rec, line, err := r.in.next()
 		if errors.Is(err, io.EOF) || errors.Is(err, errNotYet) || errors.Is(err, errUnfinished) {
@@ -129,7 +130,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			return c, err
 		}
 		if err == nil && len(rec) == 0 && !r.blank {
-			continue // skip empty lines
+			continue
 		}
 		n := r.build.Len()
 		if err == nil {
@@ -143,7 +144,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 	}
 	c.After = connectors.Position(r.in.here().String())
-	c.Done = r.in.done()
+	c.Done = r.in.progress()
 	c.Unknown = r.unknown(int64(read))
 	if n := r.build.Len(); n > 0 {
 		cols := r.build.Build()
@@ -155,23 +156,22 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	return c, nil
 }
 
-// unknown returns the fields that the source lacks, with the number of records since the last call.
+// unknown counts, per field outside the schema, the records that had it since the last call.
 func (r *textReader) unknown(records int64) map[string]int64 {
 	if d, ok := r.decode.(formats.UnknownFields); ok {
 		return d.UnknownFields()
 	}
-	if len(r.strays) == 0 || records == 0 {
+	if len(r.extraColumns) == 0 || records == 0 {
 		return nil
 	}
 	found := map[string]int64{}
-	for _, name := range r.strays {
+	for _, name := range r.extraColumns {
 		found[name] = records
 	}
 	return found
 }
 
-// ignoreNotYet returns nil for errNotYet, which a Reader reports as an empty chunk, and any other
-// error as it is.
+// ignoreNotYet drops errNotYet, which a Reader must report as an empty chunk.
 func ignoreNotYet(err error) error {
 	if errors.Is(err, errNotYet) {
 		return nil
@@ -181,12 +181,12 @@ func ignoreNotYet(err error) error {
 
 // Close implements connectors.Reader.
 func (r *textReader) Close() error {
-	r.build, r.decode = nil, nil // the engine may keep the reader
+	r.build, r.decode = nil, nil // the engine may retain a closed reader
 	return r.in.close()
 }
 
 // readHeader reads the column names of a CSV file. Afterwards, in is at the first row.
-func (s Source) readHeader(in *records, h *header) error {
+func (s Source) readHeader(in *recordScanner, h *header) error {
 	if err := s.csvFormat().Validate(); err != nil {
 		return fmt.Errorf("read %s: %w", in.path, err)
 	}
@@ -194,21 +194,21 @@ func (s Source) readHeader(in *records, h *header) error {
 	if err != nil {
 		return err
 	}
-	// Read the first record. The buffer must keep it: without a header it is a row, and a stream
-	// may have sent only a part of it.
+	// The first record may have to be reread: with NoHeader it is data, and a pipe may have
+	// delivered only part of it.
 	begin := in.here()
-	in.keep = true // so that back can return to it
+	in.keep = true
 	var rec []byte
 	for len(rec) == 0 && err == nil { // skip empty lines
 		rec, _, err = in.next()
 	}
 	in.keep = false
 	if errors.Is(err, errNotYet) {
-		in.back(begin)
+		in.rewind(begin)
 	}
 	if errors.Is(err, io.EOF) && s.CSV.NoHeader && declared != nil {
 		h.names, h.rows = columnNames(declared), begin
-		in.back(begin)
+		in.rewind(begin)
 		return nil
 	}
 	if errors.Is(err, io.EOF) {
@@ -237,7 +237,7 @@ func (s Source) readHeader(in *records, h *header) error {
 		}
 	}
 	if s.CSV.NoHeader {
-		in.back(begin)
+		in.rewind(begin)
 	}
 	h.names, h.rows = names, in.here()
 	return nil
@@ -255,8 +255,8 @@ func (s Source) csvFormat() formats.CSV { return formats.CSV{Comma: s.CSV.Comma,
 
 func (s Source) comma() byte { return s.csvFormat().Separator() }
 
-// checkHeader checks that a CSV file has the columns of the schema. Inferred columns come from all
-// files, some of which may lack one.
+// checkHeader checks that a CSV file has all declared columns. An inferred schema is the union of
+// all files, so a file may lack some of its columns.
 func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) error {
 	if s.Schema == nil && s.Like == nil {
 		return nil
@@ -268,4 +268,18 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 		}
 	}
 	return nil
+}
+
+// badRecord describes an undecodable record and suggests the source option that may fix it.
+func badRecord(rec []byte, line int64, err error) connectors.BadRecord {
+	bad := connectors.BadRecord{
+		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
+		Position: fmt.Sprintf("line %d", line),
+		Reason:   err.Error(),
+		Remedy:   "describe the format of the files (format and csv in a job file, Format and CSV in Go)",
+	}
+	if b := formats.AsBad(err); b != nil && b.Column != "" {
+		bad.Column, bad.Remedy = b.Column, b.Remedy
+	}
+	return bad
 }

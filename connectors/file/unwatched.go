@@ -15,16 +15,17 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// describeUnwatched is Describe for a source that does not watch. Each start polls once.
+// describeUnwatched is Describe without Watch: it polls once per start.
 func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if pipe, err := s.checkLocal(); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	} else if pipe != "" {
 		return s.describeStream(ctx, env, pipe)
 	}
-	splits, err := s.unwatchedSplits(context.WithoutCancel(ctx), env) // asked only once; the store's own timeouts apply
+	splits, err := s.unwatchedSplits(context.WithoutCancel(ctx), env) // the store's timeouts apply
 	if err != nil {
 		return nil, nil, err
 	}
@@ -40,21 +41,21 @@ func (s Source) describeUnwatched(ctx context.Context, env connectors.Env) (*arr
 		}
 		return schema, splits, err
 	case env.Known != nil && env.Known.Schema != nil:
-		return env.Known.Schema, splits, nil // a run may have read all of its files, and new ones may follow
+		return env.Known.Schema, splits, nil // all files were read and deleted; more may arrive
 	case remote(s.URL):
 		err = fmt.Errorf("no object matches %s", s.URL)
 	default:
-		pattern := s.watched().pattern
+		pattern := s.pattern().pattern
 		base, _ := doublestar.SplitPattern(filepath.ToSlash(pattern))
 		err = fmt.Errorf("no file matches %s in the folder %s", pattern, base)
 	}
 	return nil, nil, sabot.WithKind(sabot.Invalid, &noMatchError{err})
 }
 
-// unwatchedSplits returns the splits in the order of their names.
+// unwatchedSplits returns the splits sorted by name.
 func (s Source) unwatchedSplits(ctx context.Context, env connectors.Env) (splits []connectors.Split, err error) {
-	if env.Lookup { // a table is always read whole, so it needs no fingerprints
-		for f, err := range s.watched().from(ctx, "") {
+	if env.Lookup { // a lookup table is never resumed, so it needs no fingerprints
+		for f, err := range s.pattern().list(ctx, "") {
 			if err != nil {
 				return nil, err
 			}
@@ -75,7 +76,7 @@ func (s Source) unwatchedSplits(ctx context.Context, env connectors.Env) (splits
 	return found.Splits, err
 }
 
-// checkLocal checks that a local URL leads somewhere. If it leads to a pipe, it returns its path.
+// checkLocal validates a local URL. If the URL refers to a pipe, it returns the pipe's path.
 func (s Source) checkLocal() (pipe string, err error) {
 	path := strings.TrimPrefix(s.URL, "file://")
 	switch {
@@ -95,6 +96,7 @@ func (s Source) checkLocal() (pipe string, err error) {
 	default:
 		return "", fmt.Errorf("open input: %w", err)
 	}
+	// Listings skip pipes, so expand the glob here to find them.
 	paths, err := doublestar.FilepathGlob(path, doublestar.WithFilesOnly())
 	if err != nil {
 		return "", fmt.Errorf("invalid pattern %s: %w", path, err)
@@ -103,7 +105,7 @@ func (s Source) checkLocal() (pipe string, err error) {
 	if _, err := os.Stat(base); err != nil {
 		return "", fmt.Errorf("no file matches %s: there is no folder %s", path, base)
 	}
-	paths = slices.DeleteFunc(paths, s.watched().skips)
+	paths = slices.DeleteFunc(paths, s.pattern().skips)
 	if i := slices.IndexFunc(paths, isStream); i >= 0 && len(paths) > 1 {
 		return "", fmt.Errorf("%s is a pipe, but %s also matches other files; a source reads either files or one pipe",
 			paths[i], s.URL)
@@ -111,4 +113,19 @@ func (s Source) checkLocal() (pipe string, err error) {
 		return paths[0], nil
 	}
 	return "", nil
+}
+
+// Fixed implements connectors.Fixed. It reports whether the URL names a single, unwatched file.
+func (s Source) Fixed() bool {
+	if s.Watch > 0 {
+		return false
+	}
+	if remote(s.URL) {
+		// A key without a known extension may be a folder prefix.
+		_, key := bucketurl.Split(s.URL)
+		_, err := formatOf(key, "")
+		return err == nil && !strings.ContainsAny(key, globs) && !strings.HasSuffix(key, "/")
+	}
+	info, err := os.Stat(strings.TrimPrefix(s.URL, "file://"))
+	return err == nil && info.Mode().IsRegular()
 }

@@ -14,15 +14,14 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// endBytes is the length of the beginning and of the end of a file that the checksum in its version covers.
+// endBytes is the number of bytes at each end of a file that version.ends covers.
 const endBytes = 64 << 10
 
-// version identifies the content of a file. Its text form is a split's Version: the size, followed
-// by names and values.
+// version identifies the content of a file. Its string form, the size followed by name-value pairs,
+// is stored as the split's Version.
 //
-// Size, modification time and inode are compared first, because that is cheap. If only the last two
-// differ, the file was touched, copied or edited, and a checksum decides: that of the content if a position
-// has it (see lateSum), and otherwise that of the ends.
+// Size, mtime, inode and ctime are compared first, because that is cheap. If only the size matches,
+// the file was touched, copied or edited, and checksums decide.
 type version struct {
 	size     int64
 	tag      string // version of an object in a bucket
@@ -31,16 +30,16 @@ type version struct {
 	content  string // checksum of the whole content; from a position, or recorded by an earlier release
 	ends     string // checksum of both ends
 
-	// These fields recognize a file after it has moved or changed. See identify.
+	// Fingerprints that recognize a moved or changed file. See identify.
 	born   string // creation time of a local file, or unknownBirth
 	listed string // stamp of an object in the bucket's listing
 	head   string // checksum of a text file up to the end of its first row, or of a Parquet footer
 
-	// These fields carry the source's own notes from one poll to the next.
+	// State carried from one poll to the next.
 	role     string // roleGrowing, roleLink, roleAdopted, or empty
 	rest     string // restNone, restAbandoned, or empty
 	missing  string // when a poll first missed the file, in Unix seconds
-	misses   string // how many readers in a row have not found a file that polls do find
+	misses   string // consecutive times that workers did not find the file; see maxMisses
 	verifyAt string // deadline of a postponed verification of the consumed prefix, in Unix seconds
 }
 
@@ -48,7 +47,7 @@ const (
 	unknownBirth = "unknown"
 
 	roleGrowing = "growing" // the file may still be written, so an unterminated last line is not read
-	roleLink    = "link"    // another name of a file that is read under its first name
+	roleLink    = "link"    // a link to a file that is read under another name
 	roleAdopted = "adopted" // read by an early release, which kept no position
 
 	restNone      = "none"      // all rows have been read; the split's problem concerns newer content
@@ -88,7 +87,6 @@ func (v *version) fields() []versionField {
 	}
 }
 
-// parseVersion parses a version.
 func parseVersion(s string) (version, error) {
 	size, rest, _ := strings.Cut(s, " bytes")
 	n, err := strconv.ParseInt(size, 10, 64)
@@ -107,7 +105,7 @@ func parseVersion(s string) (version, error) {
 	return v, nil
 }
 
-// versionOf returns the version of a file.
+// versionOf returns a file's version without fingerprints.
 func versionOf(ctx context.Context, path string) (v version, err error) {
 	in, err := openInput(ctx, path)
 	if err != nil {
@@ -150,11 +148,10 @@ func formatSum(h *xxh3.Hasher) string { return fmt.Sprintf("%0*x", sumDigits, h.
 // errTouched reports that a file was modified and that no checksum of all its content is known.
 var errTouched = errors.New("it was modified before the job had recorded a checksum of all its content")
 
-// errReplaced reports that a file has different content.
 var errReplaced = errors.New("its content differs")
 
-// changes returns how the input differs from the recorded version. The result is nil if it does
-// not, and errTouched if this cannot be decided. Err is an error of reading the input.
+// changes describes how the input differs from the recorded version: nil if it is the same, and
+// errTouched if that is undecidable. err reports an I/O failure.
 func (was version) changes(in input) (how, err error) {
 	now := in.stamp()
 	switch {
@@ -180,7 +177,7 @@ func (was version) changes(in input) (how, err error) {
 	return nil, nil
 }
 
-// changedError returns the error for a file that has changed, with the ways to continue.
+// changedError reports a changed file and tells the user how to recover.
 func changedError(path string, was version, why error) error {
 	help := "put the old file back or leave the new one, and start the job again"
 	if errors.Is(why, errTouched) {
@@ -191,5 +188,4 @@ func changedError(path string, was version, why error) error {
 	return sabot.WithKind(sabot.Invalid, err)
 }
 
-// stampTime formats the modification time of a file.
 func stampTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }

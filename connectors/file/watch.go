@@ -16,35 +16,33 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Order is the order in which a source that watches reads new files.
+// Order is the order in which a watched source reads new files.
 type Order string
 
 const (
-	// ByTime is the default: new files are started in the order in which they were written. Each poll
-	// lists all files.
+	// ByTime, the default, starts new files in order of modification time. Each poll lists all
+	// files.
 	ByTime Order = "time"
-	// ByName is for files whose names rise, such as dated ones, and reads them in this order. In a
-	// bucket with many files, most polls list only the last ones. A file that sorts earlier, or a
-	// change to an old file, is then found at the next start or within five minutes.
+	// ByName reads files in lexical order, which suits names with a date or sequence number. In a
+	// large bucket, most polls list only the newest names. A file that sorts earlier, or a change
+	// to an old file, is found within five minutes or at the next start.
 	ByName Order = "name"
 )
 
 const (
-	// mostNew is the maximum number of new files that a look returns. The rest follows when half of them
-	// have been read, so that a checkpoint never lists more.
-	mostNew = 10_000
-	// mostChecked is the maximum number of files that determine the columns of a source that watches.
-	mostChecked = 100
-	// openAtOnce is the number of new files that are opened at the same time for their versions.
-	openAtOnce = 16
+	// maxNewFiles limits the unread files in a manifest. A larger backlog is added by later polls.
+	maxNewFiles = 10_000
+	// maxSchemaFiles limits the files from which a watched source derives its schema.
+	maxSchemaFiles = 100
+	// maxConcurrentOpens limits the files that are fingerprinted concurrently.
+	maxConcurrentOpens = 16
 	// auditEvery is the interval between polls that list all files and retry unreadable files.
 	auditEvery = 5 * time.Minute
 	// listingPage is the number of objects that one request lists.
 	listingPage = 1000
 )
 
-// Every implements connectors.Discoverer. A source that does not watch has the files of its first
-// start.
+// Every implements connectors.Discoverer. It is negative without Watch, which disables polling.
 func (s Source) Every() time.Duration {
 	if s.Watch <= 0 {
 		return -1
@@ -74,6 +72,8 @@ func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []con
 	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted {
 		p.from = history.last
 	}
+	// If an incremental listing found a possible rename of an older file, repeat with a full
+	// listing.
 	if found, err = p.run(ctx); err == nil && p.incomplete {
 		p = &poll{Source: s, env: env, ledger: p.ledger}
 		found, err = p.run(ctx)
@@ -90,7 +90,7 @@ func (s Source) DiscoverNew(ctx context.Context, env connectors.Env, known []con
 	return found, nil
 }
 
-// pollHistory is the state kept between polls. Losing it only makes the next one slower.
+// pollHistory is soft state between polls. Losing it only makes the next poll slower.
 type pollHistory struct {
 	audited time.Time // see auditEvery
 	last    string    // where the next listing by name may start
@@ -108,11 +108,11 @@ func historyOf(env connectors.Env, now time.Time) *pollHistory {
 	return h
 }
 
-// describeWatched is Describe for a source that watches. A run keeps its columns, and a user may
-// declare them, so there need not be a file.
+// describeWatched is Describe with Watch. No file has to exist if the schema is declared or
+// recorded.
 func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow.Schema, []connectors.Split, error) {
 	if env.Known != nil && env.Known.Schema != nil {
-		schema, err := s.declaredSince(env.Known)
+		schema, err := s.resumedSchema(env.Known)
 		return schema, nil, err
 	}
 	found, err := s.DiscoverNew(ctx, env, nil, nil)
@@ -127,6 +127,7 @@ func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow
 		}
 		return schema, found.Splits, err
 	}
+	// Without a readable file, only a declared schema lets the job start.
 	schema, err := s.declared()
 	if unreadable != nil && schema == nil && err == nil {
 		err = sabot.WithKind(sabot.KindOf(unreadable), &noMatchError{fmt.Errorf(
@@ -144,14 +145,14 @@ func (s Source) describeWatched(ctx context.Context, env connectors.Env) (*arrow
 	return schema, found.Splits, err
 }
 
-// readable returns the first files whose columns can be determined, and the error of one whose
-// columns cannot. Such a file is set aside when its turn comes.
+// readable returns the first files with a readable schema, and the first error of any other file.
+// Unreadable files are set aside later, when they are opened.
 func (s Source) readable(ctx context.Context, splits []connectors.Split) (files []connectors.Split, unreadable error) {
 	for _, split := range splits {
 		if split.Problem != "" && unreadable == nil { // the poll could not open it
 			unreadable = sabot.WithKind(sabot.Invalid, errors.New(split.Problem))
 		}
-		if split.Ended || len(files) == mostChecked {
+		if split.Ended || len(files) == maxSchemaFiles {
 			continue
 		}
 		path := withQuery(string(split.ID), s.URL)
@@ -163,8 +164,8 @@ func (s Source) readable(ctx context.Context, splits []connectors.Split) (files 
 		if err == nil && schema == nil {
 			v, _ := parseVersion(split.Version) // written by this poll
 			text := &textFile{path: path, format: f, growing: v.role == roleGrowing}
-			if err = s.open(ctx, text, text); err == nil {
-				_, err = s.look(ctx, stretch{text, text.rows.offset, text.rows.offset + 1})
+			if err = s.inspectHeader(ctx, text, text); err == nil {
+				_, err = s.inferRange(ctx, sampleRange{text, text.rows.offset, text.rows.offset + 1})
 			}
 		}
 		if unreadable = cmp.Or(unreadable, err); err == nil {
@@ -174,9 +175,9 @@ func (s Source) readable(ctx context.Context, splits []connectors.Split) (files 
 	return files, unreadable
 }
 
-// declaredSince returns the columns of a run that resumes: those of its first start, unless the user declares
-// columns of text files, who may have changed them since.
-func (s Source) declaredSince(known *connectors.Known) (*arrow.Schema, error) {
+// resumedSchema returns the schema recorded at the run's first start. For text files, a declared
+// schema takes precedence, because the user may have changed it.
+func (s Source) resumedSchema(known *connectors.Known) (*arrow.Schema, error) {
 	path := s.URL
 	if len(known.Splits) > 0 {
 		path = withQuery((&entry{Split: known.Splits[0]}).path(), s.URL)

@@ -1,15 +1,10 @@
-// Package columnreader decodes the columns of Parquet files into Arrow arrays, several times as fast as the
-// readers of arrow-go.
+// Package columnreader is a vectorized decoder from flat Parquet column chunks to Arrow arrays.
 //
-//	r := column.NewReader(pages, field.Type, optional, mem)
-//	rows, err := r.Next(8192) // the next rows, or fewer at the end
+// arrow-go reads and decompresses the pages. This package decodes the PLAIN and RLE_DICTIONARY
+// encodings (Encodings.md in apache/parquet-format) of fixed-width and byte array columns, and
+// copies each value only once. For other encodings it returns ErrUnsupported, and the caller falls
+// back to arrow-go.
 //
-// It takes decompressed pages from arrow-go, and decodes numbers, dates, timestamps, texts and binary
-// values that are plain or refer to a dictionary. Nearly all writers use only these encodings. For any
-// other page, Next returns ErrUnsupported, and the caller reads the column with arrow-go.
-//
-// A dictionary is decoded once for each row group. A value is then copied once, from the dictionary or
-// the page into the array.
-//
-// Malformed pages cause errors or panics, but never an access outside the page. The caller recovers.
+// A malformed page causes an error or a panic, but never an out-of-bounds access. The caller
+// recovers.
 package columnreader

@@ -7,22 +7,21 @@ import (
 
 var errTruncated = errors.New("a page ends within its values")
 
-// hybrid decodes integers in Parquet's hybrid encoding: runs of one repeated value, and groups of eight
-// packed values.
+// hybrid decodes Parquet's RLE/bit-packing hybrid encoding.
 type hybrid struct {
 	data  []byte
-	width int // bits of a value, at most 32
+	width int // bits per value, at most 32
 
-	repeated int // values left in the current run
+	repeated int // values left in the current RLE run
 	value    int32
-	packed   int // values left in the current groups
+	packed   int // values left in the current bit-packed run
 	groups   []byte
 	bit      int // position in groups
 }
 
 func newHybrid(data []byte, width int) hybrid { return hybrid{data: data, width: width} }
 
-// run begins the next run or series of groups.
+// run parses the next run header. Its low bit distinguishes bit-packed from RLE runs.
 func (h *hybrid) run() error {
 	header, n := binary.Uvarint(h.data)
 	if n <= 0 {
@@ -46,7 +45,7 @@ func (h *hybrid) run() error {
 		h.repeated, h.value = int(count), int32(v)
 		return nil
 	}
-	// The last groups may be cut off after the last value.
+	// Some writers omit the padding after the last value.
 	size := min(int(count)*h.width, len(h.data))
 	h.groups, h.data, h.bit = h.data[:size], h.data[size:], 0
 	h.packed = int(count) * 8
@@ -84,17 +83,17 @@ func (h *hybrid) read(dst []int32) error {
 	return nil
 }
 
-// unpack decodes packed values.
+// unpack decodes bit-packed values.
 func (h *hybrid) unpack(dst []int32) {
 	mask, bit, width, groups := uint64(1)<<h.width-1, h.bit, h.width, h.groups
 	i := 0
-	// A value has at most 32 bits and begins within a byte, so eight bytes always contain it.
+	// A value has at most 32 bits, so one unaligned 64-bit load always covers it.
 	for ; i < len(dst) && bit>>3+8 <= len(groups); i++ {
 		dst[i] = int32(binary.LittleEndian.Uint64(groups[bit>>3:]) >> (bit & 7) & mask)
 		bit += width
 	}
 	if i < len(dst) {
-		var end [16]byte // the last bytes, with room behind them
+		var end [16]byte // zero-padded copy of the tail
 		from := min(bit>>3, len(groups))
 		copy(end[:], groups[from:])
 		for ; i < len(dst); i++ {
@@ -106,9 +105,8 @@ func (h *hybrid) unpack(dst []int32) {
 	h.bit = bit
 }
 
-// same returns how many of the next n values are known to equal v without looking at each of them, and
-// passes over them.
-func (h *hybrid) same(v int32, n int) (int, error) {
+// skipRun skips up to n values if they are in an RLE run of v, and returns their number.
+func (h *hybrid) skipRun(v int32, n int) (int, error) {
 	if h.repeated == 0 && h.packed == 0 && n > 0 {
 		if err := h.run(); err != nil {
 			return 0, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet"
 	"github.com/apache/arrow-go/v18/parquet/file"
@@ -15,8 +16,7 @@ import (
 // ErrUnsupported is returned for pages with an encoding that this package does not decode.
 var ErrUnsupported = errors.New("the encoding of a page is not supported")
 
-// TypeOf returns the type of the arrays that a Reader returns for a column of some type. It returns nil
-// for columns that this package does not decode.
+// TypeOf returns the array type that a Reader produces for a column, or nil if it is unsupported.
 func TypeOf(physical parquet.Type, t arrow.DataType) arrow.DataType {
 	switch t.ID() {
 	case arrow.INT64, arrow.UINT64, arrow.TIMESTAMP:
@@ -47,58 +47,57 @@ func TypeOf(physical parquet.Type, t arrow.DataType) arrow.DataType {
 	return nil
 }
 
-// Reader reads one column of a row group. Only one goroutine may use it.
+// Reader reads one column chunk. It is not safe for concurrent use.
 type Reader struct {
 	pages    file.PageReader
 	typ      arrow.DataType
 	optional bool
 	mem      memory.Allocator
-	values   values
+	values   decoder
 
-	left    int    // rows of the current page that have not been read
-	levels  hybrid // of these rows: 1 for a value and 0 for a null
-	indexes hybrid // of their values in the dictionary
-	plain   bool   // the values are in the page itself
-	scratch []int32
-	valid   []int32
-	some    []int32 // the rows that Next has to decode; nil: all
-	part    []int32
+	left      int    // unread rows in the current page
+	levels    hybrid // definition levels: 1 for a value, 0 for null
+	indices   hybrid // dictionary indices
+	plain     bool   // the current page is PLAIN-encoded
+	scratch   []int32
+	valid     []int32
+	selection []int32 // rows to materialize; nil means all
+	part      []int32
 }
 
-// values decodes values of one type and appends them to an array.
-type values interface {
-	// dictionary sets the dictionary, which has n plain values.
+// decoder decodes the values of one physical type into an array.
+type decoder interface {
+	// dictionary loads a dictionary page of n values.
 	dictionary(data []byte, n int) error
-	// page sets the plain values of a page.
+	// page loads a PLAIN data page.
 	page(data []byte)
 	// begin starts an array of at most n rows.
 	begin(mem memory.Allocator, n int)
-	// look adds rows with the values that have the given indexes in the dictionary.
-	look(indexes []int32) error
-	// copy adds rows with the next n plain values.
+	// gather appends the dictionary values at the given indices.
+	gather(indices []int32) error
+	// copy appends the next n PLAIN values.
 	copy(n int) error
-	// lookSome and copySome are look and copy, but only the given rows need their values.
-	lookSome(indexes, rows []int32) error
-	copySome(n int, rows []int32) error
-	// spread moves the last values apart, to make room for nulls. There are len(valid) rows.
+	// gatherSelected and copySelected may leave rows outside the selection empty.
+	gatherSelected(indices, rows []int32) error
+	copySelected(n int, rows []int32) error
+	// spread expands the last appended values in place to len(valid) rows, leaving gaps for nulls.
 	spread(valid []int32, values int)
-	// skip passes over plain values.
+	// skip skips n PLAIN values.
 	skip(n int) error
-	// end returns the buffers of the array behind that of the valid rows.
+	// end returns the array's buffers, excluding the validity bitmap.
 	end() []*memory.Buffer
 }
 
-// NewReader returns a reader of the column with these pages. Its type is one that TypeOf has returned.
-// Mem provides the memory of the arrays, which need not be clear, and may panic to refuse it. Such a Reader cannot be used
-// again.
+// NewReader returns a reader for a column chunk. The type must come from TypeOf. mem may return
+// uninitialized memory. It may also panic to enforce a limit, which leaves the Reader unusable.
 func NewReader(pages file.PageReader, t arrow.DataType, optional bool, mem memory.Allocator) *Reader {
 	r := &Reader{pages: pages, typ: t, optional: optional, mem: mem}
 	if fixed, ok := t.(arrow.FixedWidthDataType); !ok {
-		r.values = &texts{}
+		r.values = &stringDecoder{}
 	} else if fixed.Bytes() == 4 {
-		r.values = &numbers[uint32]{}
+		r.values = &fixedDecoder[uint32]{}
 	} else {
-		r.values = &numbers[uint64]{}
+		r.values = &fixedDecoder[uint64]{}
 	}
 	return r
 }
@@ -109,8 +108,9 @@ func (r *Reader) Close() error { return r.pages.Close() }
 // Next returns the next n rows, or fewer at the end of the column. The caller releases them.
 func (r *Reader) Next(n int) (arrow.Array, error) {
 	r.values.begin(r.mem, n)
-	var valid []byte // nil: no row is null so far
+	var valid []byte // allocated at the first null
 	rows, nulls := 0, 0
+	// An array may span pages, and each page has its own encoding.
 	for rows < n {
 		if r.left == 0 {
 			if more, err := r.next(); err != nil {
@@ -128,12 +128,12 @@ func (r *Reader) Next(n int) (arrow.Array, error) {
 		if missing > 0 && valid == nil {
 			valid = r.mem.Allocate((n + 7) / 8)
 			clear(valid)
-			setBits(valid, 0, rows)
+			bitutil.SetBitsTo(valid, 0, int64(rows), true)
 		}
 		if missing > 0 {
 			packBits(valid, rows, r.valid[:m])
 		} else if valid != nil {
-			setBits(valid, rows, m)
+			bitutil.SetBitsTo(valid, int64(rows), int64(m), true)
 		}
 		rows, nulls, r.left = rows+m, nulls+missing, r.left-m
 	}
@@ -141,7 +141,7 @@ func (r *Reader) Next(n int) (arrow.Array, error) {
 	if valid != nil {
 		buffers[0] = memory.NewBufferBytes(valid)
 	}
-	if v, ok := r.values.(*codes); ok {
+	if v, ok := r.values.(*dictionaryDecoder); ok {
 		if a := v.array(buffers[0], nulls); a != nil {
 			return a, nil
 		}
@@ -151,8 +151,8 @@ func (r *Reader) Next(n int) (arrow.Array, error) {
 	return array.MakeFromData(data), nil
 }
 
-// add decodes the next n rows of the page, the first of which has a number in the array. It returns how many are
-// null. If there are any, r.valid has a 1 for each row that is not.
+// add decodes n rows of the current page into the array at row first, and returns the null count.
+// If there are nulls, r.valid holds the definition levels.
 func (r *Reader) add(first, n int) (nulls int, err error) {
 	present, err := r.present(n)
 	if err != nil {
@@ -160,21 +160,21 @@ func (r *Reader) add(first, n int) (nulls int, err error) {
 	}
 	if !r.plain {
 		r.scratch = slices.Grow(r.scratch[:0], present)[:present]
-		if err := r.indexes.read(r.scratch); err != nil {
+		if err := r.indices.read(r.scratch); err != nil {
 			return 0, err
 		}
 	}
-	rows, all := r.among(first, n)
-	all = all || present < n // the values are not where the rows are
+	rows, all := r.selectionIn(first, n)
+	all = all || present < n // with nulls, row numbers are not value numbers
 	switch {
 	case all && r.plain:
 		err = r.values.copy(present)
 	case all:
-		err = r.values.look(r.scratch)
+		err = r.values.gather(r.scratch)
 	case r.plain:
-		err = r.values.copySome(n, rows)
+		err = r.values.copySelected(n, rows)
 	default:
-		err = r.values.lookSome(r.scratch, rows)
+		err = r.values.gatherSelected(r.scratch, rows)
 	}
 	if err == nil && present < n {
 		r.values.spread(r.valid[:n], present)
@@ -182,14 +182,14 @@ func (r *Reader) add(first, n int) (nulls int, err error) {
 	return n - present, err
 }
 
-// present returns how many of the next n rows have a value.
+// present decodes n definition levels and returns the number of non-null rows.
 func (r *Reader) present(n int) (int, error) {
 	if !r.optional {
 		return n, nil
 	}
 	same := 0
-	for same < n { // usually there is no null
-		more, err := r.levels.same(1, n-same)
+	for same < n { // fast path: RLE runs without nulls
+		more, err := r.levels.skipRun(1, n-same)
 		if err != nil {
 			return 0, err
 		}
@@ -215,7 +215,7 @@ func (r *Reader) present(n int) (int, error) {
 	return sum, nil
 }
 
-// Skip passes over n rows, or fewer at the end of the column, and returns their number.
+// Skip skips up to n rows and returns the number skipped.
 func (r *Reader) Skip(n int) (rows int, err error) {
 	for rows < n {
 		if r.left == 0 {
@@ -225,7 +225,7 @@ func (r *Reader) Skip(n int) (rows int, err error) {
 			continue
 		}
 		m := min(n-rows, r.left)
-		if m < r.left { // otherwise nothing more of the page is needed
+		if m < r.left { // skipping the rest of a page needs no decoding
 			present, err := r.present(m)
 			if err != nil {
 				return rows, err
@@ -234,7 +234,7 @@ func (r *Reader) Skip(n int) (rows int, err error) {
 				err = r.values.skip(present)
 			} else {
 				r.scratch = slices.Grow(r.scratch[:0], present)[:present]
-				err = r.indexes.read(r.scratch)
+				err = r.indices.read(r.scratch)
 			}
 			if err != nil {
 				return rows, err
@@ -245,7 +245,7 @@ func (r *Reader) Skip(n int) (rows int, err error) {
 	return rows, nil
 }
 
-// next reads the next page, which may have no rows. It reports whether there is one.
+// next loads the next page, which may have no rows. It returns false at the end of the chunk.
 func (r *Reader) next() (bool, error) {
 	if !r.pages.Next() {
 		return false, r.pages.Err()
@@ -258,6 +258,7 @@ func (r *Reader) next() (bool, error) {
 		return true, r.values.dictionary(p.Data(), int(p.NumValues()))
 	case *file.DataPageV1:
 		data := p.Data()
+		// V1 pages prefix the levels with their length. V2 pages store the length in the header.
 		if r.optional {
 			if p.DefinitionLevelEncoding() != parquet.Encodings.RLE {
 				return false, ErrUnsupported
@@ -282,7 +283,7 @@ func (r *Reader) next() (bool, error) {
 	return false, ErrUnsupported
 }
 
-// begin starts to read the values of a page.
+// begin prepares to decode the values of a data page.
 func (r *Reader) begin(e parquet.Encoding, rows int, data []byte) error {
 	switch e {
 	case parquet.Encodings.Plain:
@@ -291,31 +292,18 @@ func (r *Reader) begin(e parquet.Encoding, rows int, data []byte) error {
 	case parquet.Encodings.PlainDict, parquet.Encodings.RLEDict:
 		r.plain = false
 		if len(data) == 0 { // a page without values
-			r.indexes = hybrid{}
+			r.indices = hybrid{}
 			break
 		}
 		if data[0] > 32 {
 			return errTruncated
 		}
-		r.indexes = newHybrid(data[1:], int(data[0]))
+		r.indices = newHybrid(data[1:], int(data[0]))
 	default:
 		return ErrUnsupported
 	}
 	r.left = rows
 	return nil
-}
-
-// setBits sets n bits.
-func setBits(b []byte, from, n int) {
-	for ; n > 0 && from%8 != 0; from, n = from+1, n-1 {
-		b[from/8] |= 1 << (from % 8)
-	}
-	for ; n >= 8; from, n = from+8, n-8 {
-		b[from/8] = 0xff
-	}
-	for ; n > 0; from, n = from+1, n-1 {
-		b[from/8] |= 1 << (from % 8)
-	}
 }
 
 // packBits sets the bits of the values that are 1. The bits must be clear.

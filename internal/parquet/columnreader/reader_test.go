@@ -134,7 +134,7 @@ func check(t *testing.T, rng *rand.Rand, name string, body []byte, want arrow.Ar
 		if !all {
 			rows := some(rng, n)
 			wanted = func(i int) bool { _, ok := slices.BinarySearch(rows, int32(i)); return ok }
-			read = func() (arrow.Array, error) { return r.Some(n, rows) }
+			read = func() (arrow.Array, error) { return r.Select(n, rows) }
 		}
 		got, err := read()
 		if err != nil {

@@ -2,13 +2,13 @@ package columnwriter
 
 import "github.com/apache/arrow-go/v18/arrow"
 
-// booleans have a byte each until their page is full, and then a bit.
-type booleans struct {
+// boolEncoder buffers one byte per value, and bit-packs the page when it is sealed.
+type boolEncoder struct {
 	fixed
-	no, yes bool // these values occur
+	no, yes bool // whether false and true have occurred
 }
 
-func (v *booleans) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
+func (v *boolEncoder) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
 	in, offset := a.Data().Buffers()[1].Bytes(), a.Data().Offset()+at
 	for i := offset; i < offset+n; i++ {
 		if valid == nil || valid[i/8]>>(i%8)&1 == 1 {
@@ -18,9 +18,9 @@ func (v *booleans) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byt
 	return dst
 }
 
-func (v *booleans) seal(page []byte) []byte {
+func (v *boolEncoder) seal(page []byte) []byte {
 	plain := page[headroom:]
-	packed := plain[:0] // never ahead of the values that are left
+	packed := plain[:0] // in place: writes never overtake reads
 	for len(plain) > 0 {
 		var b byte
 		n := min(8, len(plain))
@@ -32,22 +32,22 @@ func (v *booleans) seal(page []byte) []byte {
 	return page[:headroom+len(packed)]
 }
 
-func (v *booleans) note(plain []byte) {
+func (v *boolEncoder) updateStats(plain []byte) {
 	for _, x := range plain {
 		v.yes, v.no = v.yes || x == 1, v.no || x == 0
 	}
 }
 
-func (v *booleans) limits() (least, most []byte, ok bool) {
-	least, most = []byte{1}, []byte{0}
+func (v *boolEncoder) stats() (minimum, maximum []byte, ok bool) {
+	minimum, maximum = []byte{1}, []byte{0}
 	if v.no {
-		least[0] = 0
+		minimum[0] = 0
 	}
 	if v.yes {
-		most[0] = 1
+		maximum[0] = 1
 	}
-	return least, most, v.no || v.yes
+	return minimum, maximum, v.no || v.yes
 }
 
-func (v *booleans) reset()                 { v.no, v.yes = false, false }
-func (v *booleans) dictionary() dictionary { return nil }
+func (v *boolEncoder) reset()                 { v.no, v.yes = false, false }
+func (v *boolEncoder) dictionary() dictionary { return nil }

@@ -12,26 +12,25 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// column is a column of the current row group.
+// column builds one column chunk.
 type column struct {
 	name     string
-	values   values
+	values   encoder
 	optional bool
 
 	page       page
-	dictionary dictionary // nil: the type has none, or it did not pay in this row group
-	full       bool       // the following pages are plain, although earlier ones refer to the dictionary
-	from       source     // of the last dictionary that came as such
-	known      int        // values of the dictionary that pages refer to
-	knownBytes int        // their size
+	dictionary dictionary  // nil if unsupported for the type, or abandoned for this chunk
+	full       bool        // dictionary encoding has stopped, so later pages are PLAIN
+	from       translation // translation of the last input dictionary
+	known      int         // dictionary entries that finished pages may refer to
+	knownBytes int         // size of these entries
 
-	done         uncleared.Chunks // finished pages
-	size         int64            // of these pages before compression
-	plain, coded int32            // number of these pages that have values, and indexes in the dictionary
-	rows, nulls  int64
+	done                   uncleared.Chunks // finished pages
+	size                   int64            // uncompressed size of the finished pages
+	plainPages, indexPages int32            // number of PLAIN and dictionary-encoded pages
+	rows, nulls            int64
 }
 
-// add adds the rows of an array.
 func (c *column) add(a arrow.Array, w *workspace) error {
 	if !c.optional && a.NullN() > 0 {
 		return errors.New("it has nulls, but its schema allows none")
@@ -40,15 +39,15 @@ func (c *column) add(a arrow.Array, w *workspace) error {
 		c.dictionary = c.values.dictionary()
 	}
 	if d, ok := a.(*array.Dictionary); ok {
-		return c.addIndexes(d, w)
+		return c.addDictionary(d, w)
 	}
-	if c.page.coded {
+	if c.page.hasIndices {
 		c.finish(w)
 	}
 	for at := 0; at < a.Len(); {
 		n := c.values.fit(a, at, min(a.Len()-at, pageRows-c.page.rows), pageBytes-c.page.size())
 		if n == 0 && c.page.rows == 0 {
-			n = 1 // a value that is larger than a page gets one of its own
+			n = 1 // an oversized value gets its own page
 		}
 		if n > 0 {
 			c.page.add(a, at, n, c.values)
@@ -61,59 +60,60 @@ func (c *column) add(a arrow.Array, w *workspace) error {
 	return nil
 }
 
-// finish encodes the page, and begins another one.
+// finish encodes the current page and starts a new page.
 func (c *column) finish(w *workspace) {
 	p := &c.page
 	if p.rows == 0 {
 		return
 	}
-	if n := p.rows - p.nulls; p.coded && n > 0 {
-		c.writeIndexes(w, valuesOf[uint32](p.plain())[:n])
-	} else if !c.code(w) {
-		c.values.note(p.plain())
+	if n := p.rows - p.nulls; p.hasIndices && n > 0 {
+		c.writeIndices(w, arrow.GetData[uint32](p.plain())[:n])
+	} else if !c.tryDictionary(w) {
+		c.values.updateStats(p.plain())
 		p.buf = c.values.seal(p.buf)
 		c.write(w, p.buf, parquet.Encodings.Plain)
-		c.plain++
+		c.plainPages++
 	}
 	c.rows, c.nulls = c.rows+int64(p.rows), c.nulls+int64(p.nulls)
 	p.reset()
 }
 
-// code writes the page as indexes in the dictionary. It reports false if the page has to be plain. A page without
-// values is always plain, because a dictionary without values would not be written.
-func (c *column) code(w *workspace) bool {
+// tryDictionary writes the page dictionary-encoded, or returns false if it must be PLAIN. An
+// all-null page is always PLAIN, because an empty dictionary page is never written.
+func (c *column) tryDictionary(w *workspace) bool {
 	n := c.page.rows - c.page.nulls
 	if c.dictionary == nil || c.full || n == 0 {
 		return false
 	}
-	w.indexes = slices.Grow(w.indexes[:0], n)[:n]
-	if !c.dictionary.code(c.page.plain(), w.indexes) {
+	w.indices = slices.Grow(w.indices[:0], n)[:n]
+	if !c.dictionary.encode(c.page.plain(), w.indices) {
 		c.full = true
-	} else if c.coded == 0 && c.dictionary.len() > n-n/4 {
-		c.full = true // most values are different
+	} else if c.indexPages == 0 && c.dictionary.len() > n-n/4 {
+		c.full = true // most values are distinct
 	}
 	if c.full {
-		if c.coded == 0 {
+		if c.indexPages == 0 {
 			c.dictionary.release()
 			c.dictionary = nil
 		}
 		return false
 	}
-	c.writeIndexes(w, w.indexes)
+	c.writeIndices(w, w.indices)
 	return true
 }
 
-// writeIndexes writes a page of indexes in the dictionary.
-func (c *column) writeIndexes(w *workspace, indexes []uint32) {
+// writeIndices writes a dictionary-encoded page. Only new dictionary entries can change min and
+// max.
+func (c *column) writeIndices(w *workspace, indices []uint32) {
 	all := c.dictionary.plain()
-	c.values.note(all[c.knownBytes:])
+	c.values.updateStats(all[c.knownBytes:])
 	c.known, c.knownBytes = c.dictionary.len(), len(all)
-	w.packed = appendIndexes(w.packed[:headroom], indexes, c.known)
+	w.packed = appendIndices(w.packed[:headroom], indices, c.known)
 	c.write(w, w.packed, parquet.Encodings.RLEDict)
-	c.coded++
+	c.indexPages++
 }
 
-// write compresses the page and keeps it. Its values are in data, behind the headroom for the levels.
+// write compresses and buffers a page. The values start at data[headroom].
 func (c *column) write(w *workspace, data []byte, e parquet.Encoding) {
 	from := headroom
 	if c.optional {
@@ -132,16 +132,17 @@ func (c *column) end(to *output, w *workspace, chunk *metadata.ColumnChunkMetaDa
 	info := metadata.ChunkMetaInfo{NumValues: c.rows, IndexPageOffset: -1}
 	from := to.at
 	stats := metadata.EncodingStats{DataEncodingStats: map[parquet.Encoding]int32{}}
+	// The dictionary page must precede the data pages, but is only complete now.
 	if c.known > 0 {
 		info.DictPageOffset = from
 		if err := c.writeDictionary(to, w); err != nil {
 			return err
 		}
 		stats.DictEncodingStats = map[parquet.Encoding]int32{parquet.Encodings.Plain: 1}
-		stats.DataEncodingStats[parquet.Encodings.RLEDict] = c.coded
+		stats.DataEncodingStats[parquet.Encodings.RLEDict] = c.indexPages
 	}
-	if c.plain > 0 {
-		stats.DataEncodingStats[parquet.Encodings.Plain] = c.plain
+	if c.plainPages > 0 {
+		stats.DataEncodingStats[parquet.Encodings.Plain] = c.plainPages
 	}
 	info.DataPageOffset = to.at
 	if err := to.keep(c.done.List()); err != nil {
@@ -150,22 +151,21 @@ func (c *column) end(to *output, w *workspace, chunk *metadata.ColumnChunkMetaDa
 	info.CompressedSize, info.UncompressedSize = to.at-from, c.size
 	limits := metadata.EncodedStatistics{Signed: signed}
 	limits.SetNullCount(c.nulls)
-	if least, most, ok := c.values.limits(); ok {
-		limits.SetMin(least).SetMax(most)
+	if minimum, maximum, ok := c.values.stats(); ok {
+		limits.SetMin(minimum).SetMax(maximum)
 	}
 	limits.ApplyStatSizeLimits(int(parquet.DefaultMaxStatsSize))
 	chunk.SetStats(limits)
-	if err := chunk.Finish(info, c.known > 0, c.known > 0 && c.plain > 0, stats); err != nil {
+	if err := chunk.Finish(info, c.known > 0, c.known > 0 && c.plainPages > 0, stats); err != nil {
 		return err
 	}
-	// Arrow-go lists the encodings in the random order of a map. Equal rows must give equal files.
+	// arrow-go lists the encodings in map order. Sort them to keep the output deterministic.
 	if s := chunk.Contents().MetaData.EncodingStats; len(s) == 3 && s[1].Encoding > s[2].Encoding {
 		s[1], s[2] = s[2], s[1]
 	}
 	return nil
 }
 
-// writeDictionary writes the dictionary page.
 func (c *column) writeDictionary(to *output, w *workspace) error {
 	plain := c.dictionary.plain()[:c.knownBytes]
 	w.compress(plain, true)
@@ -178,7 +178,7 @@ func (c *column) writeDictionary(to *output, w *workspace) error {
 	return err
 }
 
-// release gives back the memory, and prepares the column for the next row group.
+// release returns the buffers to their pools and resets the column for the next row group.
 func (c *column) release() {
 	if c.dictionary != nil {
 		c.dictionary.release()

@@ -8,18 +8,18 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// workspace is memory that the columns of a file use in turn.
+// workspace is scratch memory shared by the columns of a file.
 type workspace struct {
 	header     []byte
-	packed     []byte // a page of indexes, behind the headroom
+	packed     []byte // headroom, then bit-packed indices
 	compressed []byte
-	indexes    []uint32
+	indices    []uint32
 }
 
 var workspaces = sync.Pool{New: func() any { return &workspace{packed: make([]byte, headroom)} }}
 
-// compress compresses data by Snappy. Without search, it only copies the data, in the same format. For packed indexes,
-// the search would save less than a tenth of the size and take a third more time.
+// compress encodes data as Snappy. Unless search is set, it emits a single literal: on bit-packed
+// indices, searching for matches saves under 10% of the size and costs a third more time.
 func (w *workspace) compress(data []byte, search bool) {
 	if search {
 		w.compressed = slices.Grow(w.compressed[:0], s2.MaxEncodedLen(len(data)))

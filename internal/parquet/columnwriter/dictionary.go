@@ -7,31 +7,34 @@ import (
 	"slices"
 	"sync"
 	"unsafe"
+
+	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// dictionary numbers the different values of a row group in the order of their first appearance.
+// dictionary assigns indices to the distinct values of a column chunk, in order of appearance.
 type dictionary interface {
-	// code sets indexes to those of plain values, and adds values that are new. It reports false if the dictionary is
-	// full. It must not be called again then, but the values from before are still there.
-	code(plain []byte, indexes []uint32) bool
-	// plain returns all values, and len their number.
+	// encode looks up PLAIN values, inserts new values, and fills in indices. It returns false if
+	// the dictionary is full. Existing entries then stay valid, but encode must not be called
+	// again.
+	encode(plain []byte, indices []uint32) bool
+	// plain returns all entries, PLAIN-encoded.
 	plain() []byte
 	len() int
-	// release gives back the memory.
+	// release returns the dictionary to its pool.
 	release()
 }
 
-// slots is a hash table with open addressing. It has a power of two of slots, at least twice as many as there are
-// values. A slot is 0 or one more than the index of a value.
+// slots is a hash table with linear probing, a power-of-two size and a load factor of at most 0.5.
+// A slot holds an entry's index plus one, or 0 if empty.
 type slots struct {
 	table []uint32
-	shift int // of a hash, to get its first slot
+	shift int // hash >> shift is the home slot
 }
 
-const fewestSlots = 1 << 10
+const minSlots = 1 << 10
 
 func (s *slots) grow(hashes func(add func(hash uint64))) {
-	n := max(fewestSlots, 2*len(s.table))
+	n := max(minSlots, 2*len(s.table))
 	s.table = slices.Grow(s.table[:0], n)[:n]
 	clear(s.table)
 	s.shift = 64 - bits.TrailingZeros(uint(n))
@@ -46,47 +49,47 @@ func (s *slots) grow(hashes func(add func(hash uint64))) {
 	})
 }
 
-// numberIndex is a dictionary of values of four or eight bytes. Floating-point numbers are equal if their bits are.
-type numberIndex[T uint32 | uint64] struct {
+// fixedDictionary holds 4- or 8-byte values. Floats are compared by their bits.
+type fixedDictionary[T uint32 | uint64] struct {
 	slots
 	values []T
 }
 
-var numberIndexes4, numberIndexes8 sync.Pool
+var dictionaryPool32, dictionaryPool64 sync.Pool
 
 func poolOf[T uint32 | uint64]() *sync.Pool {
 	if unsafe.Sizeof(T(0)) == 4 {
-		return &numberIndexes4
+		return &dictionaryPool32
 	}
-	return &numberIndexes8
+	return &dictionaryPool64
 }
 
-func newNumberIndex[T uint32 | uint64]() dictionary {
-	d, ok := poolOf[T]().Get().(*numberIndex[T])
+func newFixedDictionary[T uint32 | uint64]() dictionary {
+	d, ok := poolOf[T]().Get().(*fixedDictionary[T])
 	if !ok {
-		d = &numberIndex[T]{}
+		d = &fixedDictionary[T]{}
 	}
 	d.values, d.table = d.values[:0], d.table[:0]
 	d.rehash()
 	return d
 }
 
-// spread multiplies by the golden ratio, so that the highest bits depend on all others.
-func spread(x uint64) uint64 { return x * 0x9e3779b97f4a7c15 }
+// fibonacciHash is multiplicative hashing. Only its high bits are well mixed.
+func fibonacciHash(x uint64) uint64 { return x * 0x9e3779b97f4a7c15 }
 
-func (d *numberIndex[T]) rehash() {
+func (d *fixedDictionary[T]) rehash() {
 	d.grow(func(add func(uint64)) {
 		for _, v := range d.values {
-			add(spread(uint64(v)))
+			add(fibonacciHash(uint64(v)))
 		}
 	})
 }
 
-func (d *numberIndex[T]) code(plain []byte, indexes []uint32) bool {
-	in := valuesOf[T](plain)
+func (d *fixedDictionary[T]) encode(plain []byte, indices []uint32) bool {
+	in := arrow.GetData[T](plain)
 	table, shift, mask := d.table, d.shift, uint64(len(d.table)-1)
-	for i, v := range in[:len(indexes)] {
-		at := spread(uint64(v)) >> shift
+	for i, v := range in[:len(indices)] {
+		at := fibonacciHash(uint64(v)) >> shift
 		k := table[at&mask]
 		for k != 0 && d.values[k-1] != v {
 			at++
@@ -103,33 +106,33 @@ func (d *numberIndex[T]) code(plain []byte, indexes []uint32) bool {
 				table, shift, mask = d.table, d.shift, uint64(len(d.table)-1)
 			}
 		}
-		indexes[i] = k - 1
+		indices[i] = k - 1
 	}
 	return true
 }
 
-func (d *numberIndex[T]) plain() []byte { return bytesOf(d.values) }
-func (d *numberIndex[T]) len() int      { return len(d.values) }
-func (d *numberIndex[T]) release()      { poolOf[T]().Put(d) }
+func (d *fixedDictionary[T]) plain() []byte { return arrow.GetBytes(d.values) }
+func (d *fixedDictionary[T]) len() int      { return len(d.values) }
+func (d *fixedDictionary[T]) release()      { poolOf[T]().Put(d) }
 
-// textIndex is a dictionary of plain texts, with their lengths.
-type textIndex struct {
+// stringDictionary holds length-prefixed strings.
+type stringDictionary struct {
 	slots
-	limit  int // of data
+	limit  int // maximum size of data
 	data   []byte
 	ends   []uint32
 	hashes []uint64
 }
 
-var textIndexes sync.Pool
+var stringDictionaryPool sync.Pool
 
-// seed is that of all hashes. They do not influence the order of values.
+// seed is random, but hashes never affect the output.
 var seed = maphash.MakeSeed()
 
-func newTextIndex() dictionary {
-	d, ok := textIndexes.Get().(*textIndex)
+func newStringDictionary() dictionary {
+	d, ok := stringDictionaryPool.Get().(*stringDictionary)
 	if !ok {
-		d = &textIndex{}
+		d = &stringDictionary{}
 	}
 	d.limit = dictionaryBytes
 	d.data, d.ends, d.hashes, d.table = d.data[:0], append(d.ends[:0], 0), d.hashes[:0], d.table[:0]
@@ -137,7 +140,7 @@ func newTextIndex() dictionary {
 	return d
 }
 
-func (d *textIndex) rehash() {
+func (d *stringDictionary) rehash() {
 	d.grow(func(add func(uint64)) {
 		for _, h := range d.hashes {
 			add(h)
@@ -145,8 +148,8 @@ func (d *textIndex) rehash() {
 	})
 }
 
-func (d *textIndex) code(plain []byte, indexes []uint32) bool {
-	for i := range indexes {
+func (d *stringDictionary) encode(plain []byte, indices []uint32) bool {
+	for i := range indices {
 		n := lengthBytes + int(binary.LittleEndian.Uint32(plain))
 		text := plain[:n]
 		plain = plain[n:]
@@ -169,15 +172,15 @@ func (d *textIndex) code(plain []byte, indexes []uint32) bool {
 				d.rehash()
 			}
 		}
-		indexes[i] = k - 1
+		indices[i] = k - 1
 	}
 	return true
 }
 
-func (d *textIndex) plain() []byte { return d.data }
-func (d *textIndex) len() int      { return len(d.hashes) }
-func (d *textIndex) release() {
+func (d *stringDictionary) plain() []byte { return d.data }
+func (d *stringDictionary) len() int      { return len(d.hashes) }
+func (d *stringDictionary) release() {
 	if cap(d.data) <= 2*dictionaryBytes {
-		textIndexes.Put(d)
+		stringDictionaryPool.Put(d)
 	}
 }

@@ -6,18 +6,17 @@ import (
 	"github.com/apache/arrow-go/v18/parquet"
 )
 
-// A page begins with a struct in Thrift's compact protocol. Each field has a byte with its type and its distance from
-// the number of the field before it. All numbers here are 32 bits wide, in zigzag encoding.
+// Page headers use Thrift's compact protocol. Each field starts with a byte that holds its ID delta
+// and its type. Integers are zigzag varints.
 const (
 	typeNumber = 5
 	typeStruct = 12
 	stop       = 0 // ends a struct
 
-	dataPage       = 0 // types of pages
+	dataPage       = 0 // page types
 	dictionaryPage = 2
 )
 
-// appendDataHeader appends the header of a data page.
 func appendDataHeader(b []byte, size, compressed, rows int, e parquet.Encoding) []byte {
 	b = appendNumbers(b, dataPage, size, compressed)
 	b = append(b, 2<<4|typeStruct) // field 5: data_page_header
@@ -25,7 +24,6 @@ func appendDataHeader(b []byte, size, compressed, rows int, e parquet.Encoding) 
 	return append(b, stop, stop)
 }
 
-// appendDictionaryHeader appends the header of a dictionary page.
 func appendDictionaryHeader(b []byte, size, compressed, values int) []byte {
 	b = appendNumbers(b, dictionaryPage, size, compressed)
 	b = append(b, 4<<4|typeStruct) // field 7: dictionary_page_header
@@ -33,7 +31,7 @@ func appendDictionaryHeader(b []byte, size, compressed, values int) []byte {
 	return append(b, stop, stop)
 }
 
-// appendNumbers appends the first fields of a struct.
+// appendNumbers appends i32 fields with consecutive IDs.
 func appendNumbers(b []byte, fields ...int) []byte {
 	for _, v := range fields {
 		b = append(b, 1<<4|typeNumber)

@@ -8,24 +8,25 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// numbers are integers, floating-point numbers and times. From is their type in Arrow, and To the one in the file.
-type numbers[From, To number] struct {
+// numberEncoder writes integers, floats and temporal values. From is the Arrow type, To the Parquet
+// type.
+type numberEncoder[From, To arrow.NumericType] struct {
 	fixed
-	some        bool
-	least, most To
+	hasStats         bool
+	minimum, maximum To
 }
 
-func (v *numbers[From, To]) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
+func (v *numberEncoder[From, To]) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
 	offset := a.Data().Offset() + at
-	in := valuesOf[From](a.Data().Buffers()[1].Bytes())[offset:][:n]
+	in := arrow.GetData[From](a.Data().Buffers()[1].Bytes())[offset:][:n]
 	size := int(unsafe.Sizeof(To(0)))
 	before := len(dst)
 	dst = slices.Grow(dst, n*size)[:before+n*size]
-	out := valuesOf[To](dst[before:])
+	out := arrow.GetData[To](dst[before:])
 	if valid != nil {
 		k := 0
 		for i, x := range in {
-			out[k] = To(x) // the next value replaces that of a null
+			out[k] = To(x) // branch-free: the next value overwrites a null
 			k += int(valid[(offset+i)/8] >> ((offset + i) % 8) & 1)
 		}
 		return dst[:before+k*size]
@@ -37,46 +38,46 @@ func (v *numbers[From, To]) add(dst []byte, a arrow.Array, at, n int, valid []by
 	return dst
 }
 
-func (v *numbers[From, To]) note(plain []byte) {
-	all := valuesOf[To](plain)
-	if !v.some {
-		i := slices.IndexFunc(all, func(x To) bool { return x == x }) // NaN has no place in the order
+func (v *numberEncoder[From, To]) updateStats(plain []byte) {
+	all := arrow.GetData[To](plain)
+	if !v.hasStats {
+		i := slices.IndexFunc(all, func(x To) bool { return x == x }) // statistics exclude NaN
 		if i < 0 {
 			return
 		}
-		v.least, v.most, v.some, all = all[i], all[i], true, all[i:]
+		v.minimum, v.maximum, v.hasStats, all = all[i], all[i], true, all[i:]
 	}
-	least, most := v.least, v.most
+	minimum, maximum := v.minimum, v.maximum
 	for _, x := range all {
-		if x < least {
-			least = x
+		if x < minimum {
+			minimum = x
 		}
-		if x > most {
-			most = x
+		if x > maximum {
+			maximum = x
 		}
 	}
-	v.least, v.most = least, most
+	v.minimum, v.maximum = minimum, maximum
 }
 
-func (v *numbers[From, To]) limits() (least, most []byte, ok bool) {
-	if !v.some {
+func (v *numberEncoder[From, To]) stats() (minimum, maximum []byte, ok bool) {
+	if !v.hasStats {
 		return nil, nil, false
 	}
-	low, high := v.least, v.most
-	if negative := To(math.Copysign(0, -1)); low == 0 { // -0 and 0 are equal: the limits include both
-		low = negative
+	lo, hi := v.minimum, v.maximum
+	if negative := To(math.Copysign(0, -1)); lo == 0 { // Parquet requires -0 as min and +0 as max
+		lo = negative
 	}
-	if high == 0 {
-		high = 0
+	if hi == 0 {
+		hi = 0
 	}
-	return slices.Clone(bytesOf([]To{low})), slices.Clone(bytesOf([]To{high})), true
+	return slices.Clone(arrow.GetBytes([]To{lo})), slices.Clone(arrow.GetBytes([]To{hi})), true
 }
 
-func (v *numbers[From, To]) reset() { v.some = false }
+func (v *numberEncoder[From, To]) reset() { v.hasStats = false }
 
-func (v *numbers[From, To]) dictionary() dictionary {
+func (v *numberEncoder[From, To]) dictionary() dictionary {
 	if unsafe.Sizeof(To(0)) == 4 {
-		return newNumberIndex[uint32]()
+		return newFixedDictionary[uint32]()
 	}
-	return newNumberIndex[uint64]()
+	return newFixedDictionary[uint64]()
 }

@@ -6,24 +6,25 @@ import (
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
 )
 
-// page collects the plain values of rows.
+// page buffers the rows of one data page.
 type page struct {
-	buf         []byte // headroom, and the values of the rows that are not null
+	buf         []byte // headroom, then the non-null values
 	rows, nulls int
-	valid       []byte // a bit for each row, once there are nulls
-	coded       bool   // the values are indexes in the column's dictionary
+	valid       []byte // validity bitmap, maintained from the first null on
+	hasIndices  bool   // buf holds dictionary indices
 }
 
-// pages are buffers that no column uses.
+// pages is the pool of page buffers.
 var pages sync.Pool
 
 func (p *page) size() int     { return max(0, len(p.buf)-headroom) }
 func (p *page) plain() []byte { return p.buf[headroom:] }
 
-// add adds n rows of an array.
-func (p *page) add(a arrow.Array, at, n int, v values) {
+// add appends n rows of a, starting at row at.
+func (p *page) add(a arrow.Array, at, n int, v encoder) {
 	if cap(p.buf) == 0 {
 		if free, ok := pages.Get().(*[]byte); ok {
 			p.buf = *free
@@ -32,27 +33,26 @@ func (p *page) add(a arrow.Array, at, n int, v values) {
 	if len(p.buf) < headroom {
 		p.buf = slices.Grow(p.buf[:0], headroom)[:headroom]
 	}
-	var valid []byte // nil: all of them have values
+	var valid []byte // nil if there are no nulls
 	offset := a.Data().Offset() + at
 	nulls := 0
 	if a.NullN() == a.Len() {
-		nulls = n // an array of the type null has no bits
+		nulls = n // a null-typed array has no bitmap
 	} else if a.NullN() > 0 {
 		valid = a.NullBitmapBytes()
-		nulls = n - countBits(valid, offset, n)
+		nulls = n - bitutil.CountSetBits(valid, offset, n)
 	}
-	switch {
-	case nulls > 0:
+	// The bitmap is created at the first null. New bytes are zeroed, so that padding is deterministic.
+	if p.nulls+nulls > 0 {
+		p.valid = append(p.valid, make([]byte, (p.rows+n+7)/8-len(p.valid))...)
 		if p.nulls == 0 {
-			p.valid = appendOnes(p.valid[:0], 0, p.rows)
+			bitutil.SetBitsTo(p.valid, 0, int64(p.rows), true)
 		}
-		if nulls == n {
-			p.valid = appendZeros(p.valid, p.rows, n)
+		if valid != nil {
+			bitutil.CopyBitmap(valid, offset, n, p.valid, p.rows)
 		} else {
-			p.valid = appendBits(p.valid, p.rows, valid, offset, n)
+			bitutil.SetBitsTo(p.valid, int64(p.rows), int64(n), nulls == 0)
 		}
-	case p.nulls > 0:
-		p.valid = appendOnes(p.valid, p.rows, n)
 	}
 	if nulls == 0 {
 		valid = nil
@@ -63,12 +63,13 @@ func (p *page) add(a arrow.Array, at, n int, v values) {
 	p.rows, p.nulls = p.rows+n, p.nulls+nulls
 }
 
-// levels writes the levels in front of the values in buf, and returns where they begin.
+// levels writes the definition levels into the headroom of buf and returns their offset. With a bit
+// width of 1, the validity bitmap is already a bit-packed run.
 func (p *page) levels(buf []byte) int {
-	var room [headroom]byte
-	run := room[:4]
+	var free [headroom]byte
+	run := free[:4]
 	if p.nulls == 0 {
-		run = append(binary.AppendUvarint(run, uint64(p.rows)<<1), 1) // one run of equal levels
+		run = append(binary.AppendUvarint(run, uint64(p.rows)<<1), 1) // a single RLE run
 	} else {
 		groups := (p.rows + 7) / 8
 		run = append(binary.AppendUvarint(run, uint64(groups)<<1|1), p.valid[:groups]...)
@@ -78,7 +79,7 @@ func (p *page) levels(buf []byte) int {
 }
 
 func (p *page) reset() {
-	p.buf, p.rows, p.nulls, p.valid, p.coded = p.buf[:headroom], 0, 0, p.valid[:0], false
+	p.buf, p.rows, p.nulls, p.valid, p.hasIndices = p.buf[:headroom], 0, 0, p.valid[:0], false
 }
 
 func (p *page) release() {
@@ -88,3 +89,18 @@ func (p *page) release() {
 	}
 	*p = page{}
 }
+
+const (
+	// pageRows is small enough for a page of 8-byte values to stay in the CPU cache until
+	// compressed.
+	pageRows = 1 << 15
+	// pageBytes limits pages of long strings.
+	pageBytes = 512 << 10
+	// dictionaryBytes limits a dictionary page, which readers keep in memory for the whole chunk.
+	dictionaryBytes = 1 << 20
+	// headroom is reserved before a page's values for its definition levels, whose size is not
+	// known until the page is full. It is a multiple of 8 to keep the values aligned.
+	headroom = (4 + binary.MaxVarintLen32 + pageRows/8 + 7) &^ 7
+	// lengthBytes is the size of a PLAIN string's length prefix.
+	lengthBytes = 4
+)

@@ -5,41 +5,41 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 )
 
-// newValues returns the values of a column, or nil if this package does not support its type.
-func newValues(t arrow.DataType) values {
+// newEncoder returns the encoder for a type, or nil if it is unsupported.
+func newEncoder(t arrow.DataType) encoder {
 	switch t := t.(type) {
 	case *arrow.Int64Type:
-		return &numbers[int64, int64]{}
+		return &numberEncoder[int64, int64]{}
 	case *arrow.TimestampType:
-		if t.Unit == arrow.Microsecond || t.Unit == arrow.Millisecond { // others would be converted
-			return &numbers[int64, int64]{}
+		if t.Unit == arrow.Microsecond || t.Unit == arrow.Millisecond { // other units need conversion
+			return &numberEncoder[int64, int64]{}
 		}
 	case *arrow.Uint64Type:
-		return &numbers[uint64, uint64]{}
+		return &numberEncoder[uint64, uint64]{}
 	case *arrow.Float64Type:
-		return &numbers[float64, float64]{}
+		return &numberEncoder[float64, float64]{}
 	case *arrow.Int32Type, *arrow.Date32Type:
-		return &numbers[int32, int32]{}
+		return &numberEncoder[int32, int32]{}
 	case *arrow.Uint32Type:
-		return &numbers[uint32, uint32]{}
+		return &numberEncoder[uint32, uint32]{}
 	case *arrow.Float32Type:
-		return &numbers[float32, float32]{}
+		return &numberEncoder[float32, float32]{}
 	case *arrow.Int16Type:
-		return &numbers[int16, int32]{}
+		return &numberEncoder[int16, int32]{}
 	case *arrow.Uint16Type:
-		return &numbers[uint16, uint32]{}
+		return &numberEncoder[uint16, uint32]{}
 	case *arrow.Int8Type:
-		return &numbers[int8, int32]{}
+		return &numberEncoder[int8, int32]{}
 	case *arrow.Uint8Type:
-		return &numbers[uint8, uint32]{}
+		return &numberEncoder[uint8, uint32]{}
 	case *arrow.NullType:
-		return nothing{}
+		return nullEncoder{}
 	case *arrow.BooleanType:
-		return &booleans{}
+		return &boolEncoder{}
 	case *arrow.StringType, *arrow.BinaryType:
-		return &texts{}
+		return &stringEncoder{}
 	case *arrow.Decimal128Type:
-		return &decimals{size: int(pqarrow.DecimalSize(t.Precision))}
+		return &decimalEncoder{size: int(pqarrow.DecimalSize(t.Precision))}
 	}
 	return nil
 }

@@ -18,31 +18,31 @@ import (
 // magic begins and ends a Parquet file.
 const magic = "PAR1"
 
-// Writer writes a file. Only one goroutine may use it. It holds buffers that other files use again after the end of the
-// row group, so it should be closed even after an error.
+// Writer writes one file. It is not safe for concurrent use. Close it even after an error, to
+// return its pooled buffers.
 type Writer struct {
 	to      output
 	footer  *metadata.FileMetaDataBuilder
 	schema  *schema.Schema
 	columns []*column
 	work    *workspace // nil between row groups
-	rows    int        // of the row group
+	rows    int        // in the current row group
 	groups  int
-	err     error // the first one; the file is useless after it
+	err     error // sticky
 }
 
 // Supports reports whether New accepts a schema.
 func Supports(s *arrow.Schema) bool {
 	for _, f := range s.Fields() {
-		if newValues(f.Type) == nil {
+		if newEncoder(f.Type) == nil {
 			return false
 		}
 	}
 	return s.NumFields() > 0
 }
 
-// New returns a Writer for rows of a schema, and writes nothing yet. It does not close the destination. If that has a
-// method Keep, such as uncleared.Pieces, it gets most of the file without a copy.
+// New returns a Writer, which never closes the destination. If the destination has a Keep method,
+// like uncleared.Chunks, it takes ownership of the page buffers instead of copying them.
 func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 	props := parquet.NewWriterProperties(parquet.WithCompression(compress.Codecs.Snappy), parquet.WithCreatedBy("sabot"))
 	leaves, err := pqarrow.ToParquet(s, props, pqarrow.DefaultWriterProps())
@@ -59,7 +59,7 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 	}
 	w.footer = metadata.NewFileMetadataBuilder(leaves, props, keys)
 	for i, f := range s.Fields() {
-		v := newValues(f.Type)
+		v := newEncoder(f.Type)
 		if v == nil {
 			return nil, fmt.Errorf("column %q has type %s, which package columnwriter cannot write", f.Name, f.Type)
 		}
@@ -68,7 +68,7 @@ func New(to io.Writer, s *arrow.Schema) (*Writer, error) {
 	return w, nil
 }
 
-// Write adds rows to the row group. They may be released afterwards.
+// Write adds rows to the current row group. The caller may release them afterwards.
 func (w *Writer) Write(rows arrow.RecordBatch) error {
 	if w.err != nil {
 		return w.err
@@ -89,7 +89,7 @@ func (w *Writer) Write(rows arrow.RecordBatch) error {
 	return nil
 }
 
-// EndRowGroup writes the rows since the last row group as another one. Without rows, it does nothing.
+// EndRowGroup writes the current row group, unless it is empty.
 func (w *Writer) EndRowGroup() error {
 	if w.rows == 0 || w.err != nil {
 		return w.err
@@ -138,7 +138,7 @@ func (w *Writer) Close() error {
 	return w.fail(err)
 }
 
-// begin writes the first bytes of the file.
+// begin writes the leading magic number once.
 func (w *Writer) begin() error {
 	if w.to.at > 0 {
 		return nil
@@ -147,7 +147,7 @@ func (w *Writer) begin() error {
 	return w.fail(err)
 }
 
-// fail notes the first error.
+// fail records the first error.
 func (w *Writer) fail(err error) error {
 	if w.err == nil {
 		w.err = err
@@ -155,7 +155,8 @@ func (w *Writer) fail(err error) error {
 	return err
 }
 
-// release gives back the buffers. Files that wait for their next row group, of which there may be thousands, hold none.
+// release returns all buffers to their pools. A partitioned sink may have thousands of idle
+// writers.
 func (w *Writer) release() {
 	for _, c := range w.columns {
 		c.release()
@@ -166,7 +167,7 @@ func (w *Writer) release() {
 	}
 }
 
-// output counts the bytes that it passes on.
+// output tracks the file offset.
 type output struct {
 	to io.Writer
 	at int64
@@ -179,7 +180,7 @@ func (o *output) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// keep writes pieces whose memory the destination may keep.
+// keep writes buffers, transferring ownership if the destination supports it.
 func (o *output) keep(pieces [][]byte) error {
 	if to, ok := o.to.(interface{ Keep(pieces ...[]byte) }); ok {
 		for _, b := range pieces {

@@ -112,7 +112,7 @@ func appendValue(b array.Builder, v uint64, long int) {
 
 // write writes batches of a column, of which it ends row groups at random. Batches are parts of larger arrays, and some of
 // those with texts are dictionaries.
-func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, most int) []byte {
+func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, maximum int) []byte {
 	t.Helper()
 	schema := arrow.NewSchema([]arrow.Field{{Name: "c", Type: all.DataType(), Nullable: nullable}}, nil)
 	var b bytes.Buffer
@@ -121,7 +121,7 @@ func write(t testing.TB, rng *rand.Rand, nullable bool, all arrow.Array, most in
 		t.Fatal(err)
 	}
 	for at := 0; at < all.Len(); {
-		n := min(all.Len()-at, 1+rng.IntN(most))
+		n := min(all.Len()-at, 1+rng.IntN(maximum))
 		part, of := array.NewSlice(all, int64(at), int64(at+n)), schema
 		if id := all.DataType().ID(); (id == arrow.STRING || id == arrow.BINARY) && rng.IntN(2) == 0 {
 			part = coded(t, part)
@@ -160,10 +160,10 @@ func TestArrowReads(t *testing.T) {
 	for range *columns {
 		typ, s, rows := types[rng.IntN(len(types))], randomShape(rng), rng.IntN(1<<(6+rng.IntN(12)))
 		nullable := s.nulls > 0 || typ == arrow.Null || rng.IntN(2) == 0
-		most := 1 + rng.IntN(1<<(4+rng.IntN(14)))
-		name := fmt.Sprintf("%s, %d rows in parts of up to %d, nullable %v: %+v", typ, rows, most, nullable, s)
+		maximum := 1 + rng.IntN(1<<(4+rng.IntN(14)))
+		name := fmt.Sprintf("%s, %d rows in parts of up to %d, nullable %v: %+v", typ, rows, maximum, nullable, s)
 		want := random(rng, typ, rows, s)
-		compare(t, name, write(t, rng, nullable, want, most), want)
+		compare(t, name, write(t, rng, nullable, want, maximum), want)
 	}
 }
 
@@ -189,8 +189,8 @@ func TestLongTexts(t *testing.T) {
 func TestNullInDictionary(t *testing.T) {
 	texts := array.NewStringBuilder(memory.DefaultAllocator)
 	texts.AppendValues([]string{"a", "", "b"}, []bool{true, false, true})
-	indexes := array.NewInt32Builder(memory.DefaultAllocator)
-	indexes.AppendValues([]int32{2, 1, 0, 1, 2, 0}, []bool{true, true, true, true, false, true})
+	indices := array.NewInt32Builder(memory.DefaultAllocator)
+	indices.AppendValues([]int32{2, 1, 0, 1, 2, 0}, []bool{true, true, true, true, false, true})
 	values := texts.NewArray()
 	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: values.DataType()}
 	schema := arrow.NewSchema([]arrow.Field{{Name: "c", Type: values.DataType(), Nullable: true}}, nil)
@@ -199,7 +199,7 @@ func TestNullInDictionary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := array.NewDictionaryArray(typ, indexes.NewArray(), values)
+	rows := array.NewDictionaryArray(typ, indices.NewArray(), values)
 	of := arrow.NewSchema([]arrow.Field{{Name: "c", Type: typ, Nullable: true}}, nil)
 	if err := w.Write(array.NewRecordBatch(of, []arrow.Array{rows}, 6)); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package file
+package parquet
 
 import (
 	"github.com/apache/arrow-go/v18/arrow"
@@ -6,16 +6,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
-// lateColumn is a column that is read only if the job needs one of its rows. Otherwise its pages are not even
-// fetched.
+// lateColumn opens its column chunk at the first selected row. Without one, no page is fetched.
 type lateColumn struct {
 	columnReader // nil until the first row is needed
 	typ          arrow.DataType
 	open         func() (columnReader, error)
-	passed       int64 // rows before the next one, until the column is open
+	skipped      int64 // rows to skip when the chunk is opened
 }
 
-// next implements columnReader. Only the check for rows behind the last one gets here.
+// next implements columnReader. It is called only to check for excess rows.
 func (c *lateColumn) next(n int64) (arrow.Array, error) {
 	if c.columnReader == nil {
 		return columnreader.Blank(c.typ, 0), nil
@@ -23,9 +22,9 @@ func (c *lateColumn) next(n int64) (arrow.Array, error) {
 	return c.columnReader.next(n)
 }
 
-func (c *lateColumn) some(n int64, rows []int32) (arrow.Array, error) {
+func (c *lateColumn) nextSelected(n int64, rows []int32) (arrow.Array, error) {
 	if c.columnReader == nil && len(rows) == 0 {
-		c.passed += n
+		c.skipped += n
 		return columnreader.Blank(c.typ, int(n)), nil
 	}
 	if c.columnReader == nil {
@@ -34,15 +33,15 @@ func (c *lateColumn) some(n int64, rows []int32) (arrow.Array, error) {
 			return nil, err
 		}
 		c.columnReader = r
-		if err := r.skip(c.passed); err != nil {
+		if err := r.skip(c.skipped); err != nil {
 			return nil, err
 		}
 	}
-	return c.columnReader.some(n, rows)
+	return c.columnReader.nextSelected(n, rows)
 }
 
 func (c *lateColumn) skip(n int64) error {
-	c.passed += n
+	c.skipped += n
 	return nil
 }
 

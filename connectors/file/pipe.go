@@ -25,23 +25,22 @@ const (
 	standardInput = "-"
 	// streamAhead is how far a stream is read ahead of its reader.
 	streamAhead = 4 << 20
-	// streamKept is the maximum amount of uncommitted data that is kept. Reading pauses when it is
-	// reached.
-	streamKept = 1 << 30
-	// streamPause is how long a stream must be silent before its columns are inferred from the rows
-	// received so far.
+	// maxSpoolBytes limits the uncommitted data. At the limit, the writer of the pipe sees
+	// backpressure.
+	maxSpoolBytes = 1 << 30
+	// streamPause is how long a stream must be idle before its schema is inferred from the rows so
+	// far.
 	streamPause = time.Second
-	// streamVersion is the start of the version of a stream's split. The format follows.
+	// streamVersion, followed by the format, is the version of a stream's split.
 	streamVersion = "stream of "
 )
 
-// stream is standard input or a named pipe. It can be read only once and by one process, which
-// therefore keeps all uncommitted data for groups that restart. After the process has ended, the
-// job can resume if the same data arrives again from its beginning. The checksum in a position
-// proves that it does.
+// stream is standard input or a named pipe. It cannot be reread, so the process spools uncommitted
+// data for replay. A new process can resume only if it receives the same data from the beginning,
+// which it verifies against the position's checksum.
 //
-// A stream and the goroutine that reads it live as long as the process, because a blocked read
-// cannot be interrupted.
+// A stream and its goroutine live as long as the process, because a blocked read cannot be
+// canceled.
 type stream struct {
 	path    string
 	columns header       // CSV only; used by one reader at a time
@@ -49,15 +48,14 @@ type stream struct {
 
 	mu      sync.Mutex
 	spool   spool
-	base    mark          // mark of the first byte that is still kept
+	base    cursor        // first byte still in the spool
 	taken   int64         // offset up to which readers have read
 	err     error         // io.EOF at the end, or the error that ended the stream
 	wake    func()        // wakes the engine; nil if there is no reader
-	changed chan struct{} // closed and replaced when any of this changes
+	changed chan struct{} // closed and replaced on every state change
 }
 
-// streams holds the streams of this process by path. They are global, like standard input itself,
-// because a Source is a value that is copied.
+// streams is global, like standard input itself, because Source values are copied.
 var streams = struct {
 	sync.Mutex
 	byPath map[string]*stream
@@ -75,8 +73,8 @@ func isStream(location string) bool {
 	return err == nil && st.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice|fs.ModeSocket) != 0
 }
 
-// beginStream returns the stream of a path and starts to read it, unless the process does so
-// already. A new run needs the beginning of the stream.
+// beginStream returns the stream for a path, and starts reading it if necessary. A new run cannot
+// reuse a stream whose beginning has been released.
 func beginStream(path string, newRun bool) *stream {
 	streams.Lock()
 	defer streams.Unlock()
@@ -89,14 +87,14 @@ func beginStream(path string, newRun bool) *stream {
 	return s
 }
 
-// begin returns the mark of the first byte that can still be read.
-func (s *stream) begin() mark {
+// begin returns the earliest cursor that can still be read.
+func (s *stream) begin() cursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.base
 }
 
-// pump reads the stream, decompressed, into the spool.
+// pump decompresses the stream into the spool.
 func (s *stream) pump() {
 	err := func() error {
 		f := os.Stdin
@@ -109,17 +107,18 @@ func (s *stream) pump() {
 		}
 		in := bufio.NewReaderSize(f, readAhead)
 		magic, _ := in.Peek(1) // the next read returns the error
+		// Wait for more bytes only if necessary, because a slow writer may have sent just one.
 		if len(magic) > 0 && mayBeCompressed(magic[0]) {
 			magic, _ = in.Peek(4)
 		}
 		r := io.Reader(in)
-		unpacked, err := decompress(magic, in)
+		decompressed, err := decompress(magic, in)
 		if err != nil {
 			return err
 		}
-		if unpacked != nil {
-			defer unpacked.Close()
-			r = unpacked
+		if decompressed != nil {
+			defer decompressed.Close()
+			r = decompressed
 		}
 		buf := make([]byte, readAhead)
 		for {
@@ -138,7 +137,7 @@ func (s *stream) pump() {
 	s.signal()
 }
 
-// add appends to the spool and waits until there is room for more.
+// add appends to the spool and blocks while it is full.
 func (s *stream) add(b []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +145,7 @@ func (s *stream) add(b []byte) error {
 		return err
 	}
 	s.signal()
-	for s.spool.end-s.taken > streamAhead || s.spool.end-s.base.offset > streamKept {
+	for s.spool.end-s.taken > streamAhead || s.spool.end-s.base.offset > maxSpoolBytes {
 		changed := s.changed
 		s.mu.Unlock()
 		<-changed
@@ -155,10 +154,9 @@ func (s *stream) add(b []byte) error {
 	return nil
 }
 
-// signal wakes the reader and the goroutine that fills the spool. The caller must hold mu.
+// signal wakes the reader and the pump. The caller must hold mu.
 func (s *stream) signal() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.signalPump()
 	if s.wake != nil {
 		s.wake()
 	}
@@ -185,8 +183,8 @@ func (s *stream) read(b []byte, at int64) (int, <-chan struct{}, error) {
 	return 0, s.changed, errNotYet
 }
 
-// release drops the data before a mark.
-func (s *stream) release(before mark) {
+// release drops the data before a cursor.
+func (s *stream) release(before cursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if before.offset > s.base.offset {
@@ -196,29 +194,28 @@ func (s *stream) release(before mark) {
 	}
 }
 
-// signalPump wakes the goroutine that fills the spool, if it waits for room. The caller must hold
-// mu.
+// signalPump wakes the pump if it is blocked. The caller must hold mu.
 func (s *stream) signalPump() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-func (s *stream) String() string { return named(s.path) }
+func (s *stream) String() string { return displayName(s.path) }
 
-// named returns the name of a location for messages.
-func named(path string) string {
+// displayName returns the name of a location for messages.
+func displayName(path string) string {
 	if path == standardInput {
 		return "standard input"
 	}
 	return path
 }
 
-// streamText implements text for a stream.
+// streamText implements textStream for a pipe.
 type streamText struct {
 	s  *stream
 	at int64
-	// Sample is set while columns are inferred. Read then waits for data, and ends when the stream
-	// pauses after some lines. If it is nil, Read returns errNotYet instead of waiting.
+	// sample is set during schema inference. Read then blocks for data, and returns io.EOF when the
+	// stream pauses after some lines. If sample is nil, Read returns errNotYet instead of blocking.
 	sample context.Context
 	lines  int
 }
@@ -247,7 +244,7 @@ func (t *streamText) Read(b []byte) (int, error) {
 	}
 }
 
-// waiting tells the user, once, that the job waits for data.
+// waiting tells the user, once, that the job is waiting for data.
 func (s *stream) waiting() {
 	if s.notice != nil {
 		s.notice(fmt.Sprintf("Waiting for the first rows on %s, to infer its columns.", s))
@@ -257,13 +254,13 @@ func (s *stream) waiting() {
 
 func (t *streamText) seek(int64) bool { return false }
 
-func (t *streamText) passed(m mark) {
+func (t *streamText) passed(m cursor) {
 	if t.sample == nil {
 		t.s.release(m)
 	}
 }
 
-func (t *streamText) done(int64) float64 { return 0 }
+func (t *streamText) progress(int64) float64 { return 0 }
 
 func (t *streamText) Close() error {
 	t.s.mu.Lock()
@@ -272,12 +269,11 @@ func (t *streamText) Close() error {
 	return nil
 }
 
-// describeStream is Describe for a stream. If columns must be inferred, it waits for the first
-// rows.
+// describeStream is Describe for a pipe. If it must infer the schema, it blocks for the first rows.
 func (s Source) describeStream(ctx context.Context, env connectors.Env, path string) (*arrow.Schema, []connectors.Split, error) {
 	if s.Partitions != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid,
-			fmt.Errorf("%s is in no folder, so it cannot have partitions", named(path)))
+			fmt.Errorf("%s is in no folder, so it cannot have partitions", displayName(path)))
 	}
 	in := beginStream(path, env.Known == nil)
 	in.notice = env.Notice
@@ -285,6 +281,7 @@ func (s Source) describeStream(ctx context.Context, env connectors.Env, path str
 	if err != nil {
 		return nil, nil, err
 	}
+	// A resumed run keeps its format and schema, so it need not wait for data.
 	if env.Known != nil && len(env.Known.Splits) == 1 && string(env.Known.Splits[0].ID) == path {
 		if schema == nil {
 			schema = env.Known.Schema
@@ -307,8 +304,7 @@ func (s Source) describeStream(ctx context.Context, env connectors.Env, path str
 	return schema, []connectors.Split{{ID: connectors.SplitID(path), Version: streamVersion + string(f), Bounded: true}}, nil
 }
 
-// streamFormat returns the format of a stream. If neither Format nor the name determines it, the
-// first characters of the content do.
+// streamFormat takes the format from Source.Format or the name, and otherwise sniffs the content.
 func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 	f, err := formatOf(in.path, s.Format)
 	if err != nil && s.Format != "" {
@@ -339,14 +335,13 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 	return f, nil
 }
 
-// openStream opens the split of a stream.
 func (s Source) openStream(schema *arrow.Schema, rows int, split connectors.Split, at connectors.Position) (connectors.Reader, error) {
 	streams.Lock()
 	in := streams.byPath[string(split.ID)]
 	streams.Unlock()
 	if in == nil {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("%s can be read only by the process that began the job: "+
-			"run the job in one process, or put the data into files", named(string(split.ID))))
+			"run the job in one process, or put the data into files", displayName(string(split.ID))))
 	}
 	begin := in.begin()
 	t := &streamText{s: in, at: begin.offset}
@@ -359,11 +354,11 @@ func (s Source) openStream(schema *arrow.Schema, rows int, split connectors.Spli
 	if err != nil {
 		return nil, err
 	}
-	r.in.mark = begin
+	r.in.cursor = begin
 	return &streamReader{textReader: r, s: in}, nil
 }
 
-// streamReader reads a stream.
+// streamReader releases spooled data as positions are committed.
 type streamReader struct {
 	*textReader
 	s       *stream
@@ -377,7 +372,7 @@ func (r *streamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		r.reached.Store(r.in.offset)
 		return c, err
 	}
-	other := (*otherTextError)(nil)
+	other := (*prefixMismatchError)(nil)
 	if errors.As(err, &other) || r.from != nil && sabot.KindOf(err) == sabot.Invalid { // or it has no header
 		err = sabot.WithKind(sabot.Invalid, fmt.Errorf("%s does not repeat the data that the job has read: %w. "+
 			"A job resumes from a pipe only if it gets the same data from the beginning: pipe it again, "+
@@ -388,7 +383,7 @@ func (r *streamReader) Read(ctx context.Context) (connectors.Chunk, error) {
 
 // Committed implements connectors.CommitListener.
 func (r *streamReader) Committed(p connectors.Position) {
-	if m, err := parseMark(r.s.path, p); err == nil && m.offset <= r.reached.Load() {
+	if m, err := parseCursor(r.s.path, p); err == nil && m.offset <= r.reached.Load() {
 		r.s.release(m)
 	}
 }

@@ -14,40 +14,38 @@ import (
 )
 
 const (
-	maxRecord = 16 << 20 // a longer record is bad and is not kept in memory
-	keepRaw   = 64 << 10 // maximum part of a bad record that is kept
+	maxRecord = 16 << 20 // a longer record becomes a dead letter
+	keepRaw   = 64 << 10 // prefix of a bad record that its dead letter keeps
 	readAhead = 256 << 10
 )
 
-// errTooLong marks a record of more than maxRecord bytes.
 var errTooLong = errors.New("the record is longer than 16 MiB")
 
-// records splits a text into records: lines or, if comma is set, CSV records, whose quoted fields
-// may contain line ends. Lines end with LF, CR LF or, if the first line does, with CR alone. A byte
-// order mark at the beginning is skipped.
-type records struct {
+// recordScanner splits text into lines or, if comma is set, into CSV records, whose quoted fields
+// may span lines. Lines end with LF or CRLF, or with a bare CR if the first line does. A leading
+// byte order mark is skipped.
+type recordScanner struct {
 	path    string
 	text    textStream
-	comma   byte // 0: lines
+	comma   byte // 0 for JSON lines
 	growing bool // an unterminated last record may be incomplete
 
-	mark          // mark of buf[from], except for the checksum, see here
-	buf    []byte // read ahead
-	from   int    // start of the next record in buf
-	summed int    // end of the bytes in buf that mark.sum includes
-	keep   bool   // keep consumed records in buf, for back
+	cursor // position of buf[from]; the checksum lags until here is called
+	buf    []byte
+	from   int  // start of the next record in buf
+	summed int  // number of bytes in buf that the checksum covers
+	keep   bool // retain consumed bytes, for rewind
 	eof    bool
-	closed bool
 }
 
-// openRecords returns the records of a file from a byte offset on.
-func openRecords(ctx context.Context, path string, comma byte, offset, line int64) (*records, error) {
+// openRecords returns a scanner that starts at a byte offset.
+func openRecords(ctx context.Context, path string, comma byte, offset, line int64) (*recordScanner, error) {
 	t, err := openText(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	r := &records{path: named(path), text: t, comma: comma, mark: startOfText}
-	err = r.goTo(ctx, mark{place: place{offset, line}, sum: unknownSum})
+	r := &recordScanner{path: displayName(path), text: t, comma: comma, cursor: startOfText}
+	err = r.seek(ctx, cursor{place: place{offset, line}, sum: unknownSum})
 	if err == nil {
 		err = r.begin()
 	}
@@ -58,8 +56,8 @@ func openRecords(ctx context.Context, path string, comma byte, offset, line int6
 	return r, nil
 }
 
-// begin skips a byte order mark and detects how lines end.
-func (r *records) begin() error {
+// begin skips a byte order mark and detects the line terminator.
+func (r *recordScanner) begin() error {
 	for r.end == 0 {
 		have := r.buf[r.from:]
 		if r.offset == 0 && len(have) < len(byteOrderMark) && !r.eof {
@@ -72,12 +70,12 @@ func (r *records) begin() error {
 			r.consume(len(byteOrderMark))
 			continue
 		}
-		// The first LF and the first CR decide. A CR directly before an LF belongs to it.
+		// The first unquoted LF or CR decides. A CR followed by LF counts as LF.
 		lf, cr := lineEnd{end: '\n', comma: r.comma, fresh: true}, lineEnd{end: '\r', comma: r.comma, fresh: true}
-		i := lf.in(have)
-		k := cr.in(have[:max(i, 0)])
+		i := lf.find(have)
+		k := cr.find(have[:max(i, 0)])
 		if i < 0 {
-			k = cr.in(have)
+			k = cr.find(have)
 		}
 		switch {
 		case i >= 0 && (k < 0 || i <= k+1), r.eof && k < 0, len(have) > maxRecord:
@@ -95,11 +93,11 @@ func (r *records) begin() error {
 
 var byteOrderMark = []byte("\xef\xbb\xbf")
 
-// goTo moves to a mark, which must not lie before the records returned so far. A text without
-// random access is read up to the mark, and its checksum must match.
-func (r *records) goTo(ctx context.Context, to mark) error {
+// seek moves forward to a cursor. If the input cannot seek, it reads up to the cursor and verifies
+// the checksum.
+func (r *recordScanner) seek(ctx context.Context, to cursor) error {
 	if r.text.seek(to.offset) {
-		r.buf, r.from, r.summed, r.eof, r.mark = r.buf[:0], 0, 0, false, to
+		r.buf, r.from, r.summed, r.eof, r.cursor = r.buf[:0], 0, 0, false, to
 		return nil
 	}
 	if to.offset < r.offset {
@@ -112,39 +110,38 @@ func (r *records) goTo(ctx context.Context, to mark) error {
 			continue
 		}
 		if r.eof {
-			return &otherTextError{fmt.Errorf("it ends after %d bytes, but the job had read %d", r.offset, to.offset)}
+			return &prefixMismatchError{fmt.Errorf("it ends after %d bytes, but the job had read %d", r.offset, to.offset)}
 		}
 		if err := errors.Join(ctx.Err(), r.fill()); err != nil {
 			return err
 		}
 	}
 	if sum := r.here().sum; to.sum != unknownSum && sum != unknownSum && to.sum != sum {
-		return &otherTextError{fmt.Errorf("its first %d bytes, which the job had read, differ", to.offset)}
+		return &prefixMismatchError{fmt.Errorf("its first %d bytes, which the job had read, differ", to.offset)}
 	}
-	r.mark = to
+	r.cursor = to
 	return nil
 }
 
-// otherTextError reports that a position belongs to a different text.
-type otherTextError struct{ error }
+// prefixMismatchError reports that the input differs from the bytes consumed before a position.
+type prefixMismatchError struct{ error }
 
-// next returns the next record without its line end, and the number of its first line. The record
-// is valid until the next call. After the last one, next returns io.EOF. With errTooLong it returns
-// only the beginning of the record.
-func (r *records) next() (rec []byte, line int64, err error) {
+// next returns the next record, without its terminator, and its first line number, or io.EOF. The
+// record is valid until the next call. With errTooLong, the record is truncated.
+func (r *recordScanner) next() (rec []byte, line int64, err error) {
 	line = r.line
 	if err := r.begin(); err != nil {
 		return nil, line, err
 	}
 	scanned, search := 0, lineEnd{end: r.end, comma: r.comma, fresh: true}
 	for {
-		end := search.in(r.buf[r.from+scanned:])
+		end := search.find(r.buf[r.from+scanned:])
 		if end >= 0 && scanned+end <= maxRecord {
 			return r.take(r.from + scanned + end), line, nil
 		}
 		scanned = len(r.buf) - r.from
-		// Only the length of the record may decide, not how much has been read ahead. Otherwise a
-		// restart could decide differently.
+		// The limit applies to the record's length, never to the buffer's, so that replay is
+		// deterministic.
 		if end >= 0 || scanned > maxRecord {
 			return r.tooLong()
 		}
@@ -152,12 +149,11 @@ func (r *records) next() (rec []byte, line int64, err error) {
 			if scanned == 0 {
 				return nil, line, io.EOF
 			}
-			// A JSON object shows by itself whether it is complete. A CSV record does not.
+			// A JSON object is self-delimiting. An unterminated CSV record may still be incomplete.
 			if rest := r.buf[r.from:]; r.growing && (r.comma != 0 || !json.Valid(rest)) {
 				return nil, line, errUnfinished
 			}
-			// The quote is never closed. Only the first line is a bad record, so that the rows
-			// after it are not lost.
+			// After an unclosed quote, reject only the first line, so that later rows are not lost.
 			if search.quoted {
 				if i := bytes.IndexByte(r.buf[r.from:], r.end); i >= 0 {
 					return r.take(r.from + i + 1), line, nil
@@ -171,17 +167,17 @@ func (r *records) next() (rec []byte, line int64, err error) {
 	}
 }
 
-// lineEnd searches for the end of a record, piece by piece.
+// lineEnd is an incremental, quote-aware search for the end of a record.
 type lineEnd struct {
-	end    byte // last byte of a line end
-	comma  byte // 0: quotes have no meaning
+	end    byte // line terminator
+	comma  byte // 0 disables quoting
 	quoted bool // inside quotes
-	fresh  bool // a quote here opens a quoted field, or is the second one of a doubled quote
+	fresh  bool // a quote at this point opens a field or completes an escaped quote
 }
 
-// in returns the index after the record's line end in the next piece, or -1. A quote in the middle
-// of an unquoted field has no effect, so a stray quote spoils only its own line.
-func (s *lineEnd) in(b []byte) int {
+// find returns the index in b after the terminator, or -1. A quote inside an unquoted field is
+// ignored, so a stray quote affects only its own line.
+func (s *lineEnd) find(b []byte) int {
 	if !s.quoted {
 		end := bytes.IndexByte(b, s.end) + 1
 		if s.comma == 0 && end == 0 {
@@ -207,28 +203,27 @@ func (s *lineEnd) in(b []byte) int {
 	return -1
 }
 
-// consume skips n bytes of the buffer.
-func (r *records) consume(n int) {
+func (r *recordScanner) consume(n int) {
 	r.offset += int64(n)
 	r.from += n
 }
 
-// here returns the mark of the next record. It updates the checksum, which would be slow for each
-// record.
-func (r *records) here() mark {
+// here returns the cursor of the next record. The checksum is updated here because doing so per
+// record would be slow.
+func (r *recordScanner) here() cursor {
 	if r.sum != unknownSum {
 		r.sum = int64(crc32.Update(uint32(r.sum), castagnoli, r.buf[r.summed:r.from]))
 	}
 	r.summed = r.from
-	return r.mark
+	return r.cursor
 }
 
-// done returns the consumed share of the text. It is 1 only at the end, although a decompressor may
-// have read the whole file earlier.
-func (r *records) done() float64 {
-	share := r.text.done(r.offset)
-	if share < 1 {
-		return share
+// progress returns the consumed fraction. It is 1 only after the last record, even if a
+// decompressor has already read the whole file.
+func (r *recordScanner) progress() float64 {
+	fraction := r.text.progress(r.offset)
+	if fraction < 1 {
+		return fraction
 	}
 	if r.from == len(r.buf) && !r.eof {
 		_ = r.fill() // the next call of next returns the error
@@ -239,28 +234,27 @@ func (r *records) done() float64 {
 	return 1
 }
 
-// back returns to a mark that was taken since keep was set.
-func (r *records) back(to mark) {
+// rewind returns to a cursor obtained while keep was set.
+func (r *recordScanner) rewind(to cursor) {
 	r.from -= int(r.offset - to.offset)
-	r.summed, r.mark = r.from, to
+	r.summed, r.cursor = r.from, to
 }
 
 // take consumes the buffer up to end and returns it without the line end.
-func (r *records) take(end int) []byte {
+func (r *recordScanner) take(end int) []byte {
 	rec := r.buf[r.from:end]
 	r.line += int64(bytes.Count(rec, []byte{r.end}))
 	r.consume(len(rec))
 	if r.end == '\r' {
-		return bytes.TrimPrefix(bytes.TrimSuffix(rec, []byte{'\r'}), []byte{'\n'}) // from a CR LF among other lines
+		return bytes.TrimPrefix(bytes.TrimSuffix(rec, []byte{'\r'}), []byte{'\n'}) // tolerate an occasional CRLF
 	}
 	rec = bytes.TrimSuffix(rec, []byte{'\n'})
 	return bytes.TrimSuffix(rec, []byte{'\r'})
 }
 
-// tooLong consumes the first line of a record that is too long. If this line alone is short enough,
-// a quote in it is not closed, and the line is returned as the record. Otherwise tooLong returns
-// the beginning of the line and errTooLong.
-func (r *records) tooLong() ([]byte, int64, error) {
+// tooLong consumes the first line of an oversized record. If that line is within the limit, it has
+// an unclosed quote and is returned as the record. Otherwise the error is errTooLong.
+func (r *recordScanner) tooLong() ([]byte, int64, error) {
 	line := r.line
 	if i := bytes.IndexByte(r.buf[r.from:r.from+maxRecord], r.end); i >= 0 {
 		return r.take(r.from + i + 1), line, nil
@@ -282,7 +276,7 @@ func (r *records) tooLong() ([]byte, int64, error) {
 }
 
 // fill reads more data into the buffer.
-func (r *records) fill() error {
+func (r *recordScanner) fill() error {
 	if r.from > 0 && !r.keep {
 		r.here()
 		n := copy(r.buf, r.buf[r.from:])
@@ -304,22 +298,20 @@ func (r *records) fill() error {
 	return nil
 }
 
-// left returns how much memory the rest of the text needs, or a very large number if the size of the text is not known.
-// A folder may have thousands of small files, and none of them should get a large buffer.
-func (r *records) left() int {
-	const end = 512 // so that a read can find the end of the file
+// left returns an upper bound on the unread bytes, so that small files get small buffers.
+func (r *recordScanner) left() int {
+	const end = 512 // slack for the read that detects EOF
 	if t, ok := r.text.(*plainText); ok {
 		return int(max(0, t.Size()-r.offset-int64(len(r.buf)-r.from))) + end
 	}
 	return math.MaxInt / 4
 }
 
-func (r *records) close() error {
-	if r.closed {
+func (r *recordScanner) close() error {
+	if r.text == nil {
 		return nil
 	}
-	r.closed = true
 	err := r.text.Close()
-	r.text, r.buf = nil, nil // the engine may keep the reader
+	r.text, r.buf = nil, nil // the engine may retain a closed reader
 	return err
 }

@@ -22,15 +22,14 @@ import (
 )
 
 const (
-	// heldBytes is the size of the rows that wait to be divided among the files. All rows of a file that
-	// are among them are encoded together, so a larger size gives larger row groups.
-	heldBytes = 32 << 20
-	// putsAtOnce is the number of files of an output that are written to the bucket at the same time.
-	// It is higher than the number of processors, because most of the time goes into waiting.
-	putsAtOnce = 32
+	// fanoutBufferBytes limits the buffered, unencoded rows. Each flush ends a row group in every
+	// file, so a larger buffer yields larger row groups.
+	fanoutBufferBytes = 32 << 20
+	// maxConcurrentPuts exceeds the number of CPUs because uploads mostly wait.
+	maxConcurrentPuts = 32
 )
 
-// partitionColumns returns the indexes of the columns that determine the folder.
+// partitionColumns returns the indices of the PartitionBy columns.
 func (s Sink) partitionColumns(schema *arrow.Schema) ([]int, error) {
 	var by []int
 	for _, name := range s.PartitionBy {
@@ -50,7 +49,7 @@ func (s Sink) partitionColumns(schema *arrow.Schema) ([]int, error) {
 	return by, nil
 }
 
-// withoutColumns returns a schema without some of its columns, and the indexes of the others.
+// withoutColumns removes columns from a schema, and also returns the remaining indices.
 func withoutColumns(schema *arrow.Schema, without []int) (*arrow.Schema, []int) {
 	var fields []arrow.Field
 	var rest []int
@@ -62,23 +61,24 @@ func withoutColumns(schema *arrow.Schema, without []int) (*arrow.Schema, []int) 
 	return arrow.NewSchema(fields, nil), rest
 }
 
-// division divides the rows of one output among files, one for each partition. It holds the rows up to
-// heldBytes, then encodes them, and keeps the files in memory until the output ends. The memory it needs
-// thus depends on the size of the encoded output, but hardly on the number of files.
-type division struct {
+// fanoutWriter writes one output as one file per partition. It buffers rows up to
+// fanoutBufferBytes, encodes them, and holds the encoded files in memory until the output ends.
+// Memory use is therefore proportional to the encoded size and nearly independent of the number of
+// partitions.
+type fanoutWriter struct {
 	format Format
 	put    func(ctx context.Context, folder string, body objstore.Pieces) error
 
 	by, rest []int
-	schema   *arrow.Schema // of the files
+	schema   *arrow.Schema // without the partition columns
 	keys     *rowkey.Encoder
-	key      rowkey.Column // of the latest batch
+	key      rowkey.Column // partition keys of the current batch
 
-	known map[string]int32 // indexes in files, by key
-	files []*partFile
-	rows  []arrow.RecordBatch // not encoded yet
-	of    []int32             // the file of each of these rows
-	bytes int64
+	known  map[string]int32 // partition key to index in files
+	files  []*partFile
+	rows   []arrow.RecordBatch // not encoded yet
+	fileOf []int32             // index in files for each buffered row
+	bytes  int64
 }
 
 // partFile is the file of one partition.
@@ -88,8 +88,8 @@ type partFile struct {
 	writer writer // nil until there are rows
 }
 
-func newDivision(f Format, schema *arrow.Schema, by []int) (*division, error) {
-	d := &division{format: f, by: by, known: map[string]int32{}}
+func newFanoutWriter(f Format, schema *arrow.Schema, by []int) (*fanoutWriter, error) {
+	d := &fanoutWriter{format: f, by: by, known: map[string]int32{}}
 	d.schema, d.rest = withoutColumns(schema, by)
 	fields := make([]arrow.Field, len(by))
 	for k, c := range by {
@@ -100,15 +100,15 @@ func newDivision(f Format, schema *arrow.Schema, by []int) (*division, error) {
 	return d, err
 }
 
-// add adds the rows of a batch.
-func (d *division) add(ctx context.Context, rows arrow.RecordBatch) error {
+// add buffers a batch, and flushes the buffer if it is full.
+func (d *fanoutWriter) add(ctx context.Context, rows arrow.RecordBatch) error {
 	columns := make([]arrow.Array, len(d.by))
 	for k, c := range d.by {
 		columns[k] = rows.Column(c)
 	}
 	d.keys.Encode(columns, int(rows.NumRows()), &d.key)
 	names := newFolderNames(d.by, rows)
-	var last []byte // key of the row before, since most rows are in the same folder
+	var last []byte // consecutive rows usually share a partition, which saves the map lookup
 	file := int32(0)
 	for i := range int(rows.NumRows()) {
 		if key := d.key.At(i); last == nil || !bytes.Equal(key, last) {
@@ -124,29 +124,29 @@ func (d *division) add(ctx context.Context, rows arrow.RecordBatch) error {
 				d.files = append(d.files, &partFile{folder: folder})
 			}
 		}
-		d.of = append(d.of, file)
+		d.fileOf = append(d.fileOf, file)
 	}
 	rows.Retain()
 	d.rows = append(d.rows, rows)
-	if d.bytes += batch.Bytes(rows.Columns()); d.bytes < heldBytes {
+	if d.bytes += batch.Bytes(rows.Columns()); d.bytes < fanoutBufferBytes {
 		return nil
 	}
-	return d.encode(ctx, false)
+	return d.flush(ctx, false)
 }
 
-// release gives up the rows that have not been encoded.
-func (d *division) release() {
+// release drops the buffered rows.
+func (d *fanoutWriter) release() {
 	for _, r := range d.rows {
 		r.Release()
 	}
 	clear(d.rows)
-	d.rows, d.of, d.bytes = d.rows[:0], d.of[:0], 0
+	d.rows, d.fileOf, d.bytes = d.rows[:0], d.fileOf[:0], 0
 }
 
-// encode adds the held rows to their files. At the end of the output, it puts all files into the bucket.
-func (d *division) encode(ctx context.Context, end bool) error {
-	rows := d.order()
-	columns, err := d.joined()
+// flush encodes the buffered rows. If end is set, it also finishes and uploads every file.
+func (d *fanoutWriter) flush(ctx context.Context, end bool) error {
+	rows := d.rowsByFile()
+	columns, err := d.concat()
 	if err != nil {
 		return err
 	}
@@ -156,9 +156,9 @@ func (d *division) encode(ctx context.Context, end bool) error {
 		}
 	}()
 
-	encoders := make(chan struct{}, runtime.GOMAXPROCS(0)) // each needs memory for the pages of a file
+	encoders := make(chan struct{}, runtime.GOMAXPROCS(0)) // bounds the memory for page buffers
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(putsAtOnce)
+	all.SetLimit(maxConcurrentPuts)
 	for i, f := range d.files {
 		if len(rows[i]) == 0 && !end {
 			continue
@@ -173,15 +173,15 @@ func (d *division) encode(ctx context.Context, end bool) error {
 			if !end {
 				return nil
 			}
-			defer func() { f.body = uncleared.Chunks{} }() // lets the garbage collector free it
+			defer func() { f.body = uncleared.Chunks{} }() // free the file once it is uploaded
 			return d.put(ctx, f.folder, f.body.List())
 		})
 	}
 	return all.Wait()
 }
 
-// joined returns the columns of all held rows that are in the files, and releases the rows.
-func (d *division) joined() ([]arrow.Array, error) {
+// concat concatenates the data columns of the buffered batches and releases the batches.
+func (d *fanoutWriter) concat() ([]arrow.Array, error) {
 	defer d.release()
 	columns := make([]arrow.Array, len(d.rest))
 	if len(d.rows) == 0 {
@@ -205,24 +205,24 @@ func (d *division) joined() ([]arrow.Array, error) {
 	return columns, nil
 }
 
-// order returns the held rows of each file, in their order.
-func (d *division) order() [][]int32 {
+// rowsByFile groups the buffered row indices by file, using a stable counting sort.
+func (d *fanoutWriter) rowsByFile() [][]int32 {
 	counts := make([]int32, len(d.files))
-	for _, f := range d.of {
+	for _, f := range d.fileOf {
 		counts[f]++
 	}
-	all, rows := make([]int32, len(d.of)), make([][]int32, len(d.files))
+	all, rows := make([]int32, len(d.fileOf)), make([][]int32, len(d.files))
 	for i, n := range counts {
 		rows[i], all = all[:0:n], all[n:]
 	}
-	for i, f := range d.of {
+	for i, f := range d.fileOf {
 		rows[f] = append(rows[f], int32(i))
 	}
 	return rows
 }
 
-// write appends rows to a file, and completes the file at the end of the output.
-func (d *division) write(f *partFile, columns []arrow.Array, rows []int32, end bool) (err error) {
+// write appends the selected rows to a file. If end is set, it finishes the file.
+func (d *fanoutWriter) write(f *partFile, columns []arrow.Array, rows []int32, end bool) (err error) {
 	if f.writer == nil {
 		if f.writer, err = newWriter(&f.body, d.format, d.schema); err != nil {
 			return err
@@ -231,7 +231,7 @@ func (d *division) write(f *partFile, columns []arrow.Array, rows []int32, end b
 	if n := int64(len(rows)); n > 0 {
 		own := make([]arrow.Array, len(columns))
 		for k, c := range columns {
-			if from := int64(rows[0]); int64(rows[n-1])-from == n-1 { // they follow one another
+			if from := int64(rows[0]); int64(rows[n-1])-from == n-1 { // contiguous rows need no copy
 				own[k] = array.NewSlice(c, from, from+n)
 			} else {
 				own[k] = batch.Take(c, rows)
@@ -245,8 +245,8 @@ func (d *division) write(f *partFile, columns []arrow.Array, rows []int32, end b
 		}
 	}
 	if !end {
-		if g, ok := f.writer.(grouper); ok {
-			return g.endRowGroup() // a file that waits for more rows holds no buffers then
+		if g, ok := f.writer.(rowGroupWriter); ok {
+			return g.EndRowGroup() // an idle file must not hold page buffers
 		}
 		return nil
 	}

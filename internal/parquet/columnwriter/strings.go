@@ -10,37 +10,37 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// texts are strings and binary values. A plain value has its length in the first four bytes.
-type texts struct {
-	some        bool
-	least, most []byte
+// stringEncoder writes strings and binary values.
+type stringEncoder struct {
+	hasStats         bool
+	minimum, maximum []byte
 }
 
-// offsetsOf returns the offsets of rows, with that of the end, and the bytes they refer to.
+// offsetsOf returns the n+1 offsets starting at row at, and the data buffer.
 func offsetsOf(a arrow.Array, at, n int) (offsets []int32, data []byte) {
 	d := a.Data()
 	if b := d.Buffers()[2]; b != nil {
 		data = b.Bytes()
 	}
-	return valuesOf[int32](d.Buffers()[1].Bytes())[d.Offset()+at:][:n+1], data
+	return arrow.GetData[int32](d.Buffers()[1].Bytes())[d.Offset()+at:][:n+1], data
 }
 
-func (v *texts) fit(a arrow.Array, at, n, room int) int {
+func (v *stringEncoder) fit(a arrow.Array, at, n, free int) int {
 	if a.Len() == 0 || a.NullN() == a.Len() {
 		return n
 	}
 	offsets, _ := offsetsOf(a, at, n)
 	size := func(n int) int { return int(offsets[n]-offsets[0]) + lengthBytes*n }
-	if size(n) <= room {
+	if size(n) <= free {
 		return n
 	}
-	return sort.Search(n, func(i int) bool { return size(i+1) > room })
+	return sort.Search(n, func(i int) bool { return size(i+1) > free })
 }
 
-// shortBytes is the length up to which a text is copied as two words, which is much faster than a call of copy.
+// shortBytes is the length up to which a string is copied as two words instead of by memmove.
 const shortBytes = 16
 
-func (v *texts) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
+func (v *stringEncoder) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
 	offsets, data := offsetsOf(a, at, n)
 	end := len(dst)
 	size := int(offsets[n]-offsets[0]) + lengthBytes*n + shortBytes
@@ -67,27 +67,27 @@ func (v *texts) add(dst []byte, a arrow.Array, at, n int, valid []byte) []byte {
 	return dst[:end]
 }
 
-func (v *texts) note(plain []byte) {
-	least, most := v.least, v.most // of plain, until they are copied
-	if !v.some && len(plain) > 0 {
+func (v *stringEncoder) updateStats(plain []byte) {
+	minimum, maximum := v.minimum, v.maximum // may alias plain until copied below
+	if !v.hasStats && len(plain) > 0 {
 		n := binary.LittleEndian.Uint32(plain)
-		least = plain[lengthBytes:][:n]
-		most, v.some = least, true
+		minimum = plain[lengthBytes:][:n]
+		maximum, v.hasStats = minimum, true
 	}
 	for len(plain) > 0 {
 		n := int(binary.LittleEndian.Uint32(plain))
 		text := plain[lengthBytes:][:n]
-		if bytes.Compare(text, least) < 0 {
-			least = text
-		} else if bytes.Compare(text, most) > 0 {
-			most = text
+		if bytes.Compare(text, minimum) < 0 {
+			minimum = text
+		} else if bytes.Compare(text, maximum) > 0 {
+			maximum = text
 		}
 		plain = plain[lengthBytes+n:]
 	}
-	v.least, v.most = keep(v.least, least), keep(v.most, most)
+	v.minimum, v.maximum = keep(v.minimum, minimum), keep(v.maximum, maximum)
 }
 
-// keep copies now into the memory of old, and returns the copy. If both are the same text, it returns old.
+// keep copies now into old's memory, unless they are the same slice.
 func keep(old, now []byte) []byte {
 	if len(old) == len(now) && unsafe.SliceData(old) == unsafe.SliceData(now) {
 		return old
@@ -95,10 +95,12 @@ func keep(old, now []byte) []byte {
 	return append(old[:0], now...)
 }
 
-func (v *texts) limits() (least, most []byte, ok bool) {
-	return append([]byte{}, v.least...), append([]byte{}, v.most...), v.some // nil would mean "no limit"
+func (v *stringEncoder) stats() (minimum, maximum []byte, ok bool) {
+	return append([]byte{}, v.minimum...), append([]byte{}, v.maximum...), v.hasStats // nil would mean no statistics
 }
 
-func (v *texts) seal(page []byte) []byte { return page }
-func (v *texts) reset()                  { v.some, v.least, v.most = false, v.least[:0], v.most[:0] }
-func (v *texts) dictionary() dictionary  { return newTextIndex() }
+func (v *stringEncoder) seal(page []byte) []byte { return page }
+func (v *stringEncoder) reset() {
+	v.hasStats, v.minimum, v.maximum = false, v.minimum[:0], v.maximum[:0]
+}
+func (v *stringEncoder) dictionary() dictionary { return newStringDictionary() }

@@ -16,19 +16,20 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// lackingError reports columns that a Parquet or Arrow file does not have, or only without values.
-type lackingError struct {
+// missingColumnsError lists columns that a Parquet or Arrow file lacks or stores with the null
+// type.
+type missingColumnsError struct {
 	path   string
 	fields []arrow.Field
 }
 
-func (e *lackingError) Error() string {
+func (e *missingColumnsError) Error() string {
 	return fmt.Sprintf("read %s: it has no column %q of type %s", e.path, e.fields[0].Name, e.fields[0].Type)
 }
 
-// lacking returns an error if a file with columns has lacks some of the wanted ones.
-func lacking(path string, wanted, has *arrow.Schema) error {
-	e := &lackingError{path: path}
+// checkColumns returns a missingColumnsError unless the file schema has all wanted columns.
+func checkColumns(path string, wanted, has *arrow.Schema) error {
+	e := &missingColumnsError{path: path}
 	for _, f := range wanted.Fields() {
 		of, ok := has.FieldsByName(f.Name)
 		if !ok || of[0].Type.ID() == arrow.NULL && f.Type.ID() != arrow.STRING {
@@ -41,12 +42,12 @@ func lacking(path string, wanted, has *arrow.Schema) error {
 	return sabot.WithKind(sabot.Invalid, e)
 }
 
-// openSplit opens a file, and returns those of the columns that only other files have. A file that has no column of
-// the source at all is probably none of its files, and an error.
-func (s Source) openSplit(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
+// openPresent opens a file for the columns that it has, and returns the absent columns. A file with
+// none of the source's columns probably does not belong to the source, so it is an error.
+func (s Source) openPresent(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (r *guardedReader, absent []arrow.Field, err error) {
 	r, err = s.openColumns(ctx, env, schema, split, at)
-	var lacks *lackingError
+	var lacks *missingColumnsError
 	if !errors.As(err, &lacks) {
 		return r, nil, err
 	}
@@ -73,12 +74,11 @@ func nullColumns(fields []arrow.Field, n int) map[string]arrow.Array {
 	return out
 }
 
-// united returns the columns of the first file, followed by the additional columns of later files. As with CSV, a later
-// file must have all columns of the first one, with the same types, or numbers of another width.
-// A column without values matches any type.
-func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
+// mergeSchemas unions the file schemas by column name. Every file must have all columns of the
+// first file. Numeric types are promoted, and the null type is compatible with any type.
+func mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, error) {
 	var fields []arrow.Field
-	from := map[string]string{} // the file of which a column has its type
+	from := map[string]string{} // the file that determined each column's type
 	for i, schema := range schemas {
 		file := string(files[i].ID)
 		if i > 0 {
@@ -97,11 +97,11 @@ func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, e
 				fields[k], from[f.Name] = f, file
 			case f.Type.ID() == arrow.NULL:
 				fields[k].Nullable = true
-			case batch.Supported(f.Type) && wider(fields[k].Type, f.Type) == nil:
+			case batch.Supported(f.Type) && commonType(fields[k].Type, f.Type) == nil:
 				return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("column %q is %s in %s and %s in %s; "+
 					"if the files are CSV or JSON lines, give the source a Schema", f.Name, fields[k].Type, from[f.Name], f.Type, file))
 			default:
-				fields[k].Type = cmp.Or(wider(fields[k].Type, f.Type), fields[k].Type)
+				fields[k].Type = cmp.Or(commonType(fields[k].Type, f.Type), fields[k].Type)
 				fields[k].Nullable = fields[k].Nullable || f.Nullable
 			}
 		}
@@ -109,7 +109,7 @@ func united(files []connectors.Split, schemas []*arrow.Schema) (*arrow.Schema, e
 	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), nil
 }
 
-// hasAll checks that a file has all columns of the first one that jobs can use.
+// hasAll checks that schema b has every supported column of schema a.
 func hasAll(first string, a *arrow.Schema, other string, b *arrow.Schema) error {
 	for _, f := range a.Fields() {
 		if batch.Supported(f.Type) && !b.HasField(f.Name) {
@@ -119,9 +119,8 @@ func hasAll(first string, a *arrow.Schema, other string, b *arrow.Schema) error 
 	return nil
 }
 
-// columnsIn returns the columns of a Parquet or Arrow file as Normalize converts them, except that those without values
-// keep Arrow's null type.
-func columnsIn(schema *arrow.Schema) *arrow.Schema {
+// normalizeFileSchema normalizes a schema but preserves the null type, for mergeSchemas.
+func normalizeFileSchema(schema *arrow.Schema) *arrow.Schema {
 	fields := batch.NormalizeSchema(schema).Fields()
 	for i, f := range schema.Fields() {
 		if f.Type.ID() == arrow.NULL {

@@ -34,7 +34,7 @@ func (c *countdown) Close() error { return nil }
 func TestLagCountsRowsReadAhead(t *testing.T) {
 	file := &countdown{lowered: make(chan struct{}), goOn: make(chan struct{})}
 	file.left.Store(2)
-	r := readAheadOf(t.Context(), file)
+	r := newPrefetcher(t.Context(), file)
 	want := func(when string, n int64) {
 		t.Helper()
 		if got := r.Lag().Rows; got != n {

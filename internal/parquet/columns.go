@@ -1,4 +1,4 @@
-package file
+package parquet
 
 import (
 	"context"
@@ -14,24 +14,25 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet/columnreader"
 )
 
-// columnReader reads a column of a row group. The caller releases the arrays.
+// columnReader reads one column chunk. The caller releases the arrays.
 type columnReader interface {
 	// next returns the next n rows, or fewer at the end.
 	next(n int64) (arrow.Array, error)
-	// some returns the next n rows, of which only the given ones need their values.
-	some(n int64, rows []int32) (arrow.Array, error)
-	// skip passes over the first n rows of the row group.
+	// nextSelected is next, but only the selected rows need valid values.
+	nextSelected(n int64, rows []int32) (arrow.Array, error)
+	// skip skips the first n rows of the row group.
 	skip(n int64) error
 	close()
 }
 
-// column opens a column of the row group, and returns its name and type. If it is late, its rows may not be needed.
+// column opens a column chunk with the fastest reader that supports it. If late is set, opening
+// may be deferred until a row is selected.
 func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error) {
-	f := *g.file.Manifest.ColIndexToField[leaf].Field
-	file := g.file.ParquetReader()
+	f := *g.file.reader.Manifest.ColIndexToField[leaf].Field
+	file := g.file.raw
 	of := file.MetaData().Schema.Column(leaf)
 	flat := of.MaxRepetitionLevel() == 0 && of.MaxDefinitionLevel() <= 1
-	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.foreign[leaf] {
+	if t := columnreader.TypeOf(of.PhysicalType(), f.Type); t != nil && flat && !g.fallback[leaf] {
 		f.Type = batch.Canonical(t)
 		open := func() (columnReader, error) {
 			if err := g.verify(leaf); err != nil {
@@ -41,8 +42,8 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 			if err != nil {
 				return nil, err
 			}
-			r := columnreader.NewReader(pages, t, of.MaxDefinitionLevel() == 1, unclearedMemory{g.mem})
-			if g.repeats {
+			r := columnreader.NewReader(pages, t, of.MaxDefinitionLevel() == 1, unclearedAllocator{g.file.mem})
+			if g.opts.Dictionaries {
 				r.KeepDictionaries()
 			}
 			return fastColumn{r}, nil
@@ -53,6 +54,7 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 		c, err := open()
 		return c, f, err
 	}
+	// The remaining readers cannot use a selection, so they are opened eagerly.
 	if err := g.verify(leaf); err != nil {
 		return nil, f, err
 	}
@@ -64,7 +66,7 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 		f.Type = microseconds
 		return int96Column{c.(*pq.Int96ColumnChunkReader)}, f, nil
 	}
-	cols, schema, err := g.file.GetFieldReaders(context.Background(), []int{leaf}, []int{g.index})
+	cols, schema, err := g.file.reader.GetFieldReaders(context.Background(), []int{leaf}, []int{g.index})
 	if err != nil {
 		return nil, f, err
 	}
@@ -73,22 +75,22 @@ func (g *rowGroup) column(leaf int, late bool) (columnReader, arrow.Field, error
 
 // verify checks the pages of a column against their checksums.
 func (g *rowGroup) verify(leaf int) error {
-	chunk, err := g.file.ParquetReader().MetaData().RowGroup(g.index).ColumnChunk(leaf)
+	chunk, err := g.file.raw.MetaData().RowGroup(g.index).ColumnChunk(leaf)
 	if err != nil {
 		return err
 	}
 	return g.pages.verify(chunk)
 }
 
-// fastColumn is a column with the usual encodings.
+// fastColumn adapts package columnreader.
 type fastColumn struct{ *columnreader.Reader }
 
 func (c fastColumn) next(n int64) (arrow.Array, error) { return canonical(c.Next(int(n))) }
-func (c fastColumn) some(n int64, rows []int32) (arrow.Array, error) {
-	return canonical(c.Some(int(n), rows))
+func (c fastColumn) nextSelected(n int64, rows []int32) (arrow.Array, error) {
+	return canonical(c.Select(int(n), rows))
 }
 
-// canonical converts new timestamps in place. All other types are canonical already.
+// canonical normalizes timestamps in place. All other types are already canonical.
 func canonical(c arrow.Array, err error) (arrow.Array, error) {
 	if times, ok := c.(*array.Timestamp); ok && err == nil {
 		return batch.NormalizeTimestampsInPlace(times), nil
@@ -102,7 +104,7 @@ func (c fastColumn) skip(n int64) error {
 }
 func (c fastColumn) close() { _ = c.Close() } // releases memory only
 
-// arrowColumn is any other column, which arrow-go decodes.
+// arrowColumn is the fallback to arrow-go.
 type arrowColumn struct{ *pqarrow.ColumnReader }
 
 func (c arrowColumn) next(n int64) (arrow.Array, error) {
@@ -120,7 +122,7 @@ func (c arrowColumn) next(n int64) (arrow.Array, error) {
 	return array.MakeArrayOfNull(memory.DefaultAllocator, all.DataType(), 0), nil
 }
 
-func (c arrowColumn) some(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
+func (c arrowColumn) nextSelected(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
 
 func (c arrowColumn) skip(n int64) error { return c.SeekToRow(n) }
 func (c arrowColumn) close()             { c.Release() }

@@ -1,4 +1,10 @@
-package file
+// Package arrowcheck hardens arrow-go against malformed Arrow IPC and Parquet files. Parquet files
+// may embed an IPC schema, so both formats need the same checks.
+//
+// arrow-go allocates whatever lengths the metadata claims, and Go cannot recover from running out
+// of memory. This package bounds the lengths first. Like arrow-go, it panics on out-of-bounds
+// metadata, so callers must defer Recover.
+package arrowcheck
 
 import (
 	"cmp"
@@ -8,13 +14,14 @@ import (
 	"io"
 	"math"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 	flatbuffers "github.com/google/flatbuffers/go"
-)
 
-// arrow-go allocates whatever lengths the metadata of an Arrow file states, and Go cannot recover
-// from running out of memory. The functions here bound these lengths before arrow-go sees them. They
-// panic on metadata that is out of bounds, as arrow-go does, so callers must use recoverMalformed.
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
+	"github.com/sabot-stream/sabot/internal/base"
+)
 
 // Slots of the tables in Arrow's Message.fbs, File.fbs and Schema.fbs.
 const (
@@ -25,8 +32,9 @@ const (
 	dictionaryData, batchVariadic                            = 1, 4
 )
 
+// Message kinds, and limits.
 const (
-	schemaMessage, dictionaryMessage, batchMessage = 1, 2, 3
+	schemaMessage, DictionaryMessage, batchMessage = 1, 2, 3
 
 	maxMetadata     = 64 << 20 // as in arrow-go
 	maxNesting      = 64
@@ -38,17 +46,17 @@ var errMetadata = errors.New("its Arrow metadata is damaged")
 // flatTable is a table of a flatbuffer.
 type flatTable struct {
 	flatbuffers.Table
-	budget *int // vector elements left; offsets may form cycles
+	budget *int // remaining vector elements; bounds the traversal if offsets form a cycle
 }
 
 // readFlatbuffer returns the root table of the flatbuffer of n bytes at an offset.
-func readFlatbuffer(in sizedReader, at, n int64) (flatTable, error) {
+func readFlatbuffer(in Input, at, n int64) (flatTable, error) {
 	if at < 0 || n < 4 || n > min(maxMetadata, in.Size()-at) {
 		return flatTable{}, io.ErrUnexpectedEOF
 	}
 	b, budget := make([]byte, n), int(n)
-	_, err := in.ReadAt(b, at)
-	return flatTable{flatbuffers.Table{Bytes: b, Pos: flatbuffers.GetUOffsetT(b)}, &budget}, ignoreEOF(err)
+	_, err := io.ReadFull(io.NewSectionReader(in, at, n), b)
+	return flatTable{flatbuffers.Table{Bytes: b, Pos: flatbuffers.GetUOffsetT(b)}, &budget}, UnexpectedEOF(err)
 }
 
 func slotOffset(slot int) flatbuffers.VOffsetT { return flatbuffers.VOffsetT(4 + 2*slot) }
@@ -78,7 +86,7 @@ func (t flatTable) vector(slot int) (start, n flatbuffers.UOffsetT) {
 	return t.Vector(o), flatbuffers.UOffsetT(t.VectorLen(o))
 }
 
-// checkFields checks a schema or a field, and all fields below it.
+// checkFields recursively checks a schema or field.
 func (t flatTable) checkFields(fields, metadata, depth int) {
 	if depth > maxNesting {
 		panic(errMetadata)
@@ -100,21 +108,22 @@ func (t flatTable) checkBatch() {
 	}
 }
 
-type sizedReader interface {
+// Input is a file with random access.
+type Input interface {
 	io.ReaderAt
 	Size() int64
 }
 
-// checkMessage checks the message at an offset, and returns its kind and its end. At the end of a
-// stream, the kind is 0.
-func checkMessage(in sizedReader, at int64) (kind byte, end int64, err error) {
+// Message validates the message at an offset, and returns its kind and end offset. Kind 0 marks the
+// end of a stream.
+func Message(in Input, at int64) (kind byte, end int64, err error) {
 	if at == in.Size() {
 		return 0, at, nil
 	}
 	n := int32(-1)
 	for i := 0; i < 2 && n == -1; i, at = i+1, at+4 { // old files lack the continuation marker
 		if err := binary.Read(io.NewSectionReader(in, at, 4), binary.LittleEndian, &n); err != nil {
-			return 0, 0, unexpectedEOF(err)
+			return 0, 0, UnexpectedEOF(err)
 		}
 	}
 	if n == 0 {
@@ -128,7 +137,7 @@ func checkMessage(in sizedReader, at int64) (kind byte, end int64, err error) {
 	switch kind = m.GetByteSlot(slotOffset(messageKind), 0); kind {
 	case schemaMessage:
 		m.child(messageHeader).checkFields(schemaFields, schemaMetadata, 0)
-	case dictionaryMessage:
+	case DictionaryMessage:
 		m.child(messageHeader).child(dictionaryData).checkBatch()
 	case batchMessage:
 		m.child(messageHeader).checkBatch()
@@ -142,13 +151,12 @@ func checkMessage(in sizedReader, at int64) (kind byte, end int64, err error) {
 	return kind, at + body, nil
 }
 
-// checkFooter checks the schema and the dictionaries of an Arrow file, and returns the offsets of
-// its record batches.
-func checkFooter(in sizedReader) (batches []int64, err error) {
+// Footer validates the schema and dictionaries of an IPC file, and returns its batch offsets.
+func Footer(in Input) (batches []int64, err error) {
 	var end [10]byte // the length of the footer, and the magic number
 	at := max(0, in.Size()-int64(len(end)))
 	if _, err := in.ReadAt(end[:], at); err != nil || string(end[4:]) != "ARROW1" {
-		return nil, cmp.Or(unexpectedEOF(err), errors.New("it has no footer"))
+		return nil, cmp.Or(UnexpectedEOF(err), errors.New("it has no footer"))
 	}
 	size := int64(binary.LittleEndian.Uint32(end[:]))
 	footer, err := readFlatbuffer(in, at-size, size)
@@ -158,7 +166,7 @@ func checkFooter(in sizedReader) (batches []int64, err error) {
 	footer.child(footerSchema).checkFields(schemaFields, schemaMetadata, 0)
 	start, n := footer.vector(footerDictionaries)
 	for i := range n {
-		if _, _, err := checkMessage(in, footer.GetInt64(start+blockEntryBytes*i)); err != nil {
+		if _, _, err := Message(in, footer.GetInt64(start+blockEntryBytes*i)); err != nil {
 			return nil, err
 		}
 	}
@@ -169,26 +177,54 @@ func checkFooter(in sizedReader) (batches []int64, err error) {
 	return batches, nil
 }
 
-// cappedMemory refuses buffers that are larger than any that its file can hold.
-type cappedMemory struct {
+// cappedAllocator panics on allocations above a limit.
+type cappedAllocator struct {
 	memory.Allocator
 	limit int64
 }
 
-func memoryFor(in input) cappedMemory {
+// Allocator returns an allocator that panics on any buffer too large to come from the input.
+func Allocator(in Input) memory.Allocator {
 	const bestCompression = 1 << 15 // of zstd
-	return cappedMemory{memory.DefaultAllocator, min(math.MaxInt32, 64<<20+bestCompression*in.Size())}
+	return cappedAllocator{memory.DefaultAllocator, min(math.MaxInt32, 64<<20+bestCompression*in.Size())}
 }
 
-func (m cappedMemory) check(n int) int {
+func (m cappedAllocator) check(n int) int {
 	if int64(n) > m.limit {
 		panic(fmt.Errorf("a buffer claims to have %d bytes", n))
 	}
 	return n
 }
 
-func (m cappedMemory) Allocate(n int) []byte { return m.Allocator.Allocate(m.check(n)) }
+func (m cappedAllocator) Allocate(n int) []byte { return m.Allocator.Allocate(m.check(n)) }
 
-func (m cappedMemory) Reallocate(n int, b []byte) []byte {
+func (m cappedAllocator) Reallocate(n int, b []byte) []byte {
 	return m.Allocator.Reallocate(m.check(n), b)
+}
+
+// Recover converts a decoder's panic into an Invalid error. It must be deferred directly.
+func Recover(path string, err *error) {
+	if v := recover(); v != nil {
+		*err = base.WithKind(base.Invalid, fmt.Errorf("read %s: the file is malformed: %v", path, v))
+	}
+}
+
+// UnexpectedEOF maps io.EOF to io.ErrUnexpectedEOF, so that a truncated file cannot look complete.
+func UnexpectedEOF(err error) error {
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%s: %w", err.Error(), io.ErrUnexpectedEOF)
+	}
+	return err
+}
+
+// Decimals rejects decimal types that cannot exist. Kernels and writers would panic on them.
+func Decimals(path string, schema *arrow.Schema) error {
+	for _, f := range schema.Fields() {
+		d, ok := batch.Canonical(f.Type).(*arrow.Decimal128Type)
+		if ok && (d.Precision < 1 || d.Precision > decimal.MaxDigits || d.Scale < 0 || d.Scale > d.Precision) {
+			return base.WithKind(base.Invalid,
+				fmt.Errorf("read %s: column %q has the invalid type %s: the file is damaged", path, f.Name, d))
+		}
+	}
+	return nil
 }

@@ -10,26 +10,24 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// place is the position of a record in a decompressed text.
+// place is the byte offset and line number of a record in the decompressed text.
 type place struct{ offset, line int64 }
 
-// mark is a place in a text with everything that a reader needs to resume there. Its text form is
-// the position of the split.
-type mark struct {
+// cursor has the state needed to resume a text file. Its string form is the split's position.
+type cursor struct {
 	place
-	sum int64 // CRC-32C of all bytes before it, or unknownSum
-	end byte  // last byte of the text's line ends: '\n' or '\r'; 0: not known yet
+	sum int64 // running CRC-32C of the preceding bytes, or unknownSum
+	end byte  // line terminator, LF or CR; 0 if not detected yet
 }
 
-// unknownSum stands for the checksum in positions of earlier versions, which had none.
+// unknownSum marks a cursor without a checksum, as written by early releases.
 const unknownSum = -1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// startOfText is the mark before the first byte.
-var startOfText = mark{place: place{0, 1}}
+var startOfText = cursor{place: place{0, 1}}
 
-func (m mark) String() string {
+func (m cursor) String() string {
 	s := fmt.Sprintf("byte %d line %d", m.offset, m.line)
 	if m.sum != unknownSum {
 		s += fmt.Sprintf(" sum %08x", m.sum)
@@ -40,9 +38,8 @@ func (m mark) String() string {
 	return s
 }
 
-// parseMark parses a position.
-func parseMark(path string, at connectors.Position) (mark, error) {
-	m := mark{sum: unknownSum, end: '\n'}
+func parseCursor(path string, at connectors.Position) (cursor, error) {
+	m := cursor{sum: unknownSum, end: '\n'}
 	bad := sabot.WithKind(sabot.Corrupt, fmt.Errorf("open %s: %q is not a position in a text", path, at))
 	words := strings.Fields(string(at))
 	if len(words) < 4 || len(words)%2 != 0 || words[0] != "byte" || words[2] != "line" {

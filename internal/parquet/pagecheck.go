@@ -1,4 +1,4 @@
-package file
+package parquet
 
 import (
 	"bufio"
@@ -12,10 +12,10 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/metadata"
 	"github.com/apache/thrift/lib/go/thrift"
 
-	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Fields of a Parquet page header, and the type of dictionary pages.
+// Field IDs and a page type from parquet.thrift.
 const (
 	pageTypeField  = 1
 	pageSizeField  = 3
@@ -26,10 +26,11 @@ const (
 // pageChecker verifies the checksums of Parquet pages, which arrow-go ignores. It checks a whole
 // column chunk before any of its rows is decoded.
 type pageChecker struct {
-	in       input
-	verified map[int64]bool // chunks by their offsets; a row group may be opened several times
-	// none is set at the first data page of an object that has no checksum. Writers add checksums to all
-	// pages or to none, and reading each header would take a request.
+	in       Input
+	remote   bool
+	verified map[int64]bool // by chunk offset; a row group may be reopened
+	// none is set once a data page of a remote file has no checksum. Writers checksum all pages or
+	// none, and reading every header would cost extra requests.
 	none bool
 }
 
@@ -39,28 +40,29 @@ func (p *pageChecker) verify(c *metadata.ColumnChunkMetaData) error {
 		at = d
 	}
 	if at < 0 || size < 0 || size > p.in.Size()-at {
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("column %q lies outside of the file", c.PathInSchema().String()))
+		return base.WithKind(base.Corrupt, fmt.Errorf("column %q lies outside of the file", c.PathInSchema().String()))
 	}
 	if p.none || p.verified[at] {
 		return nil
 	}
 	if err := p.verifyPages(at, at+size); err != nil {
-		return sabot.WithKind(sabot.Corrupt, fmt.Errorf("column %q: %w", c.PathInSchema().String(), err))
+		return base.WithKind(base.Corrupt, fmt.Errorf("column %q: %w", c.PathInSchema().String(), err))
 	}
 	p.verified[at] = true
 	return nil
 }
 
 func (p *pageChecker) verifyPages(at, end int64) error {
-	_, object := p.in.(*objectInput)
 	size := int64(512) // enough for most headers
-	if object {
-		size = min(mostRead, end-at)
+	if p.remote {
+		size = min(maxReadBytes, end-at)
 	}
 	file := io.NewSectionReader(p.in, 0, p.in.Size())
 	r := bufio.NewReaderSize(file, int(size))
 	headers := thrift.NewTCompactProtocolConf(&thrift.StreamTransport{Reader: r}, nil)
 	var buf []byte
+	// Pages with a checksum are read sequentially. The bodies of other pages are skipped by
+	// seeking.
 	for seek := true; at < end && !p.none; {
 		if seek {
 			_, _ = file.Seek(at, io.SeekStart) // fails only for a negative offset
@@ -73,7 +75,7 @@ func (p *pageChecker) verifyPages(at, end int64) error {
 		read, _ := file.Seek(0, io.SeekCurrent)
 		next := read - int64(r.Buffered()) + int64(h.size)
 		if seek = !h.hasCRC; h.hasCRC {
-			buf = slices.Grow(buf[:0], endBytes)[:endBytes]
+			buf = slices.Grow(buf[:0], 64<<10)[:64<<10]
 			sum := crc32.NewIEEE()
 			if _, err := io.CopyBuffer(sum, io.LimitReader(r, int64(h.size)), buf); err != nil {
 				return err
@@ -82,7 +84,7 @@ func (p *pageChecker) verifyPages(at, end int64) error {
 				return fmt.Errorf("the page at byte %d does not match its checksum: the file is damaged", at)
 			}
 		}
-		at, p.none = next, object && !h.hasCRC && h.kind != dictionaryPage
+		at, p.none = next, p.remote && !h.hasCRC && h.kind != dictionaryPage
 	}
 	return nil
 }

@@ -14,29 +14,27 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Rows of a partition lie in a folder column=value. The column and the value are percent-encoded, so
-// that the name has one element of a path and every text can be read back.
+// Sinks use Hive-style partitioning: one folder level, column=value, per partition column. Both
+// parts are percent-encoded, so that any string round-trips as a single path element.
 
 const (
-	// hiveNull is the value of rows without one, as Hive, Spark and others write it.
+	// hiveNull is how Hive and Spark write a null partition value.
 	hiveNull = "__HIVE_DEFAULT_PARTITION__"
-	// longestFolder is the longest name that every file system accepts.
-	longestFolder = 255
-	// longestFolders limits all folders of a file together. A key of a bucket has at most 900 bytes, of
-	// which the file's own name needs some.
-	longestFolders = 600
+	// maxFolderBytes is the longest name that every file system accepts.
+	maxFolderBytes = 255
+	// maxPartitionPathBytes leaves space for the file name within the 900-byte limit on object
+	// keys.
+	maxPartitionPathBytes = 600
 )
 
-// escapedInNames are the characters that Hive encodes, apart from control characters. Some separate
-// the parts of a path or URL, others have a meaning in patterns.
+// escapedInNames lists the path, URL and glob metacharacters that Hive escapes.
 const escapedInNames = "\"#%'*/:=?\\{}[]^\x7f"
 
-// appendEscaped appends a column or value as a part of a folder's name.
+// appendEscaped appends a percent-encoded column name or value.
 func appendEscaped(dst []byte, text string) []byte {
 	for i := 0; i < len(text); {
 		r, n := utf8.DecodeRuneInString(text[i:])
-		// Buckets refuse the replacement character, also where it stands for invalid bytes, and names
-		// that begin with a dot.
+		// Object keys may not contain U+FFFD or invalid UTF-8, and no element may begin with a dot.
 		plain := r >= ' ' && r != utf8.RuneError && !strings.ContainsRune(escapedInNames, r) && (i > 0 || r != '.')
 		for _, c := range []byte(text[i : i+n]) {
 			if plain {
@@ -50,7 +48,7 @@ func appendEscaped(dst []byte, text string) []byte {
 	return dst
 }
 
-// unescaped decodes %3A and the like. A name with a stray percent sign stays as it is.
+// unescaped reverses appendEscaped. A name with a stray percent sign is returned unchanged.
 func unescaped(name string) string {
 	if plain, err := url.PathUnescape(name); err == nil {
 		return plain
@@ -58,11 +56,11 @@ func unescaped(name string) string {
 	return name
 }
 
-// folderNames appends the names of the folders of rows.
+// folderNames formats the partition folders for the rows of a batch.
 type folderNames struct {
-	columns []arrow.Array
-	keys    []string // the first part of the names: column=
-	texts   []text.Formatter
+	columns    []arrow.Array
+	keys       []string // "column=" prefixes
+	formatters []text.Formatter
 }
 
 func newFolderNames(by []int, rows arrow.RecordBatch) folderNames {
@@ -70,25 +68,25 @@ func newFolderNames(by []int, rows arrow.RecordBatch) folderNames {
 	for _, c := range by {
 		n.columns = append(n.columns, rows.Column(c))
 		n.keys = append(n.keys, string(appendEscaped(nil, rows.ColumnName(c)))+"=")
-		n.texts = append(n.texts, text.PlainFormatter(rows.Column(c)))
+		n.formatters = append(n.formatters, text.PlainFormatter(rows.Column(c)))
 	}
 	return n
 }
 
-// appendTo appends the name of the folder of a row for one of the partition columns.
+// appendTo appends a row's folder name for partition column k.
 func (n folderNames) appendTo(dst []byte, k, row int) ([]byte, error) {
 	dst = append(dst, n.keys[k]...)
 	if n.columns[k].IsNull(row) {
 		return append(dst, hiveNull...), nil
 	}
-	text, err := n.texts[k](nil, row)
+	text, err := n.formatters[k](nil, row)
 	if string(text) == hiveNull {
 		return append(append(dst, "%5F"...), hiveNull[1:]...), err
 	}
 	return appendEscaped(dst, string(text)), err
 }
 
-// path returns the folders of a row, each with a slash behind it.
+// path returns a row's partition path, with a trailing slash.
 func (n folderNames) path(row int) (string, error) {
 	var path []byte
 	for k := range n.columns {
@@ -101,8 +99,9 @@ func (n folderNames) path(row int) (string, error) {
 	return string(path), nil
 }
 
-// partitionValue returns the value of a key in the folders of a path: 2026-01-01 for dt in
-// in/dt=2026-01-01/a.csv. It is nil for rows without a value. The innermost folder counts.
+// partitionValue extracts a partition value from a path, such as 2026-01-01 for dt in
+// in/dt=2026-01-01/a.csv. The value is nil for null. If the key is repeated, the innermost folder
+// wins.
 func partitionValue(path, key string) (value []byte, ok bool) {
 	folders := strings.Split(path, "/")
 	for _, folder := range slices.Backward(folders[:len(folders)-1]) {
@@ -118,16 +117,14 @@ func partitionValue(path, key string) (value []byte, ok bool) {
 	return nil, false
 }
 
-// inPartition reports whether all folders of an object's key are those of partitions, and returns the
-// rest of the key.
+// inPartition returns a key's base name, and reports whether all its folders are partition folders.
 func inPartition(key string) (name string, ok bool) {
 	folders := strings.Split(key, "/")
 	name, folders = folders[len(folders)-1], folders[:len(folders)-1]
 	return name, !slices.ContainsFunc(folders, func(f string) bool { return strings.Index(f, "=") < 1 })
 }
 
-// Refused implements connectors.Refuser. It refuses rows whose values are too long for the name of a
-// folder.
+// Refused implements connectors.Refuser. It rejects rows whose partition path would be too long.
 func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	by, err := s.partitionColumns(rows.Schema())
 	if err != nil || !maybeTooLong(by, rows) {
@@ -142,7 +139,7 @@ func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.R
 			if name, err = names.appendTo(name[:0], k, row); err != nil {
 				return nil, err
 			}
-			if all += 1 + len(name); len(name) <= longestFolder && all <= longestFolders {
+			if all += 1 + len(name); len(name) <= maxFolderBytes && all <= maxPartitionPathBytes {
 				continue
 			}
 			refused = append(refused, connectors.Refusal{
@@ -157,22 +154,21 @@ func (s Sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.R
 	return refused, nil
 }
 
-// maybeTooLong reports whether a row may have folders with too long a name. It only adds up the
-// longest values.
+// maybeTooLong is a cheap, conservative check that lets Refused skip formatting most batches.
 func maybeTooLong(by []int, rows arrow.RecordBatch) bool {
-	const fixed = 45 // no value of fixed width needs more
+	const fixed = 45 // upper bound for a formatted fixed-width value
 	all := 0
 	for _, c := range by {
 		longest := fixed
-		if texts, ok := rows.Column(c).(interface{ ValueLen(int) int }); ok {
+		if values, ok := rows.Column(c).(interface{ ValueLen(int) int }); ok {
 			for row := range int(rows.NumRows()) {
-				longest = max(longest, 4*texts.ValueLen(row)) // base64 of binary, or three for each byte
+				longest = max(longest, 4*values.ValueLen(row)) // covers base64 and percent-encoding
 			}
 		}
 		size := 3*len(rows.ColumnName(c)) + 2 + longest
-		if all += size; size > longestFolder {
+		if all += size; size > maxFolderBytes {
 			return true
 		}
 	}
-	return all > longestFolders
+	return all > maxPartitionPathBytes
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
-// Some returns the next n rows like Next, but only the given ones must have their values. These are numbers of
-// rows from 0 to n-1, in ascending order. The others may be zero or empty.
-func (r *Reader) Some(n int, rows []int32) (arrow.Array, error) {
-	if len(rows) > n/2 { // looking for the rows would cost more than their neighbours
+// Select is Next with a selection vector of ascending row numbers below n. It still returns n rows,
+// but unselected rows may be zero or empty.
+func (r *Reader) Select(n int, rows []int32) (arrow.Array, error) {
+	if len(rows) > n/2 { // decoding everything is faster for a dense selection
 		return r.Next(n)
 	}
 	if len(rows) == 0 {
@@ -21,12 +21,12 @@ func (r *Reader) Some(n int, rows []int32) (arrow.Array, error) {
 		}
 		return Blank(r.typ, n), nil
 	}
-	r.some = rows
-	defer func() { r.some = nil }()
+	r.selection = rows
+	defer func() { r.selection = nil }()
 	return r.Next(n)
 }
 
-// Blank returns n rows that are zero or empty. Its type is one that TypeOf has returned.
+// Blank returns n zero or empty values. The type must come from TypeOf.
 func Blank(t arrow.DataType, n int) arrow.Array {
 	buffers := []*memory.Buffer{nil, nil}
 	if fixed, ok := t.(arrow.FixedWidthDataType); ok {
@@ -40,16 +40,16 @@ func Blank(t arrow.DataType, n int) arrow.Array {
 	return array.MakeFromData(data)
 }
 
-// among returns the rows that Next has to decode among n rows from the given one on, counted from there. all is set
-// if there is no choice.
-func (r *Reader) among(from, n int) (rows []int32, all bool) {
-	if r.some == nil {
+// selectionIn returns the selected rows in [from, from+n), relative to from. If there is no
+// selection vector, all is true.
+func (r *Reader) selectionIn(from, n int) (rows []int32, all bool) {
+	if r.selection == nil {
 		return nil, true
 	}
-	low, _ := slices.BinarySearch(r.some, int32(from))
-	high, _ := slices.BinarySearch(r.some, int32(from+n))
+	lo, _ := slices.BinarySearch(r.selection, int32(from))
+	hi, _ := slices.BinarySearch(r.selection, int32(from+n))
 	r.part = r.part[:0]
-	for _, row := range r.some[low:high] {
+	for _, row := range r.selection[lo:hi] {
 		r.part = append(r.part, row-int32(from))
 	}
 	return r.part, false

@@ -6,6 +6,7 @@ import (
 	"math"
 	"unsafe"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
@@ -14,63 +15,63 @@ var (
 	errLong  = errors.New("the texts of a batch have more than 2 GiB")
 )
 
-// numbers decodes values of fixed width.
-type numbers[T uint32 | uint64] struct {
+// fixedDecoder decodes fixed-width values.
+type fixedDecoder[T uint32 | uint64] struct {
 	dict  []T
 	plain []byte
 	out   []T
 	rows  int
 }
 
-func (v *numbers[T]) dictionary(data []byte, n int) error {
+func (v *fixedDecoder[T]) dictionary(data []byte, n int) error {
 	if len(data) < n*int(unsafe.Sizeof(T(0))) {
 		return errTruncated
 	}
 	v.dict = make([]T, n)
-	copy(bytesOf(v.dict), data)
+	copy(arrow.GetBytes(v.dict), data)
 	return nil
 }
 
-func (v *numbers[T]) page(data []byte) { v.plain = data }
+func (v *fixedDecoder[T]) page(data []byte) { v.plain = data }
 
-func (v *numbers[T]) begin(mem memory.Allocator, n int) {
+func (v *fixedDecoder[T]) begin(mem memory.Allocator, n int) {
 	b := mem.Allocate(n * int(unsafe.Sizeof(T(0))))
-	v.out, v.rows = unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(b))), n), 0
+	v.out, v.rows = arrow.GetData[T](b), 0
 }
 
-func (v *numbers[T]) look(indexes []int32) error {
-	out, dict := v.out[v.rows:][:len(indexes)], v.dict
-	for i, x := range indexes {
+func (v *fixedDecoder[T]) gather(indices []int32) error {
+	out, dict := v.out[v.rows:][:len(indices)], v.dict
+	for i, x := range indices {
 		if uint(uint32(x)) >= uint(len(dict)) {
 			return errIndex
 		}
 		out[i] = dict[uint32(x)]
 	}
-	v.rows += len(indexes)
+	v.rows += len(indices)
 	return nil
 }
 
-func (v *numbers[T]) copy(n int) error {
+func (v *fixedDecoder[T]) copy(n int) error {
 	size := n * int(unsafe.Sizeof(T(0)))
 	if size > len(v.plain) {
 		return errTruncated
 	}
-	copy(bytesOf(v.out[v.rows:][:n]), v.plain[:size])
+	copy(arrow.GetBytes(v.out[v.rows:][:n]), v.plain[:size])
 	v.plain = v.plain[size:]
 	v.rows += n
 	return nil
 }
 
-// A number is found as fast as its row.
-func (v *numbers[T]) lookSome(indexes, _ []int32) error { return v.look(indexes) }
-func (v *numbers[T]) copySome(n int, _ []int32) error   { return v.copy(n) }
+// Skipping a fixed-width value is no cheaper than decoding it.
+func (v *fixedDecoder[T]) gatherSelected(indices, _ []int32) error { return v.gather(indices) }
+func (v *fixedDecoder[T]) copySelected(n int, _ []int32) error     { return v.copy(n) }
 
-func (v *numbers[T]) spread(valid []int32, values int) {
+func (v *fixedDecoder[T]) spread(valid []int32, values int) {
 	spread(v.out[v.rows-values:][:len(valid)], valid, values)
 	v.rows += len(valid) - values
 }
 
-// spread moves the first values of all to their rows, and sets those of the others to 0.
+// spread moves densely packed values to their rows, back to front, and zeroes the null rows.
 func spread[T int32 | uint32 | uint64](all []T, valid []int32, values int) {
 	from := values - 1
 	for i := len(valid) - 1; i >= 0; i-- {
@@ -83,7 +84,7 @@ func spread[T int32 | uint32 | uint64](all []T, valid []int32, values int) {
 	}
 }
 
-func (v *numbers[T]) skip(n int) error {
+func (v *fixedDecoder[T]) skip(n int) error {
 	size := n * int(unsafe.Sizeof(T(0)))
 	if size > len(v.plain) {
 		return errTruncated
@@ -92,42 +93,36 @@ func (v *numbers[T]) skip(n int) error {
 	return nil
 }
 
-func (v *numbers[T]) end() []*memory.Buffer {
-	b := memory.NewBufferBytes(bytesOf(v.out[:v.rows]))
+func (v *fixedDecoder[T]) end() []*memory.Buffer {
+	b := memory.NewBufferBytes(arrow.GetBytes(v.out[:v.rows]))
 	v.out = nil
 	return []*memory.Buffer{b}
 }
 
-// bytesOf returns the memory of a slice.
-func bytesOf[T any](v []T) []byte {
-	var zero T
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(v))), len(v)*int(unsafe.Sizeof(zero)))
-}
-
-// padding is the number of bytes behind texts that may be read or written along with them. Short texts
-// are copied as two whole words, which is much faster than a call of copy.
+// padding is the slack at the end of string buffers. It allows copying a short string as two 64-bit
+// words, which is much faster than calling memmove.
 const padding = 16
 
-// texts decodes values of variable width.
-type texts struct {
-	dict    []byte // the texts of the dictionary, and padding
+// stringDecoder decodes byte arrays.
+type stringDecoder struct {
+	dict    []byte // concatenated dictionary values, plus padding
 	ends    []int32
 	plain   []byte
 	mem     memory.Allocator
-	offsets []int32 // of the array; one more than rows
+	offsets []int32 // rows+1 offsets into out
 	rows    int
 	out     []byte
 	used    int
-	before  int // bytes of the last array, since the next one is likely to have about as many
+	before  int // size of the previous array, as an allocation hint
 }
 
-func (v *texts) dictionary(data []byte, n int) error {
+func (v *stringDecoder) dictionary(data []byte, n int) error {
 	if n > len(data)/4 {
 		return errTruncated
 	}
 	v.dict, v.ends = make([]byte, 0, len(data)+padding), make([]int32, 1, n+1)
 	for range n {
-		text, rest, err := cut(data)
+		text, rest, err := nextString(data)
 		if err != nil {
 			return err
 		}
@@ -138,8 +133,8 @@ func (v *texts) dictionary(data []byte, n int) error {
 	return nil
 }
 
-// cut returns the first plain text of a page, and the data behind it.
-func cut(data []byte) (text, rest []byte, err error) {
+// nextString splits a length-prefixed value off the start of data.
+func nextString(data []byte) (text, rest []byte, err error) {
 	if len(data) < 4 {
 		return nil, nil, errTruncated
 	}
@@ -150,17 +145,17 @@ func cut(data []byte) (text, rest []byte, err error) {
 	return data[4 : 4+n], data[4+n:], nil
 }
 
-func (v *texts) page(data []byte) { v.plain = data }
+func (v *stringDecoder) page(data []byte) { v.plain = data }
 
-func (v *texts) begin(mem memory.Allocator, n int) {
+func (v *stringDecoder) begin(mem memory.Allocator, n int) {
 	b := mem.Allocate(4 * (n + 1))
-	v.mem, v.offsets, v.rows = mem, unsafe.Slice((*int32)(unsafe.Pointer(unsafe.SliceData(b))), n+1), 0
+	v.mem, v.offsets, v.rows = mem, arrow.GetData[int32](b), 0
 	v.offsets[0] = 0
 	v.out, v.used = nil, 0
 }
 
-// room makes room for more bytes, and padding behind them.
-func (v *texts) room(n int64) error {
+// reserve ensures capacity for n more bytes plus padding.
+func (v *stringDecoder) reserve(n int64) error {
 	used := int64(v.used)
 	if used+n > math.MaxInt32 {
 		return errLong
@@ -173,21 +168,21 @@ func (v *texts) room(n int64) error {
 	return nil
 }
 
-func (v *texts) look(indexes []int32) error {
-	offsets, ends := v.offsets[v.rows+1:][:len(indexes)], v.ends
+func (v *stringDecoder) gather(indices []int32) error {
+	offsets, ends := v.offsets[v.rows+1:][:len(indices)], v.ends
 	total := int64(v.used)
-	for i, x := range indexes {
+	for i, x := range indices {
 		if uint(uint32(x))+1 >= uint(len(ends)) {
 			return errIndex
 		}
 		total += int64(ends[x+1] - ends[x])
 		offsets[i] = int32(total)
 	}
-	if err := v.room(total - int64(v.used)); err != nil {
+	if err := v.reserve(total - int64(v.used)); err != nil {
 		return err
 	}
 	out, dict, at := v.out, v.dict, v.used
-	for i, x := range indexes {
+	for i, x := range indices {
 		from, end := int(ends[x]), int(offsets[i])
 		if end-at <= padding {
 			binary.LittleEndian.PutUint64(out[at:], binary.LittleEndian.Uint64(dict[from:]))
@@ -197,24 +192,24 @@ func (v *texts) look(indexes []int32) error {
 		}
 		at = end
 	}
-	v.used, v.rows = at, v.rows+len(indexes)
+	v.used, v.rows = at, v.rows+len(indices)
 	return nil
 }
 
-func (v *texts) copy(n int) error {
+func (v *stringDecoder) copy(n int) error {
 	data, total := v.plain, int64(0)
 	for range n {
-		text, rest, err := cut(data)
+		text, rest, err := nextString(data)
 		if err != nil {
 			return err
 		}
 		total, data = total+int64(len(text)), rest
 	}
-	if err := v.room(total); err != nil {
+	if err := v.reserve(total); err != nil {
 		return err
 	}
 	for i := range n {
-		text, rest, _ := cut(v.plain) // checked above
+		text, rest, _ := nextString(v.plain) // checked above
 		v.used += copy(v.out[v.used:], text)
 		v.plain = rest
 		v.offsets[v.rows+1+i] = int32(v.used)
@@ -223,42 +218,42 @@ func (v *texts) copy(n int) error {
 	return nil
 }
 
-func (v *texts) lookSome(indexes, rows []int32) error {
-	offsets, next := v.offsets[v.rows+1:][:len(indexes)], 0
+func (v *stringDecoder) gatherSelected(indices, rows []int32) error {
+	offsets, next := v.offsets[v.rows+1:][:len(indices)], 0
 	for _, row := range rows {
-		x := indexes[row]
+		x := indices[row]
 		if uint(uint32(x))+1 >= uint(len(v.ends)) {
 			return errIndex
 		}
 		text := v.dict[v.ends[x]:v.ends[x+1]]
-		if err := v.room(int64(len(text))); err != nil {
+		if err := v.reserve(int64(len(text))); err != nil {
 			return err
 		}
 		next = v.fill(offsets, next, int(row))
 		v.used += copy(v.out[v.used:], text)
 	}
 	v.fill(offsets, next, len(offsets))
-	v.rows += len(indexes)
+	v.rows += len(indices)
 	return nil
 }
 
-// fill ends the rows from one to another where the texts so far end.
-func (v *texts) fill(offsets []int32, from, to int) int {
+// fill sets the end offsets of rows [from, to) to the current end of the data.
+func (v *stringDecoder) fill(offsets []int32, from, to int) int {
 	for i := from; i < to; i++ {
 		offsets[i] = int32(v.used)
 	}
 	return to
 }
 
-func (v *texts) copySome(n int, rows []int32) error {
+func (v *stringDecoder) copySelected(n int, rows []int32) error {
 	offsets := v.offsets[v.rows+1:][:n]
 	for i := range offsets {
-		text, rest, err := cut(v.plain)
+		text, rest, err := nextString(v.plain)
 		if err != nil {
 			return err
 		}
 		if len(rows) > 0 && int(rows[0]) == i {
-			if err := v.room(int64(len(text))); err != nil {
+			if err := v.reserve(int64(len(text))); err != nil {
 				return err
 			}
 			v.used += copy(v.out[v.used:], text)
@@ -270,9 +265,9 @@ func (v *texts) copySome(n int, rows []int32) error {
 	return nil
 }
 
-func (v *texts) spread(valid []int32, values int) {
+func (v *stringDecoder) spread(valid []int32, values int) {
 	first := v.rows - values
-	from := values // index of the value before which a row ends
+	from := values // number of values up to and including row i
 	for i := len(valid) - 1; i >= 0; i-- {
 		v.offsets[first+i+1] = v.offsets[first+from]
 		from -= int(valid[i])
@@ -280,9 +275,9 @@ func (v *texts) spread(valid []int32, values int) {
 	v.rows += len(valid) - values
 }
 
-func (v *texts) skip(n int) error {
+func (v *stringDecoder) skip(n int) error {
 	for range n {
-		_, rest, err := cut(v.plain)
+		_, rest, err := nextString(v.plain)
 		if err != nil {
 			return err
 		}
@@ -291,8 +286,8 @@ func (v *texts) skip(n int) error {
 	return nil
 }
 
-func (v *texts) end() []*memory.Buffer {
-	b := []*memory.Buffer{memory.NewBufferBytes(bytesOf(v.offsets[:v.rows+1])), memory.NewBufferBytes(v.out[:v.used])}
+func (v *stringDecoder) end() []*memory.Buffer {
+	b := []*memory.Buffer{memory.NewBufferBytes(arrow.GetBytes(v.offsets[:v.rows+1])), memory.NewBufferBytes(v.out[:v.used])}
 	v.before = v.used
 	v.offsets, v.out = nil, nil
 	return b

@@ -1,4 +1,4 @@
-package file
+package parquet
 
 import (
 	"cmp"
@@ -40,7 +40,7 @@ func (c int96Column) next(n int64) (arrow.Array, error) {
 	return b.NewArray(), nil
 }
 
-func (c int96Column) some(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
+func (c int96Column) nextSelected(n int64, _ []int32) (arrow.Array, error) { return c.next(n) }
 
 func (c int96Column) skip(n int64) error {
 	for ; n > 0; n -= defaultRows {

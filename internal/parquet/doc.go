@@ -1,0 +1,17 @@
+// Package parquet reads and writes Parquet files as Arrow batches, for file and table connectors.
+//
+//	f, err := parquet.Open(name, in)
+//	s, err := f.Scan(parquet.ScanOptions{Columns: []int{0, 3}, StartRow: position})
+//	rows, selection, err := s.Next() // until io.EOF
+//
+// Columns are addressed by index, so callers can resolve them by name or by field ID. A scan
+// returns every row in file order, so a row count serves as a resume position or for positional
+// deletes. Only flat columns can be scanned.
+//
+// A scan with a filter uses late materialization (Abadi et al., "Materialization Strategies in a
+// Column-Oriented DBMS", ICDE 2007): it decodes the filter's columns first, and the other columns
+// only for selected rows. Page checksums are verified before any row of a column chunk is returned,
+// decoding has a memory limit, and a malformed file never causes a panic.
+//
+// Packages columnreader and columnwriter handle the common encodings. arrow-go is the fallback.
+package parquet
