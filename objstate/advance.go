@@ -9,15 +9,16 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// Advance raises the watermark. It calls due for each row whose time the watermark has reached, and
-// drops the rows that are gone. due may change the rows of its key, and its slots are valid during the
-// call only. Rows come in order of time, but if they do not fit into memory, only within each key.
+// Advance raises the watermark, calls due for each row whose time it has reached, and drops expired
+// rows. due may modify the rows of its key; its arguments are valid only during the call. Rows
+// arrive in time order. If the due rows do not fit in memory, that order holds only within each
+// key.
 func (t *TimedEntries) Advance(low base.Time, due func(slot, row uint32) error) error {
 	return t.AdvanceHolding(low, due, func() error { return nil })
 }
 
-// AdvanceHolding is Advance for an operator that holds the slots of keys until release is called. If
-// release is nil, all rows come in order of time, and all their keys must fit into memory.
+// AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
+// called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
 func (t *TimedEntries) AdvanceHolding(low base.Time, due func(slot, row uint32) error, release func() error) error {
 	if !t.k.begun {
 		t.k.begin()
@@ -34,8 +35,8 @@ func (t *TimedEntries) AdvanceHolding(low base.Time, due func(slot, row uint32) 
 	return t.fire(low, due)
 }
 
-// reach finds the stored rows of the periods that a watermark reaches. For keys that are not in
-// memory it notes only the times. If even that is too much, it sweeps the rows that are due.
+// discover scans the periods that the watermark has entered, and schedules a keyDue event for each
+// row of an unloaded key. If the due rows alone exceed the row budget, it falls back to sweep.
 func (t *TimedEntries) reach(low base.Time, due func(slot, row uint32) error, release func() error) error {
 	from, next := max(t.reached, min(t.passed, base.EndOfTime-1)+1), min(low, base.EndOfTime-1)+1
 	until, rows := t.h.reached(from, next)
@@ -54,8 +55,8 @@ func (t *TimedEntries) reach(low base.Time, due func(slot, row uint32) error, re
 	})
 }
 
-// reached returns the end of the periods that overlap [from,to), or to if that is later, and their
-// number of rows.
+// periodsEnd returns the end of the last period that overlaps [from,to), but at least to, and the
+// number of rows in the overlapping periods.
 func (h handle) reached(from, to base.Time) (until base.Time, rows int64) {
 	until = to
 	for _, c := range clusters(h.periods()) {
@@ -79,7 +80,8 @@ func (h handle) scanTimes(from, until base.Time, yield func(hash uint64, key []b
 	})
 }
 
-// horizon lowers until so that the stored rows in [from,until) are within the row budget.
+// horizon returns the latest time, at most until, for which the stored rows from that start up to
+// it fit the row budget. It is a top-k selection that buffers at most twice the budget.
 func (h handle) horizon(from, until base.Time) base.Time {
 	most := int(h.s.RowBudget())
 	var times []base.Time
@@ -101,9 +103,9 @@ func (h handle) horizon(from, until base.Time) base.Time {
 	return until
 }
 
-// sweep fires the due rows of keys that have no slot, a few keys at a time, and evicts these keys
-// again. Keys with a slot are left to the caller: firing deletes nothing in segments, so a key that
-// fired and lost its slot before the scan reached it would fire twice.
+// sweep loads, fires and evicts the due keys that have no slot, a bounded number at a time. Keys
+// that have a slot are left to the caller. Firing writes no tombstones, so a key that fired and was
+// evicted before the scan reached it would fire twice.
 func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) error, release func() error) error {
 	k, passed := t.k, t.passed
 	var swept []uint32 // keys that have fired and are still in memory
@@ -117,10 +119,12 @@ func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) err
 		if err == nil {
 			swept, err = k.evictAll(swept)
 		}
+		// The next group of keys fires over the same time range.
 		t.passed = passed
 		return err
 	}
 	err := t.h.scanTimes(from, t.reached, func(hash uint64, key []byte, at base.Time) error {
+		// Stop only between keys, because a key is loaded with all its rows.
 		if rows >= min(maxWants, k.s.RowBudget()) && !bytes.Equal(key, last) {
 			if err := step(); err != nil {
 				return err
@@ -141,7 +145,8 @@ func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) err
 	return step()
 }
 
-// fireMissing reads the missing keys, and handles their events up to a watermark, but no others.
+// fireMissing loads the queued keys and fires their events up to the watermark. Events of other
+// keys are set aside meanwhile.
 func (t *TimedEntries) fireMissing(low base.Time, due func(slot, row uint32) error) error {
 	others := t.events
 	t.events = timers.NewSet()
@@ -152,8 +157,8 @@ func (t *TimedEntries) fireMissing(low base.Time, due func(slot, row uint32) err
 	return err
 }
 
-// evictAll evicts the given keys, and returns the keys that uncommitted changes pin. If the changes
-// take too much memory, it spills first.
+// evictAll evicts the given keys and returns the keys that are pinned by uncommitted changes. If
+// the changes exceed the store's quota, it spills them first.
 func (k *Keys) evictAll(slots []uint32) (left []uint32, err error) {
 	s := k.s
 	if s.measure(); s.spill != nil && s.share.busy > max(minSpill, s.quota()) {

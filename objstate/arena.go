@@ -2,7 +2,7 @@ package objstate
 
 import "encoding/binary"
 
-// arena stores the bytes of long keys in chunks, so that it grows without copying them.
+// arena is a bump allocator for long keys. It grows by adding chunks, so keys are not copied.
 type arena struct {
 	chunks [][]byte
 	waste  int // bytes of deleted keys
@@ -11,7 +11,7 @@ type arena struct {
 
 const chunkBytes = 256 << 10
 
-// place is the position of a key in an arena.
+// arenaRef locates a key in an arena.
 type place struct{ chunk, off, n uint32 }
 
 func placeOf(cell []byte) place {

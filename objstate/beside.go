@@ -1,13 +1,13 @@
 package objstate
 
-// Sidecar is memory that an operator has for each key besides its tables. When a key is read again, the operator computes
-// the content from them.
+// Sidecar is per-key data that an operator derives from its tables and keeps outside them. It is
+// not checkpointed: the operator rebuilds it when an evicted key is loaded again.
 type Sidecar interface {
-	// Bytes returns the memory that it takes for all keys.
+	// Bytes returns the memory used for all keys.
 	Bytes() int64
 	// Forget is called when the key of a slot is evicted.
 	Forget(slot uint32)
 }
 
-// AddSidecar adds b to the memory of the keys.
+// AddSidecar charges b to the store's memory limit and notifies it of evictions.
 func (k *Keys) AddSidecar(b Sidecar) { k.beside = append(k.beside, b) }

@@ -10,30 +10,29 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Compaction describes a merge of segments.
+// Compaction describes the inputs and limits of one compaction.
 type Compaction struct {
-	// Inputs are the segments from oldest to newest. Of each, only the rows within its clip are
-	// merged.
+	// Inputs lists the segments from oldest to newest. Rows outside an input's bounds are ignored.
 	Inputs []Ref
-	// Bottom states that no older segment holds keys of this range. Deletes and expired rows can
-	// then be dropped; otherwise older rows would reappear.
+	// Bottom is set if no older segment holds keys in this range. Only a bottommost compaction may
+	// drop tombstones and expired rows; in any other, they still shadow older versions.
 	Bottom bool
-	// TTLs and Passed determine which rows have expired.
+	// TTLs and Clocks determine which rows have expired.
 	TTLs   []TTL
 	Clocks Clocks
-	// Target is the size in bytes at which an output is closed, before the next hash32, and a new
-	// one begins. If it is 0, there is a single output.
+	// Target is the target size of an output in bytes. Outputs are split only between two hash32
+	// values. If Target is 0, there is a single output.
 	Target int64
-	// Limit is the size of an output at which the merge fails with ErrLargeKey; 0: none. A low
-	// limit also makes the merge read its inputs in smaller pieces.
+	// Limit is the output size in bytes above which the compaction fails with ErrLargeKey, or 0 for
+	// no limit. A low limit also reduces ReadSize.
 	Limit int64
 }
 
-// ErrLargeKey means that the rows of one key, which cannot be divided among outputs, do not fit into
-// memory. The inputs remain valid.
+// ErrLargeKey is returned if the rows of one key do not fit in memory, since they cannot be split
+// across outputs. The inputs remain valid.
 var ErrLargeKey = errors.New("the rows of one key are too large to merge in memory")
 
-// clip returns the smallest range that contains the clips of all inputs.
+// bounds returns the smallest hash range that covers all inputs.
 func (m Compaction) clip() rowkey.Range {
 	c := m.Inputs[0].Bounds
 	for _, r := range m.Inputs {
@@ -42,15 +41,16 @@ func (m Compaction) clip() rowkey.Range {
 	return c
 }
 
-// Output describes a segment that a merge has written. The clips of a merge's outputs, in order,
-// cover the range of the inputs' clips without gaps.
+// Output describes a segment written by a compaction. The bounds of consecutive outputs are
+// adjacent, and together cover the bounds of the inputs.
 type Output struct {
 	Bounds rowkey.Range
 	Info   segment.Info
 }
 
-// Compact merges segments into one. The newest row of each key wins, and at the bottom deletes are
-// dropped. The result has the columns of all inputs. If no rows are left, seg is empty.
+// Compact merges segments into one, keeping the newest version of each row. If bottom is set, it
+// drops tombstones. The result has the union of the inputs' columns, and is empty if no rows
+// remain.
 func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.Info, err error) {
 	err = CompactTo(fetch, Compaction{Inputs: inputs, Bottom: bottom}, func(b []byte, o Output) error {
 		seg, info = b, o.Info
@@ -59,9 +59,9 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 	return seg, info, err
 }
 
-// CompactTo merges segments into one or more outputs. It passes each output to write as soon as it
-// is full; write owns the bytes. At any time, memory holds the current output and up to m.Whole bytes of
-// each input.
+// CompactTo runs a compaction as a streaming k-way merge. It passes each finished output to write,
+// which takes ownership of the bytes. Memory use is one output plus up to m.ReadSize bytes per
+// input.
 func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error) error {
 	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
 	// width only if all inputs agree on it.
@@ -85,8 +85,8 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 	}
 	w.expect = expected(segs, m.Inputs)
 	expiry := newExpiry(w.schema, m.TTLs, m.Clocks)
-	// Merge in runs of rows, not row by row, so that a block whose keys no other input overlaps can
-	// be copied as it is stored.
+	// Merge runs of rows, so that a block that overlaps no other input is copied without being
+	// encoded again.
 	err := segment.MergeRuns(cursors, func(x segment.Run) error {
 		if m.Limit > 0 && w.w != nil && int64(w.w.Len()) > m.Limit {
 			return ErrLargeKey
@@ -105,7 +105,7 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 	return nil
 }
 
-// expected estimates the size of the inputs' blocks that lie within their clips.
+// inputBytes estimates the size of the input blocks that lie within their bounds.
 func expected(segs []*segment.Reader, inputs []Ref) (n int64) {
 	for i, s := range segs {
 		for _, b := range s.Blocks() {
@@ -117,21 +117,20 @@ func expected(segs []*segment.Reader, inputs []Ref) (n int64) {
 	return n
 }
 
-// outputs writes rows, which must arrive in ascending order of key, as one or more segments.
+// outputWriter splits a sorted stream of rows into segments of the target size.
 type outputs struct {
 	schema segment.Schema
 	width  int
 	target int64
 	expect int64        // upper estimate of the bytes still to be written
-	clip   rowkey.Range // range that is not covered by an output yet
+	clip   rowkey.Range // range not yet covered by an output
 	write  func([]byte, Output) error
 
-	w    *segment.Writer // nil: no output is open
+	w    *segment.Writer // nil if no output is open
 	last uint32          // hash32 of the last row
 }
 
-// appendLive appends the rows of a run that must be kept at the bottom: no deletes, and nothing
-// that has expired.
+// appendLive appends a run without its tombstones and expired rows.
 func (o *outputs) appendLive(x segment.Run, e *expiry) error {
 	dead := func(i int) bool { return x.Rows.Ops[i] == segment.Delete || e.expired(x.Rows, i) }
 	for from, i := x.From, x.From; i <= x.To; i++ {
@@ -139,7 +138,7 @@ func (o *outputs) appendLive(x segment.Run, e *expiry) error {
 			continue
 		}
 		if i == x.To && from == x.From {
-			return o.append(x) // all of it
+			return o.append(x) // nothing was dropped, so the block can still be copied
 		}
 		if from < i {
 			if err := o.append(segment.Run{Rows: x.Rows, From: from, To: i}); err != nil {
@@ -151,11 +150,11 @@ func (o *outputs) appendLive(x segment.Run, e *expiry) error {
 	return nil
 }
 
-// append appends a run, and first closes the current output if that has reached its target size.
+// append appends a run. If the current output has reached the target size, it starts a new one.
 func (o *outputs) append(x segment.Run) error {
 	if o.w != nil && o.target > 0 && int64(o.w.Len()) >= o.target {
 		from := x.From
-		// Rows of one hash32 must stay in one output, because clips separate outputs by hash.
+		// Bounds are hash ranges, so all rows with one hash32 must go to the same output.
 		for x.From < x.To && o.hash(x, x.From) == o.last {
 			x.From++
 		}
@@ -172,6 +171,7 @@ func (o *outputs) append(x segment.Run) error {
 			return err
 		}
 	}
+	// Open outputs lazily, so that none is empty, and preallocate to avoid copying while they grow.
 	if o.w == nil {
 		var err error
 		if o.w, err = segment.NewWriter(nil, o.schema, o.width, segment.Options{Codec: segment.LZ4}); err != nil {
@@ -189,7 +189,7 @@ func (o *outputs) append(x segment.Run) error {
 
 func (o *outputs) hash(x segment.Run, i int) uint32 { return binary.BigEndian.Uint32(x.Rows.Key(i)) }
 
-// end closes the current output, if there is one. Its clip ends before the given hash.
+// finish closes the current output, if any, with the given exclusive upper bound.
 func (o *outputs) end(before uint64) error {
 	if o.w == nil {
 		return nil
@@ -204,11 +204,11 @@ func (o *outputs) end(before uint64) error {
 	return o.write(seg, Output{clip, info})
 }
 
-// CompactReadSize is the size up to which a merge reads a segment with a single request. Larger
-// segments are read piece by piece.
+// CompactReadSize is the size in bytes up to which a compaction reads a segment in one request.
+// Larger segments are streamed.
 const CompactReadSize = 1 << 20
 
-// ReadSize returns CompactReadSize, or less if memory is short.
+// ReadSize returns CompactReadSize, or less if m.Limit is low.
 func (m Compaction) ReadSize() int64 {
 	if m.Limit == 0 {
 		return CompactReadSize
@@ -216,7 +216,7 @@ func (m Compaction) ReadSize() int64 {
 	return min(CompactReadSize, m.Limit/96)
 }
 
-// openRef opens the segment that a reference names, for a merge.
+// openRef opens a compaction input. A segment of at most whole bytes is fetched in one request.
 func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
 	if r.Length <= whole {
 		b, err := fetch.One(r.span(0, r.Length))

@@ -1,23 +1,23 @@
 package objstate
 
-// copying is the changed rows of a table that a snapshot has yet to copy to its frame.
+// pendingCopy tracks the dirty rows of a table that a snapshot has not copied to its frame yet.
 //
-// A barrier only lists them, because copying some hundred thousand rows would stop the lane for too long. The
-// lane copies them in portions between its next events (Frozen.Copy), and the table copies each row early
-// that is about to change (Table.keep). The snapshot thus holds the state as it was at the barrier.
+// This is row-level copy-on-write. Copying all dirty rows at the barrier would stall the lane, so
+// the barrier only records their slots. The lane then copies them incrementally between events
+// (Frozen.Copy), and Table.beforeWrite copies a row early if it is about to be modified.
 type copying struct {
 	frame  *Frame
-	slots  []uint32 // of the changed rows
-	next   int      // slots before it need no more attention
-	waits  []uint64 // by slot, one bit: its row is not copied yet
-	suffix []byte   // see Frame.table
+	slots  []uint32 // rows that were dirty at the barrier
+	next   int      // slots[:next] have been copied
+	waits  []uint64 // bitmap of the slots that have not been copied
+	suffix []byte   // see Table.freeze
 	at     int64
 	chunk  []uint32 // scratch
 }
 
-// copyLater lists the slots in t.dirty as rows for f, and takes over their slice.
+// copyLater schedules the rows in t.dirty to be copied to f. It takes ownership of that slice.
 func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
-	c := t.spare // reuses the memory of the snapshot before
+	c := t.spare // reuse the previous snapshot's buffers
 	if t.spare = nil; c == nil {
 		c = &copying{}
 	}
@@ -25,7 +25,7 @@ func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	if cap(c.waits) < words {
 		c.waits = make([]uint64, words+words/2)
 	}
-	c.waits = c.waits[:words] // all bits are 0: those of the last snapshot were cleared one by one
+	c.waits = c.waits[:words] // the previous snapshot has cleared every bit
 	c.frame, c.suffix, c.at, c.next = f, suffix, at, 0
 	c.slots, t.dirty = t.dirty, c.slots[:0]
 	for _, slot := range c.slots {
@@ -36,7 +36,7 @@ func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	f.expected += len(c.slots)
 }
 
-// keep copies those of the given rows that a snapshot still needs, because they are about to change.
+// beforeWrite must be called before rows are modified. It copies any that a snapshot still needs.
 func (t *Table) keep(slots ...uint32) {
 	if t.copying != nil {
 		t.copyNow(slots)
@@ -54,7 +54,7 @@ func (t *Table) copyNow(slots []uint32) {
 	c.write(t)
 }
 
-// keepAll copies all rows that a snapshot still needs.
+// finishCopy copies all rows that a snapshot still needs.
 func (t *Table) keepAll() {
 	for t.copying != nil {
 		t.copySome(copyChunk)
@@ -64,7 +64,7 @@ func (t *Table) keepAll() {
 // copyChunk is the number of rows that are copied together, column by column.
 const copyChunk = 1024
 
-// copySome copies up to n rows, and returns how many slots it has looked at.
+// copySome processes the next n slots at most, and returns the number processed.
 func (t *Table) copySome(n int) int {
 	c := t.copying
 	some := c.slots[c.next:min(len(c.slots), c.next+n)]
@@ -82,7 +82,7 @@ func (t *Table) copySome(n int) int {
 	return len(some)
 }
 
-// take reports whether the row in a slot waits to be copied, and that it does no longer.
+// take clears the bit of a slot and reports whether it was set.
 func (c *copying) take(slot uint32) bool {
 	word, bit := int(slot/64), uint64(1)<<(slot%64)
 	if word >= len(c.waits) || c.waits[word]&bit == 0 {
@@ -99,8 +99,8 @@ func (c *copying) write(t *Table) {
 	}
 }
 
-// Copy copies up to about n of the changed rows, and reports whether all have been copied. The lane calls it
-// between events until it returns true, and only then may another goroutine call Encode.
+// Copy copies about n dirty rows and reports whether all have been copied. The lane calls it
+// between events until it returns true. Only then may another goroutine call Encode.
 func (f *Frozen) Copy(n int) (done bool) {
 	for _, fr := range f.frames {
 		if fr == nil {

@@ -1,88 +1,84 @@
-// Package objstate keeps the keyed state of one lane: columnar tables in memory over immutable
-// segments in the bucket.
+// Package objstate implements keyed operator state as a log-structured merge tree (LSM) on object
+// storage.
 //
-// A Store belongs to one operator of a lane, and only the lane's goroutine uses it.
+// Writes go to columnar memtables. Each checkpoint flushes the dirty rows to immutable sorted
+// segments, the equivalent of sstables, and compactions merge segments in the background. The
+// design follows O'Neil et al., "The Log-Structured Merge-Tree" (1996), and differs from LevelDB
+// and Pebble in four ways:
 //
-// # Tables for operators
+//   - There is no write-ahead log. After a crash, the job replays its input from the last commit.
+//   - A memtable is a hash table that is updated in place. It survives a flush, and so doubles as a
+//     row cache. The package has no block cache of its own: caching the bytes of segments is up to
+//     Options.Fetch.
+//   - Rows have no sequence numbers. The order of segments in a Version determines which is newer.
+//   - Segments are sorted by key hash, so a partition is a contiguous range. Rescaling narrows the
+//     bounds of a Ref and copies no data.
 //
-// An operator sees keys, values and ranges of time. Which rows are in memory, which must be read
-// from segments, and which may be evicted is the business of its tables.
+// A Store belongs to one operator in one lane, and only the lane's goroutine may use it.
 //
-//	Keys          the state of an operator by key: a row of values for each key
-//	Entries       any number of rows for each key, told apart by a suffix: maps, lists, top-N
-//	TimedEntries  the same with a time for each row: sessions, rows of a join with a time bound
-//	Timers        points in time at which a key must be called
-//	Windows       a Table for each window of event time
+// # Tables
 //
-// An operator asks for the slots of all keys of a batch at once, and then works on slices:
+//	Keys          one row of values per key; owns the next three
+//	Entries       many rows per key, identified by a suffix: maps, lists, top-N
+//	TimedEntries  entries that fire and expire in event time: sessions, interval joins
+//	Timers        per-key timers
+//	Windows       one Table per event-time window
+//
+// Access is vectorized. An operator resolves all keys of a batch to slots, then loops over slices:
 //
 //	slots = keys.Slots(b.Hashes, b.Keys, b.Sel, slots)
-//	sums := keys.Cols[0].Ints
+//	counts := keys.Cols[0].Ints
 //	for _, slot := range slots {
-//		sums[slot]++
+//		counts[slot]++
 //	}
 //	keys.Touch(slots...) // the next snapshot writes these rows
 //
-// Slots reads stored rows that are not in memory, for all keys together. It panics with a
-// *StorageError if the bucket cannot be read: the lane recovers it, and the group restarts. Slots
-// are valid until the lane's next event; then keys without state lose theirs.
+// Slots are valid until the lane's next event. If the bucket cannot be read, the call panics with a
+// *StorageError. The lane recovers the panic, and its group restarts from the last commit.
 //
-// State that belongs to a time needs no deletes. Advance, of Windows and of TimedEntries, passes on
-// all rows that a watermark makes due, in memory and stored, and drops the rows that are gone. In
-// the bucket they expire with their period, unread. Session windows, for example, keep a row
-// for each open session, at a time when it may end. If rows of the stream have extended the session
-// when Advance reaches that time, Postpone gives it a later one. Otherwise it fires.
+// # Memtables
 //
-// # Layout in memory
+// A Table is an extendible hash index from key to slot, plus one Column per field. A probe reads
+// two cache lines, and batches use group prefetching to overlap the misses:
 //
-// A Table is a hash index from key to slot, and typed columns by slot. The cost of a probe is the
-// cache lines that it reads, and the layout keeps them to two:
+//	entry   low 32 bits of the hash | slot + 1
+//	cell    the key and its length; keys longer than 15 or 31 bytes are in an arena
 //
-//	entry   lower half of the hash | slot + 1    in pages that split when they are half full
-//	cell    the slot's key and its length        keys of more than 15 or 31 bytes are in an arena
+// # Flushes
 //
-// Batches are probed in chunks of rows: first all entries, then all cells, so that many cache
-// misses are in flight at a time. A small index, which stays in the cache, is probed row by row.
+// At a barrier, Store.Freeze records which rows are dirty. The lane copies them to a Frame
+// incrementally, with copy-on-write for rows that change in the meantime. Slots, Find and Put
+// trigger that copy. For a row obtained in any other way, Touch must precede the write.
+// Frozen.Encode then sorts and encodes the frames on another goroutine. A segment key is
 //
-// Operators that keep whole rows have them packed (Spec.Packed): all fields of a row are one string, in
-// one place. The columns of segments are the same.
+//	hash32, big-endian | stream key, see package rowkey | suffix
 //
-// # Snapshots
+// where the suffix is a window end, a timer's time and ID, or the suffix of an entry. Deleting a
+// stored row writes a tombstone. A row created and deleted between two barriers writes nothing.
 //
-// At a barrier, Store.Freeze lists the rows that have changed since the previous barrier. The lane
-// copies them in portions between its next events, and each row early that is about to change, so
-// that the snapshot holds the state as it was at the barrier. Slots, Find, Put and the like see to that. Only
-// rows that an operator finds in another way, such as by a loop over the entries of a key, must be touched
-// before they are changed. Frozen.Encode runs beside the lane. It sorts the copies and encodes one
-// segment for each table and
-// period. The key of a row in a segment is
+// # Reads and eviction
 //
-//	hash32 of the stream's key, big-endian | the stream's key, see package rowkey | suffix
+// A memtable is complete if it holds every key, and partial otherwise. Small state is preloaded at
+// first use and needs no further reads. Large state or memory pressure makes a table partial. The
+// misses of a batch are then looked up together: segments are pruned by bounds and bloom filter,
+// and the block index selects the blocks to fetch.
 //
-// where the suffix is a window's end, a timer's time and id, or that of an entry, which begins with
-// the entry's time if it has one. A key that was created and deleted between two barriers writes
-// nothing. Rows that the committed watermark has passed are ignored on read and never deleted one
-// by one: the whole period expires, unread.
+// All stores of a worker share one Memory budget. Store.Trim evicts cold keys with the CLOCK
+// algorithm. If uncommitted changes grow too large, Store.Reclaim spills them to segments ahead of
+// the barrier. Eviction maintains these invariants:
 //
-// # Paging
+//   - A modified or deleted key stays in memory until its change is committed or spilled. Otherwise
+//     a lookup would return the previous version.
+//   - A key is loaded with all its values and entries, so it must fit in memory. Entries.Sparse and
+//     Entries.Tail lift this restriction.
+//   - An evicted key keeps an unloaded slot for as long as a timer refers to it.
 //
-// A table is complete or partial. A complete table holds all its keys: one that is absent in memory
-// does not exist. In a partial table it may still be in segments. Its slot is hollow, that is
-// without values, until it is filled. Small state is read whole at first use. Larger state makes a
-// table partial, and so does a shortage of memory.
+// # Expiry and compaction
 //
-// Memory limits the state that all lanes of a worker hold, and Store.Trim evicts slots that have
-// not been used lately. A slot that has changed stays until the snapshot with the change is committed.
-// Evicted earlier, it would be read back with its old value. A key of Keys is in memory with its
-// values and entries, or with none of them. While a timer refers to an evicted key, a hollow slot
-// remains.
+// Tables whose rows have a time are partitioned into periods, each with its own segments. Reads
+// ignore rows that have expired at the committed watermark, and the manifest drops an expired period
+// without reading it. Expiry therefore needs neither tombstones nor compaction.
 //
-// If uncommitted changes take too much memory, Store.Relieve has the lane spill them: they become
-// segments ahead of their barrier, and can then be evicted.
-//
-// # Limits
-//
-// The package does not decide which segments a table has, nor when they are merged: the coordinator
-// does. It merges them when asked (CompactTo). The state of a single key must fit into memory,
-// unless its entries are sparse or have a Tail.
+// CompactTo merges segments, and at the bottom of the tree drops tombstones and rows past their TTL.
+// The coordinator, not this package, picks compactions and installs new versions.
 package objstate

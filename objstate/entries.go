@@ -8,32 +8,36 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Entries is a table with any number of rows for each key. A suffix identifies a row among those of
-// its key. The rows of a key form a linked list, the last one added first.
+// Entries is a table with any number of rows per key, each identified by a suffix. The rows of a
+// key form a doubly linked list, newest first.
+//
+// In its methods, slot is the slot of a key in Keys, and row is an index into Cols. Internally,
+// rows are indexed by a local key: the 4-byte slot followed by the suffix. This avoids storing the
+// stream key once per row.
 type Entries struct {
-	Cols   []Column // by the row's slot
+	Cols   []Column // indexed by row
 	k      *Keys
 	h      handle
 	sparse bool   // see Sparse
-	t      *Table // its own keys are the slot of the key, in four bytes, and the suffix
-	head   []link // by the slot of the key
+	t      *Table // indexed by local key
+	head   []link // by key slot
 	next   []link // by row
 	prev   []link // by row
 	count  []int32
-	timed  *TimedEntries // nil: the rows belong to no time
-	own    []byte        // own key of the last lookup
-	hash   uint64        // of own
-	last   uint32        // the row with this own key, or NoSlot
-	cursor int           // the row swept last
-	serial uint64        // of the last row that Add has created
-	number []byte        // scratch of Add
+	timed  *TimedEntries // nil if rows have no time
+	own    []byte        // local key of the last lookup
+	hash   uint64        // hash of local
+	last   uint32        // result of the last lookup, or NoSlot
+	cursor int           // position of Sweep
+	serial uint64        // last serial number used by Add
+	number []byte        // scratch
 	batch  entryBatch
 }
 
-// link is the slot of a row plus one, or 0 at the end of a list.
+// link is a row number plus one, or 0 at the end of a list.
 type link uint32
 
-// Entries adds a table. Spec describes its rows.
+// Entries adds a table with several rows per key. It must be called before the first batch.
 func (k *Keys) Entries(spec Spec) *Entries {
 	e := &Entries{k: k, t: newTableOf(spec), own: make([]byte, 0, 64), last: NoSlot, serial: k.s.firstSerial()}
 	e.Cols = e.t.Cols
@@ -55,15 +59,15 @@ func (k *Keys) Entries(spec Spec) *Entries {
 
 func slotOf(own []byte) uint32 { return binary.LittleEndian.Uint32(own) }
 
-// seek makes the row of a key with a suffix the last result. Operators usually write the row that
-// they have just read, so the last result is tried first.
+// seek looks up a row and leaves the result in e.last. Operators usually write the row that they
+// have just read, so a repeated lookup skips the index.
 func (e *Entries) seek(slot uint32, suffix []byte) {
 	if e.aim(slot, suffix) {
 		e.last = e.t.lookup(e.hash, e.own)
 	}
 }
 
-// aim sets the own key of the next lookup. It returns false if that was the last one's too.
+// setProbe sets the local key to look up, and reports whether it differs from the previous one.
 func (e *Entries) aim(slot uint32, suffix []byte) bool {
 	if len(e.own) == 4+len(suffix) && slotOf(e.own) == slot && string(e.own[4:]) == string(suffix) {
 		return false
@@ -74,8 +78,7 @@ func (e *Entries) aim(slot uint32, suffix []byte) bool {
 	return true
 }
 
-// hashOwn hashes an own key. Those with an integer as the suffix are mixed directly, which is
-// faster than hashing bytes.
+// hashLocal hashes a local key. The common 9-byte suffix, an encoded integer, is mixed inline.
 func hashOwn(own []byte) uint64 {
 	if len(own) == 13 {
 		h := binary.LittleEndian.Uint64(own[5:])*0x9e3779b97f4a7c15 ^ uint64(slotOf(own))*0xd6e8feb86659fd93
@@ -86,7 +89,7 @@ func hashOwn(own []byte) uint64 {
 	return rowkey.HashOf(own)
 }
 
-// Find returns a row of a key, or NoSlot.
+// Find returns the row of a key with the given suffix, or NoSlot.
 func (e *Entries) Find(slot uint32, suffix []byte) (row uint32) {
 	if e.t.partial {
 		if row, _ = e.Ensure(slot, suffix); !e.t.Has(row) {
@@ -100,16 +103,15 @@ func (e *Entries) Find(slot uint32, suffix []byte) (row uint32) {
 	return e.last
 }
 
-// Put returns a row of a key, which is new if there was none, and marks it as changed. A new row
-// has null or zero values.
+// Put finds or creates a row and marks it dirty. A new row has null or zero values.
 func (e *Entries) Put(slot uint32, suffix []byte) (row uint32) {
 	row, _ = e.Ensure(slot, suffix)
 	e.Touch(row)
 	return row
 }
 
-// Ensure returns a row of a key, and reports whether it is new. Unlike Put, it does not mark the row as
-// changed: the operator must touch a new row.
+// Ensure finds or creates a row, and reports whether it created one. Unlike Put, it does not mark
+// the row dirty, so the caller must call Touch on a new row.
 func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
 	if e.aim(slot, suffix) || e.last == NoSlot {
 		if e.last, fresh = e.t.upsert(e.hash, e.own); fresh {
@@ -122,13 +124,14 @@ func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
 	return e.last, fresh
 }
 
-// Add returns a new row of a key. Its suffix is a number that no other row of the key has.
+// Add creates a dirty row whose suffix is a serial number unique within the key.
 func (e *Entries) Add(slot uint32) (row uint32) {
 	for {
 		e.serial++
 		e.number = binary.BigEndian.AppendUint64(append(e.number[:0], 0), e.serial)
-		// As long as all rows come from here, their numbers differ, and the row needs no lookup. A partial table looks
-		// up the rows that it reads back. It does so from the start, because a large index takes long to fill.
+		// If the index has never been probed, all rows came from Add and cannot collide, so the
+		// lookup is skipped. A partial table will need the index to load rows. It builds the index
+		// from the start, because building a large one later would stall the lane.
 		if !e.t.listed && !e.k.partial {
 			return e.insert(slot, e.number)
 		}
@@ -139,7 +142,7 @@ func (e *Entries) Add(slot uint32) (row uint32) {
 	}
 }
 
-// insert adds a row that the key does not have, and marks it as changed. The table must be complete.
+// insert adds a dirty row without checking for an existing one. The table must be complete.
 func (e *Entries) insert(slot uint32, suffix []byte) (row uint32) {
 	e.aim(slot, suffix)
 	e.last = e.t.insert(e.hash, e.own)
@@ -148,8 +151,8 @@ func (e *Entries) insert(slot uint32, suffix []byte) (row uint32) {
 	return e.last
 }
 
-// firstSerial returns the number before that of the first row that Add creates. It depends on the last
-// committed snapshot, so that numbers of earlier rows seldom repeat.
+// firstSerial seeds the serial numbers of Add. The seed is derived from the last committed
+// snapshot, so that collisions with rows from before a restart are rare.
 func (s *Store) firstSerial() uint64 {
 	if s.o.Committed == nil {
 		return 0
@@ -157,18 +160,19 @@ func (s *Store) firstSerial() uint64 {
 	return s.o.Committed() * 0x9e3779b97f4a7c15
 }
 
-// Touch marks a row as changed, so that the next snapshot writes it. A row that comes from Of, First, Next or an
-// earlier batch must be touched before it is changed, because the last snapshot may not have copied it yet.
+// Touch marks a row dirty, so that the next snapshot writes it. If the row came from Of, First,
+// Next or an earlier batch, Touch must precede the write: the last snapshot may not have copied the
+// row yet.
 func (e *Entries) Touch(row uint32) {
 	if e.t.flags[row]&flagDirty == 0 {
 		e.touch(row)
 	}
 }
 
-// touch is apart, so that calls of Touch are inlined. Most rows have changed since the last barrier already.
+// touch is the slow path of Touch. It is separate so that Touch can be inlined.
 func (e *Entries) touch(row uint32) {
 	e.t.Touch(row)
-	if e.k.partial { // mark does nothing otherwise, but finding the key of the row takes a while
+	if e.k.partial { // pin checks this too, but only after the costly key lookup
 		e.k.mark(slotOf(e.t.Key(row)))
 	}
 }
@@ -176,7 +180,7 @@ func (e *Entries) touch(row uint32) {
 // Delete deletes a row.
 func (e *Entries) Delete(row uint32) {
 	slot := slotOf(e.t.Key(row))
-	if e.t.partial { // an empty row stays, or the next lookup would read the old one back
+	if e.t.partial { // keep a placeholder, or the next lookup would load the old version
 		e.t.erase(row)
 	} else {
 		e.unlink(row, slot)
@@ -201,8 +205,7 @@ func (e *Entries) Of(slot uint32) iter.Seq[uint32] {
 	}
 }
 
-// First returns the first row that Of yields, or NoSlot. Loops over many keys are faster with First and
-// Next.
+// First returns the first row of a key, or NoSlot. In hot loops, First and Next are faster than Of.
 func (e *Entries) First(slot uint32) (row uint32) {
 	if int(slot) >= len(e.head) {
 		return NoSlot
@@ -210,7 +213,7 @@ func (e *Entries) First(slot uint32) (row uint32) {
 	return uint32(e.head[slot]) - 1
 }
 
-// Next returns the row after another one of the same key, or NoSlot.
+// Next returns the following row of the same key, or NoSlot.
 func (e *Entries) Next(row uint32) uint32 { return uint32(e.next[row]) - 1 }
 
 // Owner returns the slot of the key to which a row belongs.
@@ -227,7 +230,8 @@ func (e *Entries) Count(slot uint32) int {
 // Suffix returns the suffix of a row. It is valid until the row is deleted.
 func (e *Entries) Suffix(row uint32) []byte { return e.t.Key(row)[4:] }
 
-// Sweep deletes those of the next n rows that have expired. Repeated calls reach all rows in turn.
+// Sweep examines the next n rows and deletes each one that has expired. Successive calls cycle
+// through the table.
 func (e *Entries) Sweep(n int, expired func(row uint32) bool) {
 	for range min(n, e.t.limit()) {
 		e.cursor = (e.cursor + 1) % e.t.limit()
@@ -237,6 +241,7 @@ func (e *Entries) Sweep(n int, expired func(row uint32) bool) {
 	}
 }
 
+// link inserts a row into the list of its key, and takes a reference to the key.
 func (e *Entries) link(row, slot uint32) {
 	for int(slot) >= len(e.head) {
 		e.head, e.count = append(e.head, 0), append(e.count, 0)
@@ -244,7 +249,7 @@ func (e *Entries) link(row, slot uint32) {
 	for int(row) >= len(e.next) {
 		e.next, e.prev = append(e.next, 0), append(e.prev, 0)
 	}
-	// The row comes first or, in order of time, after the later ones.
+	// Insert at the head. Timed rows are instead kept in descending time order.
 	before, after := link(0), e.head[slot]
 	if e.timed != nil {
 		for int(row) >= len(e.timed.times) {
@@ -281,7 +286,7 @@ func (e *Entries) unlink(row, slot uint32) {
 	e.detach(row, slot)
 }
 
-// detach takes a row out of the list of its key.
+// detach removes a row from the list of its key, and releases its reference to the key.
 func (e *Entries) detach(row, slot uint32) {
 	n, p := e.next[row], e.prev[row]
 	if n != 0 {
@@ -319,10 +324,10 @@ func (e *Entries) usage() usage {
 	return e.t.usage().add(usage{held: loose + each*int64(e.t.limit()), live: loose + each*int64(e.t.size())})
 }
 
-// timerBytes is about the memory of a timer in a timers.Set.
+// timerBytes is the approximate memory per timer in a timers.Set.
 const timerBytes = 32
 
-// entryRows is Entries as a Part of the store.
+// entryPart adapts Entries to Part.
 type entryRows Entries
 
 // Freeze implements Part.
@@ -362,7 +367,7 @@ func (r *entryRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 	e.load(slot, row, rows, i)
 }
 
-// load applies row i of a segment to the result of the last call of Find.
+// load applies row i of a segment. The row argument must be the result of the last call to Find.
 func (e *Entries) load(slot, row uint32, rows *segment.Rows, i int) {
 	deleted := rows.Ops[i] == segment.Delete
 	switch {

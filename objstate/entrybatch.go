@@ -6,16 +6,16 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// entryBatch is scratch of EnsureAll.
+// entryBatch holds the buffers of EnsureAll.
 type entryBatch struct {
-	keys     rowkey.Column // the rows' own keys
+	keys     rowkey.Column // local keys
 	hashes   []uint64
-	collects bool     // new rows are noted in fresh
-	fresh    []uint32 // in the order in which they were added
+	collects bool     // whether new rows are recorded in fresh
+	fresh    []uint32 // in insertion order
 }
 
-// EnsureAll is Ensure for many rows: dst gets one for each slot, with the suffix that the numbers in rows select.
-// The index is read for many of them at once, because it seldom fits into the processor's cache.
+// EnsureAll is the batch form of Ensure, and overlaps the cache misses of its probes. Result k is
+// the row of key slots[k] with suffix suffixes.At(rows[k]). The result reuses the memory of dst.
 func (e *Entries) EnsureAll(slots []uint32, suffixes rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	b := &e.batch
 	own, offsets := b.keys.Bytes[:0], append(b.keys.Offsets[:0], 0)
@@ -36,7 +36,7 @@ func (e *Entries) EnsureAll(slots []uint32, suffixes rowkey.Column, rows []int32
 	return dst
 }
 
-// TouchOf marks a row of a key as changed, so that the next snapshot writes it.
+// TouchOf is like Touch, but faster if the caller knows the slot of the row's key.
 func (e *Entries) TouchOf(slot, row uint32) {
 	e.t.Touch(row)
 	e.k.mark(slot)

@@ -9,26 +9,26 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Frame holds the rows that a part has changed between two barriers. Rows are copies, in no
-// particular order, and each has the time that selects its period.
+// Frame holds unsorted copies of the rows that a part modified between two barriers. It is the
+// counterpart of an immutable memtable that waits to be flushed.
 type Frame struct {
 	rows  segment.Rows
-	times []int64 // by row; only for parts with periods
+	times []int64 // selects each row's period; only for parts with periods
 	timed bool
 	loose []func() ExternalRows
 
-	copying  []*Table // tables with rows that are not copied yet
-	expected int      // number of rows that tables have listed
+	copying  []*Table // tables with rows left to copy
+	expected int      // rows that are scheduled, but have no capacity reserved yet
 	deleted  []deletedRows
 
 	snapshot  uint64 // number of the snapshot that the frame belongs to
 	committed uint64 // number of the last committed snapshot
 }
 
-// deletedRows is the keys of deleted rows of a table. Some may have been added again.
+// deletedRows lists the keys deleted from a table. A key may have been inserted again since.
 type deletedRows struct {
 	keys   []deletedKey
-	suffix []byte // of all keys, unless each has its own
+	suffix []byte // shared by all keys, unless ownSuffixes is set
 	at     int64
 	own    bool
 }
@@ -37,7 +37,7 @@ func newFrame(p *part) *Frame {
 	f := &Frame{rows: *segment.New(p.Columns()), timed: p.PeriodWidth > 0}
 	f.rows.Packing = p.packing()
 	for i := range f.rows.Cols {
-		if c := &f.rows.Cols[i]; c.Offsets != nil { // strings never change, so there is no need to copy them
+		if c := &f.rows.Cols[i]; c.Offsets != nil { // strings are immutable, so the frame shares them
 			c.Offsets, c.Strings = nil, []string{}
 		}
 	}
@@ -55,8 +55,8 @@ func (f *Frame) reset() {
 	f.times, f.copying, f.expected, f.deleted, f.loose = f.times[:0], nil, 0, nil, nil
 }
 
-// addDeletes adds rows for the deleted keys, and reports whether there are any. A key may then have several
-// rows, of which a put decides.
+// addTombstones appends a tombstone for each deleted key, and reports whether there were any. The
+// frame may then have duplicate keys; see dedupe.
 func (f *Frame) addDeletes() bool {
 	for _, d := range f.deleted {
 		for _, k := range d.keys {
@@ -72,8 +72,8 @@ func (f *Frame) addDeletes() bool {
 	return len(f.deleted) > 0
 }
 
-// expect reserves room for n more rows with keys of the given length. Growing step by step would take
-// longer than copying the rows.
+// reserve allocates capacity for n more rows with the given key length. Growing incrementally would
+// cost more than copying the rows.
 func (f *Frame) expect(n, key int) {
 	r := &f.rows
 	r.KeyBytes = withRoom(r.KeyBytes, n*key)
@@ -106,8 +106,8 @@ func withRoom[T uncleared.Value](s []T, n int) []T {
 	return append(uncleared.WithCap[T](len(s)+n), s...)
 }
 
-// keyLength estimates the average length of the keys in some slots, with their own suffixes. Unless all have
-// the same length, it is a little too high.
+// keyLength estimates the average length of key plus suffix from a sample of the slots. If lengths
+// vary, it errs on the high side.
 func (t *Table) keyLength(slots []uint32) int {
 	sum, n, longest := 0, 0, 0
 	for i := 0; i < len(slots); i += 1 + len(slots)/64 {
@@ -117,9 +117,8 @@ func (t *Table) keyLength(slots []uint32) int {
 	return min(longest, sum/n+sum/n/16+1)
 }
 
-// puts appends the rows of a table's slots as puts. The suffix follows each key unless the table's
-// own keys expand to one. Values are copied column by column, so that there is no decision per
-// value.
+// puts copies rows of a table, column by column. The suffix and time apply to all rows, unless the
+// table has local keys, which carry their own.
 func (f *Frame) puts(t *Table, slots []uint32, suffix []byte, at int64) {
 	r, before := &f.rows, f.rows.Len()
 	if f.expected > 0 {
@@ -209,7 +208,7 @@ func (f *Frame) row(hash uint64, key, suffix []byte, at int64, op segment.Op) {
 	}
 }
 
-// delete appends a row that deletes its key.
+// delete appends a tombstone.
 func (f *Frame) delete(hash uint64, key, suffix []byte, at int64) {
 	f.row(hash, key, suffix, at, segment.Delete)
 	for i := range f.rows.Cols {
@@ -222,7 +221,8 @@ func (f *Frame) delete(hash uint64, key, suffix []byte, at int64) {
 	}
 }
 
-// Row appends a row for a part that does not use a Table. A put has one int64 for each column.
+// Row appends a row for a Part that has no Table. For a put, values must have one int64 per column.
+// The time at selects the period, if the part has periods.
 func (f *Frame) Row(hash uint64, key, suffix []byte, at int64, op segment.Op, values ...int64) {
 	if op == segment.Delete {
 		f.delete(hash, key, suffix, at)

@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Expiry states that all segments of a table whose period ends at or before a time have
-// expired.
+// Expiry marks the segments of a table as expired if their period ends at or before Before.
 type Expiry struct {
 	Table  string
 	Before base.Time
@@ -21,16 +20,16 @@ type Expiry struct {
 type Frozen struct {
 	s         *Store
 	watermark base.Time
-	dead      []base.Time // by part: end of the last period that has expired, or NoTime
-	frames    []*Frame    // by part; nil: no changes
+	dead      []base.Time // by part: periods that end by this time have expired; may be NoTime
+	frames    []*Frame    // by part; nil if the part is unchanged
 }
 
-// Freeze notes the rows that have changed since the last barrier. The lane calls it at the barrier of a snapshot,
-// with its watermark, and afterwards Copy.
+// Freeze captures the rows modified since the last barrier, without copying them. The lane calls it
+// at a snapshot's barrier with its watermark w, and then calls Frozen.Copy.
 func (s *Store) Freeze(w base.Time, snapshot uint64) *Frozen { return s.freeze(w, snapshot, true) }
 
-// FreezeEarly is Freeze ahead of the barrier of a snapshot. Nothing expires, since only the barrier knows
-// the watermark that will be committed.
+// FreezeEarly is like Freeze, for a spill ahead of the barrier. It expires nothing, because the
+// watermark to be committed is known only at the barrier.
 func (s *Store) FreezeEarly(w base.Time, snapshot uint64) *Frozen {
 	return s.freeze(w, snapshot, false)
 }
@@ -41,6 +40,7 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	}
 	f := &Frozen{s: s, watermark: w, dead: make([]base.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
 	committed := s.committed(snapshot)
+	// Free empty keys first, so that their tombstones are part of this snapshot.
 	for _, k := range s.keys {
 		k.tidy()
 	}
@@ -57,13 +57,13 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 			f.frames[i] = fr
 		}
 		for _, t := range fr.copying {
-			for c := range t.Cols { // objects are copied several times on their way into a segment
+			for c := range t.Cols { // encoding an object takes about three copies of it
 				s.ReserveCopies(&t.Cols[c], t.copying.slots, 3)
 			}
 		}
 	}
-	// Keys whose entries have changed must stay in memory until the snapshot is committed, even if they
-	// have no values to write.
+	// A key with modified entries must stay in memory until the snapshot commits, even if the key
+	// has no values to write.
 	for _, k := range s.keys {
 		k.Table.settle(committed)
 		k.markInFlight(snapshot)
@@ -71,8 +71,7 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	return f
 }
 
-// deadAt returns the time up to which the part's periods have expired, at a barrier with
-// watermark w.
+// expiredAt returns the time up to which the part's periods have expired at watermark w.
 func (p *part) deadAt(w base.Time) base.Time {
 	switch {
 	case p.Earliest != nil && p.touched:
@@ -106,15 +105,15 @@ func (f *Frozen) Expired() []Expiry {
 type Meta struct {
 	Table  string
 	Period Period
-	Ranges []rowkey.Range // those of the lane's partitions that have rows in the segment
+	Ranges []rowkey.Range // the lane's partitions that have rows in the segment
 	Info   segment.Info
 }
 
-// Encode sorts and encodes the frozen rows, one segment for each table and period, and passes
-// each segment to add. It must be called once. It may run in any goroutine after Copy has returned true, but
-// the snapshots of a store must be encoded one at a time, in the order of their barriers.
+// Encode flushes the frozen rows: it sorts them, encodes one segment per table and period, and
+// passes each segment to add. It must be called exactly once. After Copy has returned true, it may
+// run on any goroutine, but a store's snapshots must be encoded serially in barrier order.
 func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
-	for !f.Copy(copyChunk) { // only if the lane waits for the snapshot, as tests do
+	for !f.Copy(copyChunk) { // a no-op unless the lane itself calls Encode
 	}
 	for i, fr := range f.frames {
 		if fr == nil {
@@ -130,10 +129,9 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 	return nil
 }
 
-// encodePart encodes the rows of one part.
 func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte, Meta) error) error {
 	deletes := fr.addDeletes()
-	if fr.rows.Len() == 0 { // all loose rows have expired since they were listed
+	if fr.rows.Len() == 0 { // all external rows have expired since the barrier
 		return nil
 	}
 	order := segment.Sort(&fr.rows)
@@ -143,8 +141,7 @@ func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte,
 	if p.PeriodWidth == 0 {
 		return f.encode(p, Period{}, &fr.rows, order, add)
 	}
-	// Forget expired periods: deletes in them need not be written, and new periods may
-	// overlap them.
+	// Forget expired periods. They need no tombstones, and new periods may overlap them.
 	for k := range p.live {
 		p.live[k] = slices.DeleteFunc(p.live[k], func(i Period) bool { return i.Hi <= dead })
 	}
@@ -162,15 +159,15 @@ func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte,
 	return nil
 }
 
-// periodRows is the rows of a period, by their places in an order.
+// periodRows lists the rows of one period by their positions in the sort order.
 type periodRows struct {
 	Period
 	places []uint32
 }
 
-// byPeriod divides rows by their periods, of which there are few.
+// byPeriod groups the sorted rows by period. Periods are few, so a linear search suffices.
 func (f *Frozen) byPeriod(p *part, dead base.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
-	in := 0 // the range of the row's hash
+	in := 0 // index of the hash range that contains the row
 	for i, row := range order.Rows {
 		for uint64(order.Hashes[i]) >= f.s.o.Ranges[in].Hi {
 			in++
@@ -188,8 +185,8 @@ func (f *Frozen) byPeriod(p *part, dead base.Time, fr *Frame, order *segment.Ord
 	return groups
 }
 
-// withoutReplaced returns an order in which each key has one row: a put if there is any, because the key was
-// added again after its deletion.
+// dedupe keeps one row per key. A put wins over a tombstone: puts are taken from the table at the
+// barrier, so the key must have been inserted again after its deletion.
 func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
 	repeats := func(k int) bool {
 		return order.Hashes[k] == order.Hashes[k-1] && string(order.Key(k)) == string(order.Key(k-1))
@@ -198,7 +195,7 @@ func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
 	for first < len(order.Rows) && !repeats(first) {
 		first++
 	}
-	if first >= len(order.Rows) { // mostly, so there is nothing to copy
+	if first >= len(order.Rows) { // the common case: no duplicates
 		return order
 	}
 	out := order.Empty()
@@ -213,9 +210,9 @@ func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
 	return *out
 }
 
-// period returns the live period of row i, which is in the k-th range, and opens one for a put that has none. Ok is false
-// for a delete that has none: the period with the row's earlier version has expired, so there is
-// nothing left to delete.
+// period returns the live period for row i, which lies in hash range k, and creates one for a put
+// if necessary. For a tombstone without a live period, ok is false: the row that it would delete
+// has already expired.
 func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Period, ok bool) {
 	t := base.Time(fr.times[i])
 	for _, l := range p.live[k] {
@@ -226,8 +223,8 @@ func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Per
 	if fr.rows.Ops[i] == segment.Delete {
 		return Period{}, false
 	}
-	// The farther a row is from expiring, the wider its period may be. The distance is measured by
-	// the clock by which the table expires.
+	// The further a row is from expiry, the wider its period may be. The distance is measured on
+	// the clock that expires the table.
 	reference := f.watermark
 	if p.Earliest != nil {
 		reference = dead
@@ -244,14 +241,14 @@ func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Per
 // blocks are cheaper to write.
 const snapshotBlockBytes = 32 << 10
 
-// encode encodes one segment, and notes which of the lane's ranges have rows in it.
+// encode encodes one segment and records which of the lane's hash ranges have rows in it.
 func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add func([]byte, Meta) error) error {
 	var bounds []uint32
 	for _, r := range f.s.o.Ranges[1:] {
 		bounds = append(bounds, uint32(r.Lo))
 	}
-	// Blocks end at the partitions' boundaries, so that a later owner of one partition reads only
-	// its own.
+	// Split blocks at partition boundaries, so that after rescaling each owner reads only its
+	// blocks.
 	seg, info, err := segment.Encode(nil, p.Schema, rows, order, segment.Options{
 		Codec:      segment.LZ4,
 		Bounds:     bounds,

@@ -5,29 +5,29 @@ import (
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
-// index maps keys to dense slots. It uses open addressing with linear probing, over pages without
-// pointers that are at most half full. Entries are placed by the lower half of the hash, because
-// the upper half selects the partition. The zero index is empty.
+// index maps keys to dense slot numbers. It uses extendible hashing over pointer-free pages, and
+// linear probing within a page. Only the low 32 bits of the hash are used, because the high bits
+// select the partition. The zero value is an empty index.
 //
-// An entry holds all hash bits by which it was placed. Pages therefore grow without reading keys,
-// and a probe reads a key only to confirm a match.
+// Each entry stores these 32 bits as a tag. Pages can therefore grow without reading keys, and a
+// probe reads a key only to confirm a match.
 type index struct {
-	dir    []*page // by the hash bits above those of a page; several places may share a page
-	listed bool    // the pages have the keys; see insert
+	dir    []*page // indexed by the hash bits above pageBits; elements may share a page
+	listed bool    // whether the pages are populated; see insert
 	keys   slotKeys
 	live   int
 	free   []uint32 // deleted slots, to be reused
 
-	warmed entry // result of warm; never read
+	warmed entry // written by prefetch and never read
 }
 
 // NoSlot is returned for a key that has no slot.
 const NoSlot = ^uint32(0)
 
-// Len returns the number of keys.
+// size returns the number of keys.
 func (x *index) size() int { return x.live }
 
-// limit returns a number above all slots.
+// limit returns an exclusive upper bound on slot numbers.
 func (x *index) limit() int { return x.keys.n }
 
 // inUse reports whether the slot has a key.
@@ -62,7 +62,7 @@ func (x *index) lookup(hash uint64, key []byte) uint32 {
 	}
 }
 
-// upsert returns the slot of a key, and adds the key if it is new. Fresh reports whether it was.
+// upsert returns the slot of a key, adding the key if necessary, and reports whether it did.
 func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 	if !x.listed {
 		x.list()
@@ -89,7 +89,7 @@ func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 	return slot, true
 }
 
-// take returns a free slot with the given key, which is not in a page yet.
+// allocSlot stores a key in a free slot. It does not update the pages.
 func (x *index) take(hash uint64, key []byte) (slot uint32) {
 	x.live++
 	if n := len(x.free); n > 0 {
@@ -101,7 +101,7 @@ func (x *index) take(hash uint64, key []byte) (slot uint32) {
 	return x.keys.add(hash, key)
 }
 
-// KeysOf returns the hashes and keys of slots.
+// KeysOf returns copies of the hashes and keys in the given slots.
 func (x *index) KeysOf(slots []uint32) ([]uint64, rowkey.Column) {
 	hashes, offsets, size := uncleared.WithCap[uint64](len(slots)), uncleared.WithCap[int32](len(slots)+1), 0
 	for _, slot := range slots {
@@ -115,8 +115,8 @@ func (x *index) KeysOf(slots []uint32) ([]uint64, rowkey.Column) {
 	return hashes, rowkey.Column{Offsets: append(offsets, int32(size)), Bytes: keys}
 }
 
-// insert returns a slot for a key that has none. Until a key is looked up, the pages stay empty: many tables are only
-// filled and written, and finding the key's place in a page is a cache miss.
+// insert adds a key that is known to be absent. The pages are built lazily at the first lookup:
+// many tables are only appended to and flushed, and each page update costs a cache miss.
 func (x *index) insert(hash uint64, key []byte) (slot uint32) {
 	if slot = x.take(hash, key); x.listed {
 		x.enter(hash, slot)
@@ -124,7 +124,7 @@ func (x *index) insert(hash uint64, key []byte) (slot uint32) {
 	return slot
 }
 
-// list enters all keys into the pages, before the first one is looked up.
+// build populates the pages from the slots.
 func (x *index) list() {
 	if x.dir == nil {
 		x.dir = []*page{newPage(firstEntries, 0)}
@@ -137,7 +137,7 @@ func (x *index) list() {
 	}
 }
 
-// enter enters the key of a slot into its page.
+// addEntry adds the page entry for a slot.
 func (x *index) enter(hash uint64, slot uint32) {
 	if p := x.page(hash); p.full() {
 		x.dir = grow(x.dir, p)
@@ -145,8 +145,8 @@ func (x *index) enter(hash uint64, slot uint32) {
 	x.page(hash).put(entryOf(hash, slot))
 }
 
-// probeRows is how many rows of a batch are probed together. The cache lines read for them must
-// still be in the nearest cache when the keys are compared.
+// probeRows is the number of rows probed as a group. Their cache lines must still be in the L1
+// cache when the keys are compared.
 const probeRows = 128
 
 // smallBatch is the largest batch for which probing rows one by one is faster.
@@ -160,9 +160,9 @@ type probes struct {
 
 // upsertBatch sets dst to the slots of the given rows' keys, and calls fresh for each new slot.
 //
-// It reads the entries of many rows in one loop and their cells in a second one. The loops do
-// nothing else, so the processor has many cache misses in flight, where a loop over upsert waits
-// for each in turn.
+// It uses group prefetching: one tight loop loads the entries of many rows, and a second loads
+// their cells. The CPU overlaps these cache misses, whereas a loop over upsert would stall on each
+// one.
 func (x *index) upsertBatch(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32, fresh func(slot uint32)) {
 	if n := len(rows); n > smallBatch && hashes[rows[0]] == hashes[rows[n-1]] && keys.AllEqual() {
 		slot := x.ensure(hashes[rows[0]], keys.At(int(rows[0])), fresh)
@@ -191,7 +191,7 @@ func (x *index) upsertBatch(hashes []uint64, keys rowkey.Column, rows []int32, d
 	}
 }
 
-// lookupBatch sets dst to the slots of the given rows' keys, or to NoSlot. It reads memory like upsertBatch.
+// lookupBatch is like upsertBatch, but yields NoSlot for an absent key.
 func (x *index) lookupBatch(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) {
 	var s probes
 	for len(rows) > 0 {
@@ -215,16 +215,15 @@ func (x *index) ensure(hash uint64, key []byte, fresh func(slot uint32)) uint32 
 	return slot
 }
 
-// find sets dst to the slot of each row's key, to NoSlot, or to otherKey if it takes a longer search, and reports whether
-// any is not a slot.
+// find sets dst to the slot of each row's key, to NoSlot if the key is absent, or to tagCollision.
+// It reports whether any row is left without a slot.
 func (x *index) find(s *probes, hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) (some bool) {
 	x.guess(s, hashes, rows, dst)
 	return x.keys.confirm(&s.cells, keys, rows, dst)
 }
 
-// guess sets dst to the likely slot of each row's key: one whose hash has the same lower half, or
-// NoSlot. It also reads the ends of the slots' cells. Two keys may share that half, so the caller
-// must compare keys.
+// probeTags sets dst to the first slot whose tag matches each row's hash, or to NoSlot, and loads
+// the cells of these slots. Tags can collide, so the caller must compare the keys.
 func (x *index) guess(s *probes, hashes []uint64, rows []int32, dst []uint32) {
 	if x.live == 0 {
 		for k := range dst {
@@ -251,7 +250,7 @@ func (x *index) guess(s *probes, hashes []uint64, rows []int32, dst []uint32) {
 	x.keys.read(&s.cells, dst)
 }
 
-// warm reads the entries of slots that are about to be deleted, so that their cache misses overlap.
+// prefetch loads the entries of slots that are about to be deleted, to overlap the cache misses.
 func (x *index) warm(slots []uint32) {
 	if !x.listed {
 		return
@@ -262,7 +261,7 @@ func (x *index) warm(slots []uint32) {
 		p := x.page(h).entries
 		sum |= p[h&uint64(len(p)-1)]
 	}
-	x.warmed = sum // otherwise the compiler would remove the reads
+	x.warmed = sum // keeps the compiler from eliminating the loads
 }
 
 // delete removes the key of a slot in use. The slot will be reused.
@@ -276,7 +275,7 @@ func (x *index) delete(slot uint32) {
 	x.keys.drop(slot)
 }
 
-// rekey gives a slot in use another key, which no slot has.
+// rekey changes the key of a slot. The new key must be absent from the index.
 func (x *index) rekey(slot uint32, hash uint64, key []byte) {
 	if x.listed {
 		was := x.keys.hash(slot)
@@ -289,8 +288,7 @@ func (x *index) rekey(slot uint32, hash uint64, key []byte) {
 	}
 }
 
-// bytes returns the memory that the index takes: a fixed part, and the part that is proportional to
-// the number of slots.
+// bytes returns the memory used by the pages, and the memory that is proportional to the slots.
 func (x *index) bytes() (fixed, slots int64) {
 	for i, p := range x.dir {
 		if p.first(i) {

@@ -11,29 +11,29 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// Keys is the state of one operator by key: a row of values for each key, and any number of entries
-// and timers. A key is in memory with all its values and entries, or not at all, and has one slot
-// for all of them. It is gone when it has no state left.
+// Keys is the keyed state of one operator: a row of values per key, plus any number of entries and
+// timers, which all refer to the key's slot. By default, a key is loaded and evicted with all its
+// values and entries. Its slot is freed when it has no state left.
 type Keys struct {
 	Table   // the values
 	s       *Store
-	holds   []uint32 // by slot: number of the key's entries and timers in memory
+	holds   []uint32 // by slot: reference count from entries and timers in memory
 	parts   []handle // values and entries
 	entries []*Entries
 	timers  []*Timers
 	beside  []Sidecar
-	tail    *Tail // nil: no entries have one
-	content []int // columns of values that are not times of last use
-	cursors []int // by column: the slot swept last
+	tail    *Tail // may be nil
+	content []int // value columns, excluding TTL timestamps
+	cursors []int // by column: position of Sweep
 	blind   bool  // see WriteOnly
 	begun   bool
-	loose   []uint32    // slots that may have no state; tidy frees them
-	leaving []uint32    // slots without state whose deletion is not committed; may contain duplicates
-	settled uint64      // the committed snapshot that settle has handled
-	wants   []LookupKey // scratch of read
+	loose   []uint32    // candidates for freeEmpty
+	leaving []uint32    // empty slots with an uncommitted tombstone; may contain duplicates
+	settled uint64      // last snapshot seen by onCommit
+	wants   []LookupKey // scratch
 }
 
-// Keys adds the state of an operator. Its tables must be added before the first batch.
+// Keys adds keyed state to the store. Its tables must be added before the first batch.
 func (s *Store) Keys() *Keys {
 	k := &Keys{Table: *newTable(nil), s: s}
 	k.fill = k.read
@@ -45,9 +45,8 @@ func (s *Store) Keys() *Keys {
 	return k
 }
 
-// Values adds a table with one row for each key, whose columns become those of k. A row exists once
-// it has been touched. A row that is null in all columns, apart from times of last use, does not
-// exist.
+// Values adds a table with one row per key, whose columns become k.Cols. A row exists once Touch
+// has been called on it, and is deleted when all its columns, apart from TTL timestamps, are null.
 func (k *Keys) Values(spec Spec) {
 	values := newTableOf(spec)
 	k.Cols, k.packing = values.Cols, values.packing
@@ -57,25 +56,26 @@ func (k *Keys) Values(spec Spec) {
 			k.content = append(k.content, i)
 		}
 	}
-	// Segments that were written before a column was added lack it.
+	// A column may have been added to the job, in which case older segments lack it.
 	spec.Schema = nullable(spec.Schema)
 	spec.SingleRow = true
 	k.parts = append(k.parts, k.s.register(spec, (*valueRows)(k)))
 }
 
-// WriteOnly declares that the operator overwrites or deletes the values of every key that it passes
-// to Slots, and reads none. Stored rows are then never loaded, and committed ones leave memory.
+// WriteOnly declares that the operator only does blind writes: it overwrites or deletes the values
+// of every key that it passes to Slots. Stored rows are then never loaded, and committed rows are
+// evicted at once.
 func (k *Keys) WriteOnly() {
 	k.blind = true
 	k.fill = func() {
 		for _, slot := range k.missing {
-			k.flags[slot] |= flagStored // it may be, so a delete needs a tombstone
+			k.flags[slot] |= flagStored // the key may be stored, so a delete needs a tombstone
 		}
 		k.filled()
 	}
 }
 
-// nullable returns the schema with only nullable columns.
+// nullable returns a copy of the schema in which every column is nullable.
 func nullable(s segment.Schema) segment.Schema {
 	s = slices.Clone(s)
 	for i := range s {
@@ -84,15 +84,15 @@ func nullable(s segment.Schema) segment.Schema {
 	return s
 }
 
-// wholeRows is the largest number of rows that a lane reads whole at its start, in about 200 ms.
-// The limit on bytes is not enough, because rows may compress to very few bytes.
+// maxPreloadRows limits the rows that a lane preloads, to about 200 ms of work. A byte limit alone
+// is not enough, because rows can compress very well.
 const wholeRows = 1 << 18
 
-// begin prepares the stored state at first use: small state is read whole, larger state key by key.
+// begin decides at first use whether to preload the stored state or to load keys on demand.
 func (k *Keys) begin() {
 	k.begun = true
-	// Values and entries are read the same way, because a key is in memory with all of them or
-	// none. Once memory is short nothing is read whole: only partial tables can evict.
+	// Values and entries are loaded together, so one decision covers all tables. Under memory
+	// pressure nothing is preloaded, because only partial tables can evict.
 	stored, rows := int64(0), int64(0)
 	for _, h := range k.parts {
 		h.touch()
@@ -127,9 +127,9 @@ func (k *Keys) begin() {
 	k.s.manage(k)
 }
 
-// Slots returns the slots of the keys of a batch's rows, by row, in the memory of dst. Rows selects
-// the rows; nil selects all. State that is not in memory is read first, for all keys together. The
-// slots are valid until the lane's next batch or watermark.
+// Slots returns the slot of each selected row's key, reusing the memory of dst. A nil rows selects
+// all rows. Keys that are not in memory are loaded in one batched lookup; if that fails, Slots
+// panics with a *StorageError. The slots are valid until the lane's next batch or watermark.
 func (k *Keys) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	if !k.begun {
 		k.begin()
@@ -140,7 +140,7 @@ func (k *Keys) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []ui
 	return k.Table.Slots(hashes, keys, rows, dst)
 }
 
-// read looks up the stored state of all missing keys.
+// read loads the stored state of all queued keys.
 func (k *Keys) read() {
 	k.wants = k.wanted(k.wants, nil)
 	for _, h := range k.parts {
@@ -159,11 +159,10 @@ func (k *Keys) read() {
 	k.filled()
 }
 
-// maxAhead limits the keys that are read before they are needed.
+// maxReadAhead limits the number of keys loaded speculatively.
 const maxAhead = 1024
 
-// readSoon reads the state of a key and, together with it, that of others. Others passes to want
-// the slots that will be needed soon.
+// readAhead loads a key and, in the same lookup, the keys that the callback others requests.
 func (k *Keys) readSoon(slot uint32, others func(want func(slot uint32))) {
 	k.want(slot)
 	others(func(slot uint32) {
@@ -176,21 +175,21 @@ func (k *Keys) readSoon(slot uint32, others func(want func(slot uint32))) {
 	}
 }
 
-// Delete deletes the values of a key. Without entries or timers, the key is gone.
+// Delete deletes the values of a key. Its entries and timers are unaffected.
 func (k *Keys) Delete(slot uint32) {
 	k.erase(slot)
 	k.loose = append(k.loose, slot)
 }
 
-// Clear sets a value to null. Without any other state, the key is gone.
+// Clear sets one value to null.
 func (k *Keys) Clear(slot uint32, column int) {
 	k.Touch(slot)
 	k.Cols[column].zero(slot)
 	k.loose = append(k.loose, slot)
 }
 
-// Sweep clears a column's value in those of the next n slots where it has expired. It is not called
-// for null values. Repeated calls reach all slots in turn.
+// Sweep examines a nullable column in the next n slots and clears each value that has expired. It
+// skips nulls. Successive calls cycle through the table.
 func (k *Keys) Sweep(column, n int, expired func(slot uint32) bool) {
 	for range min(n, k.limit()) {
 		k.cursors[column] = (k.cursors[column] + 1) % k.limit()
@@ -206,7 +205,7 @@ func (k *Keys) Len() int {
 	return k.index.size()
 }
 
-// hold counts an entry or timer of a key.
+// ref records that an entry or timer refers to a key.
 func (k *Keys) hold(slot uint32) {
 	if int(slot) >= len(k.holds) {
 		k.holds = append(k.holds, make([]uint32, len(k.flags)-len(k.holds))...)
@@ -214,7 +213,7 @@ func (k *Keys) hold(slot uint32) {
 	k.holds[slot]++
 }
 
-// release takes back a hold.
+// unref undoes ref.
 func (k *Keys) release(slot uint32) {
 	if k.holds[slot]--; k.holds[slot] == 0 {
 		k.loose = append(k.loose, slot)
@@ -223,12 +222,11 @@ func (k *Keys) release(slot uint32) {
 
 func (k *Keys) held(slot uint32) bool { return int(slot) < len(k.holds) && k.holds[slot] > 0 }
 
-// vacant reports whether a key has no state in memory.
+// isEmpty reports whether a key has no state in memory.
 func (k *Keys) vacant(slot uint32) bool {
 	return !k.held(slot) && (k.flags[slot]&(flagDirty|flagStored) == 0 || k.void(slot))
 }
 
-// void reports whether all values of a slot are null.
 func (k *Keys) void(slot uint32) bool {
 	for _, c := range k.content {
 		if v := k.Cols[c].Valid; v == nil || v[slot] {
@@ -238,7 +236,7 @@ func (k *Keys) void(slot uint32) bool {
 	return true
 }
 
-// tidy frees the slots of keys without state. The operator must not hold any slot.
+// freeEmpty frees the slots of keys without state. The operator must not hold any slot.
 func (k *Keys) tidy() {
 	for i, slot := range k.loose {
 		if i%probeRows == 0 {
@@ -263,7 +261,7 @@ func (k *Keys) tidy() {
 	k.loose = k.loose[:0]
 }
 
-// settle implements managed.
+// onCommit implements evictor. It also frees the slots whose tombstones are now committed.
 func (k *Keys) settle(committed uint64) {
 	k.Table.settle(committed)
 	for _, e := range k.entries {
@@ -288,7 +286,7 @@ func (k *Keys) settle(committed uint64) {
 	}
 }
 
-// memory implements managed.
+// memory implements evictor.
 func (k *Keys) memory() usage {
 	u := k.usage()
 	for _, e := range k.entries {
@@ -305,13 +303,13 @@ func (k *Keys) memory() usage {
 	return u
 }
 
-// shrink implements managed.
+// shrink implements evictor.
 func (k *Keys) shrink(bytes int64) (slots int) {
 	n := k.index.size()
 	if n == 0 {
 		return 0
 	}
-	// Single rows go first, since their keys may be hot.
+	// Evict individual rows before whole keys, because a hot key may have many cold rows.
 	live := k.memory().live
 	for _, e := range k.entries {
 		slots += e.evictRows(float64(bytes) / float64(max(1, live)))
@@ -332,7 +330,7 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 	return slots
 }
 
-// evict drops a key's state from memory. The slot stays, without values, while timers refer to it.
+// evictKey drops a key's state from memory. If timers refer to the key, an unloaded slot remains.
 func (k *Keys) evictKey(slot uint32) {
 	for _, e := range k.entries {
 		e.evict(slot)
@@ -347,10 +345,11 @@ func (k *Keys) evictKey(slot uint32) {
 	k.drop(slot)
 }
 
-// Check returns an error if memory holds a key for nothing, or too little of one. It is for tests,
-// and must not be called while an operator holds a slot.
+// Check verifies the entry lists and reference counts, and that no slot has leaked. It is for
+// tests, and must not be called while an operator holds a slot.
 func (k *Keys) Check() error {
 	k.tidy()
+	// Recount the references from scratch, then compare them with the maintained counts.
 	holds := make([]uint32, k.limit())
 	for _, e := range k.entries {
 		for slot := range holds {
@@ -386,7 +385,7 @@ func (k *Keys) Check() error {
 	return nil
 }
 
-// valueRows is the values of keys as a Part of the store.
+// valuePart adapts the values of Keys to Part.
 type valueRows Keys
 
 // Freeze implements Part.
@@ -407,7 +406,7 @@ func (r *valueRows) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) 
 		return
 	}
 	slot := k.loadRow(hash, key, rows, i)
-	if k.void(slot) { // its values may all be of columns that the operator no longer has
+	if k.void(slot) { // it may have had values only in columns that were since removed
 		k.flags[slot] &^= flagStored
 		k.loose = append(k.loose, slot)
 	}

@@ -6,15 +6,15 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// KeyScan visits every key of a Keys that has only a table of values. Checkpoints and evictions may
-// occur between its steps, and keys may be deleted, but none may be added. A key may be visited twice,
-// and a visited key may have no row.
+// KeyScan iterates over all keys of a Keys that has values but no entries. Between steps,
+// checkpoints, evictions and deletions are allowed, but insertions are not. The scan may return a
+// key twice, or a key that has no row.
 type KeyScan struct {
 	k      *Keys
-	slot   int            // the next slot in memory; -1 once all have been visited
-	ranges []rowkey.Range // hashes whose stored keys have not been read
-	rows   *segment.Rows  // the slice that was read last
-	row    int            // the next one of rows
+	slot   int            // next slot in memory, or -1 once the scan has moved on to segments
+	ranges []rowkey.Range // hash ranges left to read
+	rows   *segment.Rows  // current chunk of stored rows
+	row    int            // next index in rows
 }
 
 // Scan starts a scan of all keys.
@@ -27,8 +27,8 @@ func (k *Keys) Scan() *KeyScan {
 
 // Next returns the slots of up to n keys, as Slots does, or none at the end of the scan.
 func (s *KeyScan) Next(n int) (slots []uint32) {
-	// Memory comes first. A key that is evicted before its turn has been committed, so the scan of the
-	// segments finds it. In the opposite order, both passes could miss it.
+	// Scan memory first. A key that is evicted before the scan reaches it has been committed, so
+	// the segment pass finds it. In the opposite order, both passes could miss it.
 	k := s.k
 	for ; s.slot >= 0 && s.slot < k.limit() && len(slots) < n; s.slot++ {
 		if slot := uint32(s.slot); k.inUse(slot) && k.Has(slot) {
@@ -53,7 +53,7 @@ func (s *KeyScan) Next(n int) (slots []uint32) {
 	var hashes []uint64
 	keys := rowkey.Column{Offsets: []int32{0}}
 	for ; s.row < s.rows.Len() && len(hashes) < n; s.row++ {
-		key := s.rows.Key(s.row)[4:] // follows the hash, and has no suffix
+		key := s.rows.Key(s.row)[4:] // skip the hash32; value rows have no suffix
 		hashes, keys.Bytes = append(hashes, rowkey.HashOf(key)), append(keys.Bytes, key...)
 		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
 	}

@@ -15,14 +15,14 @@ import (
 type Span struct {
 	Object string
 	Off, N int64
-	Size   int64 // size of the object; 0: unknown
+	Size   int64 // size of the object, or 0 if unknown
 }
 
 // span returns a byte range of the segment. The offset is relative to the segment.
 func (r Ref) span(off, n int64) Span { return Span{r.Object, r.Offset + off, n, r.Size} }
 
-// checkRange returns an error if the segment does not have n bytes at off. A damaged footer may ask
-// for such a range.
+// checkRange returns an error if n bytes at off lie outside the segment, as a corrupt footer may
+// claim.
 func (r Ref) checkRange(off, n int64) error {
 	if off < 0 || n < 0 || off > r.Length-n {
 		err := fmt.Errorf("bytes %d to %d are outside of the segment, which has %d", off, off+n, r.Length)
@@ -31,7 +31,8 @@ func (r Ref) checkRange(off, n int64) error {
 	return nil
 }
 
-// Fetch reads spans. The results may share memory and must not be modified.
+// Fetch reads spans from the bucket and returns one slice per span. The slices may share memory and
+// must not be modified.
 type Fetch func([]Span) ([][]byte, error)
 
 // One reads a single span.
@@ -43,33 +44,34 @@ func (f Fetch) One(s Span) ([]byte, error) {
 	return b[0], nil
 }
 
-// segmentAt identifies a segment by its position in the bucket.
+// segmentID identifies a segment by its location in the bucket.
 type segmentAt struct {
 	object string
 	off    int64
 }
 
-// level is a reference of the last manifest and its open segment, which several references may share.
+// level is one sorted run in a lookup or merge: a reference from the current version, and its
+// segment. Several levels may share a segment.
 type level struct {
 	Ref
 	seg *open
 }
 
-// open is a segment whose index is in memory.
+// openSegment is a segment whose block index is in memory.
 type open struct {
 	*segment.Reader
-	filter segment.Filter        // nil: there is none, or there is no memory for it
-	file   objstore.ObjectReader // nil: the object is not open
+	filter segment.Filter        // nil if the segment has none, or it exceeds the memory budget
+	file   objstore.ObjectReader // nil if the object is not open
 }
 
-// levels returns the part's references as of the last manifest, oldest first in each partition, with
-// their segments open. It reads the indexes of new segments, all of them together.
+// levels returns the part's levels in the current version, oldest first within each partition. If
+// the version has changed, it opens all new segments in one round of requests.
 func (s *Store) levels(p *part) ([]level, error) {
 	now := s.o.Refs()
 	if p.levels != nil && p.version == now.ID {
 		return p.levels, nil
 	}
-	// Segments that the previous manifest named too keep their indexes; only new ones must be opened.
+	// Reuse the open segments of the previous version.
 	refs := now.Of(p.Name)
 	segs := map[segmentAt]*open{}
 	var fresh []Ref
@@ -87,7 +89,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 			return nil, err
 		}
 	}
-	// Close the files of segments that the manifest no longer names.
+	// Install the new version and close the files of obsolete segments.
 	old := p.levels
 	p.levels = make([]level, len(refs))
 	kept := map[*open]bool{}
@@ -106,8 +108,8 @@ func (s *Store) levels(p *part) ([]level, error) {
 	return p.levels, err
 }
 
-// openAll opens the segments of refs. Normally the first request for each segment, all of which go
-// out together, returns everything that is needed.
+// openAll opens segments by fetching their tails together. A tail normally holds the bloom filter,
+// index and footer, so no further request is needed.
 func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 	spans := make([]Span, len(refs))
 	for i, r := range refs {
@@ -133,13 +135,13 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
 		segs[segmentAt{r.Object, r.Offset}].Reader = seg
-		tail = nil // it may be part of a much larger read, which the reader would keep in memory
+		tail = nil // do not retain it: it may alias a much larger coalesced read
 	}
 	return nil
 }
 
-// keepFilters reads as many filters as memory permits, those of small segments first. A large
-// segment at the bottom has most of the keys that are looked up anyway, so its filter saves little.
+// loadFilters loads bloom filters, smallest first, until the memory budget is spent. The large
+// bottommost segment holds most keys anyway, so its filter would save the fewest reads.
 func (s *Store) keepFilters(p *part) error {
 	var segs []*open
 	for _, l := range p.levels {
@@ -165,7 +167,7 @@ func (s *Store) keepFilters(p *part) error {
 	return nil
 }
 
-// indexBytes returns the memory taken by the indexes and filters of the part's open segments.
+// indexBytes returns the memory used by the block indexes and bloom filters of open segments.
 func (p *part) indexBytes() (n int64) {
 	seen := map[*open]bool{}
 	for _, l := range p.levels {
@@ -177,8 +179,8 @@ func (p *part) indexBytes() (n int64) {
 	return n
 }
 
-// retryRead calls f, which reads segments of the last manifest. If an object is missing because a newer
-// manifest has replaced it meanwhile, f is called again. Any other error unwinds the caller with a
+// retryRead calls f, which reads the segments of the current version. If an object has disappeared
+// and there is a newer version, it calls f again. On any other error it panics with a
 // *StorageError.
 func (h handle) retryRead(f func() error) {
 	for {
@@ -188,18 +190,18 @@ func (h handle) retryRead(f func() error) {
 			return
 		}
 		if h.s.o.Refs().ID != v && errors.Is(err, objstore.ErrNotFound) {
-			h.p.levels = nil // merged meanwhile, and the old objects are deleted
+			h.p.levels = nil // the segments were compacted and garbage collected meanwhile
 			continue
 		}
-		if errors.Is(err, objstore.ErrNotFound) { // the newest known manifest still names the object
+		if errors.Is(err, objstore.ErrNotFound) { // the current version refers to a missing object
 			err = base.WithKind(base.Corrupt, err)
 		}
 		panic(&StorageError{h.p.Name, err})
 	}
 }
 
-// readOnce calls f, which applies rows while it reads and so cannot be repeated. If an object is
-// missing because a newer manifest has replaced it meanwhile, the group must restart.
+// readOnce is like retryRead for an f that is not idempotent. Instead of calling f again, it panics
+// with a retryable error, which restarts the group.
 func (h handle) readOnce(f func() error) {
 	v := h.s.o.Refs().ID
 	err := f()
@@ -215,7 +217,7 @@ func (h handle) readOnce(f func() error) {
 	panic(&StorageError{h.p.Name, err})
 }
 
-// project converts rows of a segment to the columns that the part has now.
+// project converts the rows of a segment to the part's current schema.
 func project(rows *segment.Rows, have, want segment.Schema) (*segment.Rows, error) {
 	rows, err := segment.Project(rows, have, want)
 	if err != nil {
@@ -227,7 +229,8 @@ func project(rows *segment.Rows, have, want segment.Schema) (*segment.Rows, erro
 // maxOpenFiles limits the open files of one store.
 const maxOpenFiles = 256
 
-// openFile returns the object of a level, and opens it if necessary.
+// openFile returns a reader for the level's object. At maxOpenFiles it closes all other files
+// first.
 func (s *Store) openFile(l *level) (objstore.ObjectReader, error) {
 	if l.seg.file != nil {
 		return l.seg.file, nil
@@ -247,10 +250,9 @@ func (s *Store) openFile(l *level) (objstore.ObjectReader, error) {
 	return f, err
 }
 
-// closeFile closes the file of a segment, if it is open.
 func (s *Store) closeFile(o *open) {
 	if o.file != nil {
-		_ = o.file.Close() // it was only read
+		_ = o.file.Close() // read-only, so no data can be lost
 		o.file = nil
 		s.files--
 	}

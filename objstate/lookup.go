@@ -13,11 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// LookupKey is a key to look up, or a prefix of keys.
+// LookupKey selects the rows of a stream key whose suffix starts with Suffix.
 type LookupKey struct {
-	Hash   uint64 // of Key
-	Key    []byte // the stream's key
-	Suffix []byte // nil: any suffix
+	Hash   uint64 // rowkey.HashOf(Key)
+	Key    []byte // encoded stream key
+	Suffix []byte // nil matches any suffix
 }
 
 // compare compares a row's key, without its hash32, with w. It returns 0 if w is a prefix of the
@@ -35,7 +35,7 @@ func (w *LookupKey) compare(rest []byte) int {
 	return 0
 }
 
-// compareRow compares a row's whole key, as segments hold it, with w.
+// compareRow is like compare for a full segment key, which starts with the hash32.
 func (w *LookupKey) compareRow(key []byte) int {
 	if h := rowkey.Hash32(w.Hash); binary.BigEndian.Uint32(key) != h {
 		return cmp.Compare(binary.BigEndian.Uint32(key), h)
@@ -43,13 +43,13 @@ func (w *LookupKey) compareRow(key []byte) int {
 	return w.compare(key[4:])
 }
 
-// maxWants limits the keys that are looked up in one round of requests.
+// maxLookupKeys limits the number of keys looked up in one round of requests.
 const maxWants = 4096
 
-// lookup finds the wanted keys in the part's segments and passes their rows to the part's Load.
-// Rows of one key come oldest first; if the part has a single row per key, only the newest one is
-// loaded. At selects the period; base.NoTime selects all. lookup panics with a
-// *StorageError if segments cannot be read.
+// lookup is a batched point lookup that passes the matching rows to Part.Load. Versions of a row
+// arrive oldest first; with Spec.SingleRow, only the newest is loaded. The time at selects a
+// period, or all periods if it is base.NoTime. lookup panics with a *StorageError if segments
+// cannot be read.
 func (h handle) lookup(wants []LookupKey, at base.Time) {
 	for len(wants) > 0 {
 		n := min(len(wants), maxWants)
@@ -61,12 +61,12 @@ func (h handle) lookup(wants []LookupKey, at base.Time) {
 
 // query is a lookup in progress. Its memory is reused by the next one.
 type query struct {
-	wants  []LookupKey // in order of key
-	hashes []uint32    // hash32 of each want
-	found  []bool      // wants that need no older rows
-	left   int         // number of wants that are not found yet
-	order  []uint64    // scratch of sort
-	likely []int32     // wants that the filter of a level lets pass
+	wants  []LookupKey // sorted by key
+	hashes []uint32    // hash32 of each key
+	found  []bool      // keys that need not be searched in older levels
+	left   int         // number of keys not found yet
+	order  []uint64    // scratch
+	likely []int32     // keys that passed the current level's bloom filter
 	needs  []need
 	spans  []Span
 	picks  []pick
@@ -74,17 +74,17 @@ type query struct {
 	buf    []byte
 }
 
-// need is a block that may hold the keys wants[from:to].
+// blockRead is a block that may hold the keys lookups[from:to].
 type need struct {
 	level, block int
 	from, to     int
 }
 
-// pick is a row of a block, and the want that it answers.
+// match pairs a lookup key with a row of a block.
 type pick struct{ want, row int }
 
-// sort copies the wants in order of key. Hashes decide nearly always, so they are sorted first, as
-// integers.
+// sort copies the keys into q in segment order. It sorts the hashes as integers, and compares keys
+// only to break ties.
 func (q *query) sort(wants []LookupKey) {
 	q.order = q.order[:0]
 	for i := range wants {
@@ -107,11 +107,10 @@ func (q *query) sort(wants []LookupKey) {
 	}
 }
 
-// lookup answers the store's query from the part's segments.
+// lookup executes s.query against the part's segments.
 //
-// If small reads are cheap, it reads level by level, so that a key found in a new segment is not
-// looked for in older ones. On a remote bucket latency dominates, and the blocks of all levels are
-// fetched together.
+// If small reads are cheap, it reads level by level and stops as soon as all keys are found. On a
+// remote bucket latency dominates, so it fetches the candidate blocks of all levels together.
 func (s *Store) lookup(p *part, at base.Time) error {
 	levels, err := s.levels(p)
 	if err != nil {
@@ -124,7 +123,7 @@ func (s *Store) lookup(p *part, at base.Time) error {
 	q.needs = q.needs[:0]
 	for k := range levels {
 		i := k
-		if p.SingleRow { // newest first: a row that is found hides all older ones
+		if p.SingleRow { // newest first, because the first match shadows all older versions
 			i = len(levels) - 1 - k
 		}
 		if l := &levels[i]; p.PeriodWidth > 0 && at != base.NoTime && !l.Period.Contains(at) {
@@ -132,7 +131,7 @@ func (s *Store) lookup(p *part, at base.Time) error {
 		}
 		q.plan(i, &levels[i])
 		if s.o.Open == nil {
-			continue // a request takes long: collect the blocks of all levels
+			continue // leave the blocks to fetchAll
 		}
 		if err := s.readEach(p, &levels[i]); err != nil {
 			return err
@@ -144,14 +143,14 @@ func (s *Store) lookup(p *part, at base.Time) error {
 	return s.fetchAll(p, levels)
 }
 
-// plan adds the blocks of a level that may hold wanted keys, in order of key.
+// plan appends the blocks of a level that may hold any of the keys, in key order.
 func (q *query) plan(number int, l *level) {
-	// Narrow the wants to the level's clip, and then by its filter.
+	// Prune the keys by the level's bounds, then by its bloom filter.
 	from := sort.Search(len(q.hashes), func(j int) bool { return uint64(q.hashes[j]) >= l.Bounds.Lo })
 	to := from + sort.Search(len(q.hashes)-from, func(j int) bool { return uint64(q.hashes[from+j]) >= l.Bounds.Hi })
 	q.likely = l.seg.filter.Select(q.hashes[from:to], from, q.likely[:0])
 	blocks := l.seg.Blocks()
-	// Wants and blocks both ascend, so the search for a want's block starts at the previous one.
+	// Keys and blocks are both sorted, so each search resumes at the previous block.
 	b := 0
 	for _, likely := range q.likely {
 		j := int(likely)
@@ -172,10 +171,10 @@ func (q *query) plan(number int, l *level) {
 	}
 }
 
-// lookupBytes limits the blocks that are in memory at a time during a lookup.
+// lookupBytes limits the block data that a lookup holds in memory at once.
 const lookupBytes = 16 << 20
 
-// fetchAll fetches the needed blocks of all levels, many at a time.
+// fetchAll fetches and loads the planned blocks of all levels, in batches of bounded size.
 func (s *Store) fetchAll(p *part, levels []level) error {
 	q := &s.query
 	s.stats.Blocks += int64(len(q.needs))
@@ -204,19 +203,20 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 	return nil
 }
 
-// Blocks that lie close together are read at once: up to readBytes, and across gaps of up to
-// readGap bytes, which are cheaper to copy than another system call.
+// Reads of nearby blocks are coalesced up to readBytes. A gap of up to readGap bytes is cheaper to
+// copy than another system call.
 const (
 	readBytes = 64 << 10
 	readGap   = 4 << 10
 )
 
-// readEach reads the needed blocks of one level from its open file.
+// readEach reads and loads the planned blocks of one level from a local file.
 func (s *Store) readEach(p *part, l *level) error {
 	q := &s.query
 	s.stats.Blocks += int64(len(q.needs))
 	blocks := l.seg.Blocks()
 	for needs := q.needs; len(needs) > 0; {
+		// Extend the read over as many following blocks as the limits allow.
 		first := &blocks[needs[0].block]
 		n, end := 1, first.Offset+first.Length()
 		for ; n < len(needs); n++ {
@@ -245,7 +245,7 @@ func (s *Store) readEach(p *part, l *level) error {
 	return nil
 }
 
-// loadFound passes the wanted rows of a block to the part.
+// loadFound passes the matching rows of a block to the part.
 func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
 	rows, err := s.query.pick(p, l, n, block)
 	if err == nil && rows != nil {
@@ -261,7 +261,8 @@ func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
 	return s.check()
 }
 
-// pick returns the wanted rows of a block, in the order of q.picks, or nil if it has none.
+// pick searches a block and decodes the matching rows, parallel to q.matches. It returns nil if no
+// row matches.
 func (q *query) pick(p *part, l *level, n need, block []byte) (*segment.Rows, error) {
 	q.picks, q.rows = q.picks[:0], q.rows[:0]
 	keys, err := p.block.Seek(l.seg.Reader, n.block, block)

@@ -9,42 +9,43 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ExternalRows is rows of a TimedEntries that are not in its memory, because the operator keeps them elsewhere.
-// A snapshot writes them as if they were.
+// ExternalRows is a batch of rows that belong to a TimedEntries, but that the operator keeps
+// outside the table. A snapshot writes them like any other rows of the table.
 type ExternalRows struct {
-	Hashes []uint64      // of the keys
-	Keys   rowkey.Column // of the stream
-	Rows   []int32       // the keys that rows have, by row
+	Hashes []uint64      // parallel to Keys
+	Keys   rowkey.Column // stream keys
+	Rows   []int32       // by row: index into Keys
 	Times  []base.Time   // by row
-	Number uint64        // of the row whose key has the number 0; see Reserve
-	Cols   []Column      // the rows lie in the slots from 0 on
+	Number uint64        // row i has the serial number Number+Rows[i]; see Reserve
+	Cols   []Column      // values, by row
 
-	Release func() // called when they have been copied
+	Release func() // called once the rows have been copied
 }
 
-// Reserve returns the first of n numbers that distinguish loose rows from others.
+// Reserve allocates n consecutive serial numbers for external rows, and returns the first.
 func (t *TimedEntries) Reserve(n int) uint64 {
 	first := t.serial + 1
 	t.serial += uint64(n)
 	return first
 }
 
-// ExternalLog holds the loose rows of a complete table.
+// ExternalLog holds the external rows of a complete table.
 type ExternalLog interface {
-	// Freeze is called at each barrier. It returns functions whose rows the snapshot writes. They are called
-	// while the lane continues, so the rows must not change any more.
+	// Freeze is called at each barrier, and returns functions that produce the rows to write. The
+	// functions run concurrently with the lane, so the rows must be immutable.
 	Freeze() []func() ExternalRows
-	// Bytes returns the memory that the rows take.
+	// Bytes returns the memory used by the rows.
 	Bytes() int64
-	// Drop releases all rows. It is called when the table turns partial, and reads them from segments.
+	// Drop releases all rows. It is called when the table becomes partial; from then on, the table
+	// loads the rows from segments.
 	Drop()
 }
 
-// AttachLog adds the rows of a log to the table.
+// AttachLog includes the rows of log in the table's snapshots and memory usage.
 func (t *TimedEntries) AttachLog(log ExternalLog) { t.loose = log }
 
-// Adopt returns a loose row as one in memory, after a snapshot has written it, or NoSlot if it is gone. Its values
-// must be set to those written.
+// Adopt moves an external row that a snapshot has already written into the table. It returns NoSlot
+// if the row has expired. The caller must fill in the values that were written.
 func (t *TimedEntries) Adopt(slot uint32, at base.Time, number uint64) (row uint32) {
 	if t.isGone(at) {
 		return NoSlot
@@ -59,7 +60,7 @@ func looseSuffix(dst []byte, at base.Time, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(at)^1<<63), number)
 }
 
-// addLoose appends the loose rows of a part.
+// addExternal copies the external rows into the frame. It runs on the encoding goroutine.
 func (f *Frame) addLoose() {
 	for _, get := range f.loose {
 		r, before := get(), f.rows.Len()
@@ -82,7 +83,8 @@ func (f *Frame) addLoose() {
 	f.loose = nil
 }
 
-// Complete reports whether all keys with state are in memory. It is known after the first call of Slots or Find.
+// Complete reports whether every key that has state is in memory. Like Slots, it may preload the
+// stored state.
 func (k *Keys) Complete() bool {
 	if !k.begun {
 		k.begin()
@@ -90,7 +92,8 @@ func (k *Keys) Complete() bool {
 	return !k.partial
 }
 
-// Find is like Slots for keys that are all in memory, but adds none: the slot of a key without state is NoSlot.
+// Find is like Slots, but yields NoSlot for an absent key instead of adding it. It requires that
+// Complete is true.
 func (k *Keys) Find(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	if rows == nil {
 		rows = k.s.ordinals(len(hashes))

@@ -5,19 +5,19 @@ import (
 	"sync/atomic"
 )
 
-// Memory limits the state that the lanes of one worker hold in memory. It is safe for concurrent
+// Memory is the state memory budget that all stores of a worker share. It is safe for concurrent
 // use.
 type Memory struct {
 	limit int64
 	used  atomic.Int64
-	busy  atomic.Int64 // cannot be evicted before a snapshot is committed
-	live  atomic.Int64 // taken by slots in use
+	busy  atomic.Int64 // bytes that cannot be evicted until a snapshot commits
+	live  atomic.Int64 // bytes in occupied slots
 
 	stores atomic.Int64 // number of stores that can spill
 }
 
-// NewMemory returns a limit in bytes for tables, indexes and filters. Uncommitted changes cannot be
-// evicted and may exceed it: see Full.
+// NewMemory returns a budget of limit bytes for memtables, block indexes and bloom filters.
+// Uncommitted changes cannot be evicted and may exceed the limit; see Full.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
 // Limit returns the limit in bytes.
@@ -26,35 +26,31 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Used returns the number of bytes in use.
 func (m *Memory) Used() int64 { return m.used.Load() }
 
-// NeedsSnapshot reports whether uncommitted changes take so much memory that a snapshot should be taken at once.
+// NeedsSnapshot reports whether uncommitted changes are large enough to trigger an early snapshot.
 func (m *Memory) NeedsSnapshot() bool { return m != nil && m.busy.Load() > m.limit/6 }
 
-// Full reports whether uncommitted changes take so much memory that sources must wait for a commit.
+// Full reports whether uncommitted changes are large enough for a write stall: sources must pause
+// until the next commit.
 func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/3 }
 
-// managed is state that can be evicted and read back. Its methods are called by the lane's
-// goroutine.
+// evictor is state that can be evicted and reloaded. Only the lane's goroutine calls its methods.
 type managed interface {
-	// settle reports the last committed snapshot. Changes up to it can be read back, and so may be
-	// evicted.
+	// onCommit makes the changes up to the given committed snapshot evictable.
 	settle(committed uint64)
-	// Memory returns the state's memory usage.
 	memory() usage
-	// Shrink evicts about the given number of bytes, or fewer, and returns the number of evicted
-	// slots.
+	// shrink tries to evict the given number of bytes, and returns the number of evicted slots.
 	shrink(bytes int64) (slots int)
-	// page makes complete tables partial. Segments must hold all their changes.
+	// startPaging makes complete tables partial. All their changes must have been flushed.
 	page()
 }
 
 // usage is the memory usage of a table in bytes.
 type usage struct {
-	held int64 // allocated by the table
-	live int64 // taken by slots in use
-	busy int64 // taken by slots with uncommitted changes
+	held int64 // including free slots
+	live int64 // in occupied slots
+	busy int64 // in slots with uncommitted changes
 }
 
-// add returns the sum.
 func (u usage) add(v usage) usage {
 	return usage{u.held + v.held, u.live + v.live, u.busy + v.busy}
 }
@@ -62,7 +58,7 @@ func (u usage) add(v usage) usage {
 // manage makes m subject to the store's memory limit.
 func (s *Store) manage(m managed) { s.managed = append(s.managed, m) }
 
-// Trim evicts slots that have not been used lately if the worker exceeds its memory limit. The
+// Trim frees empty slots and, if the worker exceeds its memory limit, evicts cold keys. The
 // operator must not hold any slot.
 func (s *Store) Trim() {
 	for _, k := range s.keys {
@@ -75,14 +71,14 @@ func (s *Store) Trim() {
 	if len(s.managed) == 0 || m == nil {
 		return
 	}
-	// Measuring visits every table, so it is skipped most of the time while memory is plentiful.
+	// Measuring walks every table, so only sample while memory is plentiful.
 	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.NeedsSnapshot() && m.limit/2-m.used.Load() > plentiful {
 		return
 	}
 	before := s.share.live
 	s.measure()
 	s.adapt(s.share.live - before)
-	// Spare frames are the cheapest to give up: they hold no state.
+	// Release pooled frames first, because they hold no state.
 	if m.used.Load() > m.limit && s.spare.bytes() > 0 {
 		s.spare.drop()
 		s.measure()
@@ -90,8 +86,8 @@ func (s *Store) Trim() {
 	if m.used.Load() <= m.limit {
 		return
 	}
-	// Tables never shrink. Evicting makes room for new keys in the memory that a table has, so that
-	// it need not grow. All stores evict the same fraction, and so do all tables of a store.
+	// Tables never release slots. Eviction instead frees slots for new keys, which stops the
+	// growth. Every table of every store evicts the same fraction.
 	keep := headroom * float64(m.limit) / float64(m.used.Load())
 	for _, t := range s.managed {
 		u := t.memory()
@@ -103,9 +99,10 @@ func (s *Store) Trim() {
 }
 
 const (
-	// headroom is the fraction of a table's memory that is still in use after an eviction.
+	// evictionTarget is the fraction of a table's allowance that remains occupied after eviction.
 	headroom = 0.9
-	// plentiful is far more memory than measureEvery batches usually add.
+	// While plentiful bytes are free, Trim measures only every measureEvery calls. That many
+	// batches usually add far less.
 	plentiful, measureEvery = 256 << 20, 8
 )
 
@@ -126,7 +123,7 @@ func (s *Store) usage() usage {
 // Bytes estimates the memory that the store holds.
 func (s *Store) Bytes() int64 { return s.usage().held }
 
-// measure updates the store's part of the worker's counters.
+// measure publishes the store's current usage to the worker's Memory.
 func (s *Store) measure() { s.report(s.usage()) }
 
 func (s *Store) report(now usage) {
@@ -136,7 +133,7 @@ func (s *Store) report(now usage) {
 	s.share, s.stats.Peak = now, max(s.stats.Peak, now.held)
 }
 
-// Close closes the store's open files and releases its share of the memory limit.
+// Close closes the store's files and returns its memory to the worker's budget.
 func (s *Store) Close() {
 	for _, p := range s.parts {
 		for _, l := range p.levels {
@@ -152,7 +149,7 @@ func (s *Store) Close() {
 	}
 }
 
-// filterBytes returns the memory that the filters of one part may take.
+// filterBytes returns the memory budget for the bloom filters of one part.
 func (o Options) filterBytes() int64 {
 	if o.Memory == nil {
 		return 1 << 40
@@ -172,8 +169,8 @@ func (s *Store) RowBudget() int64 {
 	return max(256, s.o.Memory.limit/(512*max(2, s.o.Memory.stores.Load())))
 }
 
-// whole returns the size in bytes up to which a table should be read whole instead of key by key.
-// Reading that much does not delay a start noticeably.
+// preloadBytes returns the stored size up to which a table is preloaded instead of loaded on
+// demand.
 func (s *Store) whole() int64 {
 	if s.o.Memory == nil {
 		return maxWholeBytes
@@ -181,7 +178,7 @@ func (s *Store) whole() int64 {
 	return min(maxWholeBytes, s.o.Memory.limit/32)
 }
 
-// maxWholeBytes is the most that Whole returns.
+// maxPreloadBytes is small enough not to delay startup noticeably.
 const maxWholeBytes = 16 << 20
 
 func (s *Store) indexBytes() (n int64) {
@@ -191,7 +188,7 @@ func (s *Store) indexBytes() (n int64) {
 	return n
 }
 
-// usage returns the table's memory usage. The bytes of slots are averages.
+// usage estimates the table's memory usage from the average size of a slot.
 func (t *Table) usage() usage {
 	fixed, slots := t.index.bytes()
 	slots += int64(cap(t.flags)) + 4*int64(cap(t.dirty)+cap(t.marks)+cap(t.inFlight)+cap(t.missing))
@@ -200,7 +197,7 @@ func (t *Table) usage() usage {
 			slots += 4*int64(cap(c.slots)) + 8*int64(cap(c.waits))
 		}
 	}
-	// Long keys and strings belong only to the slots in use, unlike the memory of the slots themselves.
+	// Unlike fixed-width data, long keys and strings exist only for occupied slots.
 	a := &t.keys.arena
 	data := withGarbage(a.bytes(), int64(a.used-a.waste))
 	for i := range t.Cols {
@@ -218,8 +215,8 @@ func (t *Table) usage() usage {
 	return u
 }
 
-// withGarbage returns the usage of memory that is compacted once half of it is garbage. Live bytes are
-// charged with the garbage that they keep on average.
+// withGarbage returns the usage of an arena that is compacted once it is half garbage. Live bytes
+// are charged for the average amount of garbage.
 func withGarbage(held, live int64) usage { return usage{held: held, live: min(held, live+live/2)} }
 
 // bytes returns the memory of the column's slots.

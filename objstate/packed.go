@@ -9,10 +9,10 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// packedColumn is the column in memory that holds the packed ones.
+// packedColumn is the memtable column that holds packed rows.
 var packedColumn = arrow.Field{Name: ":packed", Type: arrow.BinaryTypes.Binary}
 
-// Columns returns the columns that the table has in memory.
+// Columns returns the schema of the memtable, which differs from Schema if rows are packed.
 func (s Spec) Columns() segment.Schema {
 	if s.Packed == 0 {
 		return s.Schema

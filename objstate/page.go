@@ -1,24 +1,24 @@
 package objstate
 
-// page is a part of an index. At most half of its entries are in use, and at most a quarter in
-// small pages, where a longer probe costs more than the memory.
+// page is an open-addressing hash table within an index. Its maximum load factor is 1/2, or 1/4 for
+// small pages, where short probes matter more than memory.
 //
-// Pages double up to 1<<pageBits entries. After that a page splits by one more bit of the hash. A
-// large index therefore grows in small steps, and never stops a lane for long.
+// A page doubles until it has 1<<pageBits entries, and then splits on the next hash bit. A large
+// index therefore never stalls the lane for a full rehash.
 type page struct {
-	entries []entry // length: a power of two
+	entries []entry // the length is a power of two
 	live    int
-	depth   int // number of hash bits above the lowest pageBits that all keys of the page share
+	depth   int // local depth: number of hash bits above pageBits that all keys share
 }
 
-// entry holds the lower half of the hash above the slot plus one. 0 marks a free entry.
+// entry holds the tag in its high 32 bits and slot+1 in its low 32 bits. Zero means empty.
 type entry uint64
 
 const (
 	firstEntries  = 16
 	sparseEntries = 1 << 12
 	pageBits      = 16
-	// maxDepth is how often a page can split. Pages with more entries double instead.
+	// maxDepth limits the local depth. A page at this depth doubles instead of splitting.
 	maxDepth = 13
 )
 
@@ -39,7 +39,7 @@ func (p *page) full() bool {
 	return p.live >= room
 }
 
-// first reports whether place i is the first one in the directory that refers to the page.
+// first reports whether i is the lowest directory index that refers to the page.
 func (p *page) first(i int) bool { return i < 1<<p.depth }
 
 // put adds an entry. The page must not be full.
@@ -62,8 +62,7 @@ func (p *page) after(hash uint64) entry {
 	}
 }
 
-// remove removes an entry and moves later ones up to close the gap, which would otherwise end their
-// probes early.
+// remove deletes an entry by backward shifting, so that probe sequences need no tombstones.
 func (p *page) remove(e entry) {
 	mask := uint64(len(p.entries) - 1)
 	i := uint64(e.tag()) & mask
@@ -81,8 +80,8 @@ func (p *page) remove(e entry) {
 	p.live--
 }
 
-// grow makes room in page p of a directory, and returns the directory. Entries are moved in their
-// order in memory, so that both reads and writes are sequential.
+// grow doubles or splits page p, and returns the updated directory. Entries move in memory order,
+// so that both reads and writes are sequential.
 func grow(dir []*page, p *page) []*page {
 	if len(p.entries) < 1<<pageBits || p.depth == maxDepth {
 		old := p.entries
@@ -94,8 +93,7 @@ func grow(dir []*page, p *page) []*page {
 		}
 		return dir
 	}
-	// Split the page by the next bit of the hash. If a single place of the directory refers to the
-	// page, the directory must double first.
+	// If the local depth equals the global depth, the directory must double before the split.
 	if len(dir) == 1<<p.depth {
 		dir = append(dir[:len(dir):len(dir)], dir...)
 	}
@@ -108,8 +106,8 @@ func grow(dir []*page, p *page) []*page {
 	return dir
 }
 
-// split moves the entries whose next bit of the hash is set to a new page. The others stay in the memory that the
-// page has, because the first use of new memory takes longer than all else here.
+// split moves the entries whose next hash bit is set to a new page. The others are rehashed in
+// place, because page faults on fresh memory dominate the cost of a split.
 func (p *page) split() (upper *page) {
 	bit := pageBits + p.depth
 	p.depth++
@@ -119,8 +117,8 @@ func (p *page) split() (upper *page) {
 	for p.entries[start] != 0 {
 		start++
 	}
-	// Behind a free place no entry has passed the end of the page on its way here, so each one that is taken out and
-	// put back finds the first free place from its home on, as if it were new.
+	// Start after an empty position, which no probe sequence crosses. Each entry is then reinserted
+	// only after all positions between its home and itself have been processed.
 	p.live = 0
 	for k := 1; k <= mask; k++ {
 		i := (start + k) & mask

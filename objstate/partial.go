@@ -1,6 +1,7 @@
 package objstate
 
-// want marks a slot of a partial table as used, and lists it as missing if it is hollow.
+// request marks a slot of a partial table as referenced, and queues it for loading if it is
+// unloaded.
 func (t *Table) want(slot uint32) {
 	if !t.partial {
 		return
@@ -13,7 +14,7 @@ func (t *Table) want(slot uint32) {
 	t.flags[slot] = f
 }
 
-// wanted returns the lookups for the missing slots. It reuses the memory of wants.
+// lookupKeys returns the lookup keys of the queued slots, reusing the given slice.
 func (t *Table) wanted(wants []LookupKey, suffix []byte) []LookupKey {
 	wants = wants[:0]
 	for _, slot := range t.missing {
@@ -22,7 +23,7 @@ func (t *Table) wanted(wants []LookupKey, suffix []byte) []LookupKey {
 	return wants
 }
 
-// filled declares that the rows of the missing slots have been loaded.
+// markLoaded marks the queued slots as loaded and empties the queue.
 func (t *Table) filled() {
 	for _, slot := range t.missing {
 		t.flags[slot] &^= flagHollow | flagWanted
@@ -30,8 +31,8 @@ func (t *Table) filled() {
 	t.missing = t.missing[:0]
 }
 
-// mark records that state which belongs to the slot's key, but is kept elsewhere, has changed. The
-// slot stays in memory until that change is committed.
+// pin keeps a key in memory until the next snapshot commits. It is for changes that do not dirty
+// the key's own row, such as a tombstone or a modified entry.
 func (t *Table) mark(slot uint32) {
 	if !t.partial {
 		return
@@ -54,8 +55,7 @@ func (t *Table) markInFlight(snapshot uint64) {
 	t.inFlightSnapshot, t.dirty, t.marks, t.both = snapshot, t.dirty[:0], t.marks[:0], 0
 }
 
-// settle makes slots evictable whose changes are committed. Committed is the number of the last
-// committed snapshot.
+// onCommit makes the in-flight slots evictable if their snapshot has been committed.
 func (t *Table) settle(committed uint64) {
 	if t.inFlightSnapshot <= committed {
 		for _, slot := range t.inFlight {
@@ -65,23 +65,22 @@ func (t *Table) settle(committed uint64) {
 	}
 }
 
-// busy returns the number of slots that cannot be evicted. It may be too high, never too low.
+// uncommitted returns an upper bound on the number of slots that cannot be evicted.
 func (t *Table) busy() int { return t.changed() + len(t.inFlight) }
 
-// changed returns the number of slots whose state has changed since the last barrier. It may be too high, never too low.
+// changed returns an upper bound on the number of slots modified since the last barrier.
 func (t *Table) changed() int { return len(t.dirty) + len(t.marks) - t.both }
 
-// evict chooses up to n slots without uncommitted changes that have not been used lately, and calls
-// drop for each. It must remove the slot by drop or hollow. evict returns the number of slots
-// chosen.
+// evict chooses up to n clean, cold slots and returns how many it found. It passes each to drop,
+// which must remove or unload the slot.
 //
-// It runs the CLOCK algorithm: the hand clears the mark of used slots, and evicts a slot whose mark
-// is still clear when it returns.
+// This is the CLOCK algorithm: the hand clears the reference bit of each slot that it passes, and
+// evicts a slot whose bit is already clear.
 func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 	if !t.partial {
 		return 0
 	}
-	// Slots are dropped in chunks, so that the index entries of a whole chunk are read together.
+	// Collect victims in groups, so that their index entries can be prefetched.
 	var found [probeRows]uint32
 	slots, k := uint32(t.limit()), 0
 	flush := func() {
@@ -93,7 +92,7 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 	}
 	for left := 2 * slots; left > 0 && evicted+k < n; left-- {
 		if t.hand++; t.hand >= slots {
-			flush() // before the hand meets them again
+			flush() // otherwise the second pass would choose the same victims again
 			t.hand = 0
 		}
 		slot := t.hand
@@ -114,7 +113,7 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 // drop evicts a slot. Its row remains in segments.
 func (t *Table) drop(slot uint32) { t.remove(slot) }
 
-// hollow evicts the values of a slot but keeps its key in memory.
+// unload evicts the values of a slot but keeps its key.
 func (t *Table) hollow(slot uint32) {
 	for i := range t.Cols {
 		t.Cols[i].zero(slot)
@@ -122,15 +121,14 @@ func (t *Table) hollow(slot uint32) {
 	t.flags[slot] = flagHollow
 }
 
-// dropHollow evicts a hollow slot, unless it is listed as missing.
+// dropUnloaded frees an unloaded slot, unless it is queued for loading.
 func (t *Table) dropHollow(slot uint32) {
 	if t.flags[slot]&flagWanted == 0 {
 		t.remove(slot)
 	}
 }
 
-// idle reports whether a slot can be evicted: it has values, and all its changes are committed.
+// evictable reports whether a slot is loaded and has no uncommitted changes.
 func (t *Table) idle(slot uint32) bool { return t.flags[slot]&(flagBusy|flagHollow) == 0 }
 
-// isHollow reports whether the slot's values must be read from segments.
 func (t *Table) isHollow(slot uint32) bool { return t.flags[slot]&flagHollow != 0 }

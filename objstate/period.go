@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Period is a period: the times from Lo up to but excluding Hi. A table without periods
-// uses the zero Period.
+// Period is a half-open time range [Lo,Hi) whose segments expire together. A table that is not
+// partitioned by time uses the zero Period.
 type Period struct{ Lo, Hi base.Time }
 
 // Contains reports whether t lies in the interval.
@@ -16,16 +16,16 @@ func (i Period) Contains(t base.Time) bool { return t >= i.Lo && t < i.Hi }
 // endOfTime is the period of rows that are due at sabot.EndOfTime.
 var endOfTime = Period{base.EndOfTime - 1, base.EndOfTime}
 
-// farthest limits the times for which periods are aligned. All times beyond it share one period on
-// each side.
+// farthest bounds the aligned periods, to prevent overflow. All times beyond ±farthest share one
+// period on each side.
 const farthest = base.Time(1) << 60
 
-// periodOf returns the period for t. If a live period contains t, it is that one.
+// periodOf returns the live period that contains t, or else a new period aligned to its width.
 //
-// Otherwise it is a new period, aligned to its width. The width is the largest power-of-two
-// multiple of base that is at most a quarter of t's distance from the reference, and at least base.
-// It is halved until the period overlaps no live one. All live periods must come from this function
-// with the same base; then a period of width base always fits.
+// The width is the largest power-of-two multiple of minWidth that is at most a quarter of the
+// distance from reference to t, and at least minWidth. It is halved until the period overlaps no
+// live period. If all live periods were created with the same minWidth, a period of that width
+// always fits.
 func periodOf(t, reference base.Time, origin int64, live []Period) Period {
 	for _, l := range live {
 		if l.Contains(t) {
@@ -64,9 +64,9 @@ func mod(t base.Time, width int64) base.Time {
 	return m
 }
 
-// cluster is a set of periods that overlap. The periods of one partition are disjoint, but
-// those of different partitions may overlap, also after the partitions were united. A key may then
-// have rows in several of them, so a cluster must be read as a whole.
+// cluster is a maximal set of overlapping periods. Periods written by different partitions can
+// overlap, and still do after the partitions are merged. A row may then have versions in several of
+// them, so a cluster must be read as a unit.
 type cluster struct {
 	Period  // from the start of the first period to the end of the last
 	Periods []Period

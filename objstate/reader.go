@@ -5,23 +5,23 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Reader reads one table's committed rows and keeps none of them in memory. It is for readers
-// outside of the job.
+// Reader reads the committed rows of one table without caching them. It serves queries from outside
+// the job, and is not safe for concurrent use.
 type Reader struct {
 	h     handle
 	yield func(key, suffix []byte, rows *segment.Rows, i int)
 }
 
-// Reader returns a reader of a table. It searches all periods, so spec needs none.
+// Reader returns a reader for a table. It searches all periods, so spec need not describe them.
 func (s *Store) Reader(spec Spec) *Reader {
 	r := &Reader{}
 	r.h = s.register(spec, (*readRows)(r))
 	return r
 }
 
-// Find yields the committed rows of the wanted keys, including deletes. Rows of one key come oldest
-// first; if the table has a single row for each key, only the newest one is yielded. Find reorders
-// wants. The rows are valid during the call of yield only.
+// Find yields the committed rows that match the lookup keys, including tombstones. Versions of a
+// row arrive oldest first; with Spec.SingleRow, only the newest is yielded. The arguments of yield
+// are valid only during the call.
 func (r *Reader) Find(wants []LookupKey, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
 	defer recoverStorage(&err)
 	r.yield = yield
@@ -29,8 +29,8 @@ func (r *Reader) Find(wants []LookupKey, yield func(key, suffix []byte, rows *se
 	return nil
 }
 
-// Scan yields the newest row of each key in order of hash, without deletes. The rows are valid
-// during the call of yield only.
+// Scan yields the newest version of each live row in hash order. The arguments of yield are valid
+// only during the call.
 func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) error) (err error) {
 	defer recoverStorage(&err)
 	return r.h.scan(base.NoTime, func(_ uint64, key, suffix []byte, rows *segment.Rows, i int) error {
@@ -38,15 +38,15 @@ func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) 
 	})
 }
 
-// Slice returns the newest rows, without deletes, whose hashes lie in [lo,end). It chooses end, at
-// most hi, so that the rows fit into memory.
+// Slice returns a copy of the live rows whose hash32 lies in [lo,end). It chooses end, at most hi,
+// so that the rows take a few megabytes.
 func (r *Reader) Slice(lo, hi uint64) (rows *segment.Rows, end uint64, err error) {
 	defer recoverStorage(&err)
 	end, rows = r.h.slice(lo, hi, base.NoTime)
 	return rows, end, nil
 }
 
-// recoverStorage turns the panic of a read that has failed into an error.
+// recoverStorage converts a *StorageError panic into an error.
 func recoverStorage(err *error) {
 	switch v := recover().(type) {
 	case nil:
@@ -57,7 +57,7 @@ func recoverStorage(err *error) {
 	}
 }
 
-// readRows is a Reader as a Part of the store.
+// readerPart adapts Reader to Part.
 type readRows Reader
 
 // Freeze implements Part. There are no changes to write.

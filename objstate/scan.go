@@ -10,22 +10,21 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// A scan holds up to scanBytes of its segments in memory, and at least minScanBytes of each.
+// A scan buffers up to scanBytes in total, but at least minScanBytes per segment.
 const scanBytes, minScanBytes = 4 << 20, 32 << 10
 
-// rowFunc receives row i of rows, whose key is split into the stream's key and a suffix. All arguments
-// are valid during the call only.
+// rowFunc receives row i of rows, with its key split into stream key and suffix. The arguments are
+// valid only during the call.
 type rowFunc func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error
 
-// scan calls yield for each row that segments hold in the period that contains at, or in the
-// whole part if it has no periods. It yields the newest row of each key in order of hash,
-// without deletes.
+// scan yields the newest version of each live row in hash order. If the part has periods, it reads
+// only the periods that contain at.
 //
-// scan ignores the part's tables in memory: the caller must skip keys that it holds there. It returns
-// the error of yield, and panics with a *StorageError if segments cannot be read.
+// It reads segments only, so the caller must skip keys that are in the memtable. It returns the
+// first error from yield, and panics with a *StorageError if segments cannot be read.
 func (h handle) scan(at base.Time, yield rowFunc) error { return h.scanFrom(0, at, at, yield) }
 
-// scanFrom is scan from a hash32 on, for all periods that overlap the times [first,last].
+// scanFrom is like scan, but starts at a hash32 and reads all periods that overlap [first,last].
 func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (failed error) {
 	for _, rng := range h.s.o.Ranges {
 		if rng.Lo = max(rng.Lo, hash); rng.Lo >= rng.Hi {
@@ -67,8 +66,7 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 	return nil
 }
 
-// slice returns a copy of the rows whose hashes lie in [lo,end). It chooses end, at most hi, so that
-// they take about scanBytes.
+// slice implements Reader.Slice for the periods that contain at.
 func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Rows) {
 	h.retryRead(func() error {
 		cursors, err := h.cursors(rowkey.Range{Lo: lo, Hi: hi}, at, at)
@@ -97,7 +95,7 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 	return end, out
 }
 
-// errEnough ends a scan early.
+// errStopScan ends a scan early.
 var errEnough = errors.New("the scan has read enough")
 
 // cursors returns a cursor for each segment that may have rows of the given hashes and times.

@@ -6,15 +6,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// slotKeys stores the keys of slots and their hashes. A short key is in the slot's cell:
+// slotKeys stores the key and hash of each slot. Each slot has a cell of 16 or 32 bytes, which
+// holds a short key inline. The last byte of the cell is the key's length, 0 for a free slot, or
+// inArena if the cell holds an arenaRef.
 //
-//	0 ... size-2    the key, then zeros
-//	size-1          length of the key; 0: no key; inArena: the cell holds its place in the arena
-//
-// Cells are in blocks, so that only the first block is ever copied to grow.
+// Cells are allocated in blocks, so only the first block is ever copied to grow.
 type slotKeys struct {
 	n      int // number of slots
-	shift  int // binary logarithm of the cell size: narrow or wide, as the first key requires
+	shift  int // log2 of the cell size
 	cells  [][]byte
 	hashes [][]uint64
 	arena  arena
@@ -52,7 +51,7 @@ func (k *slotKeys) key(slot uint32) []byte {
 	return k.arena.get(placeOf(c))
 }
 
-// is reports whether the slot has the key.
+// equal reports whether the slot holds the key.
 func (k *slotKeys) is(slot uint32, key []byte) bool {
 	c := k.cell(slot)
 	if len(key) < narrow && len(c) == narrow {
@@ -60,7 +59,7 @@ func (k *slotKeys) is(slot uint32, key []byte) bool {
 		return binary.LittleEndian.Uint64(c) == lo && binary.LittleEndian.Uint64(c[8:]) == hi
 	}
 	n := int(c[len(c)-1])
-	if len(c) == wide && len(key) >= narrow && len(key) < wide { // the usual case, without a call
+	if len(c) == wide && len(key) >= narrow && len(key) < wide { // two overlapping comparisons avoid a call
 		return n == len(key) && same16(c, key) && same16(c[n-16:], key[n-16:])
 	}
 	if n != inArena {
@@ -75,7 +74,8 @@ func same16(a, b []byte) bool {
 		binary.LittleEndian.Uint64(a[8:]) == binary.LittleEndian.Uint64(b[8:])
 }
 
-// read reads the cells of slots, or the first half of wide ones, which brings the rest into the cache. It skips NoSlot.
+// read loads the first 16 bytes of each slot's cell, which also brings the rest of a wide cell into
+// the CPU cache. It skips NoSlot.
 func (k *slotKeys) read(cells *[probeRows]cell, slots []uint32) {
 	blocks, shift := k.cells, k.shift&31
 	for i, slot := range slots {
@@ -87,11 +87,11 @@ func (k *slotKeys) read(cells *[probeRows]cell, slots []uint32) {
 	}
 }
 
-// otherKey stands for a slot that turned out to have another key.
+// tagCollision replaces a slot whose tag matched but whose key did not.
 const otherKey = NoSlot - 1
 
-// confirm replaces each slot that does not have the key of its row by otherKey, and reports whether there is any such
-// slot or NoSlot. Read has read the cells of the slots.
+// confirm compares each row's key with the cell that read has loaded, and replaces mismatches by
+// tagCollision. It reports whether any row is left without a slot.
 func (k *slotKeys) confirm(cells *[probeRows]cell, keys rowkey.Column, rows []int32, slots []uint32) (some bool) {
 	narrowCells, b := k.shift == narrowShift, keys.Bytes
 	for i, r := range rows {
@@ -104,7 +104,7 @@ func (k *slotKeys) confirm(cells *[probeRows]cell, keys rowkey.Column, rows []in
 		case n >= narrow || !narrowCells:
 			same = k.is(slots[i], b[from:to])
 		case from+narrow <= len(b):
-			// The key is read with the bytes after it, which belong to the next one.
+			// Load 16 bytes and mask off the bytes of the following key.
 			c, m := &cells[i&(probeRows-1)], &masks[n]
 			same = binary.LittleEndian.Uint64(b[from:])&m.lo == c.lo &&
 				binary.LittleEndian.Uint64(b[from+8:])&m.hi|uint64(n)<<56 == c.hi
@@ -119,10 +119,10 @@ func (k *slotKeys) confirm(cells *[probeRows]cell, keys rowkey.Column, rows []in
 	return some
 }
 
-// cell is a narrow cell as two numbers.
+// cell is a narrow cell as two words.
 type cell struct{ lo, hi uint64 }
 
-// masks has, for each length of a key, the bits of a narrow cell that hold it.
+// masks[n] selects the first n bytes of a narrow cell.
 var masks = func() (all [narrow]cell) {
 	for n := range all {
 		all[n] = cell{1<<(8*min(n, 8)) - 1, 1<<(8*max(n-8, 0)) - 1}
@@ -130,7 +130,7 @@ var masks = func() (all [narrow]cell) {
 	return all
 }()
 
-// pack returns a key of less than 16 bytes as a narrow cell holds it.
+// pack returns the narrow cell for a key of fewer than 16 bytes.
 func pack(key []byte) (lo, hi uint64) {
 	n := len(key)
 	switch {
@@ -146,7 +146,7 @@ func pack(key []byte) (lo, hi uint64) {
 	return lo, hi | uint64(n)<<56
 }
 
-// set stores the key of a slot that has none.
+// set stores a key in a free slot.
 func (k *slotKeys) set(slot uint32, hash uint64, key []byte) {
 	k.hashes[slot>>blockBits][slot%blockSlots] = hash
 	c := k.cell(slot)
@@ -166,7 +166,8 @@ func (k *slotKeys) set(slot uint32, hash uint64, key []byte) {
 
 // add returns a new slot with the given key.
 func (k *slotKeys) add(hash uint64, key []byte) uint32 {
-	// The first key decides the size of all cells, since keys of one table are mostly alike.
+	// The first key determines the cell size, since the keys of a table tend to have similar
+	// lengths.
 	if k.cells == nil {
 		k.shift = narrowShift
 		if len(key) >= narrow && len(key) < wide {
@@ -205,7 +206,7 @@ func (k *slotKeys) drop(slot uint32) {
 	}
 }
 
-// repack copies the arena's keys that are still in use to a new arena.
+// compact copies the live keys to a new arena.
 func (k *slotKeys) repack() {
 	var a arena
 	for slot := range uint32(k.n) {

@@ -2,9 +2,9 @@ package objstate
 
 import "sync"
 
-// spareFrames keeps the frames of a store's last snapshot, one for each part, for reuse by the next snapshot.
-// Touching fresh memory would take longer than the copy for which the lane is stopped. The lane
-// takes frames, and the goroutine that encodes them gives them back.
+// framePool keeps one frame per part for reuse by the next snapshot, because page faults on fresh
+// memory cost more than copying the rows. The lane gets frames, and the encoding goroutine puts
+// them back.
 type spareFrames struct {
 	mu     sync.Mutex
 	frames map[*part]*Frame
@@ -12,14 +12,14 @@ type spareFrames struct {
 }
 
 const (
-	// maxSpareBytes is the size of the largest frame that is kept.
+	// maxPooledBytes is the capacity of the largest frame that is pooled.
 	maxSpareBytes = 128 << 20
-	// maxSpareRatio is the largest ratio of a frame's size to its content for which the frame is
-	// kept. Otherwise one large snapshot would hold its memory for good.
+	// maxPooledRatio limits the ratio of capacity to content, so that one large snapshot does not
+	// retain its memory forever.
 	maxSpareRatio = 4
 )
 
-// take returns an empty frame for a part.
+// get returns an empty frame for a part.
 func (s *spareFrames) take(p *part) *Frame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,7 +32,7 @@ func (s *spareFrames) take(p *part) *Frame {
 	return f
 }
 
-// give returns a frame whose rows are no longer needed.
+// put returns a frame to the pool.
 func (s *spareFrames) give(p *part, f *Frame) {
 	used := f.rows.Bytes()
 	f.reset()
@@ -49,21 +49,20 @@ func (s *spareFrames) give(p *part, f *Frame) {
 	s.held += held
 }
 
-// bytes returns the memory taken by spare frames.
 func (s *spareFrames) bytes() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held
 }
 
-// drop releases all spare frames.
+// drop releases all pooled frames.
 func (s *spareFrames) drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.frames, s.held = nil, 0
 }
 
-// capacity returns the memory that the frame takes, in bytes.
+// capacity returns the bytes allocated by the frame.
 func (f *Frame) capacity() int64 {
 	r := &f.rows
 	n := cap(r.KeyBytes) + 4*cap(r.KeyOffsets) + cap(r.Ops) + 8*cap(f.times)

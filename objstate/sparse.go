@@ -7,16 +7,16 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Sparse lets the table read and evict rows one by one once memory is short, so that a key may have
-// more rows than fit. It must be called before the first batch.
+// Sparse lets the table load and evict individual rows under memory pressure, so that a key may be
+// larger than memory. It must be called before the first batch.
 //
 // The operator must address rows by suffix only, and no suffix may be a prefix of another. Of and
-// Count then cover only the rows in memory, including placeholders for absent rows. EnsureAll
-// reads the rows of a batch together; Find and Put read one at a time. If the rows have a time, the
-// table must have no lateness, and Advance must change no row.
+// Count cover only the rows in memory, including placeholders for absent rows. EnsureAll batches
+// its reads, whereas Find and Put read one row at a time. A sparse TimedEntries must have no
+// allowed lateness, and its Advance callback must not modify rows.
 func (e *Entries) Sparse() { e.sparse, e.t.fill = true, e.readRows }
 
-// Paged reports whether a sparse table has begun to read rows one by one.
+// Paged reports whether a sparse table has started to load rows individually.
 func (e *Entries) Paged() bool { return e.t.partial }
 
 // pageRows stops loading entries together with their keys, where the operator allows it.
@@ -27,7 +27,7 @@ func (k *Keys) pageRows() {
 	}
 }
 
-// readRows looks up the missing rows of a sparse table.
+// readRows loads the queued rows of a sparse table.
 func (e *Entries) readRows() {
 	wants := e.k.wants[:0]
 	for _, row := range e.t.missing {
@@ -39,7 +39,7 @@ func (e *Entries) readRows() {
 	e.t.filled()
 }
 
-// ownKey returns the key of a row in the table's index. It is valid until the next call.
+// localKey returns the local key of a row and its hash. The key is valid until the next call.
 func (e *Entries) ownKey(slot uint32, suffix []byte) (hash uint64, own []byte) {
 	e.number = append(binary.LittleEndian.AppendUint32(e.number[:0], slot), suffix...)
 	return hashOwn(e.number), e.number
@@ -56,14 +56,14 @@ func (e *Entries) evictRows(fraction float64) int {
 	return e.t.evict(int(fraction*float64(e.t.size()))+1, e.forget)
 }
 
-// forget drops a row from memory. It remains in segments.
+// evictRow drops a row from memory. It remains in segments.
 func (e *Entries) forget(row uint32) {
 	e.unlink(row, e.Owner(row))
 	e.t.drop(row)
 }
 
-// streamDue calls due for the rows of a sparse table that a watermark reaches and that are only in
-// segments. Each row is in memory only during its call.
+// streamDue calls due for each due row of a sparse table that is not in memory. The row is loaded
+// only for the duration of the call.
 func (t *TimedEntries) streamDue(low base.Time, due func(slot, row uint32) error) error {
 	return t.h.scanFrom(0, t.passed, low, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
 		if at := SuffixTime(suffix); at <= t.passed || at > low {

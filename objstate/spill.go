@@ -5,27 +5,27 @@ import (
 	"slices"
 )
 
-// pressure is a store's reaction to a shortage of memory.
+// pressure holds a store's state for spilling and admission control.
 type pressure struct {
-	spill    func() error // nil: changes stay in memory until their snapshot is committed
+	spill    func() error // nil if the store cannot spill
 	paging   bool         // memory has run short, so all tables are partial
 	pinned   int64        // live bytes that the last spill could not free
-	trims    uint         // number of calls of Trim
+	trims    uint         // number of calls to Trim
 	started  bool         // Admit has been called
-	step     int          // most rows that the operator may get at a time; 0: any number
-	admitted int          // rows that it has had since the last measurement
+	step     int          // maximum rows admitted at once, or 0 for no limit
+	admitted int          // rows admitted since the last measurement
 }
 
 const (
 	// minSpill is the size below which changes are not worth a request of their own.
 	minSpill = 256 << 10
-	// firstStep and maxStep are the bounds of the slow start of Admit.
+	// Admit starts with firstStep rows, and lifts its limit once that reaches maxStep.
 	firstStep, maxStep = 16, 1 << 16
 )
 
-// SpillWith lets the store free uncommitted changes. spill must wait until all earlier snapshots are
-// committed, store the segments of FreezeEarly, and add them to the references that Options.Refs
-// returns. SpillWith must be called before the first batch.
+// SpillWith enables spilling, which flushes uncommitted changes ahead of their barrier. spill must
+// wait until all earlier snapshots are committed, upload the segments of FreezeEarly, and add them
+// to the version that Options.Refs returns. SpillWith must be called before the first batch.
 func (s *Store) SpillWith(spill func() error) {
 	if s.o.Memory != nil {
 		s.spill = spill
@@ -33,13 +33,14 @@ func (s *Store) SpillWith(spill func() error) {
 	}
 }
 
-// Reclaim calls Trim, and spills if eviction alone cannot keep the limit. The operator must not hold
-// any slot, unless the spill function makes it release the slot.
+// Reclaim calls Trim, and spills if eviction alone cannot enforce the limit. The operator must not
+// hold any slot, unless the spill function makes it release the slot.
 func (s *Store) Reclaim() error {
 	if s.Trim(); s.spill == nil {
 		return s.check()
 	}
-	// Complete tables do not track uncommitted changes, so they can turn partial only after a spill.
+	// Complete tables do not track in-flight changes, so they can become partial only after a
+	// spill.
 	m := s.o.Memory
 	outgrown := !s.paging && m.used.Load() > m.limit-m.limit/4 && s.share.held > s.quota()
 	if !outgrown && !s.overfull() {
@@ -57,11 +58,11 @@ func (s *Store) Reclaim() error {
 	return s.check()
 }
 
-// quota returns the size below which a store contributes too little to a shortage to act on it.
+// quota returns the usage below which a store is too small to be worth spilling.
 func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores.Load()) }
 
-// overfull reports whether uncommitted changes keep too much in memory: by their own size, or because
-// they pin all other entries of their keys.
+// shouldSpill reports whether uncommitted changes hold too much memory, either directly or by
+// pinning the other entries of their keys.
 func (s *Store) overfull() bool {
 	m, least := s.o.Memory, max(minSpill, s.quota())
 	s.pinned = min(s.pinned, s.share.live)
@@ -88,8 +89,9 @@ func (s *Store) reserve(bytes int64) error {
 	return s.o.Reserve(bytes)
 }
 
-// Admit returns how many of n rows the operator may process before the next call of Relieve. A row
-// may load a large key or open many windows, so the number follows the memory that earlier rows took.
+// Admit returns how many of n rows the operator may process before the next call to Reclaim. One
+// row can load a large key or open many windows, so the limit starts low, as in TCP slow start, and
+// adapts to the observed memory growth per row.
 func (s *Store) Admit(n int) int {
 	if s.spill == nil {
 		return n
@@ -108,7 +110,7 @@ func (s *Store) Admit(n int) int {
 	return n
 }
 
-// adapt sets the size of the next step, given the bytes that the admitted rows have added.
+// adapt updates the admission limit, given the bytes that the admitted rows have added.
 func (s *Store) adapt(grown int64) {
 	if s.admitted == 0 {
 		return
@@ -122,12 +124,12 @@ func (s *Store) adapt(grown int64) {
 	}
 }
 
-// LoadsEntries reports whether using a key may read any number of its rows from segments.
+// LoadsEntries reports whether accessing a key may load an unbounded number of rows.
 func (s *Store) LoadsEntries() bool {
 	return slices.ContainsFunc(s.keys, func(k *Keys) bool { return len(k.entries) > 0 && !k.Complete() })
 }
 
-// page implements managed.
+// startPaging implements evictor.
 func (k *Keys) page() {
 	complete := !k.partial
 	k.partial = true
@@ -144,12 +146,12 @@ func (k *Keys) page() {
 			}
 		}
 	}
-	if reload { // keys in memory lack their timers or loose rows, which only segments have now
+	if reload { // resident keys have lost their timers or external rows, and must be reloaded
 		k.evict(k.size(), k.evictKey)
 	}
 }
 
-// page implements managed.
+// startPaging implements evictor.
 func (w *windowRows) page() {
 	w.spare = nil
 	for _, t := range w.open {

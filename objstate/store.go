@@ -13,16 +13,17 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Ref is a reference to a segment. Only rows within its clip are part of the state.
+// Ref refers to a segment within an object. Only the rows whose hash32 lies within Bounds are
+// visible, so several partitions can share a segment without copying it.
 type Ref struct {
 	Object         string
-	Size           int64 // size of the object; 0: unknown
+	Size           int64 // size of the object, or 0 if unknown
 	Offset, Length int64
 	CRC            uint32
 	Period         Period
 	Bounds         rowkey.Range
 	Rows           int64
-	Tail           int64 // bytes at the segment's end with its filter, index and footer; 0: unknown
+	Tail           int64 // total bytes of bloom filter, index and footer, or 0 if unknown
 }
 
 // tail returns how many bytes to read from the segment's end for its filter, index and footer.
@@ -45,55 +46,57 @@ func (e *StorageError) Unwrap() error { return e.Err }
 // Options configures a lane's Store.
 type Options struct {
 	Ranges    []rowkey.Range // hash ranges of the lane's partitions, ascending
-	Watermark base.Time      // committed watermark; NoTime: none
+	Watermark base.Time      // committed watermark, or NoTime
 	KeyFields []arrow.Field  // columns of the stage's key
-	Refs      func() Version // returns the committed references; called whenever segments are read
-	Committed func() uint64  // returns the last committed snapshot; nil: Freeze commits all earlier ones
+	Refs      func() Version // returns the current version; called before every read
+	Committed func() uint64  // returns the last committed snapshot; if nil, Freeze assumes the previous one
 	Fetch     Fetch
-	// Open opens an object for small reads. It is nil if small reads are expensive; blocks are then
-	// fetched many at a time.
+	// Open opens an object for small reads. Leave it nil if small reads are expensive; blocks are
+	// then read in batches through Fetch.
 	Open   func(object string) (objstore.ObjectReader, error)
-	Memory *Memory // nil: no limit
-	// Reserve fails if the process has no memory for so many more bytes, which may be 0. May be nil.
+	Memory *Memory // nil means no limit
+	// Reserve returns an error if the process cannot afford the given number of additional bytes,
+	// which may be 0. It is optional.
 	Reserve func(bytes int64) error
 }
 
-// Version is the state's references in one manifest.
+// Version is the immutable set of segments that make up the state in one manifest.
 type Version struct {
-	ID any                      // identifies the manifest; snapshots with equal versions are equal
+	ID any                      // must be comparable; equal IDs mean equal versions
 	Of func(table string) []Ref // returns a table's references, oldest first in each partition
 }
 
-// Part keeps keyed state in a Store. Its methods are called by the lane's goroutine.
+// Part is the in-memory side of one stored table. Only the lane's goroutine calls its methods.
 type Part interface {
 	// Freeze appends the rows that have changed since the last call.
 	Freeze(*Frame)
-	// Load applies row i of a segment. Rows of one key come oldest first. Suffix is the rest of the
-	// row's key after the stream's key. All arguments are valid during the call only.
+	// Load applies row i of a segment, which may be a tombstone. Versions of a row arrive oldest
+	// first. The arguments are valid only during the call.
 	Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int)
 }
 
-// Spec describes a part's table.
+// Spec describes a stored table.
 type Spec struct {
 	Name   string // unique in the job
 	Schema segment.Schema
-	// Packed is the number of the first column that memory holds in one string with those after it; 0: none. The last
-	// of the table's Cols has these strings, see segment.Packing. It suits wide rows that are read as a whole.
+	// If Packed is not 0, the memtable stores the columns Schema[Packed:] row-wise, as one string
+	// per row in its last column; see segment.Packing. This suits wide rows that are accessed as a
+	// whole.
 	Packed      int
-	PeriodWidth int64 // width of the narrowest period in microseconds; 0: no periods
-	// ExpiredBefore returns the time up to which periods have expired at watermark w. It is nil if
+	PeriodWidth int64 // minimum width in microseconds, or 0 for a table without periods
+	// ExpiredBefore returns the time before which rows have expired at watermark w. It is nil if
 	// the table does not expire by event time.
 	ExpiredBefore func(w base.Time) (dead base.Time)
-	// Earliest returns, at a barrier, a time before which the part has no live row, or NoTime if it
-	// does not know. Periods that end at or before it have expired. It is for tables that
-	// expire by another clock than event time; if it is nil, Before decides.
+	// Earliest replaces ExpiredBefore for tables that expire by another clock. It is called at
+	// barriers, and returns a lower bound on the times of live rows, or NoTime if there is no known
+	// bound.
 	Earliest func() base.Time
-	// Time returns the time of the row with this suffix, for tables with periods.
+	// Time extracts a row's time from its suffix. Tables with periods must set it.
 	Time func(suffix []byte) (t base.Time)
-	// SingleRow states that each key has a single row without a suffix, and the table has no
-	// periods. The newest row of a key is then all there is to read.
+	// SingleRow declares that the table has one row per key, no suffixes and no periods. A lookup
+	// can then stop at the newest version.
 	SingleRow bool
-	// TTLs of the columns. Compaction drops rows in which everything has expired.
+	// TTLs lists the columns that expire. Compaction drops a row once all its values have expired.
 	TTLs []TTL
 }
 
@@ -104,8 +107,8 @@ type Store struct {
 	parts   []*part
 	managed []managed
 	keys    []*Keys
-	numbers []int32 // 0, 1, 2 and so on
-	share   usage   // as last added to the counters of Options.Memory
+	numbers []int32 // cached identity selection
+	share   usage   // last usage published to Options.Memory
 	query   query
 	spare   spareFrames
 	before  []func() // called by Freeze
@@ -114,13 +117,13 @@ type Store struct {
 	pressure
 }
 
-// Stats counts a store's reads from segments.
+// Stats holds a store's paging counters.
 type Stats struct {
-	Lookups int64 // keys that were not in memory, counted for each part
+	Lookups int64 // memtable misses, counted once per table
 	Blocks  int64 // blocks read for lookups
 	Evicted int64 // slots evicted from memory
-	Spills  int64 // times that changes were written ahead of a barrier
-	Peak    int64 // most bytes measured under a memory limit
+	Spills  int64 // flushes ahead of a barrier
+	Peak    int64 // peak bytes; measured only under a memory limit
 }
 
 // Stats returns the counts since the store was created.
@@ -130,16 +133,16 @@ func (s *Store) Stats() Stats { return s.stats }
 type part struct {
 	Spec
 	Part
-	lazy    bool       // its rows are not read together with their key
-	touched bool       // in use: changes are frozen
+	lazy    bool       // rows are loaded separately from their key
+	touched bool       // the part has been used, so snapshots must freeze it
 	live    [][]Period // live periods by range; owned by the encoding goroutine
-	version any        // manifest that levels are of
+	version any        // Version.ID of levels
 	levels  []level
 	indexes int64 // bytes of the segments' indexes and filters
 	block   segment.Decoder
 }
 
-// NewStore returns a lane's state. It reads nothing from the bucket.
+// NewStore returns a store without tables. It does not access the bucket.
 func NewStore(o Options) (*Store, error) {
 	d, err := rowkey.NewDecoder(o.KeyFields)
 	if err != nil {
@@ -148,7 +151,7 @@ func NewStore(o Options) (*Store, error) {
 	return &Store{o: o, decoder: d}, nil
 }
 
-// ordinals returns the numbers below n, which select all rows of a batch.
+// identity returns the selection 0, 1, ..., n-1.
 func (s *Store) ordinals(n int) []int32 {
 	for i := len(s.numbers); i < n; i++ {
 		s.numbers = append(s.numbers, int32(i))
@@ -159,11 +162,11 @@ func (s *Store) ordinals(n int) []int32 {
 // Watermark returns the committed watermark with which the store was opened.
 func (s *Store) Watermark() base.Time { return s.o.Watermark }
 
-// Add registers a part that is not one of this package's tables, and is in use from now on.
+// Add registers a custom Part. Every later snapshot freezes it.
 func (s *Store) Add(spec Spec, p Part) { s.register(spec, p).touch() }
 
-// BeforeFreeze has f called at each barrier, before the changes are copied. An operator that holds rows
-// outside of its tables adds them there.
+// BeforeFreeze registers f to run at the start of each Freeze, so that an operator can write
+// buffered rows to its tables.
 func (s *Store) BeforeFreeze(f func()) { s.before = append(s.before, f) }
 
 // handle gives a part access to its segments.
@@ -172,7 +175,7 @@ type handle struct {
 	p *part
 }
 
-// register adds a part. Nothing is read for it before touch.
+// register adds an inactive part.
 func (s *Store) register(spec Spec, p Part) handle {
 	x := &part{Spec: spec, Part: p, live: make([][]Period, len(s.o.Ranges))}
 	s.parts = append(s.parts, x)
@@ -201,15 +204,14 @@ func (s *Store) Specs() []Spec {
 	return out
 }
 
-// touch declares that the part is in use, so that its changes are frozen from now on. It returns
-// false if the part was in use already.
+// activate includes the part in all later snapshots. It returns false if the part was already
+// active.
 func (h handle) touch() bool {
 	if h.p.touched {
 		return false
 	}
 	h.p.touched = true
-	// New rows must go to the periods that already exist, since periods of a partition must
-	// not overlap.
+	// The periods of a partition must not overlap, so new rows have to reuse the existing periods.
 	if h.p.PeriodWidth > 0 {
 		for _, r := range h.s.o.Refs().Of(h.p.Name) {
 			for k, rng := range h.s.o.Ranges {
@@ -222,7 +224,7 @@ func (h handle) touch() bool {
 	return true
 }
 
-// dead returns the time up to which periods and rows had expired when the store was opened.
+// expiry returns the time before which rows had expired when the store was opened.
 func (h handle) dead() base.Time {
 	if h.p.ExpiredBefore == nil || h.s.o.Watermark == base.NoTime {
 		return base.NoTime
@@ -268,9 +270,9 @@ func (h handle) storedRows(b Period) (n int64) {
 	return n
 }
 
-// load reads the given periods, or the whole part if there are none, and passes every row to
-// the part's load. Periods that overlap must be loaded together, since a key may have rows in
-// several of them: see clusters. load panics with a *StorageError if segments cannot be read.
+// load passes every row of the given periods, or of the whole part if none are given, to Part.Load.
+// Overlapping periods must be loaded together; see cluster. It panics with a *StorageError if
+// segments cannot be read.
 func (h handle) load(periods ...Period) {
 	dead := h.dead()
 	h.readOnce(func() error {
@@ -281,7 +283,7 @@ func (h handle) load(periods ...Period) {
 	})
 }
 
-// loadBytes limits the segments that are in memory at a time while they are read whole.
+// loadBytes limits the segment data that load holds in memory at once.
 const loadBytes = 32 << 20
 
 // load reads whole segments, oldest first in each partition.

@@ -131,59 +131,57 @@ func (c *Column) Load(slot uint32, from *segment.Column, i int) {
 
 // Flags of a slot.
 const (
-	flagDirty    = 1 << iota // changed since the last barrier
-	flagStored               // segments hold a row for it
-	flagMarked               // state kept elsewhere for its key has changed since the last barrier
-	flagInFlight             // its last change is in a snapshot that may not be committed yet
-	flagUsed                 // used since the clock hand passed; in partial tables only
-	flagHollow               // its values must be read from segments
-	flagWanted               // hollow, and listed as missing
-	flagKnown                // see Know
+	flagDirty    = 1 << iota // modified since the last barrier
+	flagStored               // segments hold a version of the row
+	flagMarked               // see Table.pin
+	flagInFlight             // part of a snapshot that may not be committed yet
+	flagUsed                 // CLOCK reference bit; partial tables only
+	flagHollow               // the values must be loaded from segments
+	flagWanted               // unloaded, and listed in Table.missing
+	flagKnown                // see Table.MarkCached
 
-	// flagBusy covers the slots that cannot be evicted.
+	// flagUncommitted matches the slots that cannot be evicted.
 	flagBusy = flagDirty | flagMarked | flagInFlight
 )
 
-// Table is a columnar table with one row for each key: an index from key to slot, and columns by
-// slot. Operators obtain slots from Slots, index the slices of Cols with them, and then touch the
-// slots that they have changed.
+// Table is a columnar memtable: a hash index from key to slot, and columns indexed by slot. An
+// operator calls Slots, updates the slices in Cols, and calls Touch on the slots that it modified.
 //
-// Within this package, a table is either complete or partial. In a complete table, a key that is
-// absent in memory does not exist. In a partial table it may be in segments: upsert gives it a
-// hollow slot and lists it as missing, and the missing slots must be filled before values are read.
+// A table is either complete or partial. In a complete table, a key that is not in memory does not
+// exist. In a partial table it may be in segments, so its new slot starts out unloaded and must be
+// loaded before its values are read.
 type Table struct {
 	index
 	Cols    []Column
 	flags   []uint8      // by slot
-	dirty   []uint32     // slots with flagDirty, and perhaps some deleted since
-	marks   []uint32     // slots with flagMarked
-	both    int          // number of slots that are in dirty as well as in marks, or more
+	dirty   []uint32     // slots with flagDirty; may include deleted slots
+	marks   []uint32     // slots with flagPinned
+	both    int          // number of slots that are in both dirty and pins
 	deleted []deletedKey // stored keys deleted since the last barrier
 
-	copying *copying // rows that the last snapshot has not copied yet; nil: none
-	spare   *copying // memory for the next snapshot
+	copying *copying // nil unless the last snapshot has rows left to copy
+	spare   *copying // buffers for the next snapshot
 
-	inFlight         []uint32 // slots with changes in snapshot inFlightSnapshot, and perhaps some deleted since
+	inFlight         []uint32 // slots with flagInFlight; may include deleted slots
 	inFlightSnapshot uint64
 	partial          bool
-	missing          []uint32          // slots with flagWanted
+	missing          []uint32          // load queue: slots with flagQueued
 	hand             uint32            // clock hand of evict
-	fill             func()            // reads the rows of the missing slots
+	fill             func()            // loads the queued slots
 	add              func(slot uint32) // prepares a new slot
 
-	expand  expand           // nil: keys are the stream's, without a suffix
-	packing *segment.Packing // of the values in the last column; nil: none are packed
+	expand  expand           // nil if the table is indexed by stream key
+	packing *segment.Packing // layout of the last column; nil if rows are not packed
 }
 
-// deletedKey is the key of a deleted row in segments.
+// deletedKey is a key that needs a tombstone.
 type deletedKey struct {
 	hash        uint64
 	key, suffix []byte
 }
 
-// expand converts a table's own key into the stream's key, its hash, and a suffix. It is for tables
-// with several rows per key of the stream, such as map entries. The suffix is valid until the next
-// call.
+// expand converts a local key (see Entries) into the stream key, its hash and the suffix. The
+// suffix is valid until the next call.
 type expand func(own []byte) (hash uint64, key, suffix []byte)
 
 // newTable returns an empty, complete table.
@@ -196,9 +194,8 @@ func newTable(schema segment.Schema) *Table {
 	return t
 }
 
-// Slots returns the slots of the given rows' keys, by row, in the memory of dst. A key without a
-// row in the table gets one with null or zero values. Stored rows that are not in memory are read
-// first, all of them together.
+// Slots returns the slot of each selected row's key, reusing the memory of dst. A new key gets null
+// or zero values. Rows that are not in memory are loaded in one batched lookup.
 func (t *Table) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	dst = slices.Grow(dst[:0], len(rows))[:len(rows)]
 	t.upsertBatch(hashes, keys, rows, dst, t.add)
@@ -210,13 +207,12 @@ func (t *Table) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []u
 	if len(t.missing) > 0 {
 		t.fill()
 	}
-	t.keep(dst...) // the caller will change them
+	t.keep(dst...)
 	return dst
 }
 
-// upsert returns the slot of a key, and adds the key if it is new. A new slot has null or zero
-// values; in a partial table it is also listed as missing. upsert does not mark the slot as
-// changed: see Touch.
+// upsert returns the slot of a key, adding the key if necessary. In a partial table, a new slot is
+// queued for loading. The slot is not marked dirty.
 func (t *Table) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 	slot, fresh = t.addHollow(hash, key)
 	t.want(slot)
@@ -224,8 +220,8 @@ func (t *Table) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 	return slot, fresh
 }
 
-// addHollow is like upsert, for callers that need the key but not its values: a new slot of a
-// partial table is hollow, and not listed as missing.
+// addUnloaded is like upsert for callers that do not need the values: it queues nothing for
+// loading.
 func (t *Table) addHollow(hash uint64, key []byte) (slot uint32, fresh bool) {
 	slot, fresh = t.index.upsert(hash, key)
 	if fresh {
@@ -234,7 +230,7 @@ func (t *Table) addHollow(hash uint64, key []byte) (slot uint32, fresh bool) {
 	return slot, fresh
 }
 
-// insert returns the slot of a key that the table does not have. The table must be complete.
+// insert adds a key that is known to be absent. The table must be complete.
 func (t *Table) insert(hash uint64, key []byte) (slot uint32) {
 	slot = t.index.insert(hash, key)
 	t.add(slot)
@@ -242,16 +238,15 @@ func (t *Table) insert(hash uint64, key []byte) (slot uint32) {
 	return slot
 }
 
-// moreSlots is the largest number of slots that are cleared at a time for new keys.
+// growSlots is the maximum number of slots that prepare initializes at once.
 const moreSlots = 1 << 10
 
-// prepare makes room for the values of a new slot, which is hollow in a partial table. A reused
-// slot holds zero values already, because remove has cleared them.
+// prepare grows the columns to cover a new slot. A reused slot has already been zeroed by remove.
 func (t *Table) prepare(slot uint32) {
 	if n := len(t.flags); int(slot) >= n {
 		room := n + n/2
 		if !t.partial {
-			room += n / 2 // memory that is not used yet costs little, unless it is limited
+			room += n / 2 // untouched capacity is cheap, unless it counts against a limit
 		}
 		n += max(firstSlots, min(n, moreSlots))
 		for i := range t.Cols {
@@ -264,7 +259,7 @@ func (t *Table) prepare(slot uint32) {
 	}
 }
 
-// Touch marks slots as changed, so that the next snapshot writes their rows.
+// Touch marks slots dirty, so that the next snapshot writes their rows.
 func (t *Table) Touch(slots ...uint32) {
 	t.keep(slots...)
 	flags := t.flags
@@ -277,34 +272,32 @@ func (t *Table) Touch(slots ...uint32) {
 	}
 }
 
-// TouchOne is Touch for one slot. It costs next to nothing if the slot has changed since the last barrier.
+// TouchOne is Touch for a single slot, with a fast path for a slot that is already dirty.
 func (t *Table) TouchOne(slot uint32) {
 	if t.flags[slot]&flagDirty == 0 {
 		t.Touch(slot)
 	}
 }
 
-// MarkCached marks a slot for Known. It is for operators that keep something beside the table which follows from
-// the state of a key.
+// MarkCached records that the operator has cached data derived from the key's state.
 func (t *Table) MarkCached(slot uint32) { t.flags[slot] |= flagKnown }
 
-// Cached reports whether the key of a slot has been in memory since Know. If it has not, its rows may be in
-// other slots now.
+// Cached reports whether the key has stayed in memory since MarkCached. If not, its entries may
+// have new row numbers, and the operator must rebuild its derived data.
 func (t *Table) Cached(slot uint32) bool { return t.flags[slot]&flagKnown != 0 }
 
-// Has reports whether a slot has a row: it has been touched, or read from segments.
+// Has reports whether a slot holds a row, that is, whether it is dirty or stored.
 func (t *Table) Has(slot uint32) bool { return t.flags[slot]&(flagDirty|flagStored) != 0 }
 
-// untouched reports whether a slot has neither changes nor a row in segments: its key was added and
-// never written.
+// untouched reports whether a key was added but never written.
 func (t *Table) untouched(slot uint32) bool { return t.flags[slot]&(flagBusy|flagStored) == 0 }
 
 // Stored reports whether a slot's row has been read from segments, or written to them at a barrier.
 func (t *Table) Stored(slot uint32) bool { return t.flags[slot]&flagStored != 0 }
 
-// delete removes a slot in use. A partial table keeps the slot, without values, until the delete is
-// committed. Otherwise the next lookup would read the key back from segments. Tables with expand do
-// not need this: their rows are read together with the stream's key, which stays in memory.
+// delete deletes a row and frees its slot. A partial table keeps the empty slot until the tombstone
+// is committed, or the next lookup would resurrect the row. Entries do not need this, because they
+// are loaded with their key, which is pinned.
 func (t *Table) delete(slot uint32) {
 	t.erase(slot)
 	if t.expand != nil || !t.partial {
@@ -320,7 +313,7 @@ func (t *Table) erase(slot uint32) {
 	}
 }
 
-// unstore has the next snapshot delete the row of a slot in segments, if there is one.
+// addTombstone makes the next snapshot delete the stored version of a row, if there is one.
 func (t *Table) unstore(slot uint32) {
 	t.keep(slot)
 	if t.flags[slot]&flagStored != 0 {
@@ -328,17 +321,17 @@ func (t *Table) unstore(slot uint32) {
 		t.deleted = append(t.deleted, deletedKey{hash, bytes.Clone(key), bytes.Clone(suffix)})
 		t.mark(slot)
 	}
-	t.flags[slot] &^= flagDirty | flagStored // settleDirty skips the slot if it is in dirty
+	t.flags[slot] &^= flagDirty | flagStored // collectDirty skips stale elements of t.dirty
 }
 
-// rekey gives the row of a slot another own key, which no row has. It is for tables with expand.
+// rekey moves a row to another local key, which must be unused.
 func (t *Table) rekey(slot uint32, hash uint64, own []byte) {
 	t.unstore(slot)
 	t.index.rekey(slot, hash, own)
 }
 
-// remove removes a slot in use and clears its values, so that loops over whole columns find nothing
-// in free slots.
+// remove frees a slot without writing a tombstone. It zeroes the values, so that loops over whole
+// columns can ignore whether a slot is free.
 func (t *Table) remove(slot uint32) {
 	t.keep(slot)
 	t.flags[slot] = 0
@@ -356,7 +349,7 @@ func (t *Table) expanded(slot uint32) (hash uint64, key, suffix []byte) {
 	return t.expand(t.Key(slot))
 }
 
-// reset makes the table empty and complete, as newTable returns it, but keeps its memory.
+// reset makes the table empty and complete, and keeps its memory.
 func (t *Table) reset() {
 	t.keepAll()
 	t.index.reset()
@@ -368,10 +361,10 @@ func (t *Table) reset() {
 	t.partial, t.hand, t.both = false, 0, 0
 }
 
-// freeze passes the changes since the last barrier on to f. The suffix follows each key, and at selects the
-// period.
+// freeze hands the changes since the last barrier to f. The suffix is appended to each key, and at
+// selects the period.
 func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
-	t.keepAll() // of an earlier snapshot, which has been given up
+	t.keepAll() // an abandoned snapshot may have left rows uncopied
 	t.settle(f.committed)
 	if t.settleDirty(); len(t.dirty) > 0 {
 		t.copyLater(f, suffix, at)
@@ -383,8 +376,7 @@ func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
 	t.markInFlight(f.snapshot)
 }
 
-// settleDirty reduces dirty to the slots that must be written, each listed once, and marks them as
-// stored.
+// collectDirty removes stale and duplicate slots from t.dirty, and marks the rest as stored.
 func (t *Table) settleDirty() {
 	set := uint8(flagStored)
 	if t.partial {
@@ -403,8 +395,8 @@ func (t *Table) settleDirty() {
 	}
 }
 
-// loadRow applies row i of a segment to the key, and returns its slot, or NoSlot if the row deletes
-// the key. Rows of a key must come oldest first.
+// loadRow applies row i of a segment and returns the key's slot, or NoSlot for a tombstone.
+// Versions of a row must arrive oldest first.
 func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slot uint32) {
 	if rows.Ops[i] == segment.Delete {
 		if slot := t.lookup(hash, key); slot != NoSlot {
@@ -415,7 +407,7 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 	slot, fresh := t.index.upsert(hash, key)
 	if fresh {
 		t.add(slot)
-		t.flags[slot] = 0 // its row has been read
+		t.flags[slot] = 0 // clear flagUnloaded
 	}
 	t.flags[slot] |= flagStored
 	for c := range t.Cols {
@@ -430,7 +422,7 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 	return slot
 }
 
-// unload removes the values that older rows have loaded, for a key that a newer row deletes.
+// applyTombstone discards the older version of a row that has just been loaded.
 func (t *Table) unload(slot uint32) {
 	if t.flags[slot]&flagHollow == 0 {
 		t.remove(slot)

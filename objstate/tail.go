@@ -8,45 +8,45 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// TailSpec describes entries that are ordered by a rank, where a change needs only the rows of the
-// same or a higher rank, and a bounded context before them.
+// TailSpec describes entries that are ordered by rank. A change at some rank may depend only on
+// rows of the same or a higher rank, and on a bounded lookback before it, like a SQL window frame.
 type TailSpec struct {
 	Rank       func(row uint32) int64 // must be the same for all versions of a row
-	Rows       int                    // most rows in the context; 0: any number
-	Span       int64                  // greatest distance in rank within the context; 0: any
+	Rows       int                    // maximum number of rows in the lookback, or 0 for no limit
+	Span       int64                  // maximum rank distance of the lookback, or 0 for no limit
 	AppendOnly bool                   // rows are never deleted
 }
 
-// Tail keeps only the highest-ranking rows of each key in memory once memory is short. Rows that
-// arrive roughly in order then need no reads, however many rows their key has. Whenever the rows in
-// memory change, the key is no longer Known.
+// Tail keeps only the highest-ranking rows of each key in memory under memory pressure. Rows that
+// arrive roughly in order then cause no reads, however large their key is. Loading or evicting rows
+// resets Table.Cached for the key.
 type Tail struct {
 	TailSpec
 	e     *Entries
-	keys  []keyTail // by slot; a slot beyond it has all its rows
+	keys  []keyTail // by slot; slots beyond the end are fully loaded
 	slots []uint32  // keys that Load must read
-	ranks []int64   // scratch of sorted
+	ranks []int64   // scratch
 }
 
 // keyTail describes which rows of a key are in memory. The zero value means all.
 type keyTail struct {
-	unread    bool  // none
-	truncated bool  // only rows whose rank is at least floor
-	floor     int64 // if snapshot
-	safe      int64 // if snapshot: the lowest rank whose context is in memory
+	unread    bool // no rows are loaded
+	truncated bool // only rows with a rank of at least floor are loaded
+	floor     int64
+	safe      int64 // if truncated, the lowest rank whose lookback is loaded
 
-	// While the key is read:
+	// The remaining fields are used between Request and the end of Load.
 	wanted bool
 	need   int64 // the next value of safe
 	least  int64 // the next value of floor
-	trimAt int   // number of rows at which least is raised again
+	trimAt int   // row count at which least is recomputed
 }
 
-// minTail is the number of rows below which a key is not worth shortening.
+// minTail is the number of rows below which a key is not worth truncating.
 const minTail = 8
 
-// Tail declares the order of the rows. It must be called before the first batch, and for at most one
-// table of the keys. The operator must call Want and Load before it uses any rows.
+// Tail enables paging by rank. It must be called before the first batch, and on at most one table
+// of a Keys. The operator must call Request and Load before it accesses any rows.
 func (e *Entries) Tail(spec TailSpec) *Tail {
 	e.k.tail = &Tail{TailSpec: spec, e: e}
 	return e.k.tail
@@ -62,14 +62,15 @@ func (t *Tail) of(slot uint32) *keyTail {
 	return &t.keys[slot]
 }
 
-// reset is called for keys that have just come into memory.
+// reset initializes the state of keys that have just been loaded.
 func (t *Tail) reset(slots []uint32) {
 	for _, slot := range slots {
 		*t.of(slot) = keyTail{unread: t.e.h.p.lazy}
 	}
 }
 
-// Request announces changes at ranks[i] of the keys in slots[i]. It returns the keys that Load will read.
+// Request announces a change at ranks[i] for each key slots[i]. It returns the keys that Load will
+// read.
 func (t *Tail) Request(slots []uint32, ranks []int64) []uint32 {
 	for i, slot := range slots {
 		switch k := t.of(slot); {
@@ -101,7 +102,7 @@ func (t *Tail) Load() {
 
 // load applies row i of a segment to a key. row is its version in memory, or NoSlot.
 func (t *Tail) load(slot, row uint32, rows *segment.Rows, i int) {
-	// From the floor up, memory is newer than the segments, both in the rows it has and those it lacks.
+	// At and above the floor, memory is authoritative: a row that is absent there has been deleted.
 	k, e := t.of(slot), t.e
 	if row != NoSlot && k.truncated && t.Rank(row) >= k.floor {
 		return
@@ -113,8 +114,8 @@ func (t *Tail) load(slot, row uint32, rows *segment.Rows, i int) {
 		e.forget(e.last)
 		return
 	}
-	// Rows come in no useful order, so the context is narrowed whenever the key has doubled. That is
-	// wrong if a newer segment may still delete rows of the context.
+	// Rows do not arrive in rank order, so trim to the lookback whenever their number has doubled.
+	// This is safe only if no newer segment can delete a row of the lookback.
 	if t.AppendOnly && e.Count(slot) >= k.trimAt {
 		if k.least = max(k.least, t.context(t.sorted(slot), k.need)); k.truncated {
 			k.least = min(k.least, k.floor)
@@ -134,7 +135,7 @@ func (t *Tail) sorted(slot uint32) []int64 {
 	return t.ranks
 }
 
-// context returns the lowest rank that a change at the given rank needs.
+// lookback returns the lowest rank on which a change at the given rank depends.
 func (t *Tail) context(sorted []int64, rank int64) int64 {
 	floor := int64(math.MinInt64)
 	if before, _ := slices.BinarySearch(sorted, rank); t.Rows > 0 && before >= t.Rows {
@@ -156,8 +157,8 @@ func (t *Tail) dropBelow(slot uint32, floor int64) (dropped int) {
 	return dropped
 }
 
-// shrink evicts the early rows of keys without uncommitted changes, and returns their number. A
-// quarter stays, for rows that arrive out of order.
+// shrink evicts the low-ranking rows of clean keys and returns their number. It keeps the top
+// quarter and its lookback, for rows that arrive out of order.
 func (t *Tail) shrink() (dropped int) {
 	if !t.Active() {
 		return 0

@@ -7,35 +7,35 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// TimedEntries is Entries whose rows each belong to a time, such as the end of a session, or the
-// time until which a row of a join can match. The rows of a key are in order of time, the latest
+// TimedEntries is an Entries table in which each row has an event time, such as the end of a
+// session or the last time at which a join row can match. The rows of a key are ordered latest
 // first.
 //
-// A row is due when the watermark reaches its time, and gone when it has passed that time by the
-// allowed lateness. Rows that are gone are never deleted one by one.
+// A row is due when the watermark reaches its time, and expires after the allowed lateness. Expired
+// rows need no tombstones, because their period is dropped as a whole.
 type TimedEntries struct {
 	*Entries
 	lateness base.Time
-	passed   base.Time // rows up to this time have been due
-	// reached is above the times of all stored rows that are known to events. A stored row at or
-	// after it is found when the watermark reaches its period.
+	passed   base.Time // rows up to this time have fired
+	// Stored rows before discovered have an event. Later rows get one when the watermark enters
+	// their period.
 	reached base.Time
 	events  *timers.Set
 	times   []base.Time // by row
-	behind  []uint32    // rows whose suffix has an earlier time, and perhaps some deleted since; see Postpone
-	loose   ExternalLog // nil: there are none
-	suffix  []byte      // scratch of Put
+	behind  []uint32    // rows with a stale suffix; may include deleted rows; see Postpone
+	loose   ExternalLog // may be nil
+	suffix  []byte      // scratch
 }
 
-// The kinds of event, as ids in the set. Events of equal time happen in this order.
+// Event kinds, used as timer IDs. Events with equal times fire in this order.
 const (
-	rowDue  = iota // by row: it is due
-	keyDue         // by key: a row of the key is due, but only in segments
-	rowGone        // by row: it is gone
+	rowDue  = iota // the row is due
+	keyDue         // the key is unloaded and has a due row
+	rowGone        // the row has expired
 )
 
-// TimedEntries adds a table. Spec describes its rows. Width is the width of its narrowest
-// periods: a fraction of the time for which rows stay, such as an eighth of a session's gap.
+// TimedEntries adds a table of timed rows. The minimum period width should be a fraction of a row's
+// lifetime, such as an eighth of the session gap.
 func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
 	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: timers.NewSet()}
 	spec.PeriodWidth, spec.Time = int64(width), SuffixTime
@@ -45,9 +45,9 @@ func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries 
 	return t
 }
 
-// RetainAtEnd keeps the stored rows at the end of the input, for a later run that finds more input.
-// The caller must not advance the table to base.EndOfTime. If that run resumes at a lower watermark,
-// rows that had expired may reappear.
+// RetainAtEnd keeps the stored rows when the input ends, for a later run that finds more input. The
+// caller must not advance the table to base.EndOfTime. If the later run resumes at a lower
+// watermark, expired rows may reappear.
 func (t *TimedEntries) RetainAtEnd() {
 	before := t.h.p.ExpiredBefore
 	t.h.p.ExpiredBefore = func(low base.Time) base.Time {
@@ -58,33 +58,33 @@ func (t *TimedEntries) RetainAtEnd() {
 	}
 }
 
-// begin is called at the first use of the keys. If they are complete, all rows are in memory.
+// begin initializes t.discovered. In a complete table, there is nothing left to discover.
 func (t *TimedEntries) begin() {
 	if t.reached = base.EndOfTime; t.k.partial {
 		t.reached = t.passed
 	}
 }
 
-// Put returns the row of a key at a time, which is new if there was none, and marks it as changed.
-// More distinguishes rows of equal time. Put returns NoSlot if such a row is gone.
+// Put finds or creates the row of a key at a time, and marks it dirty. The bytes in more
+// distinguish rows with equal times. Put returns NoSlot if the time has expired.
 func (t *TimedEntries) Put(slot uint32, at base.Time, more []byte) (row uint32) {
 	if t.isGone(at) {
 		return NoSlot
 	}
 	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), more...)
-	// A row that is later than all others of its key is new, and needs no lookup.
+	// A row that is later than all others of its key must be new, so the index can stay unbuilt.
 	if last := t.First(slot); !t.t.listed && !t.k.partial && (last == NoSlot || t.times[last] < at) {
 		return t.insert(slot, t.suffix)
 	}
 	return t.Entries.Put(slot, t.suffix)
 }
 
-// Add returns a new row of a key at a time, or NoSlot if such a row is gone. A number distinguishes it from
-// other rows of that time.
+// Add creates a row at a time, or returns NoSlot if the time has expired. A serial number
+// distinguishes rows with equal times.
 func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
 	for {
 		t.serial++
-		// With three bytes of the number, the row's own key fits into a narrow cell of the index.
+		// A 3-byte serial number keeps the local key within a narrow cell.
 		t.number = append(t.number[:0], byte(t.serial>>16), byte(t.serial>>8), byte(t.serial))
 		t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), t.number...)
 		if t.isGone(at) {
@@ -100,7 +100,8 @@ func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
 // Time returns the time of a row.
 func (t *TimedEntries) Time(row uint32) base.Time { return t.times[row] }
 
-// Move gives a row another time, which must not be gone, and returns its slot, which may be new.
+// Move changes the time of a row and returns its row number, which may differ. The new time must
+// not have expired.
 func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 	if t.Time(row) == at {
 		t.Touch(row)
@@ -123,13 +124,13 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 	return to
 }
 
-// stays reports whether a row keeps its place among those of its key if it gets another time, which no other row has.
+// keepsOrder reports whether at lies strictly between the times of the row's list neighbors.
 func (t *TimedEntries) stays(row uint32, at base.Time) bool {
 	later, earlier := t.prev[row], t.next[row]
 	return (later == 0 || t.times[later-1] > at) && (earlier == 0 || t.times[earlier-1] < at)
 }
 
-// rename gives a row the suffix that belongs to its time.
+// updateSuffix rewrites the suffix of a row to match its time.
 func (t *TimedEntries) rename(row, slot uint32) {
 	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(t.times[row])^1<<63), t.Suffix(row)[8:]...)
 	t.aim(slot, t.suffix)
@@ -138,11 +139,12 @@ func (t *TimedEntries) rename(row, slot uint32) {
 	t.Touch(row)
 }
 
-// maxBehind is the number of rows that a barrier renames in a few milliseconds.
+// maxPostponed limits the suffix updates at a barrier to a few milliseconds.
 const maxBehind = 1 << 14
 
-// Postpone is Move for a row that is due. The row keeps its slot, and its suffix until the next snapshot, because many rows are
-// postponed again and again. Other rows of the key must never have had the same time.
+// Postpone is a cheaper Move for a row that is firing. Rows tend to be postponed repeatedly, so the
+// suffix is updated lazily, by the next snapshot. No other row of the key may ever have had the
+// same time.
 func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 	if t.k.partial || !t.stays(row, at) {
 		t.Move(row, at)
@@ -161,7 +163,7 @@ func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 	}
 }
 
-// catchUp renames the rows that have been postponed.
+// flushPostponed updates the suffixes of postponed rows.
 func (t *TimedEntries) catchUp() {
 	for _, row := range t.behind {
 		if t.t.inUse(row) && SuffixTime(t.Suffix(row)) != t.times[row] {
@@ -173,9 +175,9 @@ func (t *TimedEntries) catchUp() {
 
 func (t *TimedEntries) isGone(at base.Time) bool { return at <= ExpiredAt(t.passed, t.lateness) }
 
-// fire handles the events up to a watermark, in order of time.
+// fire processes the events up to the watermark in time order.
 func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) error {
-	until := low // the set's times are exclusive
+	until := low // the bound of Pop is exclusive
 	if low != base.EndOfTime {
 		until++
 	}
@@ -191,13 +193,13 @@ func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) err
 				t.events.Add(timers.Timer{At: t.end(x.At), Slot: x.Slot, ID: rowGone})
 			}
 			slot := slotOf(t.t.Key(x.Slot))
-			t.k.keep(slot) // due may change both rows
+			t.k.keep(slot) // due may modify the key's values and the entry
 			t.t.keep(x.Slot)
 			if err := due(slot, x.Slot); err != nil {
 				return err
 			}
-			// Without lateness the row is gone at once, unless due has moved it. The slot may hold
-			// another row then, which is not due yet.
+			// Without allowed lateness, the row expires now, unless due has moved it. In that case,
+			// its row number may have been reused for a row that has not fired yet.
 			if t.lateness == 0 && t.t.inUse(x.Slot) && t.Time(x.Slot) == x.At && !t.events.Has(x) {
 				t.drop(x.Slot)
 			}
@@ -212,7 +214,7 @@ func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) err
 	return nil
 }
 
-// drop drops a row that is gone, and has no events.
+// drop removes an expired row. The row must have no pending events.
 func (t *TimedEntries) drop(row uint32) {
 	if row == t.last {
 		t.last = NoSlot
@@ -221,12 +223,12 @@ func (t *TimedEntries) drop(row uint32) {
 	t.t.drop(row)
 }
 
-// end returns the time at which a row of time at is gone.
+// expiryTime returns the watermark at which a row with time at expires.
 func (t *TimedEntries) end(at base.Time) base.Time {
 	return min(at, base.EndOfTime-t.lateness) + t.lateness
 }
 
-// note schedules the reading of a key that has a row at a time, unless the key is in memory.
+// scheduleLoad arranges for an unloaded key to be loaded when the watermark reaches at.
 func (t *TimedEntries) note(hash uint64, key []byte, at base.Time) {
 	slot, fresh := t.k.addHollow(hash, key)
 	if (fresh || t.k.isHollow(slot)) && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
@@ -234,7 +236,7 @@ func (t *TimedEntries) note(hash uint64, key []byte, at base.Time) {
 	}
 }
 
-// readDue reads the rows of a key that are due, and those of other keys that are due soon.
+// readDue loads a due key, and reads ahead other keys that are due soon.
 func (t *TimedEntries) readDue(x timers.Timer, low base.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
 		t.events.Within(x.At, soonAfter(x.At, low), func(y timers.Timer, _ bool) {
@@ -245,7 +247,7 @@ func (t *TimedEntries) readDue(x timers.Timer, low base.Time) {
 	})
 }
 
-// linked is called when a row has come into memory.
+// linked schedules the event for a row that has been added or loaded.
 func (t *TimedEntries) linked(row, slot uint32) {
 	at := t.Time(row)
 	if t.k.partial {
@@ -260,7 +262,7 @@ func (t *TimedEntries) linked(row, slot uint32) {
 	}
 }
 
-// unlinked is called when a row is about to leave memory.
+// unlinked cancels the event of a row that is leaving memory.
 func (t *TimedEntries) unlinked(row uint32) {
 	at := t.Time(row)
 	if was, _ := t.events.Remove(timers.Timer{At: at, Slot: row, ID: rowDue}); !was {
@@ -268,7 +270,7 @@ func (t *TimedEntries) unlinked(row uint32) {
 	}
 }
 
-// evicted is called when a row has been evicted.
+// evicted schedules a reload for an evicted row that has yet to fire, unless discover will find it.
 func (t *TimedEntries) evicted(slot uint32, at base.Time) {
 	if at > t.passed && at < t.reached && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
 		t.k.hold(slot)

@@ -7,9 +7,9 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// frontier divides timers once memory is short. Timers before it are in memory or have fired. Later
-// timers are read and evicted together with their keys. The frontier moves with the clock, by a row
-// budget at a time, and through timers of equal time in order of hash.
+// frontier is the paging boundary for timers under memory pressure. Timers before it are in memory
+// or have fired. Later timers are loaded and evicted with their keys. The frontier advances in
+// (time, hash32) order, by about one row budget at a time.
 type frontier struct {
 	at   base.Time
 	hash uint64 // timers of time at are before the frontier if their hash32 is lower
@@ -20,8 +20,9 @@ func (f *frontier) covers(at base.Time, hash uint64) bool {
 	return at < f.at || at == f.at && uint64(rowkey.Hash32(hash)) < f.hash
 }
 
-// page drops all timers from memory, and reports whether the caller must evict all keys. Segments must
-// hold all changes. While timers are firing, segments do not show which have fired, so page must wait.
+// startPaging drops all timers from memory, and reports whether the caller must evict all keys. All
+// changes must have been flushed. It does nothing while timers are firing, because segments do not
+// record which have fired.
 func (t *Timers) page() bool {
 	if t.front != nil || t.firing {
 		return false
@@ -31,8 +32,8 @@ func (t *Timers) page() bool {
 	return true
 }
 
-// pin keeps the key of a changed timer in memory until the change is committed, if the timer could
-// otherwise be read back. It reports whether it has done so.
+// pin pins the key of a modified timer beyond the frontier, and reports whether it did. Otherwise,
+// evicting and reloading the key before the commit would undo the change.
 func (t *Timers) pin(x timers.Timer) bool {
 	if t.front == nil || t.front.covers(x.At, t.k.Hash(x.Slot)) {
 		return false
@@ -41,7 +42,7 @@ func (t *Timers) pin(x timers.Timer) bool {
 	return true
 }
 
-// purge drops the timers of evicted keys that are beyond the frontier.
+// purge drops the timers beyond the frontier whose keys have been evicted.
 func (t *Timers) purge() {
 	if t.front == nil {
 		return
@@ -58,10 +59,10 @@ func (t *Timers) purge() {
 	}
 }
 
-// unread returns the earliest time at which a timer may be stored that is not in memory.
+// unread returns a lower bound on the times of stored timers that are not in memory, if any.
 func (t *Timers) unread() (at base.Time, ok bool) {
 	if t.front != nil {
-		if v := t.k.s.o.Refs().ID; v != t.version { // the lane asks after every event
+		if v := t.k.s.o.Refs().ID; v != t.version { // cached, because the lane calls this after every event
 			t.version, t.periods = v, t.h.periods()
 		}
 		for _, b := range t.periods {
@@ -95,8 +96,8 @@ func (t *Timers) advance(now base.Time) {
 	}
 }
 
-// readUntil reads the timers from the frontier to a time, and returns the new frontier. If that is
-// the time of the frontier itself, it reads the next portion of the timers of this time.
+// readUntil loads the timers from the frontier up to a time, and returns the new frontier. If until
+// is the frontier's own time, it loads one row budget of the timers with that time.
 func (t *Timers) readUntil(until base.Time) (next frontier) {
 	from, left, last := *t.front, t.k.s.RowBudget(), uint64(0)
 	next = frontier{at: max(until, from.at+1)}
@@ -115,11 +116,11 @@ func (t *Timers) readUntil(until base.Time) (next frontier) {
 		}
 		return nil
 	}
-	_ = t.h.scanFrom(from.hash, from.at, next.at-1, visit) // fails only with errEnough
+	_ = t.h.scanFrom(from.hash, from.at, next.at-1, visit) // fails only with errStopScan
 	return next
 }
 
-// Reclaim is Store.Relieve, for an operator that is firing many timers.
+// Reclaim calls Store.Reclaim if the store can spill. Operators call it while firing many timers.
 func (k *Keys) Reclaim() error {
 	if k.s.spill == nil {
 		return nil

@@ -8,21 +8,21 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// Timers is the timers of keys by one clock. Stored timers are read in clusters of periods:
-// when the clock reaches a cluster, or when a timer in it is cancelled.
+// Timers holds the per-key timers of one clock. Stored timers are loaded lazily, one cluster of
+// periods at a time, when the clock reaches the cluster or a timer in it is canceled.
 type Timers struct {
 	k       *Keys
 	h       handle
 	wall    bool                  // the clock is processing time
 	set     *timers.Set           // in memory
-	stored  []cluster             // not read yet, ascending
-	ahead   map[timers.Timer]bool // while a cluster is read: timers set in it before, and whether a snapshot has them
-	removed []removedTimer        // timers whose stored rows the next snapshot deletes
+	stored  []cluster             // clusters not loaded yet, ascending
+	ahead   map[timers.Timer]bool // during open: timers that were already set, and whether they are stored
+	removed []removedTimer        // timers that need a tombstone
 
-	front   *frontier // nil: timers stay in memory once they are read
-	passed  base.Time // earlier timers of event time have fired
-	firing  bool      // the last call of pop has returned a timer
-	version any       // of the references from which periods is
+	front   *frontier // nil unless timers are paged
+	passed  base.Time // event-time timers before this time have fired
+	firing  bool      // the last call to pop returned a timer
+	version any       // Version.ID for which periods is cached
 	periods []Period
 }
 
@@ -33,14 +33,14 @@ type removedTimer struct {
 	key  []byte
 }
 
-// timerBase is the width of the narrowest period of timers, in microseconds.
+// timerPeriodWidth is the minimum period width for timers, in microseconds.
 const timerBase = 60_000_000
 
-// Timers adds timers of event time or, if wall is set, of processing time.
+// Timers adds a table of event-time timers or, if wall is set, processing-time timers.
 //
-// Event-time timers expire as soon as the watermark has passed them. Processing-time timers must
-// not, because timers that came due while the job was stopped have yet to fire. Their periods
-// expire once no earlier timer is set.
+// Event-time timers expire once the watermark has passed them. Processing-time timers cannot expire
+// by the clock, because timers that came due during downtime must still fire. Their periods expire
+// once no earlier timer is set.
 func (k *Keys) Timers(name string, wall bool) *Timers {
 	t := &Timers{k: k, wall: wall, set: timers.NewSet()}
 	spec := Spec{
@@ -70,7 +70,7 @@ func (t *Timers) begin() {
 	}
 }
 
-// Set sets a timer, and reports whether it was not set before.
+// Set sets a timer and reports whether it is new.
 func (t *Timers) Set(x timers.Timer) bool {
 	if !t.set.Add(x) {
 		return false
@@ -102,8 +102,8 @@ func (t *Timers) remove(x timers.Timer) bool {
 	return true
 }
 
-// Undo takes back a Set that has reported true. If the timer has turned out to be stored since, it
-// stays.
+// Undo reverts a call to Set that returned true. It keeps the timer if a stored copy has been
+// loaded in the meantime.
 func (t *Timers) Undo(x timers.Timer) {
 	if !t.set.Stored(x) {
 		t.remove(x)
@@ -123,8 +123,8 @@ func (t *Timers) Next() (at base.Time, ok bool) {
 // Unread reports whether some stored timers are not in memory yet.
 func (t *Timers) Unread() bool { return len(t.stored) > 0 }
 
-// Pop removes and returns the earliest timer that is due: set for a time before now or, if now is
-// base.EndOfTime, for any time. The state of its key is in memory then.
+// Pop removes and returns the earliest timer before now, and loads the state of its key. If now is
+// base.EndOfTime, every timer is due.
 func (t *Timers) Pop(now base.Time) (x timers.Timer, ok bool) {
 	if !t.k.begun {
 		t.k.begin()
@@ -133,7 +133,7 @@ func (t *Timers) Pop(now base.Time) (x timers.Timer, ok bool) {
 		t.readDue(x, now)
 	}
 	if ok {
-		t.k.keep(x.Slot) // the caller may change it
+		t.k.keep(x.Slot)
 	}
 	return x, ok
 }
@@ -159,18 +159,19 @@ func (t *Timers) pop(now base.Time) (x timers.Timer, ok bool) {
 	return x, true
 }
 
-// readAhead is how far beyond a due timer the keys of others are read together with its own.
+// readAheadTime is how far past a due timer the keys of other timers are read ahead, in
+// microseconds.
 const readAhead = 1_000_000
 
-// soonAfter returns the time up to which keys are read ahead. It does not overflow at the end of time.
+// readAheadEnd returns the end of the read-ahead window, without overflowing.
 func soonAfter(at, now base.Time) base.Time {
 	return min(now, min(at, base.EndOfTime-readAhead)+readAhead)
 }
 
-// readDue reads the state of a due timer's key, and that of other keys whose timers are due soon.
+// readDue loads the key of a due timer, and reads ahead the keys of the timers that follow.
 func (t *Timers) readDue(x timers.Timer, now base.Time) {
 	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
-		if t.front != nil { // in firing order, or keys would be evicted again before their turn
+		if t.front != nil { // use firing order, or keys could be evicted again before they fire
 			t.set.Peek(maxAhead, func(y timers.Timer) {
 				if y.At <= now {
 					want(y.Slot)
@@ -192,11 +193,11 @@ func (t *Timers) Clear() (n int) {
 	}
 }
 
-// open reads a stored cluster.
+// open loads cluster i.
 func (t *Timers) open(i int) {
 	c := t.stored[i]
-	// Timers in this cluster may have been set before it was read. Load must know them: they are
-	// newer than the stored rows.
+	// Timers that were set before the cluster was loaded are newer than its rows. Record them, so
+	// that a stored tombstone does not cancel them.
 	t.stored = slices.Delete(t.stored, i, i+1)
 	t.set.Within(c.Lo, c.Hi, func(x timers.Timer, inStore bool) {
 		if !c.Contains(timerTime(x.At)) {
@@ -227,7 +228,7 @@ func (t *Timers) remembered(x timers.Timer) removedTimer {
 // suffixOfTimer returns the suffix of a timer's row: its time and its id.
 func suffixOfTimer(x timers.Timer) []byte { return append(TimeSuffix(x.At), x.ID) }
 
-// timerRows is Timers as a Part of the store.
+// timerPart adapts Timers to Part.
 type timerRows Timers
 
 // Freeze implements Part.
@@ -254,7 +255,7 @@ func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 	}
 	if len(r.ahead) > 0 {
 		x.Slot = r.k.lookup(hash, key)
-		if written, ok := r.ahead[x]; ok { // set since, so the row only decides whether the next snapshot must write the timer
+		if written, ok := r.ahead[x]; ok { // the row only determines whether the timer is stored
 			if !deleted {
 				r.set.Load(x)
 			} else if !written {

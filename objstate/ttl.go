@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// TTL states that a column's values expire when they have not been used for some time.
+// TTL declares that the values of a column expire Length after their last use.
 type TTL struct {
 	Value    string // name of the column that expires
 	LastUsed string // name of the column with the time of its last use, in microseconds
@@ -17,18 +17,18 @@ type TTL struct {
 	Wall     bool // measured in processing time, not event time
 }
 
-// Clocks holds the time that has passed by each clock: all later reads of the state happen at or
-// after it. If a time is unknown (NoTime) or the end of time, nothing expires by that clock.
+// Clocks holds lower bounds on the event time and processing time of all future reads. If a clock
+// is NoTime or EndOfTime, nothing expires by it.
 type Clocks struct{ Event, Wall base.Time }
 
-// expiry decides which rows hold nothing but expired values.
+// ttlFilter is a compaction filter that finds rows whose values have all expired.
 type expiry struct {
 	values []int   // columns that must be null or expired
-	used   []int   // by value: column of its last use; -1: never expires
-	dead   []int64 // by value: it has expired if its last use was at or before this time
+	used   []int   // by value: column with its last use, or -1 if it never expires
+	dead   []int64 // by value: a last use at or before this time has expired
 }
 
-// newExpiry returns nil if no row can have expired.
+// newTTLFilter returns nil if no row can have expired.
 func newExpiry(schema segment.Schema, ttls []TTL, p Clocks) *expiry {
 	if len(ttls) == 0 {
 		return nil

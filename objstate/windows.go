@@ -9,39 +9,37 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Windows is keyed state that belongs to windows of event time. Each window has a Table of its own,
-// and is identified by its end. Nothing is deleted one by one: a window is gone once the watermark
-// has passed its end by the allowed lateness.
+// Windows is keyed state for event-time windows, with one Table per window end. A window expires as
+// a whole, without tombstones, once the watermark has passed its end by the allowed lateness.
 type Windows struct {
 	s        *Store
 	h        handle
 	schema   segment.Schema
 	slide    base.Time
 	lateness base.Time
-	low      base.Time // watermark
+	low      base.Time
 	begun    bool
 
 	open    map[base.Time]*Table
 	ends    []base.Time      // of open windows, ascending
 	spare   []*Table         // empty tables for new windows
-	stored  []*storedWindows // windows that were in segments at the start, ascending
-	wants   []LookupKey      // scratch of fill
-	scratch *Table           // holds a row that is due but not kept in memory
-	slots   []uint32         // scratch of rows
+	stored  []*storedWindows // windows found in segments at startup, ascending
+	wants   []LookupKey      // scratch
+	scratch *Table           // holds one row at a time while stored rows are streamed
+	slots   []uint32         // scratch
 }
 
-// storedWindows is a cluster of periods with windows that have not been opened yet. They are
-// opened when one of them is asked for, or when the watermark reaches one. A small cluster is then
-// read whole, a larger one key by key.
+// storedWindows is a cluster of periods found at startup. It is opened when one of its windows is
+// accessed or becomes due. A small cluster is then preloaded, and a large one is loaded on demand.
 type storedWindows struct {
 	cluster
 	opened  bool
-	partial bool        // read key by key
-	ends    []base.Time // if partial: ends of its windows that are not due yet, ascending
+	partial bool        // keys are loaded on demand
+	ends    []base.Time // if partial, the window ends that are not due yet, ascending
 }
 
-// Windows adds the state of windows that end at multiples of slide. Spec describes the rows of a
-// key in a window.
+// Windows adds state for windows that end at multiples of slide. The spec describes the row of one
+// key in one window.
 func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 	w := &Windows{
 		s:        s,
@@ -58,18 +56,19 @@ func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 	return w
 }
 
-// TimeSuffix returns a time as the beginning of a row's suffix, in order-preserving form.
+// TimeSuffix encodes a time as the first 8 bytes of a suffix. The encoding preserves order.
 func TimeSuffix(t base.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t)^1<<63) }
 
-// SuffixTime returns the time at the beginning of a row's suffix.
+// SuffixTime is the inverse of TimeSuffix. It ignores any further bytes.
 func SuffixTime(suffix []byte) base.Time {
 	return base.Time(binary.BigEndian.Uint64(suffix) ^ 1<<63)
 }
 
-// closed returns the greatest end of a window that is gone at a watermark.
+// closed returns the latest window end that has expired at a watermark.
 func (w *Windows) closed(low base.Time) base.Time { return ExpiredAt(low, w.lateness) }
 
-// ExpiredAt returns the greatest time whose rows are gone at a watermark.
+// ExpiredAt returns the latest row time that has expired at a watermark, given the allowed
+// lateness.
 func ExpiredAt(low, lateness base.Time) base.Time {
 	switch low {
 	case base.NoTime:
@@ -90,7 +89,8 @@ func (w *Windows) begin() {
 	w.s.manage((*windowRows)(w))
 }
 
-// StoredUntil returns a time after which no window had rows in segments at the start, or NoTime if none had.
+// StoredUntil returns an upper bound on the ends of the windows that were stored at startup, or
+// NoTime if there are none.
 func (w *Windows) StoredUntil() base.Time {
 	if !w.begun {
 		w.begin()
@@ -101,7 +101,7 @@ func (w *Windows) StoredUntil() base.Time {
 	return w.stored[len(w.stored)-1].Hi
 }
 
-// Has reports whether there is a table of the window that ends at end, or may be rows of it in segments.
+// Has reports whether the window with the given end is open or may have stored rows.
 func (w *Windows) Has(end base.Time) bool {
 	if !w.begun {
 		w.begin()
@@ -109,8 +109,8 @@ func (w *Windows) Has(end base.Time) bool {
 	return w.open[end] != nil || slices.ContainsFunc(w.stored, func(c *storedWindows) bool { return c.Contains(end) })
 }
 
-// At returns the table of the window that ends at end, or nil if the window is gone. The table is
-// valid until the next call of Advance.
+// At returns the table of the window with the given end, or nil if the window has expired. The
+// table is valid until the next call to Advance.
 func (w *Windows) At(end base.Time) *Table {
 	if !w.begun {
 		w.begin()
@@ -131,7 +131,7 @@ func (w *Windows) At(end base.Time) *Table {
 	return w.make(end, partial)
 }
 
-// make returns the table of a window, and creates it if there is none.
+// ensure returns the table of a window, creating it if necessary.
 func (w *Windows) make(end base.Time, partial bool) *Table {
 	if t := w.open[end]; t != nil {
 		return t
@@ -152,14 +152,14 @@ func (w *Windows) make(end base.Time, partial bool) *Table {
 	return t
 }
 
-// fill reads the rows of the keys that are missing in a window's table.
+// fill loads the queued keys of a window's table.
 func (w *Windows) fill(t *Table, end base.Time) {
 	w.wants = t.wanted(w.wants, TimeSuffix(end))
 	w.h.lookup(w.wants, end)
 	t.filled()
 }
 
-// openStored reads a cluster if it is small enough. Otherwise its windows are read key by key.
+// openStored preloads a cluster if it is small enough, and otherwise marks it as partial.
 func (w *Windows) openStored(c *storedWindows) {
 	if c.opened {
 		return
@@ -177,11 +177,11 @@ func (w *Windows) openStored(c *storedWindows) {
 	w.h.load(c.Periods...)
 }
 
-// fewWindows is the number of windows in a cluster up to which all are assumed to exist. Opening an
-// empty one is cheaper than scanning the cluster for ends.
+// If a cluster spans at most fewWindows windows, all are assumed to exist. Opening empty windows is
+// cheaper than scanning the cluster.
 const fewWindows = 64
 
-// endsOf returns the ends of a cluster's windows that are not gone, in ascending order.
+// endsOf returns the ends of a cluster's unexpired windows in ascending order.
 func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 	closed := w.closed(w.low)
 	if (c.Hi-c.Lo)/w.slide <= fewWindows {
@@ -198,15 +198,15 @@ func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 			if end := SuffixTime(suffix); end > closed {
 				found[end] = true
 			}
-			return nil // Scan fails only if this function does
+			return nil // the scan fails only if this function does
 		})
 	}
 	return slices.Sorted(maps.Keys(found))
 }
 
-// Advance raises the watermark. It calls due for the rows of each window whose end the watermark has
-// reached, in the order of the windows, and then drops the windows that are gone. The rows of a window
-// may come in several calls. Their slots are valid during the call only, and due may overwrite the slice.
+// Advance raises the watermark, calls due for each window whose end it has reached, in window
+// order, and then drops expired windows. The rows of one window may be spread over several calls.
+// The slots are valid only during the call, and due may overwrite the slice.
 func (w *Windows) Advance(low base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
 	if !w.begun {
 		w.begin()
@@ -263,8 +263,8 @@ func (w *Windows) close(end base.Time) {
 	delete(w.open, end)
 }
 
-// rows calls yield for the rows of a window: first for rows that are only in segments, one by one, then for
-// those in memory.
+// rows yields the rows of a window. Rows that exist only in segments are streamed one at a time,
+// and the rows in memory follow in a single call.
 func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots []uint32) error) error {
 	t := w.open[end]
 	t.keepAll() // yield may change rows
@@ -293,7 +293,7 @@ func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots 
 	return yield(end, t, w.slots)
 }
 
-// windowRows is the state of windows as a Part of the store.
+// windowPart adapts Windows to Part and evictor.
 type windowRows Windows
 
 // Freeze implements Part.
@@ -308,14 +308,14 @@ func (w *windowRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i
 	(*Windows)(w).make(SuffixTime(suffix), false).loadRow(hash, key, rows, i)
 }
 
-// settle implements managed.
+// onCommit implements evictor.
 func (w *windowRows) settle(committed uint64) {
 	for _, t := range w.open {
 		t.settle(committed)
 	}
 }
 
-// memory implements managed.
+// memory implements evictor.
 func (w *windowRows) memory() (u usage) {
 	for _, t := range w.open {
 		u = u.add(t.usage())
@@ -326,7 +326,7 @@ func (w *windowRows) memory() (u usage) {
 	return u
 }
 
-// shrink implements managed. Each window evicts its share of the bytes.
+// shrink implements evictor. Every window evicts the same fraction of its keys.
 func (w *windowRows) shrink(bytes int64) (slots int) {
 	w.spare = nil
 	live := max(1, w.memory().live)

@@ -9,18 +9,18 @@ const (
 	intervalWidth = 1 << intervalBits
 )
 
-// item is a timer within its interval: from the highest bit down, the time within the interval, the
-// id, the slot and the state. Items therefore sort in the order in which they fire.
+// item packs a timer into one word. From the most significant bit, it holds the time within the
+// interval, the ID, the slot and the state, so items sort in firing order.
 type item uint64
 
-// state says whether a timer is set, and whether the stored state has it.
+// state records whether a timer is set and whether it has been checkpointed.
 type state uint8
 
 const (
-	absent    state = iota // never set, or forgotten
-	tombstone              // fired or cancelled; the entry stays so that probing passes it
-	fresh                  // set, but not in the stored state
-	stored                 // set, and in the stored state
+	absent    state = iota // no entry
+	tombstone              // fired or canceled
+	fresh                  // set since the last snapshot
+	stored                 // set, and written by a snapshot
 
 	stateBits = 2
 	stateMask = 1<<stateBits - 1
@@ -36,8 +36,8 @@ func (i item) set() bool { return i.state() >= fresh }
 
 func intervalOf(at base.Time) int64 { return int64(at) >> intervalBits }
 
-// interval holds the timers of one interval in a hash set of items. Once it is the earliest
-// interval of its set, a queue also holds them in order.
+// interval is one bucket of the calendar queue: a hash set of items. When it becomes the earliest
+// interval, its items are also sorted into a queue.
 type interval struct {
 	number  int64
 	entries []item // open addressing with linear probing; 0 is a free entry
@@ -46,13 +46,13 @@ type interval struct {
 	live    int    // entries of timers that are set
 
 	dirty  bool   // whether Set.dirty lists the interval
-	recent []item // timers added since the last Changes, unless many
+	recent []item // timers added since the last call to Changes
 	many   bool   // recent is incomplete, and Changes must scan all entries
 
 	queue queue
 }
 
-// leastEntries is the smallest size of a hash set.
+// minEntries is the minimum size of a hash set.
 const leastEntries = 16
 
 // reset empties the interval and gives it a new number.
@@ -64,7 +64,7 @@ func (v *interval) reset(number int64) {
 	v.number, v.used, v.live, v.recent, v.many = number, 0, 0, v.recent[:0], false
 }
 
-// resize replaces the entries with n free ones. n must be a power of two.
+// resize allocates an empty hash set of n entries, where n is a power of two.
 func (v *interval) resize(n int) {
 	v.entries, v.shift = make([]item, n), 64
 	for ; n > 1; n /= 2 {
@@ -100,8 +100,8 @@ func (v *interval) add(i item, at int, was, now state) {
 	}
 }
 
-// drop turns a timer's entry into a tombstone, because a free entry would end the probing for
-// others.
+// drop replaces an entry by a tombstone. Clearing it would break the probe sequences of other
+// timers.
 func (v *interval) drop(at int) {
 	v.entries[at] = v.entries[at]&^stateMask | item(tombstone)
 	v.live--
@@ -125,8 +125,8 @@ func (v *interval) rebuild() {
 	}
 }
 
-// tidy frees memory once most entries are tombstones. Otherwise a timer that is cancelled and set
-// again for as long as the job runs would fill the interval.
+// compact frees memory once most entries are tombstones. Otherwise, repeatedly setting and
+// canceling timers would grow the interval without bound.
 func (v *interval) tidy(s *sorter) {
 	if v.used-v.live > 32+3*v.live {
 		v.rebuild()
@@ -136,15 +136,15 @@ func (v *interval) tidy(s *sorter) {
 	}
 }
 
-// note records that a timer was added. Once an eighth of the entries are recorded, it costs less to
-// scan all of them.
+// trackAdded records a new timer for Changes. Beyond an eighth of the entries, a full scan is
+// cheaper.
 func (v *interval) note(i item) {
 	if v.many = v.many || len(v.recent) >= len(v.entries)/8; !v.many {
 		v.recent = append(v.recent, i)
 	}
 }
 
-// settle calls put for each fresh timer and marks it as stored.
+// flush calls put for each fresh timer and marks it as stored.
 func (v *interval) settle(put func(Timer)) {
 	if v.many {
 		for at, e := range v.entries {
@@ -163,7 +163,7 @@ func (v *interval) settle(put func(Timer)) {
 	v.recent, v.many = v.recent[:0], false
 }
 
-// timer returns the timer that an item stands for.
+// timer unpacks an item.
 func (v *interval) timer(i item) Timer {
 	at := v.number<<intervalBits | int64(i>>(64-intervalBits))
 	return Timer{At: base.Time(at), Slot: uint32(i >> stateBits), ID: uint8(i >> (32 + stateBits))}

@@ -2,21 +2,20 @@ package timers
 
 import "slices"
 
-// queue returns the timers of an interval in the order in which they fire. The timers that are set
-// when the queue is filled are sorted once. Later ones are appended if they are in order, and go to
-// a heap otherwise. A cancelled timer stays in the queue until it is skipped, and a timer that was
-// cancelled and set again may be in it more than once.
+// queue is a priority queue made of a sorted run and a min-heap. The initial items are sorted once.
+// A later item extends the run if it is in order, and goes to the heap otherwise. Deletion is lazy:
+// canceled timers stay until they are popped, so an item may occur more than once.
 type queue struct {
 	sorted bool   // whether the queue has been filled
-	items  []item // sorted; those before next have been popped
+	items  []item // sorted; items[:next] have been popped
 	next   int
 	heap   []item
 }
 
-// len returns the number of items in the queue, cancelled and repeated ones included.
+// len returns the number of items, including canceled timers and duplicates.
 func (q *queue) len() int { return len(q.items) - q.next + len(q.heap) }
 
-// fill sets the queue to the timers among the entries that are set.
+// fill initializes the queue from the live entries of a hash set.
 func (q *queue) fill(entries []item, s *sorter) { q.items, q.sorted = s.order(entries), true }
 
 // clear empties the queue and returns its memory to the sorter. The queue must be filled again
@@ -74,10 +73,10 @@ func (q *queue) pop() {
 	}
 }
 
-// sorter sorts items, and keeps the memory of two earlier queues for reuse.
+// sorter sorts items, and pools up to two buffers.
 type sorter struct{ spare [][]item }
 
-// take returns an empty slice, with memory from an earlier queue if there is any.
+// get returns an empty buffer, from the pool if possible.
 func (s *sorter) take() []item {
 	n := len(s.spare)
 	if n == 0 {
@@ -88,15 +87,15 @@ func (s *sorter) take() []item {
 	return items
 }
 
-// give hands a slice over for reuse.
+// put returns a buffer to the pool.
 func (s *sorter) give(items []item) {
 	if len(s.spare) < 2 {
 		s.spare = append(s.spare, items[:0])
 	}
 }
 
-// The sort keys of an item are its id and the two halves of its time within the interval. Timers of
-// equal time and id fire in any order, so slots are not sorted.
+// The radix digits of an item are its ID and the two halves of its time. Slots are not sorted,
+// because timers with equal time and ID may fire in any order.
 const (
 	digitBits = 11
 	digits    = 1 << digitBits
@@ -106,8 +105,7 @@ const (
 // digitShifts locates the digits in an item, the least significant one first.
 var digitShifts = [...]uint{32 + stateBits, 64 - 2*digitBits, 64 - digitBits}
 
-// order returns the items of entries that are set, in the order in which they fire. Their state
-// bits are cleared.
+// order returns the live entries in firing order, with their state bits cleared.
 func (s *sorter) order(entries []item) []item {
 	a := s.take()
 	for _, e := range entries {
@@ -119,7 +117,7 @@ func (s *sorter) order(entries []item) []item {
 		slices.Sort(a)
 		return a
 	}
-	// A radix sort, one pass for each digit. Each pass keeps the order of the passes before it.
+	// LSD radix sort, with one stable pass per digit.
 	b := slices.Grow(s.take(), len(a))[:len(a)]
 	for k, shift := range digitShifts {
 		width := uint(digitBits)

@@ -11,17 +11,17 @@ import (
 type Timer struct {
 	At   base.Time
 	Slot uint32 // the key's slot in memory
-	ID   uint8  // which of the operator's timers it is
+	ID   uint8  // distinguishes the timers of one key
 }
 
 // Set holds timers. It is not safe for concurrent use; create one with NewSet.
 type Set struct {
 	live      int
 	intervals map[int64]*interval
-	near      [256]*interval // cache of intervals, by the low bits of their numbers
+	near      [256]*interval // direct-mapped cache of intervals
 	order     []*interval    // all intervals, ascending
-	dirty     []*interval    // intervals with timers added since the last Changes; one may have been reused since
-	spare     []*interval    // past intervals whose memory is reused
+	dirty     []*interval    // intervals with timers added since Changes; may include recycled intervals
+	spare     []*interval    // pool of past intervals
 	kept      int            // entries of all spare intervals
 	sorter    sorter
 }
@@ -32,8 +32,8 @@ func NewSet() *Set { return &Set{intervals: map[int64]*interval{}} }
 // Len returns the number of timers that are set.
 func (s *Set) Len() int { return s.live }
 
-// Add sets a timer that the stored state does not have. It reports whether the timer was added:
-// false means that it was set already.
+// Add sets a timer, which the next call to Changes will report. It returns false if the timer was
+// already set.
 func (s *Set) Add(t Timer) bool {
 	v := s.make(intervalOf(t.At))
 	i := itemOf(t)
@@ -50,7 +50,7 @@ func (s *Set) Add(t Timer) bool {
 	return true
 }
 
-// Load sets a timer that was read from the stored state.
+// Load sets a timer and marks it as stored, so that Changes does not report it.
 func (s *Set) Load(t Timer) {
 	v := s.make(intervalOf(t.At))
 	i := itemOf(t)
@@ -83,7 +83,7 @@ func (s *Set) interval(number int64) *interval {
 	return v
 }
 
-// make returns the interval with the given number, and creates it if necessary.
+// ensure returns the interval with the given number, creating it if necessary.
 func (s *Set) make(number int64) *interval {
 	if v := s.interval(number); v != nil {
 		return v
@@ -100,15 +100,15 @@ func (s *Set) make(number int64) *interval {
 	return v
 }
 
-// keptEntries bounds the memory of past intervals that is kept for new ones, to 32 MB.
+// maxPooledEntries limits the pool of past intervals to 32 MiB.
 const keptEntries = 4 << 20
 
-// shut removes the earliest interval, which must hold no set timer. Its memory is kept for reuse if
-// it was well filled.
+// removeFirst removes the earliest interval, which must have no live timers. It pools the interval
+// unless its hash set was oversized.
 func (s *Set) shut() {
 	v := s.order[0]
 	s.order[0] = nil
-	s.order = s.order[1:] // there may be thousands, so the others do not move
+	s.order = s.order[1:] // reslice, because there may be thousands to shift
 	delete(s.intervals, v.number)
 	if near := &s.near[uint64(v.number)%uint64(len(s.near))]; *near == v {
 		*near = nil
@@ -129,8 +129,8 @@ func (s *Set) find(t Timer) (v *interval, at int, is state) {
 	return v, at, is
 }
 
-// Within calls visit for each timer that is set for a time from lo to hi, both included, and passes
-// whether the stored state has it. visit must not change the set.
+// Within calls yield for each timer in the closed range [lo,hi], in no particular order. inStore
+// reports whether the timer is stored. yield must not modify the set.
 func (s *Set) Within(lo, hi base.Time, visit func(t Timer, inStore bool)) {
 	for _, v := range s.order {
 		if v.number < intervalOf(lo) || v.number > intervalOf(hi) {
@@ -144,17 +144,16 @@ func (s *Set) Within(lo, hi base.Time, visit func(t Timer, inStore bool)) {
 	}
 }
 
-// MarkUnstored marks a timer as missing from the stored state again. It is for a timer that was added
-// since the last Changes, and then marked as stored by Load; for other timers, the next Changes
-// might miss it.
+// MarkUnstored undoes the effect of Load on a timer that was added since the last call to Changes.
+// For any other timer, Changes might miss the update.
 func (s *Set) MarkUnstored(t Timer) {
 	if v, at, is := s.find(t); is == stored {
 		v.entries[at] = itemOf(t) | item(fresh)
 	}
 }
 
-// Remove cancels a timer. It reports whether the timer was set, and whether the stored state has it
-// and so needs a delete.
+// Remove cancels a timer. It reports whether the timer was set, and whether it was stored and
+// therefore needs a tombstone.
 func (s *Set) Remove(t Timer) (was, inStore bool) {
 	v, at, is := s.find(t)
 	if is < fresh {
@@ -177,9 +176,9 @@ func (s *Set) first() *interval {
 	return nil
 }
 
-// Pop removes and returns the earliest timer that is due: set for a time before w or, if w is
-// base.EndOfTime, for any time. Timers of equal time fire by id, so that the timers of a key fire
-// in the same order after a restart. The order between keys is undefined.
+// Pop removes and returns the earliest timer before w. If w is base.EndOfTime, every timer is due.
+// Ties are broken by ID, so that a key's timers fire in the same order after a restart. The order
+// between keys is unspecified.
 func (s *Set) Pop(w base.Time) (t Timer, inStore, ok bool) {
 	v := s.first()
 	if v == nil || v.number > intervalOf(w) {
@@ -196,8 +195,8 @@ func (s *Set) Pop(w base.Time) (t Timer, inStore, ok bool) {
 	return t, inStore, true
 }
 
-// Peek calls visit for up to n of the timers that Pop returns next, and perhaps for some that are no longer set. The
-// caller can then load their data into the processor's cache.
+// Peek calls yield for up to n timers that will fire soon, as a hint for read-ahead. It may omit
+// timers, and may include canceled timers.
 func (s *Set) Peek(n int, visit func(Timer)) {
 	v := s.first()
 	if v == nil {
@@ -231,7 +230,7 @@ func (s *Set) Changes(put func(Timer)) {
 	s.dirty = s.dirty[:0]
 }
 
-// Stored reports whether a timer is set and the stored state has it.
+// Stored reports whether a timer is set and has been loaded or reported by Changes.
 func (s *Set) Stored(t Timer) bool {
 	_, _, is := s.find(t)
 	return is == stored

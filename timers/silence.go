@@ -2,27 +2,27 @@ package timers
 
 import "time"
 
-// IdleDetector measures how long a split has had no rows, judging by its reader's answers. Time in which
-// the reader was not asked counts only if the next answer is "nothing" too, and then only in part.
-// Otherwise a lane that was throttled or blocked would find its splits idle, and rows that arrived
-// in the meantime would be late.
+// IdleDetector decides from consecutive empty polls whether a split is idle. The caller resets it
+// to the zero value when a row arrives.
+//
+// The gap between two polls counts only up to a cap. Otherwise a lane that was blocked by
+// backpressure would find its splits idle, and the rows that arrived meanwhile would be late.
 type IdleDetector struct {
-	asked  time.Time // time of the last answer, if it was "nothing"; zero after a row
-	unsure bool      // the last answer was not certain
+	asked  time.Time // time of the last empty poll; zero after a row
+	unsure bool      // the last poll was inconclusive
 	lasted time.Duration
-	before time.Duration // how long it had lasted when the process began
+	before time.Duration // idle time carried over from earlier processes
 }
 
-// ResumeIdleDetector returns the silence of a split that had no rows for d when a process began that will not run for long.
-// It counts in full once the reader is certain that none have come since.
+// ResumeIdleDetector returns a detector for a split that has already been empty for d, for use by
+// short-lived processes. That time counts once a poll confirms that the split is still empty.
 func ResumeIdleDetector(d time.Duration) IdleDetector { return IdleDetector{before: d} }
 
-// IdlePolls is the least number of consecutive answers, after the first, that make a split idle.
-// A single answer after a long pause may only mean that the reader has just begun to look.
+// IdlePolls is the minimum number of consecutive empty polls, after the first, that make a split
+// idle. One empty poll after a long pause may only mean that the reader has not fetched yet.
 const IdlePolls = 8
 
-// RecordEmpty records that the reader had no rows when it was asked at now. The timeout is the one
-// later passed to Idle.
+// RecordEmpty records a poll that found no rows. The timeout must match the one passed to Idle.
 func (s *IdleDetector) RecordEmpty(now time.Time, timeout time.Duration) {
 	if !s.asked.IsZero() {
 		s.lasted += min(now.Sub(s.asked), (timeout+IdlePolls-1)/IdlePolls)
@@ -30,16 +30,14 @@ func (s *IdleDetector) RecordEmpty(now time.Time, timeout time.Duration) {
 	s.asked, s.unsure = now, false
 }
 
-// RecordUnknown records that the reader had no rows when it was asked at now, but does not know whether
-// there are any, for example because its server cannot be reached. The split is then quiet, but the
-// time until it counts as idle starts anew.
+// RecordUnknown records a poll that could not tell whether there are rows, for example because the
+// server is unreachable. It restarts the idle timeout.
 func (s *IdleDetector) RecordUnknown(now time.Time) { s.asked, s.unsure, s.lasted = now, true, 0 }
 
-// Quiet reports whether the last answer was "nothing".
+// Quiet reports whether the last poll returned no rows.
 func (s *IdleDetector) Quiet() bool { return !s.asked.IsZero() }
 
-// Idle reports whether the split has been silent for the timeout. With a timeout of 0 no split is
-// ever idle.
+// Idle reports whether the split has been empty for the timeout. A timeout of 0 disables idleness.
 func (s *IdleDetector) Idle(timeout time.Duration) bool {
 	return timeout > 0 && s.Quiet() && !s.unsure && s.lasted+s.before >= timeout
 }

@@ -2,12 +2,12 @@ package timers
 
 import "github.com/sabot-stream/sabot/internal/base"
 
-// Tracker combines the watermarks of several inputs into their minimum, which never falls. Each
-// input starts at base.NoTime.
+// Tracker maintains the minimum of several input watermarks, which never decreases. Each input
+// starts at base.NoTime.
 type Tracker struct {
 	inputs  []base.Time
 	low     base.Time
-	holding int // inputs whose watermark equals low; low can only rise when none is left
+	holding int // number of inputs at the minimum; it is recomputed when this reaches 0
 }
 
 // NewTracker returns a tracker of n inputs.
@@ -19,8 +19,8 @@ func NewTracker(n int) *Tracker {
 	return t
 }
 
-// Set raises the watermark of one input, and ignores a value that is not higher than its current
-// one. It returns the combined watermark and reports whether that rose.
+// Set advances the watermark of one input, ignoring regressions. It returns the combined watermark
+// and reports whether it advanced.
 func (t *Tracker) Set(input int, w base.Time) (low base.Time, rose bool) {
 	was := t.inputs[input]
 	if w <= was {

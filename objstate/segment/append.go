@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Append appends row i of r. Its key must come after all earlier ones, which is not checked.
-// Options.Bounds has no effect on appended rows.
+// Append appends row i of r. Keys must be strictly ascending, which is not checked. Options.Bounds
+// has no effect on appended rows.
 func (w *Writer) Append(r *Rows, i int) error { return w.AppendRows(r, i, i+1) }
 
 // AppendRows is Append for rows [from,to).
@@ -39,8 +39,8 @@ func (w *Writer) AppendRows(r *Rows, from, to int) error {
 	return nil
 }
 
-// rowsLeft returns how many rows like those of r can be appended before the size of the pending
-// block must be measured again. It returns 0 if the block is full.
+// rowsLeft estimates, from the average row size of r, how many rows can be appended before the
+// pending block must be measured again. It returns 0 if the block is full.
 func (w *Writer) rowsLeft(r *Rows) int {
 	if w.o.BlockRows > 0 {
 		return max(0, w.o.BlockRows-w.pending.Len())
@@ -66,14 +66,14 @@ func (w *Writer) flush() error {
 	return err
 }
 
-// AppendRun appends the rows of a run. If the run is a whole block of another segment, its stored
-// bytes are copied where the format permits that.
+// AppendRun appends the rows of a run. If the run is an entire compatible block, it copies the
+// encoded bytes instead of compressing them again.
 func (w *Writer) AppendRun(x Run) error {
 	if !w.canCopy(x) {
 		return w.AppendRows(x.Rows, x.From, x.To)
 	}
 	if w.pending != nil && w.pending.Len() > 0 {
-		if w.pending.Bytes() < w.blockBytes()/2 { // one common block is better than a very small one
+		if w.pending.Bytes() < w.blockBytes()/2 { // merge, to avoid writing a tiny block
 			w.pending.AppendRows(x.Rows, x.From, x.To)
 			return w.flush()
 		}
@@ -91,9 +91,8 @@ func (w *Writer) AppendRun(x Run) error {
 	return nil
 }
 
-// canCopy reports whether the block of a run can be copied as it is stored. Its columns and keys
-// must have the same types as the writer's, its size must be close to BlockBytes, and both segments
-// must be aligned.
+// canCopy reports whether a run's block can be copied verbatim. It must have the writer's schema
+// and key width, a size close to BlockBytes, and 8-byte alignment.
 func (w *Writer) canCopy(x Run) bool {
 	if x.whole == nil || w.o.BlockRows > 0 {
 		return false

@@ -17,7 +17,7 @@ type Codec uint8
 // The codecs.
 const (
 	None Codec = iota
-	LZ4        // fast: for state
+	LZ4        // fast; used for state
 	Zstd       // smaller files, but slower
 )
 
@@ -28,25 +28,26 @@ const maxBuffer = 1 << 30
 // checksums.
 var lz4Frame = [...]byte{0x04, 0x22, 0x4d, 0x18, 0x60, 0x70, 0x73}
 
-// lz4Block is the size of all blocks of a frame but the last. Small blocks make it cheap to read a
-// few values. Frames with larger blocks, of up to maxLZ4Block, can be read too, but only whole.
+// lz4Block is the uncompressed size of the LZ4 blocks that we write. Small blocks make point reads
+// cheap. Frames with blocks of up to maxLZ4Block are readable too, but must be decompressed in
+// full.
 const (
 	lz4Block    = 1 << 10
 	maxLZ4Block = 4 << 20
 )
 
-// compressor compresses buffers. Only one goroutine may use it.
+// compressor compresses buffers. It is not safe for concurrent use.
 type compressor struct {
 	codec   Codec
-	backoff []backoff // by number of the buffer in its block
+	backoff []backoff // by buffer index within a block
 	tmp     []byte
 }
 
-// backoff counts failed attempts to compress one column's buffers. If a buffer did not compress
-// well, the column's next one seldom does.
+// backoff implements linear backoff for one column. If a buffer compresses poorly, the same buffer
+// in the next block probably does too.
 type backoff struct{ wait, failed int }
 
-// maxWait limits the number of blocks for which a column is stored without another attempt.
+// maxWait is the maximum number of blocks between two attempts to compress a column.
 const maxWait = 16
 
 var zstdEncoders = sync.Pool{New: func() any {
@@ -68,12 +69,12 @@ var zstdDecoders = sync.Pool{New: func() any {
 	return d
 }}
 
-// headerBytes is the length of the number before each buffer that is not empty: its uncompressed length, or -1
-// if it is stored uncompressed.
+// headerBytes is the size of the prefix of a non-empty buffer, which holds the uncompressed length,
+// or -1 if the buffer is not compressed.
 const headerBytes = 8
 
-// room returns the part of dst beyond its end in which append leaves n bytes that it does not compress. Whoever
-// puts them there spares a copy. Dst must have the capacity.
+// rawSpace returns the spare capacity of dst where append would put an uncompressed buffer of n
+// bytes. Building the buffer there saves a copy. The capacity must be sufficient.
 func (c *compressor) room(dst []byte, n int) []byte {
 	at := len(dst)
 	if c.codec != None {
@@ -82,11 +83,9 @@ func (c *compressor) room(dst []byte, n int) []byte {
 	return dst[at : at+n : at+n]
 }
 
-// append appends a buffer as Arrow lays it out: the uncompressed length, then the compressed bytes.
-// Number is the buffer's position in its block.
-//
-// If compression saves less than the given part of the buffer, such as a quarter for 4, it is stored
-// uncompressed, with -1 as its length. Most keys are, and can then be searched in place.
+// append appends buffer number of a block in Arrow's format: a length prefix and the compressed
+// bytes. If compression saves less than 1/divisor, the buffer is stored uncompressed. That applies
+// to most key buffers, which can then be searched in place.
 func (c *compressor) append(dst, raw []byte, number, part int) []byte {
 	if c.codec == None || len(raw) == 0 {
 		return appendInPlace(dst, raw)
@@ -98,7 +97,7 @@ func (c *compressor) append(dst, raw []byte, number, part int) []byte {
 	return append(binary.LittleEndian.AppendUint64(dst, uint64(len(raw))), c.tmp...)
 }
 
-// appendInPlace appends raw, which may be there already.
+// appendInPlace appends raw, and skips the copy if raw already lies at the end of dst.
 func appendInPlace(dst, raw []byte) []byte {
 	if at := len(dst); len(raw) > 0 && at+len(raw) <= cap(dst) && &dst[:at+1][at] == &raw[0] {
 		return dst[:at+len(raw)]
@@ -106,8 +105,8 @@ func appendInPlace(dst, raw []byte) []byte {
 	return append(dst, raw...)
 }
 
-// waits reports whether a buffer shall be stored uncompressed without another attempt. Otherwise it counts the
-// attempt as failed.
+// skip reports whether the buffer is backing off. If not, it records a failure in advance, which
+// the caller clears on success.
 func (c *compressor) waits(number int) bool {
 	for number >= len(c.backoff) {
 		c.backoff = append(c.backoff, backoff{})
@@ -122,10 +121,10 @@ func (c *compressor) waits(number int) bool {
 	return false
 }
 
-// sampleBytes is how much of a large buffer is compressed first, to see whether the rest is worth the time.
+// sampleBytes is the prefix of a large buffer that is compressed first to test its compressibility.
 const sampleBytes = 4 * lz4Block
 
-// compress sets tmp to the compressed bytes, and reports whether that saves the given part of them.
+// compress compresses raw into c.tmp and reports whether that saves at least 1/divisor.
 func (c *compressor) compress(raw []byte, part int) bool {
 	if c.codec == Zstd {
 		e := zstdEncoders.Get().(*zstd.Encoder)
@@ -208,6 +207,7 @@ func decompressLZ4(out, b []byte) error {
 		return errBuffer
 	}
 	b = b[len(lz4Frame):]
+	// Each block starts with its length, whose top bit means uncompressed. Zero ends the frame.
 	for {
 		if len(b) < 4 {
 			return errBuffer
@@ -241,8 +241,8 @@ func decompressLZ4(out, b []byte) error {
 	return nil
 }
 
-// part returns bytes [from,to) of a buffer's content. For LZ4 it decompresses only the blocks with
-// these bytes.
+// decompressRange returns bytes [from,to) of a buffer's content. With LZ4, it decompresses only the
+// blocks that overlap the range.
 func part(codec Codec, b []byte, from, to int, tmp *[]byte) ([]byte, error) {
 	if codec == LZ4 && len(b) > 0 {
 		size, rest, err := declaredSize(b)
@@ -265,8 +265,8 @@ func part(codec Codec, b []byte, from, to int, tmp *[]byte) ([]byte, error) {
 	return out[from:to], nil
 }
 
-// partLZ4 returns bytes [from,to) of a frame with size bytes of content. Ok is false unless the
-// frame consists of blocks of lz4Block bytes.
+// decompressLZ4Range returns bytes [from,to) of a frame whose content has the given size. It fails
+// unless the frame's blocks hold lz4Block bytes each.
 func partLZ4(b []byte, size, from, to int, tmp *[]byte) (part []byte, ok bool) {
 	if len(b) < len(lz4Frame) || string(b[:len(lz4Frame)]) != string(lz4Frame[:]) {
 		return nil, false
@@ -275,6 +275,7 @@ func partLZ4(b []byte, size, from, to int, tmp *[]byte) (part []byte, ok bool) {
 	first := from - from%lz4Block
 	out := reuse(*tmp, min(to-first+lz4Block, size-first))
 	*tmp = out
+	// The frame has no index, so walk the block headers up to the range.
 	for at := 0; at < to; at += lz4Block {
 		if len(b) < 4 {
 			return nil, false

@@ -2,25 +2,25 @@ package segment
 
 import "bytes"
 
-// Cursor iterates over the rows of a segment whose hash32 is in a range, in order of key. It reads
-// several blocks with each request. A new Cursor is positioned before the first row.
+// Cursor iterates in key order over the rows of a segment within a hash32 range, reading several
+// blocks ahead. A new Cursor is positioned before the first row.
 type Cursor struct {
 	r        *Reader
 	lo, hi   uint64
 	from, to int    // blocks still to be decoded
-	run      []byte // bytes of the last request
+	run      []byte // read-ahead buffer
 	first    int64  // offset of run in the segment
 	bytes    int64  // size of a request
-	want     Schema // columns of the rows
+	want     Schema // output schema
 	dec      Decoder
-	at       BlockInfo // block of the current rows
-	stored   []byte    // the stored bytes of that block
+	at       BlockInfo // current block
+	stored   []byte    // encoded bytes of the current block
 	rows     *Rows
 	i        int
 }
 
-// Cursor returns a cursor over [lo,hi) that reads about runBytes per request. Its rows have the
-// columns of want: see Project.
+// Cursor returns a cursor over [lo,hi) that reads about runBytes per request. Rows are converted to
+// the schema want; see Project.
 func (r *Reader) Cursor(want Schema, lo, hi uint64, runBytes int64) *Cursor {
 	from, to := r.within(lo, hi)
 	return &Cursor{r: r, lo: lo, hi: hi, from: from, to: to, bytes: runBytes, want: want}
@@ -65,18 +65,18 @@ func (c *Cursor) block() error {
 	return err
 }
 
-// Row returns the current row, which is row i of rows. It is valid until the next call of Next.
+// Row returns the current row, which is row i of rows. It is valid until the next call to Next.
 func (c *Cursor) Row() (rows *Rows, i int) { return c.rows, c.i }
 
 func (c *Cursor) key() []byte { return c.rows.Key(c.i) }
 
-// Run is a sequence of rows, [From,To) of Rows, each of which is the newest of its key. It is valid
-// during the call that it is passed to.
+// Run is the range [From,To) of Rows, in which no row is shadowed by a newer version. It is valid
+// only during the callback that receives it.
 type Run struct {
 	Rows     *Rows
 	From, To int
 
-	whole *Cursor // cursor with the block that the run covers; nil: it does not cover a whole one
+	whole *Cursor // set if the run covers the cursor's entire current block
 }
 
 // runTo returns the rows from the current one up to row to, exclusive.
@@ -88,8 +88,8 @@ func (c *Cursor) runTo(to int) Run {
 	return x
 }
 
-// Merge yields the newest row of each key. The cursors must be in order of age, oldest first, and
-// positioned before their first rows.
+// Merge yields the newest version of each row in key order, including tombstones. The cursors must
+// be unused, and ordered oldest first.
 func Merge(cursors []*Cursor, yield func(rows *Rows, i int) error) error {
 	return merge(cursors, func(c *Cursor, to int) error {
 		for ; c.i < to; c.i++ {
@@ -113,15 +113,14 @@ func MergeRuns(cursors []*Cursor, yield func(Run) error) error {
 	})
 }
 
-// input is a cursor of a merge.
+// input is one input of a k-way merge.
 type input struct {
 	*Cursor
 	age  int
 	hash uint32 // of its current key
 }
 
-// before reports whether a's current row comes before b's. Of two rows with one key, the newer one
-// comes first.
+// before orders inputs by their current key, and newest first for equal keys.
 func (a *input) before(b *input) bool {
 	if a.hash != b.hash {
 		return a.hash < b.hash
@@ -132,13 +131,12 @@ func (a *input) before(b *input) bool {
 	return a.age > b.age
 }
 
-// merge calls take for each run of rows of the result. Take receives the cursor that is positioned
-// on the first row, and the end of the run.
+// merge calls take for each run of the result, with a cursor positioned at the start of the run and
+// the index of its end.
 func merge(cursors []*Cursor, take func(c *Cursor, to int) error) error {
-	// All cursors with rows left, in order of their current rows. There are few, so an insertion
-	// sort is enough.
+	// Keep the unexhausted inputs sorted by their current row. They are too few to need a heap.
 	live := make([]*input, 0, len(cursors))
-	place := func(in *input) { // inserts a cursor
+	place := func(in *input) {
 		in.hash = hash32(in.key())
 		live = append(live, in)
 		k := len(live) - 1
@@ -160,7 +158,7 @@ func merge(cursors []*Cursor, take func(c *Cursor, to int) error) error {
 		}
 	}
 	for len(live) > 0 {
-		// The first row is the newest of its key. Skip the older ones.
+		// The first input has the newest version of its key. Skip the versions that it shadows.
 		first := live[0]
 		for len(live) > 1 && live[1].hash == first.hash && bytes.Equal(live[1].key(), first.key()) {
 			old := live[1]
@@ -186,8 +184,7 @@ func merge(cursors []*Cursor, take func(c *Cursor, to int) error) error {
 	return nil
 }
 
-// until returns the number of a's first row after the current one that does not come before b's
-// current row.
+// until returns the index of the next row in a's block whose key is at least b's current key.
 func (a *input) until(b *input) int {
 	rows, n, key := a.rows, a.rows.Len(), b.key()
 	before := func(i int) bool {

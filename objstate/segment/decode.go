@@ -8,19 +8,19 @@ import (
 	flatbuffers "github.com/google/flatbuffers/go"
 )
 
-// Decoder decodes blocks into its own memory, which the next call reuses. Only one goroutine may
-// use it. The zero Decoder is ready to use.
+// Decoder decodes blocks into reusable buffers. The zero value is ready to use. A Decoder is not
+// safe for concurrent use.
 type Decoder struct {
 	rows   Rows
 	tmp    [][]byte     // decompressed buffers, by position in the block
 	seek   blockDecoder // block opened by Seek
 	keys   Keys
 	picked Rows   // result of Pick
-	schema Schema // of the segment that Seek was called for
+	schema Schema // schema of the block opened by Seek
 }
 
-// Decode returns the rows of block i, whose stored bytes are b. The rows are valid until the next
-// call, and while b is not modified.
+// Decode decodes block i of r from its encoded bytes b. The rows may alias b, and are valid until
+// the next call.
 func (d *Decoder) Decode(r *Reader, i int, b []byte) (rows *Rows, err error) {
 	defer guard("a block", &err)
 	x, err := d.open(r, i, b)
@@ -44,6 +44,8 @@ func (d *Decoder) open(r *Reader, i int, b []byte) (x blockDecoder, err error) {
 		return x, corrupt("the checksum of block %d is %08x, want %08x", i, got, bi.crc)
 	}
 	x = blockDecoder{d: d, body: b[bi.meta:], rows: bi.Rows}
+	// Field numbers follow Arrow's Message.fbs: Message.header is 2, and in RecordBatch, length is
+	// 0, buffers is 2 and compression is 3.
 	msg := rootTable(b[8:bi.meta])
 	at := slot(&msg, 2)
 	if at == 0 {
@@ -71,8 +73,8 @@ func (d *Decoder) open(r *Reader, i int, b []byte) (x blockDecoder, err error) {
 // decode decodes block i into new memory.
 func (r *Reader) decode(i int, b []byte) (*Rows, error) { return new(Decoder).Decode(r, i, b) }
 
-// blockDecoder decodes the buffers of a block in sequence. After an error it returns zero values,
-// and err holds the first one.
+// blockDecoder decodes the buffers of a block in sequence. Errors are sticky: after the first,
+// methods return zero values.
 type blockDecoder struct {
 	d       *Decoder
 	body    []byte
@@ -80,9 +82,9 @@ type blockDecoder struct {
 	codec   Codec
 	meta    []byte               // Arrow metadata of the block
 	at      flatbuffers.UOffsetT // position of the next buffer's entry in meta
-	left    int                  // number of buffers not taken yet
-	taken   int                  // number of buffers taken
-	partial bool                 // only some rows are wanted: decompress buffers in parts
+	left    int                  // number of buffers remaining
+	taken   int                  // number of buffers consumed
+	partial bool                 // decompress only the ranges that are read
 	err     error
 }
 
@@ -99,8 +101,8 @@ func (x *blockDecoder) next() []byte {
 	return b
 }
 
-// raw returns the next buffer as it is stored, and memory for its content. Tmp is nil if there is
-// no buffer left.
+// raw returns the next buffer without decompressing it, and scratch space for its content. On
+// error, tmp is nil.
 func (x *blockDecoder) raw() (b []byte, tmp *[]byte) {
 	if x.left == 0 || x.err != nil {
 		x.fail()
@@ -136,8 +138,8 @@ func (x *blockDecoder) sized(n int) []byte {
 	return b[:n]
 }
 
-// reuse returns a slice of n elements, in the memory of s if it is large enough. The slice is never
-// nil, because the slice in use determines a column's type.
+// reuse returns a slice of n elements, reusing s if possible. The result is never nil, because a
+// Column's non-nil slice identifies its layout.
 func reuse[T any](s []T, n int) []T {
 	if s == nil || cap(s) < n {
 		return make([]T, n)
@@ -145,8 +147,8 @@ func reuse[T any](s []T, n int) []T {
 	return s[:n]
 }
 
-// offsets returns the next two buffers: ascending offsets, in the memory of out if possible, and
-// the bytes that they divide.
+// offsets decodes and validates the offset and data buffers of a variable-length column. It reuses
+// out if possible.
 func (x *blockDecoder) offsets(out []uint32) ([]uint32, []byte) {
 	out = reuse(out, x.rows+1)
 	b := x.sized(4 * (x.rows + 1))
@@ -191,8 +193,8 @@ func (x *blockDecoder) all(schema Schema) {
 	}
 }
 
-// fixed reports whether all keys of the block have the same length. They then have no buffer of
-// offsets.
+// fixed reports whether the block has fixed-width keys, which it infers from the absence of their
+// offset buffer.
 func (x *blockDecoder) fixed(schema Schema) bool { return x.left-2-buffersOf(schema) == 2 }
 
 // buffersOf returns the number of buffers of the value columns.
@@ -236,6 +238,7 @@ func (x *blockDecoder) column(k kind, c *Column) {
 	c.init(k)
 	valid := c.Valid
 	c.Valid = nil
+	// An empty validity bitmap means that there are no nulls.
 	if b := x.next(); len(b) > 0 {
 		if len(b) < (x.rows+7)/8 {
 			x.fail()
@@ -266,7 +269,7 @@ func (x *blockDecoder) column(k kind, c *Column) {
 	}
 }
 
-// clip returns the rows whose hash32 is in [lo,hi). The rows must be in order of key.
+// within returns the rows whose hash32 is in [lo,hi). The rows must be sorted.
 func (r *Rows) clip(lo, hi uint64) *Rows {
 	from, to := 0, r.Len()
 	for from < to && uint64(hash32(r.Key(from))) < lo {

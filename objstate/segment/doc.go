@@ -1,5 +1,7 @@
-// Package segment reads and writes segments: immutable, sorted pieces of a state table. Each
-// segment is a valid Arrow IPC file, so any Arrow library can read one.
+// Package segment implements the sstable format of package objstate: an immutable sorted run of
+// rows with a block index and a bloom filter. Blocks are columnar, as in PAX (Ailamaki et al., VLDB
+// 2001), and each segment is a valid Arrow IPC file. The package also defines Column, the vector
+// that holds state both in memtables and in decoded blocks.
 //
 // # Layout
 //
@@ -13,7 +15,7 @@
 //	footer length, "ARROW1"
 //
 // The columns are key (fixed-size binary if all keys have the same length, else binary), op (uint8:
-// 0 put, 1 delete), and the table's own columns, of type bool, int64, timestamp[us], float64, utf8
+// 0 put, 1 delete), and the value columns, of type bool, int64, timestamp[us], float64, utf8
 // or binary. A key begins with its hash32, big-endian. Keys are unique and in ascending order.
 //
 // The index has an entry for each block. Integers are little-endian:
@@ -23,32 +25,29 @@
 //
 // The custom metadata of the footer:
 //
-//	sabot.format    number of this format
+//	sabot.format    format version
 //	sabot.rows      number of rows
-//	sabot.columns   the table's own columns, as JSON
-//	sabot.key       length of every key; 0: lengths differ
+//	sabot.columns   the value columns, as JSON
+//	sabot.key       length of every key, or 0 if lengths differ
 //	sabot.filter    offset, length and CRC32C of the filter
 //	sabot.index     offset, length and CRC32C of the index
 //	sabot.check     CRC32C of the entries above
 //
 // # Compression
 //
-// Arrow compresses each buffer separately. A buffer is stored uncompressed unless compression saves
-// a quarter. In a segment that is soon merged (Options.ShortLived) it must save a third, or half of the bytes
-// of a column of text. Most key buffers therefore stay uncompressed, and Decoder.Seek searches them in place.
-// LZ4 frames consist of blocks of 1 KiB, so that Decoder.Pick decompresses only the parts with the wanted
-// rows. Decoder.Decode decodes a whole block.
+// Each Arrow buffer is compressed separately, and only if that saves a quarter of it (more with
+// Options.ShortLived). Most key buffers therefore stay uncompressed, and Decoder.Seek searches them
+// in place. LZ4 frames use 1 KiB blocks, so Decoder.Pick can decompress just the rows of a point
+// lookup. Decoder.Decode decodes a whole block.
 //
 // # Checksums
 //
-// Everything is checked against a CRC32C before it is used: the footer's metadata against its own,
-// the filter and the index against the footer, and a block against the index. A segment that is
-// read whole is checked against the reference that names it. Damage causes an error of kind
-// Corrupt.
+// All bytes are verified by CRC32C before use. The footer's metadata has its own checksum, and holds
+// the checksums of the filter and the index. The index holds the checksum of each block. A mismatch
+// is an error of kind Corrupt.
 //
-// # Limits
+// # Scope
 //
-// The package knows nothing of tables, partitions or time. It does not search a segment for a key
-// either: Reader.Filter and Reader.Blocks show which blocks may hold one, and package objstate does
-// the rest.
+// The package knows nothing about tables, partitions or time. Package objstate builds point lookups
+// from Reader.Filter, Reader.Blocks and Decoder.
 package segment

@@ -16,14 +16,14 @@ import (
 // Options configures the encoding of a segment.
 type Options struct {
 	Codec     Codec
-	BlockRows int // maximum number of rows in a block; 0: determined by BlockBytes
-	// BlockBytes is the approximate size of a block's rows before compression. Reading a single key
-	// costs a whole block. The default is 8 KiB.
+	BlockRows int // maximum rows per block; if 0, derived from BlockBytes
+	// BlockBytes is the target uncompressed block size, 8 KiB by default. A point lookup reads a
+	// whole block.
 	BlockBytes int
 	Bounds     []uint32 // first hash32 of each partition, ascending: no block spans two partitions
-	NoFilter   bool     // for segments that are always read whole
-	// ShortLived is for segments that are soon merged into others. Compression then has to save more to be worth
-	// its time: half of a buffer of text, and a third of any other.
+	NoFilter   bool     // omit the bloom filter
+	// ShortLived marks a segment that will soon be compacted. A buffer is then compressed only if
+	// that saves a third of it, or half for string data.
 	ShortLived bool
 }
 
@@ -39,7 +39,7 @@ const (
 type Info struct {
 	Rows             int
 	Length           int64
-	Tail             int64  // size of the filter, index and footer at its end
+	Tail             int64  // total bytes of bloom filter, index and footer
 	CRC              uint32 // CRC32C of the whole segment
 	MinHash, MaxHash uint32
 }
@@ -51,8 +51,9 @@ const (
 	format = "2"
 )
 
-// Encode appends a segment with rows of r to dst, in the order that Sort returns. The zero Order stands for
-// all rows as they are, whose keys must be unique and in order.
+// Encode appends a segment to dst that holds the rows of r selected by order, which comes from
+// Sort. The zero Order selects all rows, whose keys must then be strictly ascending. r must not be
+// empty.
 func Encode(dst []byte, schema Schema, r *Rows, order Order, o Options) ([]byte, Info, error) {
 	if len(schema) != r.columns() || r.Len() == 0 {
 		return nil, Info{}, fmt.Errorf("cannot encode %d rows with %d columns for a schema of %d columns",
@@ -84,7 +85,7 @@ func Encode(dst []byte, schema Schema, r *Rows, order Order, o Options) ([]byte,
 	return w.Finish()
 }
 
-// rowsOf returns the number of rows in a block of blockBytes, if each row has rowBytes.
+// rowsPerBlock returns the number of rows of rowBytes each that fill a block of blockBytes.
 func rowsOf(blockBytes int, rowBytes int64) int {
 	if blockBytes == 0 {
 		blockBytes = defaultBlockBytes
@@ -101,7 +102,7 @@ type Writer struct {
 	o        Options
 	dst      []byte
 	base     int    // start of the segment in dst
-	crc      uint32 // of the segment up to summed
+	crc      uint32 // checksum of dst[base:summed]
 	summed   int
 	keyWidth int
 	c        compressor
@@ -109,11 +110,11 @@ type Writer struct {
 	blocks   []BlockInfo
 	hashes   []uint32 // distinct hash32s, ascending
 	rows     int
-	expected int      // number of rows of the whole segment; 0: unknown
+	expected int      // total number of rows, or 0 if unknown
 	pending  *Rows    // appended rows that are not in a block yet
 	left     int      // rows that can be appended before the size of pending must be measured again
 	meta     []byte   // metadata of the last block
-	buffers  [][2]int // their offsets and lengths
+	buffers  [][2]int // offset and length of each buffer in the last block
 }
 
 // NewWriter returns a Writer that appends a segment to dst. KeyWidth is the length of every key, or
@@ -201,7 +202,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 	}, nil
 }
 
-// checkOf returns the checksum of a footer's custom metadata.
+// footerChecksum returns the checksum of a footer's custom metadata.
 func checkOf(meta [][2]string) uint32 {
 	sum := crc32.New(castagnoli)
 	for _, m := range meta {
@@ -212,7 +213,7 @@ func checkOf(meta [][2]string) uint32 {
 
 func hash32(key []byte) uint32 { return binary.BigEndian.Uint32(key) }
 
-// inOrder returns the order of rows that are in order by key.
+// inOrder returns the identity order, after verifying that the keys are strictly ascending.
 func inOrder(r *Rows) (Order, error) {
 	o := newOrder(r, r.Len())
 	var last []byte
@@ -241,8 +242,7 @@ func (r *Rows) keyWidth() int {
 	return int(width)
 }
 
-// less reports whether key a comes before key b. Keys have at least 4 bytes, which nearly always
-// decide.
+// less compares two keys. The leading hash32 almost always decides.
 func less(a, b []byte) bool {
 	if x, y := hash32(a), hash32(b); x != y {
 		return x < y
@@ -263,12 +263,11 @@ func (w *Writer) blockEnd(hashes []uint32, lo int) int {
 	return hi
 }
 
-// block appends the given rows of r, which have the given keys, as a record batch. Rows is nil for all rows in
-// their order.
+// block appends the selected rows of r, with their keys, as a record batch. A nil rows selects all.
 func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	n := len(keys.offsets) - 1
-	// The batch's metadata precedes its buffers and holds their positions. Its length is nearly always that
-	// of the last block's metadata, so the buffers are written behind a gap of that length.
+	// The metadata precedes the buffers but depends on their sizes. Its length rarely changes
+	// between blocks, so leave a gap of the previous length and write the buffers after it.
 	start, gap := len(w.dst), len(w.meta)
 	w.grow(gap + 64<<10)
 	w.dst = w.dst[:start+gap]
@@ -293,6 +292,7 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	}
 	w.buffers = buffers
 	body := len(w.dst) - start - gap
+	// Fill the gap, moving the buffers if its length was wrong.
 	w.fb.Reset()
 	w.meta = message(w.fb, w.meta[:0], headerBatch, batchTable(w.fb, n, nulls, buffers, w.o.Codec), body)
 	if len(w.meta) != gap {
@@ -313,13 +313,13 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	return nil
 }
 
-// sum extends the segment's checksum to its end so far. The last block is still in the processor's cache, from which a
-// whole segment would have to be read again.
+// updateChecksum adds the latest block to the segment's checksum while it is still in the CPU
+// cache.
 func (w *Writer) sum() {
 	w.crc, w.summed = crc32.Update(w.crc, castagnoli, w.dst[w.summed:]), len(w.dst)
 }
 
-// addHashes adds the hash32s of a block's rows, which are in order.
+// addHashes collects the distinct hashes of a block for the bloom filter.
 func (w *Writer) addHashes(hashes []uint32) {
 	for _, h := range hashes {
 		if n := len(w.hashes); n == 0 || h != w.hashes[n-1] {
@@ -328,30 +328,30 @@ func (w *Writer) addHashes(hashes []uint32) {
 	}
 }
 
-// grow makes room for n more bytes. If the number of rows is known, the blocks so far show how much memory
-// the whole segment will need. Otherwise the memory doubles: the append function grows large slices by only
-// a quarter, and would copy a segment of many megabytes five times.
+// grow ensures capacity for n more bytes. If the total row count is known, it extrapolates the
+// final size. Otherwise it doubles, because append grows large slices by only a quarter and would
+// copy each byte about five times.
 func (w *Writer) grow(n int) {
 	if cap(w.dst)-len(w.dst) >= n {
 		return
 	}
 	size := max(2*cap(w.dst), len(w.dst)+n+64<<10)
 	if w.rows > 0 && w.expected > 0 {
-		each := w.Len()/w.rows + 3 // with the row's part of the filter
+		each := w.Len()/w.rows + 3 // plus the row's bits in the bloom filter
 		size = len(w.dst) + n + 64<<10 + each*(w.expected-w.rows)*33/32
 	}
 	w.dst = append(uncleared.WithCap[byte](size), w.dst...)
 }
 
-// bufferExtra is more than a buffer takes in a segment besides its uncompressed bytes.
+// bufferOverhead is an upper bound on the header and padding of a buffer.
 const bufferExtra = 64
 
-// buffer returns memory with arbitrary content for the n bytes of the next buffer. They are in their place if the
-// buffer is stored uncompressed.
+// buffer returns n uninitialized bytes in which to build the next buffer. If the buffer stays
+// uncompressed, it needs no further copy.
 func (w *Writer) buffer(n int) []byte {
 	w.grow(n + bufferExtra)
 	return w.c.room(w.dst, n)
 }
 
-// Checksum returns the CRC32C of b, as references to segments hold it.
+// Checksum returns the CRC32C of b. For a whole segment, it equals Info.CRC.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Filter is a split-block Bloom filter of a segment's hash32s. Each query reads one cache line.
-// With ten bits per hash, about one in a hundred absent hashes passes. A Filter holds the bytes as
-// they are stored. Everything passes a nil Filter.
+// Filter is a split-block bloom filter over the hash32 values of a segment, in its stored form. A
+// probe reads one cache line. At ten bits per hash, the false positive rate is about 1%. A nil
+// Filter matches everything.
 type Filter []byte
 
 const (
@@ -22,7 +22,7 @@ func newFilter(n int) Filter {
 	return make(Filter, filterBlock*max(1, blocks))
 }
 
-// spread maps a hash32 to a block and to two bits in each of its four words.
+// locate maps a hash32 to a block, and to two bits in each of the block's four words.
 func (f Filter) spread(hash uint32) (block uint64, m [4]uint64) {
 	h := uint64(hash) * 0x9e3779b97f4a7c15
 	h ^= h >> 29
@@ -47,8 +47,7 @@ func (f Filter) add(hash uint32) {
 // Has reports whether the segment may contain the hash.
 func (f Filter) Has(hash uint32) bool { return f == nil || f.missing(hash) == 0 }
 
-// missing returns the hash's bits that are not set. If there are any, the segment does not contain
-// the hash.
+// missing returns a nonzero value if any of the hash's bits is unset.
 func (f Filter) missing(hash uint32) uint64 {
 	block, m := f.spread(hash)
 	b := f[block*filterBlock : (block+1)*filterBlock]
@@ -56,9 +55,8 @@ func (f Filter) missing(hash uint32) uint64 {
 		m[2]&^binary.LittleEndian.Uint64(b[16:]) | m[3]&^binary.LittleEndian.Uint64(b[24:])
 }
 
-// Select appends the numbers of the hashes that the segment may contain to dst. Hashes are numbered
-// from first on. The loop has no branch that depends on the filter, so that many cache misses are
-// in flight at a time.
+// Select appends first+i to dst for each hashes[i] that the segment may contain. The loop does not
+// branch on the filter's content, so that its cache misses overlap.
 func (f Filter) Select(hashes []uint32, first int, dst []int32) []int32 {
 	n := len(dst)
 	dst = slices.Grow(dst, len(hashes))[:n+len(hashes)]

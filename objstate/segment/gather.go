@@ -8,9 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// The functions below build the buffers of a block's columns. Rows selects the rows and their
-// order. It is nil for all rows in their order, which need not be copied. Add takes each buffer, and the part of
-// it that compression must save.
+// The functions in this file gather the Arrow buffers of a block. Their rows argument is a
+// selection vector; nil selects all rows and avoids the copy. The add callback receives each buffer
+// and its minSaving.
 
 // keysAndOps adds the buffers of the columns key and op, and returns their null counts.
 func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw []byte, part int)) (nulls []int, err error) {
@@ -71,12 +71,12 @@ func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, p
 	return nulls
 }
 
-// savedPart returns the part of a buffer that compression must save, as a divisor.
+// minSaving returns d such that a buffer is compressed only if that saves 1/d of it.
 func (w *Writer) savedPart(text bool) int {
 	switch {
 	case !w.o.ShortLived:
 		return 4
-	case text: // nearly all bytes of a segment with text are its, and so is the time to compress them
+	case text: // string data dominates compression time
 		return 2
 	}
 	return 3
@@ -150,7 +150,7 @@ func (w *Writer) bytes(offsets []uint32, from []byte, rows []uint32, size int) [
 	return s
 }
 
-// textOffsets is offsets for a column with Texts.
+// stringOffsets is like offsets for Column.Strings.
 func (w *Writer) textOffsets(from []string, rows []uint32) (offsets []byte, size int) {
 	s := w.buffer(4 * (len(rows) + 1))
 	total := uint32(0)
@@ -162,7 +162,7 @@ func (w *Writer) textOffsets(from []string, rows []uint32) (offsets []byte, size
 	return s, int(total)
 }
 
-// texts is bytes for a column with Texts.
+// strings is like bytes for Column.Strings.
 func (w *Writer) texts(from []string, rows []uint32, size int) []byte {
 	s := w.buffer(size)[:0]
 	for _, i := range rows {

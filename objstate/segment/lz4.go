@@ -5,30 +5,31 @@ import (
 	"math/bits"
 )
 
-// lz4Hashes is the binary logarithm of the size of the table in which appendLZ4Block finds earlier bytes.
+// lz4HashBits is log2 of the size of the match table.
 const lz4Hashes = 10
 
-// The LZ4 format requires that a block ends with literals, and that its last match begins well before.
+// End-of-block restrictions and minimum match length of the LZ4 block format.
 const (
 	lz4LastLiterals = 5
 	lz4LastMatch    = 12
 	lz4MinMatch     = 4
 )
 
-// appendLZ4Block appends src as an LZ4 block, which may be longer than src. src has at most lz4Block bytes.
+// appendLZ4Block compresses src, which has at most lz4Block bytes, with greedy matching. The output
+// may be longer than src.
 //
-// General encoders look back over 64 KiB, and clear tables for that before each block. For blocks this
-// small, that takes longer than the compression itself.
+// General-purpose encoders clear a match table for a 64 KiB window before each block. For blocks
+// this small, that costs more than the compression.
 func appendLZ4Block(dst, src []byte) []byte {
-	var seen [1 << lz4Hashes]uint16 // by hash: where four bytes with it began last; 0 may also stand for never
-	literals := 0                   // the start of the bytes that no match has covered yet
+	var seen [1 << lz4Hashes]uint16 // last position of each hash; candidates are verified below
+	literals := 0                   // start of the pending literals
 	for i := 1; i <= len(src)-lz4LastMatch; {
 		next := binary.LittleEndian.Uint64(src[i:])
-		h := next << 16 * 0x9e3779b97f4a7c15 >> (64 - lz4Hashes) // of six bytes: shorter matches save little
+		h := next << 16 * 0x9e3779b97f4a7c15 >> (64 - lz4Hashes) // hash six bytes: shorter matches save little
 		from := int(seen[h])
 		seen[h] = uint16(i)
 		if binary.LittleEndian.Uint32(src[from:]) != uint32(next) {
-			i += 1 + (i-literals)>>5 // hurry through bytes that do not compress
+			i += 1 + (i-literals)>>5 // accelerate through incompressible data
 			continue
 		}
 		for i > literals && from > 0 && src[i-1] == src[from-1] {
@@ -44,8 +45,8 @@ func appendLZ4Block(dst, src []byte) []byte {
 	return appendLZ4Sequence(dst, src[literals:], 0)
 }
 
-// appendLZ4Sequence appends the token of a sequence and its literals. More is the length of the match
-// beyond lz4MinMatch.
+// appendLZ4Sequence appends the token and literals of a sequence whose match has lz4MinMatch+more
+// bytes.
 func appendLZ4Sequence(dst, literals []byte, more int) []byte {
 	dst = append(dst, byte(min(len(literals), 15)<<4|min(more, 15)))
 	return append(appendLZ4Length(dst, len(literals)), literals...)
@@ -62,7 +63,7 @@ func appendLZ4Length(dst []byte, n int) []byte {
 	return append(dst, byte(n))
 }
 
-// sameBytes returns the number of equal bytes at the start of a and b. a is not shorter than b.
+// commonPrefix returns the length of the common prefix of a and b. a must be at least as long as b.
 func sameBytes(a, b []byte) (n int) {
 	for ; n+8 <= len(b); n += 8 {
 		if x := binary.LittleEndian.Uint64(a[n:]) ^ binary.LittleEndian.Uint64(b[n:]); x != 0 {

@@ -5,19 +5,20 @@ import (
 	"math"
 )
 
-// Packing is a layout for some columns of a row in one string, so that a row in memory is in one place. Segments
-// still have these columns.
+// Packing is a row-wise in-memory layout that stores several columns in one string. It does not
+// affect segments, which are always columnar.
 //
-// A string begins with a bit for each column, from the lowest one on, which is set if the value is not null.
-// Each column but those of text follows with 8 bytes, little-endian, and then the text of the only column that
-// may have some. The empty string stands for nulls in all columns.
+// A packed row consists of a validity bitmap (least significant bit first), 8 little-endian bytes
+// per fixed-width column, and the bytes of the variable-length column, if any. The empty string
+// represents a row of nulls.
 type Packing struct {
 	kinds []kind
-	valid int // number of bytes with bits
-	fixed int // number of bytes before the text
+	valid int // size of the validity bitmap
+	fixed int // size of the bitmap and the fixed-width values
 }
 
-// NewPacking returns the layout for some columns. Only the last one may be of text.
+// NewPacking returns the layout for the given columns. It panics if any but the last has variable
+// length.
 func NewPacking(columns Schema) *Packing {
 	p := &Packing{valid: (len(columns) + 7) / 8}
 	p.fixed = p.valid
@@ -33,13 +34,13 @@ func NewPacking(columns Schema) *Packing {
 	return p
 }
 
-// Fixed returns the number of bytes before the text, which all rows have.
+// Fixed returns the offset of the variable-length value, which is also the minimum size of a row.
 func (p *Packing) Fixed() int { return p.fixed }
 
-// Offset returns where the value of a column other than text begins.
+// Offset returns the offset of a fixed-width column.
 func (p *Packing) Offset(column int) int { return p.valid + 8*column }
 
-// AllValid sets the bits of all columns in a row.
+// AllValid marks every column of a row as non-null.
 func (p *Packing) AllValid(row []byte) {
 	for i := range p.valid {
 		row[i] = 0xff
@@ -56,7 +57,7 @@ func PackedValue(row string, offset int) uint64 {
 		uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
 }
 
-// Size returns the length of row i of some columns.
+// Size returns the packed size of row i of decoded columns.
 func (p *Packing) Size(cols []Column, i int) int {
 	n := len(p.kinds)
 	if n == 0 || p.kinds[n-1] != kindBytes {
@@ -66,7 +67,7 @@ func (p *Packing) Size(cols []Column, i int) int {
 	return p.fixed + int(text.Offsets[i+1]-text.Offsets[i])
 }
 
-// Append appends row i of some columns, which must be those of the layout.
+// Append packs row i of decoded columns, which must match the layout, and appends it to dst.
 func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 	at := len(dst)
 	for range p.valid {
@@ -96,10 +97,10 @@ func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 	return dst
 }
 
-// packed adds the buffers of packed columns, and returns their null counts.
+// packed transposes packed rows into column buffers, and returns the null count of each column.
 func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw []byte, part int)) (nulls []int) {
 	part := w.savedPart(false)
-	all := make([]byte, p.valid) // the bits that are set in each row
+	all := make([]byte, p.valid) // intersection of all bitmaps, to find columns without nulls
 	for i := range all {
 		all[i] = 0xff
 		for _, row := range rows {

@@ -5,10 +5,10 @@ import (
 	"math"
 )
 
-// Keys holds the keys of a block in ascending order, in place.
+// Keys is a zero-copy view of the sorted keys of a block.
 type Keys struct {
 	bytes   []byte
-	offsets []byte // n+1 little-endian uint32s; nil: all keys have the same length
+	offsets []byte // n+1 little-endian uint32s, or nil for fixed-width keys
 	width   int
 	n       int
 }
@@ -16,7 +16,7 @@ type Keys struct {
 // Len returns the number of keys.
 func (k *Keys) Len() int { return k.n }
 
-// At returns key i. It is empty if the block is malformed, and never otherwise.
+// At returns key i. The key is empty only if the block is malformed.
 func (k *Keys) At(i int) []byte {
 	if k.offsets == nil {
 		return k.bytes[i*k.width : (i+1)*k.width : (i+1)*k.width]
@@ -28,7 +28,7 @@ func (k *Keys) At(i int) []byte {
 	return k.bytes[from:to:to]
 }
 
-// Search returns the number of the first key, from key from on, whose hash32 is at least hash.
+// Search returns the first index, at or after from, whose key has a hash32 of at least hash.
 func (k *Keys) Search(hash uint32, from int) int {
 	lo, hi := from, k.n
 	for lo < hi {
@@ -48,9 +48,9 @@ func (k *Keys) hash(i int) uint32 {
 	return 0
 }
 
-// Seek returns the keys of block i, whose stored bytes are b, without decoding its rows. Pick may
-// then be called once to decode some of them. For a few rows this is much cheaper than Decode. The
-// keys are valid until the next call of Seek or Decode, and while b is not modified.
+// Seek opens block i of r from its encoded bytes b, and decodes only the keys. Pick may then be
+// called once to materialize selected rows, which for a few rows is much cheaper than Decode. The
+// keys may alias b, and are valid until the next call to Seek or Decode.
 func (d *Decoder) Seek(r *Reader, i int, b []byte) (keys *Keys, err error) {
 	defer guard("a block", &err)
 	x, err := d.open(r, i, b)
@@ -73,8 +73,7 @@ func (d *Decoder) Seek(r *Reader, i int, b []byte) (keys *Keys, err error) {
 	return &d.keys, nil
 }
 
-// Pick returns the rows with the given numbers from the block that Seek has opened. They are valid
-// as long as the keys are.
+// Pick decodes the given rows of the block opened by Seek. The result is valid as long as the keys.
 func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 	defer guard("a block", &err)
 	x, r := &d.seek, &d.picked
@@ -90,6 +89,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 		r.KeyBytes = append(r.KeyBytes, key...)
 		r.KeyOffsets = append(r.KeyOffsets, uint32(len(r.KeyBytes)))
 	}
+	// Consume the remaining buffers in order, starting with the unused bitmap of the op column.
 	x.partial = len(rows) <= maxPartial
 	x.next()
 	ops := x.parts()
@@ -109,18 +109,19 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 	return r, nil
 }
 
-// maxPartial is the largest number of rows for which buffers are decompressed in parts.
+// maxPartial is the number of rows up to which decompressing ranges beats decompressing whole
+// buffers.
 const maxPartial = 4
 
-// parts is a buffer from which some values are read.
+// lazyBuffer gives random access to a buffer that may still be compressed.
 type parts struct {
 	x   *blockDecoder
 	raw []byte
 	tmp *[]byte
-	all []byte // whole content, unless buffers are decompressed in parts
+	all []byte // decompressed content, unless x.partial is set
 }
 
-// parts returns the next buffer.
+// lazyBuffer returns the next buffer.
 func (x *blockDecoder) parts() (p parts) {
 	p.x = x
 	if x.partial {
@@ -131,7 +132,6 @@ func (x *blockDecoder) parts() (p parts) {
 	return p
 }
 
-// empty reports whether the buffer has no bytes.
 func (p *parts) empty() bool { return len(p.raw) == 0 && len(p.all) == 0 }
 
 // at returns values [i,j) of the buffer, each width bytes long. They are valid until the next call.
@@ -147,7 +147,7 @@ func (p *parts) at(i, j, width int) []byte {
 	}
 	if to > len(b) {
 		p.x.fail()
-		return make([]byte, 8) // enough for the caller, and the block is refused in the end
+		return make([]byte, 8) // a placeholder; Pick will return the error
 	}
 	return b[from:to]
 }
@@ -185,7 +185,7 @@ func (x *blockDecoder) pick(k kind, c *Column, rows []int) {
 	}
 }
 
-// pickBytes decodes the given rows of a column whose values have different lengths.
+// pickBytes decodes the given rows of a variable-length column.
 func (x *blockDecoder) pickBytes(c *Column, rows []int, offsets parts) {
 	bytes := x.parts()
 	c.Offsets, c.Bytes = append(c.Offsets[:0], 0), c.Bytes[:0]
@@ -203,7 +203,6 @@ func (x *blockDecoder) pickBytes(c *Column, rows []int, offsets parts) {
 	}
 }
 
-// bit returns bit i of the buffer.
 func (p *parts) bit(i int) bool { return bit(p.at(i/8, i/8+1, 1), i%8) }
 
 func bit(b []byte, i int) bool { return b[i/8]>>(i%8)&1 != 0 }

@@ -7,10 +7,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Project converts rows with the columns have to the columns want, matching them by name. It is for
-// segments written before the job changed. A missing column that is nullable becomes null in every
-// row, and surplus columns are dropped. Project returns an error if a column has another type, or
-// is missing and not nullable. The result shares memory with rows.
+// Project implements schema evolution: it converts rows from schema have to schema want, matching
+// columns by name. It fills missing nullable columns with nulls and drops extra columns. It returns
+// an error if a type differs or a non-nullable column is missing. The result aliases rows.
 func Project(rows *Rows, have, want Schema) (*Rows, error) {
 	if sameColumns(have, want) {
 		return rows, nil
@@ -55,9 +54,9 @@ func nulls(k kind, n int) (c Column) {
 	return c
 }
 
-// Union returns the columns of both schemas, matched by name. A merge uses it for segments from
-// before and after a change of the job. If the schemas differ, all columns become nullable. A
-// column of two types gets a's, and Project then refuses b's.
+// Union merges two schemas by column name, for compacting segments across a schema change. If the
+// schemas differ, all columns become nullable. If types conflict, the type from a wins, and Project
+// later rejects the rows of b.
 func Union(a, b Schema) Schema {
 	if a == nil || sameColumns(a, b) {
 		return b

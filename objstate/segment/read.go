@@ -40,12 +40,12 @@ type Reader struct {
 	rows     int
 	keyWidth int
 	blocks   []BlockInfo
-	lasts    []uint32 // hash32 of each block's last key, close together for the search in Ahead
+	lasts    []uint32 // hash32 of each block's last key, stored densely for SeekBlock
 	filter   region
-	kept     Filter // the filter, if Open has read it along with the index
+	kept     Filter // set if the tail read by Open included the filter
 }
 
-// region is a part of a segment that the footer names.
+// region is a checksummed byte range listed in the footer.
 type region struct {
 	off, n int64
 	crc    uint32
@@ -79,10 +79,10 @@ func OpenBytes(b []byte) (*Reader, error) {
 	}, int64(len(b)), TailBytes(int64(len(b))))
 }
 
-// Open opens a segment of the given size. Get must return n bytes from offset off.
+// Open opens a segment of the given size. get must return exactly n bytes at offset off.
 //
-// The first request reads the last tail bytes. If they contain the filter, the index and the
-// footer, there is no other one. Info.Tail is the exact number, and TailBytes an estimate.
+// Open first reads the last tail bytes, and needs no other request if they include the index and
+// footer. Info.Tail gives the exact number, and TailBytes an estimate.
 func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, err error) {
 	defer guard("the footer", &err)
 	b, err := get(size-tail, tail)
@@ -203,7 +203,7 @@ func (r *Reader) Filter() (Filter, error) {
 	return r.parseFilter(b)
 }
 
-// IndexBytes estimates the memory that the Reader takes without its filter.
+// IndexBytes estimates the memory used by the Reader, excluding its filter.
 func (r *Reader) IndexBytes() int64 {
 	n := int64(0)
 	for i := range r.blocks {
@@ -219,6 +219,8 @@ var errIndex = errors.New("is truncated")
 
 func (r *Reader) parseIndex(b []byte, size int64) error {
 	total := 0
+	// See the package documentation for the entry format. Validate each entry here, so that later
+	// reads can trust it.
 	for len(b) > 0 {
 		if len(b) < 24 {
 			return corrupt("its index %w", errIndex)
@@ -253,17 +255,17 @@ func (r *Reader) parseIndex(b []byte, size int64) error {
 	return nil
 }
 
-// Schema returns the table's own columns, without key and op.
+// Schema returns the value columns, which exclude key and op.
 func (r *Reader) Schema() Schema { return r.schema }
 
 // Rows returns the number of rows.
 func (r *Reader) Rows() int { return r.rows }
 
-// Blocks returns the blocks in order of key.
+// Blocks returns the block index in key order. The caller must not modify it.
 func (r *Reader) Blocks() []BlockInfo { return r.blocks }
 
-// SeekBlock returns the first block, from block b on, whose last key has at least the given hash32. It
-// searches exponentially, and so is fast if that block is near.
+// SeekBlock returns the first block, at or after b, whose last key has a hash32 of at least hash.
+// It uses galloping search, which is fast if that block is close.
 func (r *Reader) SeekBlock(hash uint32, b int) int {
 	lasts := r.lasts[b:]
 	end := 1
@@ -283,8 +285,8 @@ func (r *Reader) within(lo, hi uint64) (from, to int) {
 	return from, to
 }
 
-// Scan calls fn with the rows whose hash32 is in [lo,hi), block by block in order of key. Fn owns
-// the rows.
+// Scan passes the rows whose hash32 is in [lo,hi) to fn, one block at a time in key order. fn takes
+// ownership of the rows.
 func (r *Reader) Scan(lo, hi uint64, fn func(*Rows) error) error {
 	from, to := r.within(lo, hi)
 	for from < to {

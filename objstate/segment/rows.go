@@ -5,24 +5,24 @@ import "github.com/apache/arrow-go/v18/arrow"
 // Op is the effect of a row on its key.
 type Op uint8
 
-// Operations.
+// A Put holds a complete row, and a Delete is a tombstone.
 const (
 	Put    Op = 0
 	Delete Op = 1
 )
 
-// Rows is a batch of keyed rows in columns. Writers encode it, and readers return it.
+// Rows is a columnar batch of keyed rows: the input of writers and the output of readers.
 type Rows struct {
-	KeyOffsets []uint32 // one more than there are rows, beginning with 0
-	KeyBytes   []byte   // each key: hash32 big-endian, then bytes that sort like the key's values
+	KeyOffsets []uint32 // key i is KeyBytes[KeyOffsets[i]:KeyOffsets[i+1]]
+	KeyBytes   []byte   // each key is a big-endian hash32 followed by order-preserving bytes
 	Ops        []Op
 	Cols       []Column
-	// Packing, if set, shows that the last of Cols is not a column of the table: its Texts hold the values of the
-	// columns from there on. It is for rows that are encoded, in the order that Sort returns.
+	// If Packing is set, the last element of Cols holds the remaining columns as packed rows. Only
+	// Encode supports this.
 	Packing *Packing
 }
 
-// columns returns the number of the table's columns in the rows.
+// columns returns the number of logical columns.
 func (r *Rows) columns() int {
 	if r.Packing != nil {
 		return len(r.Cols) - 1 + len(r.Packing.kinds)
@@ -80,10 +80,10 @@ type Column struct {
 	Valid   []bool // nil: no nulls
 }
 
-// Schema lists the table's own columns. Their names are unique, and neither "key" nor "op".
+// Schema lists the value columns of a table. Names must be unique, and "key" and "op" are reserved.
 type Schema []arrow.Field
 
-// New returns a Rows without rows for the schema.
+// New returns an empty Rows with the given schema.
 func New(schema Schema) *Rows {
 	r := &Rows{KeyOffsets: []uint32{0}, Cols: make([]Column, len(schema))}
 	for i, f := range schema {

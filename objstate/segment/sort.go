@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Order is the order of rows by key, with copies of their keys.
+// Order is a permutation that sorts rows by key, together with a sorted copy of the keys.
 type Order struct {
-	Rows   []uint32 // numbers of the rows
-	Hashes []uint32 // their hash32s, ascending
+	Rows   []uint32 // row indices
+	Hashes []uint32 // hash32 of each row, ascending
 	keys   keyList
 
-	keyWidth int   // length of all keys; 0: lengths differ
+	keyWidth int   // common key length, or 0 if lengths differ
 	rowBytes int64 // average size of a row
 }
 
@@ -25,7 +25,7 @@ type keyList struct {
 
 func (l keyList) at(i int) []byte { return l.bytes[l.offsets[i]:l.offsets[i+1]] }
 
-// newOrder returns an order of n rows, which are still to be set.
+// newOrder allocates an Order for n rows of r.
 func newOrder(r *Rows, n int) Order {
 	return Order{
 		Rows:     make([]uint32, n),
@@ -56,7 +56,7 @@ func (o *Order) Append(from *Order, i int) {
 	o.keys.offsets = append(o.keys.offsets, uint32(len(o.keys.bytes)))
 }
 
-// Pick returns an order of the rows at the given places of o, which must ascend.
+// Pick returns the subset of o at the given ascending positions.
 func (o *Order) Pick(places []uint32) Order {
 	out := Order{
 		Rows:     make([]uint32, len(places)),
@@ -73,25 +73,22 @@ func (o *Order) Pick(places []uint32) Order {
 	return out
 }
 
-// sortable is a row with the bytes of its key that decide its place.
+// sortable is a row with an abbreviated key: the first 8 bytes after the common prefix.
 type sortable struct {
 	head  uint64
 	place uint32 // among the rows with the same hash32
 }
 
-// Sort returns the order of r's rows by key. Rows with equal keys stay in their order. Keys must have at
-// least 4 bytes.
-//
-// It sorts by hash32, copies the keys in that order, and then sorts those with the same hash32. Reading the
-// keys, which lie all over the memory, takes longer than all else, and is done only once.
+// Sort returns the stable sort order of r by key. Keys must have at least 4 bytes.
 func Sort(r *Rows) Order {
 	n := r.Len()
 	o := newOrder(r, n)
-	items := make([]uint64, 2*n) // hash32 above the number of the row
+	items := make([]uint64, 2*n) // hash32<<32 | row
 	a, b := items[:n], items[n:]
 	for i := range n {
 		a[i] = uint64(binary.BigEndian.Uint32(r.KeyBytes[r.KeyOffsets[i]:]))<<32 | uint64(i)
 	}
+	// LSD radix sort on the hash32, in three passes of 11 bits.
 	for shift := 32; shift < 64; shift += 11 {
 		var next [1 << 11]uint32
 		for _, v := range a {
@@ -108,9 +105,11 @@ func Sort(r *Rows) Order {
 	for i, v := range a {
 		o.Rows[i], o.Hashes[i] = uint32(v), uint32(v>>32)
 	}
+	// Random access to the keys dominates the cost, so gather them once, then break ties on the
+	// copy.
 	o.copyKeys(r)
 	var s keySorter
-	for i := 0; i < n; { // rows with the same hash32
+	for i := 0; i < n; {
 		j := i + 1
 		for j < n && o.Hashes[j] == o.Hashes[i] {
 			j++
@@ -123,7 +122,7 @@ func Sort(r *Rows) Order {
 	return o
 }
 
-// copyKeys sets the keys of all rows.
+// copyKeys gathers the keys in the order of o.Rows.
 func (o *Order) copyKeys(r *Rows) {
 	to, offsets := o.keys.bytes[:len(r.KeyBytes)], o.keys.offsets[:len(o.Rows)+1]
 	if w := o.keyWidth; w >= 8 && w <= 32 { // most keys: a few overlapping stores are faster than a call
@@ -147,7 +146,7 @@ func (o *Order) copyKeys(r *Rows) {
 	o.keys = keyList{offsets, to}
 }
 
-// accumulate replaces each count by the sum of those before it.
+// prefixSum replaces counts by their exclusive prefix sums.
 func accumulate(counts []uint32) {
 	sum := uint32(0)
 	for i, c := range counts {
@@ -163,19 +162,19 @@ type keySorter struct {
 	keys  keyList
 }
 
-// sort sorts rows with the same hash32 by key. The entries of one key of a stream are such rows: their keys
-// begin alike, and there may be many thousands of them. The first 8 bytes in which they differ decide nearly
-// always.
+// sort sorts rows that have the same hash32. These are typically the entries of one stream key,
+// which can number many thousands and share a long prefix. It sorts by abbreviated key, and
+// compares full keys only on ties.
 func (s *keySorter) sort(o Order) {
 	n := len(o.Rows)
 	first := o.Key(0)
-	same := len(first) // length of the start that all keys have in common
+	same := len(first) // length of the common prefix
 	s.heads = slices.Grow(s.heads[:0], 2*n)[:n]
 	for i := 0; i < n; i++ {
 		key := o.Key(i)
 		if len(key) < same || string(key[:same]) != string(first[:same]) {
 			same = commonStart(first[:same], key)
-			i = -1 // a few of the first keys settle it, so little is done again
+			i = -1 // restart; the prefix usually stabilizes within a few keys
 			continue
 		}
 		s.heads[i] = sortable{headOf(key[same:]), uint32(i)}
@@ -193,7 +192,7 @@ func (s *keySorter) sort(o Order) {
 		}
 		i = j
 	}
-	// Put the rows and their keys in order.
+	// Apply the permutation to the rows and keys.
 	s.rows, s.keys.offsets, s.keys.bytes = s.rows[:0], s.keys.offsets[:0], s.keys.bytes[:0]
 	start := o.keys.offsets[0]
 	for _, x := range sorted {
@@ -213,8 +212,7 @@ func commonStart(a, b []byte) (n int) {
 	return n
 }
 
-// headOf returns the first 8 bytes of a key as a number. Zeros after the end of a short key come first, like
-// the end itself.
+// abbreviate returns the first 8 bytes of a key as a big-endian integer, padded with zeros.
 func headOf(key []byte) uint64 {
 	if len(key) >= 8 {
 		return binary.BigEndian.Uint64(key)
@@ -224,11 +222,11 @@ func headOf(key []byte) uint64 {
 	return binary.BigEndian.Uint64(head[:])
 }
 
-// fewHeads is the number of rows up to which comparing them is faster than a radix sort.
+// maxInsertionSort is the number of rows up to which insertion sort beats radix sort.
 const fewHeads = 64
 
-// sortHeads sorts by head, in the memory of heads, whose capacity must be twice its length. The result is in
-// one half of it. Rows with equal heads stay in their order.
+// sortAbbreviated sorts stably by abbreviated key. The slice must have a capacity of twice its
+// length, and the result aliases either half.
 func sortHeads(heads []sortable) []sortable {
 	if len(heads) <= fewHeads {
 		for i := 1; i < len(heads); i++ {
@@ -240,6 +238,7 @@ func sortHeads(heads []sortable) []sortable {
 		}
 		return heads
 	}
+	// LSD radix sort that skips the bits in which all keys agree.
 	differ := uint64(0)
 	for _, h := range heads {
 		differ |= h.head ^ heads[0].head
