@@ -13,51 +13,51 @@ import (
 // rows. due may modify the rows of its key; its arguments are valid only during the call. Rows
 // arrive in time order. If the due rows do not fit in memory, that order holds only within each
 // key.
-func (t *TimedEntries) Advance(low base.Time, due func(slot, row uint32) error) error {
-	return t.AdvanceHolding(low, due, func() error { return nil })
+func (t *TimedEntries) Advance(watermark base.Time, due func(slot, row uint32) error) error {
+	return t.AdvanceHolding(watermark, due, func() error { return nil })
 }
 
 // AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
 // called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
-func (t *TimedEntries) AdvanceHolding(low base.Time, due func(slot, row uint32) error, release func() error) error {
+func (t *TimedEntries) AdvanceHolding(watermark base.Time, due func(slot, row uint32) error, release func() error) error {
 	if !t.k.begun {
 		t.k.begin()
 	}
 	var err error
 	if t.t.partial {
-		err = t.streamDue(low, due)
-	} else if t.reached <= low && t.k.partial {
-		err = t.reach(low, due, release)
+		err = t.streamDue(watermark, due)
+	} else if t.discovered <= watermark && t.k.partial {
+		err = t.discover(watermark, due, release)
 	}
 	if err != nil {
 		return err
 	}
-	return t.fire(low, due)
+	return t.fire(watermark, due)
 }
 
 // discover scans the periods that the watermark has entered, and schedules a keyDue event for each
 // row of an unloaded key. If the due rows alone exceed the row budget, it falls back to sweep.
-func (t *TimedEntries) reach(low base.Time, due func(slot, row uint32) error, release func() error) error {
-	from, next := max(t.reached, min(t.passed, base.EndOfTime-1)+1), min(low, base.EndOfTime-1)+1
-	until, rows := t.h.reached(from, next)
+func (t *TimedEntries) discover(watermark base.Time, due func(slot, row uint32) error, release func() error) error {
+	from, next := max(t.discovered, min(t.passed, base.EndOfTime-1)+1), min(watermark, base.EndOfTime-1)+1
+	until, rows := t.h.periodsEnd(from, next)
 	if release != nil && rows > t.k.s.RowBudget() {
 		until = t.h.horizon(from, until)
 	}
-	if t.reached = max(until, next); rows == 0 {
+	if t.discovered = max(until, next); rows == 0 {
 		return nil
 	}
 	if until < next {
-		return t.sweep(from, low, due, release)
+		return t.sweep(from, watermark, due, release)
 	}
 	return t.h.scanTimes(from, until, func(hash uint64, key []byte, at base.Time) error {
-		t.note(hash, key, at)
+		t.scheduleLoad(hash, key, at)
 		return t.k.s.check()
 	})
 }
 
 // periodsEnd returns the end of the last period that overlaps [from,to), but at least to, and the
 // number of rows in the overlapping periods.
-func (h handle) reached(from, to base.Time) (until base.Time, rows int64) {
+func (h handle) periodsEnd(from, to base.Time) (until base.Time, rows int64) {
 	until = to
 	for _, c := range clusters(h.periods()) {
 		if c.Lo < to && c.Hi > from {
@@ -106,14 +106,14 @@ func (h handle) horizon(from, until base.Time) base.Time {
 // sweep loads, fires and evicts the due keys that have no slot, a bounded number at a time. Keys
 // that have a slot are left to the caller. Firing writes no tombstones, so a key that fired and was
 // evicted before the scan reached it would fire twice.
-func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) error, release func() error) error {
+func (t *TimedEntries) sweep(from, watermark base.Time, due func(slot, row uint32) error, release func() error) error {
 	k, passed := t.k, t.passed
 	var swept []uint32 // keys that have fired and are still in memory
 	var last []byte
 	rows := int64(0)
 	step := func() (err error) {
 		swept, rows = append(swept, k.missing...), 0
-		if err = t.fireMissing(low, due); err == nil {
+		if err = t.fireMissing(watermark, due); err == nil {
 			err = release()
 		}
 		if err == nil {
@@ -123,19 +123,19 @@ func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) err
 		t.passed = passed
 		return err
 	}
-	err := t.h.scanTimes(from, t.reached, func(hash uint64, key []byte, at base.Time) error {
+	err := t.h.scanTimes(from, t.discovered, func(hash uint64, key []byte, at base.Time) error {
 		// Stop only between keys, because a key is loaded with all its rows.
-		if rows >= min(maxWants, k.s.RowBudget()) && !bytes.Equal(key, last) {
+		if rows >= min(maxLookupKeys, k.s.RowBudget()) && !bytes.Equal(key, last) {
 			if err := step(); err != nil {
 				return err
 			}
 		}
 		last = append(last[:0], key...)
-		if slot, fresh := k.addHollow(hash, key); fresh || k.flags[slot]&flagWanted != 0 {
-			k.want(slot)
+		if slot, fresh := k.addUnloaded(hash, key); fresh || k.flags[slot]&flagQueued != 0 {
+			k.request(slot)
 			rows++
 		} else {
-			t.note(hash, key, at)
+			t.scheduleLoad(hash, key, at)
 		}
 		return nil
 	})
@@ -147,11 +147,11 @@ func (t *TimedEntries) sweep(from, low base.Time, due func(slot, row uint32) err
 
 // fireMissing loads the queued keys and fires their events up to the watermark. Events of other
 // keys are set aside meanwhile.
-func (t *TimedEntries) fireMissing(low base.Time, due func(slot, row uint32) error) error {
+func (t *TimedEntries) fireMissing(watermark base.Time, due func(slot, row uint32) error) error {
 	others := t.events
 	t.events = timers.NewSet()
 	t.k.read()
-	err := t.fire(low, due)
+	err := t.fire(watermark, due)
 	t.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { others.Add(x) })
 	t.events = others
 	return err
@@ -161,17 +161,17 @@ func (t *TimedEntries) fireMissing(low base.Time, due func(slot, row uint32) err
 // the changes exceed the store's quota, it spills them first.
 func (k *Keys) evictAll(slots []uint32) (left []uint32, err error) {
 	s := k.s
-	if s.measure(); s.spill != nil && s.share.busy > max(minSpill, s.quota()) {
+	if s.measure(); s.spill != nil && s.reported.uncommitted > max(minSpill, s.quota()) {
 		if err := s.spillNow(); err != nil {
 			return nil, err
 		}
 	}
-	k.tidy()
+	k.freeEmpty()
 	return slices.DeleteFunc(slots, func(slot uint32) bool {
-		if k.inUse(slot) && k.idle(slot) {
+		if k.inUse(slot) && k.evictable(slot) {
 			k.evictKey(slot)
 			s.stats.Evicted++
 		}
-		return !k.inUse(slot) || k.isHollow(slot)
+		return !k.inUse(slot) || k.isUnloaded(slot)
 	}), s.check()
 }

@@ -12,23 +12,23 @@ type arena struct {
 const chunkBytes = 256 << 10
 
 // arenaRef locates a key in an arena.
-type place struct{ chunk, off, n uint32 }
+type arenaRef struct{ chunk, off, n uint32 }
 
-func placeOf(cell []byte) place {
-	return place{
+func arenaRefOf(cell []byte) arenaRef {
+	return arenaRef{
 		chunk: binary.LittleEndian.Uint32(cell),
 		off:   binary.LittleEndian.Uint32(cell[4:]),
 		n:     binary.LittleEndian.Uint32(cell[8:]),
 	}
 }
 
-func (p place) put(cell []byte) {
+func (p arenaRef) put(cell []byte) {
 	binary.LittleEndian.PutUint32(cell, p.chunk)
 	binary.LittleEndian.PutUint32(cell[4:], p.off)
 	binary.LittleEndian.PutUint32(cell[8:], p.n)
 }
 
-func (a *arena) add(key []byte) place {
+func (a *arena) add(key []byte) arenaRef {
 	last := len(a.chunks) - 1
 	if last < 0 || len(a.chunks[last])+len(key) > cap(a.chunks[last]) {
 		size := chunkBytes
@@ -39,13 +39,13 @@ func (a *arena) add(key []byte) place {
 		last++
 	}
 	c := a.chunks[last]
-	at := place{uint32(last), uint32(len(c)), uint32(len(key))}
+	at := arenaRef{uint32(last), uint32(len(c)), uint32(len(key))}
 	a.chunks[last] = append(c, key...)
 	a.used += len(key)
 	return at
 }
 
-func (a *arena) get(p place) []byte { return a.chunks[p.chunk][p.off : p.off+p.n : p.off+p.n] }
+func (a *arena) get(p arenaRef) []byte { return a.chunks[p.chunk][p.off : p.off+p.n : p.off+p.n] }
 
 func (a *arena) bytes() (n int64) {
 	for _, c := range a.chunks {

@@ -33,7 +33,7 @@ type Compaction struct {
 var ErrLargeKey = errors.New("the rows of one key are too large to merge in memory")
 
 // bounds returns the smallest hash range that covers all inputs.
-func (m Compaction) clip() rowkey.Range {
+func (m Compaction) bounds() rowkey.Range {
 	c := m.Inputs[0].Bounds
 	for _, r := range m.Inputs {
 		c = rowkey.Range{Lo: min(c.Lo, r.Bounds.Lo), Hi: max(c.Hi, r.Bounds.Hi)}
@@ -65,7 +65,7 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error) error {
 	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
 	// width only if all inputs agree on it.
-	w := outputs{target: m.Target, clip: m.clip(), write: write}
+	w := outputWriter{target: m.Target, bounds: m.bounds(), write: write}
 	segs := make([]*segment.Reader, len(m.Inputs))
 	for i, r := range m.Inputs {
 		seg, err := openRef(fetch, r, m.ReadSize())
@@ -83,8 +83,8 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 	for i, r := range m.Inputs {
 		cursors[i] = segs[i].Cursor(w.schema, r.Bounds.Lo, r.Bounds.Hi, m.ReadSize()/2)
 	}
-	w.expect = expected(segs, m.Inputs)
-	expiry := newExpiry(w.schema, m.TTLs, m.Clocks)
+	w.expect = inputBytes(segs, m.Inputs)
+	expiry := newTTLFilter(w.schema, m.TTLs, m.Clocks)
 	// Merge runs of rows, so that a block that overlaps no other input is copied without being
 	// encoded again.
 	err := segment.MergeRuns(cursors, func(x segment.Run) error {
@@ -97,7 +97,7 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 		return w.append(x)
 	})
 	if err == nil {
-		err = w.end(w.clip.Hi)
+		err = w.finish(w.bounds.Hi)
 	}
 	if err != nil {
 		return fmt.Errorf("merge %d segments, the first of them in %s: %w", len(m.Inputs), m.Inputs[0].Object, err)
@@ -106,7 +106,7 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 }
 
 // inputBytes estimates the size of the input blocks that lie within their bounds.
-func expected(segs []*segment.Reader, inputs []Ref) (n int64) {
+func inputBytes(segs []*segment.Reader, inputs []Ref) (n int64) {
 	for i, s := range segs {
 		for _, b := range s.Blocks() {
 			if inputs[i].Bounds.Contains(binary.BigEndian.Uint32(b.First)) {
@@ -118,12 +118,12 @@ func expected(segs []*segment.Reader, inputs []Ref) (n int64) {
 }
 
 // outputWriter splits a sorted stream of rows into segments of the target size.
-type outputs struct {
+type outputWriter struct {
 	schema segment.Schema
 	width  int
 	target int64
 	expect int64        // upper estimate of the bytes still to be written
-	clip   rowkey.Range // range not yet covered by an output
+	bounds rowkey.Range // range not yet covered by an output
 	write  func([]byte, Output) error
 
 	w    *segment.Writer // nil if no output is open
@@ -131,7 +131,7 @@ type outputs struct {
 }
 
 // appendLive appends a run without its tombstones and expired rows.
-func (o *outputs) appendLive(x segment.Run, e *expiry) error {
+func (o *outputWriter) appendLive(x segment.Run, e *ttlFilter) error {
 	dead := func(i int) bool { return x.Rows.Ops[i] == segment.Delete || e.expired(x.Rows, i) }
 	for from, i := x.From, x.From; i <= x.To; i++ {
 		if i < x.To && !dead(i) {
@@ -151,7 +151,7 @@ func (o *outputs) appendLive(x segment.Run, e *expiry) error {
 }
 
 // append appends a run. If the current output has reached the target size, it starts a new one.
-func (o *outputs) append(x segment.Run) error {
+func (o *outputWriter) append(x segment.Run) error {
 	if o.w != nil && o.target > 0 && int64(o.w.Len()) >= o.target {
 		from := x.From
 		// Bounds are hash ranges, so all rows with one hash32 must go to the same output.
@@ -167,7 +167,7 @@ func (o *outputs) append(x segment.Run) error {
 		if x.From == x.To {
 			return nil
 		}
-		if err := o.end(uint64(o.hash(x, x.From))); err != nil {
+		if err := o.finish(uint64(o.hash(x, x.From))); err != nil {
 			return err
 		}
 	}
@@ -177,20 +177,22 @@ func (o *outputs) append(x segment.Run) error {
 		if o.w, err = segment.NewWriter(nil, o.schema, o.width, segment.Options{Codec: segment.LZ4}); err != nil {
 			return err
 		}
-		room := o.expect
+		capacity := o.expect
 		if o.target > 0 {
-			room = min(room, o.target)
+			capacity = min(capacity, o.target)
 		}
-		o.w.Reserve(int(room + room/16))
+		o.w.Reserve(int(capacity + capacity/16))
 	}
 	o.last = o.hash(x, x.To-1)
 	return o.w.AppendRun(x)
 }
 
-func (o *outputs) hash(x segment.Run, i int) uint32 { return binary.BigEndian.Uint32(x.Rows.Key(i)) }
+func (o *outputWriter) hash(x segment.Run, i int) uint32 {
+	return binary.BigEndian.Uint32(x.Rows.Key(i))
+}
 
 // finish closes the current output, if any, with the given exclusive upper bound.
-func (o *outputs) end(before uint64) error {
+func (o *outputWriter) finish(before uint64) error {
 	if o.w == nil {
 		return nil
 	}
@@ -198,10 +200,10 @@ func (o *outputs) end(before uint64) error {
 	if err != nil {
 		return err
 	}
-	clip := rowkey.Range{Lo: o.clip.Lo, Hi: before}
+	bounds := rowkey.Range{Lo: o.bounds.Lo, Hi: before}
 	o.expect = max(0, o.expect-info.Length)
-	o.w, o.clip.Lo = nil, before
-	return o.write(seg, Output{clip, info})
+	o.w, o.bounds.Lo = nil, before
+	return o.write(seg, Output{bounds, info})
 }
 
 // CompactReadSize is the size in bytes up to which a compaction reads a segment in one request.

@@ -37,7 +37,7 @@ func hashOf(k uint32) uint32 { return k >> 1 << 13 }
 
 // add adds a segment with the given keys, newer than all before it. One row in deletes is a delete;
 // none if that is 0.
-func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, deletes int, clip rowkey.Range, block int) {
+func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, deletes int, bounds rowkey.Range, block int) {
 	rows := segment.New(schema)
 	slices.Sort(keys)
 	for _, k := range slices.Compact(keys) {
@@ -49,7 +49,7 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 		if deletes > 0 && m.r.IntN(deletes) == 0 {
 			rows.Ops = append(rows.Ops, segment.Delete)
 			for i := range rows.Cols {
-				rows.Cols[i].Null(n)
+				rows.Cols[i].AppendNull(n)
 			}
 		} else {
 			v := m.r.Int64N(1 << 40)
@@ -62,7 +62,7 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 			if len(schema) > 1 {
 				c := &rows.Cols[1]
 				if m.r.IntN(3) == 0 {
-					c.Null(n)
+					c.AppendNull(n)
 					value += " null"
 				} else {
 					s := fmt.Sprint("text ", v%1000)
@@ -76,7 +76,7 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 				value += " null"
 			}
 		}
-		if clip.Contains(hashOf(k)) {
+		if bounds.Contains(hashOf(k)) {
 			m.want[string(key)] = value
 		}
 	}
@@ -89,7 +89,7 @@ func (m *merging) add(t *testing.T, schema segment.Schema, keys []uint32, delete
 	}
 	name := fmt.Sprint(len(m.objects))
 	m.objects[name] = seg
-	m.in = append(m.in, Ref{Object: name, Length: info.Length, CRC: info.CRC, Bounds: clip, Rows: int64(info.Rows)})
+	m.in = append(m.in, Ref{Object: name, Length: info.Length, CRC: info.CRC, Bounds: bounds, Rows: int64(info.Rows)})
 }
 
 func (m *merging) fetch(spans []Span) ([][]byte, error) {
@@ -192,10 +192,10 @@ func TestCompactAgainstMap(t *testing.T) {
 		m := &merging{r: rand.New(rand.NewPCG(seed, 9)), objects: map[string][]byte{}, want: map[string]string{}}
 		for len(m.in) == 0 || m.r.IntN(4) > 0 && len(m.in) < 9 {
 			lo := m.r.Uint32N(1 << 19)
-			clip := rowkey.Even(1)[0]
+			bounds := rowkey.Even(1)[0]
 			if m.r.IntN(3) == 0 {
-				clip.Lo = uint64(m.r.Uint32N(1<<19)) << 12
-				clip.Hi = clip.Lo + 1 + uint64(m.r.Uint32N(1<<19))<<12
+				bounds.Lo = uint64(m.r.Uint32N(1<<19)) << 12
+				bounds.Hi = bounds.Lo + 1 + uint64(m.r.Uint32N(1<<19))<<12
 			}
 			schema := twoColumns
 			if m.r.IntN(4) == 0 {
@@ -203,7 +203,7 @@ func TestCompactAgainstMap(t *testing.T) {
 			}
 			keys := m.keys(1+m.r.IntN(3000), lo, lo+1+m.r.Uint32N(1<<19))
 			deletes := []int{0, 0, 3, 100}[m.r.IntN(4)]
-			m.add(t, schema, keys, deletes, clip, []int{0, 0, 500, 32 << 10}[m.r.IntN(4)])
+			m.add(t, schema, keys, deletes, bounds, []int{0, 0, 500, 32 << 10}[m.r.IntN(4)])
 		}
 		if m.compare(t, m.r.IntN(2) == 0, []int64{0, 0, 20_000, 4000}[m.r.IntN(4)]) > 1 {
 			several++

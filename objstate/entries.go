@@ -25,7 +25,7 @@ type Entries struct {
 	prev   []link // by row
 	count  []int32
 	timed  *TimedEntries // nil if rows have no time
-	own    []byte        // local key of the last lookup
+	local  []byte        // local key of the last lookup
 	hash   uint64        // hash of local
 	last   uint32        // result of the last lookup, or NoSlot
 	cursor int           // position of Sweep
@@ -39,11 +39,11 @@ type link uint32
 
 // Entries adds a table with several rows per key. It must be called before the first batch.
 func (k *Keys) Entries(spec Spec) *Entries {
-	e := &Entries{k: k, t: newTableOf(spec), own: make([]byte, 0, 64), last: NoSlot, serial: k.s.firstSerial()}
+	e := &Entries{k: k, t: newTableOf(spec), local: make([]byte, 0, 64), last: NoSlot, serial: k.s.firstSerial()}
 	e.Cols = e.t.Cols
-	e.t.expand = func(own []byte) (hash uint64, key, suffix []byte) {
-		slot := slotOf(own)
-		return k.Hash(slot), k.Key(slot), own[4:]
+	e.t.expand = func(local []byte) (hash uint64, key, suffix []byte) {
+		slot := slotOf(local)
+		return k.Hash(slot), k.Key(slot), local[4:]
 	}
 	e.t.add = func(row uint32) {
 		e.t.prepare(row)
@@ -52,41 +52,41 @@ func (k *Keys) Entries(spec Spec) *Entries {
 		}
 	}
 	k.entries = append(k.entries, e)
-	e.h = k.s.register(spec, (*entryRows)(e))
+	e.h = k.s.register(spec, (*entryPart)(e))
 	k.parts = append(k.parts, e.h)
 	return e
 }
 
-func slotOf(own []byte) uint32 { return binary.LittleEndian.Uint32(own) }
+func slotOf(local []byte) uint32 { return binary.LittleEndian.Uint32(local) }
 
 // seek looks up a row and leaves the result in e.last. Operators usually write the row that they
 // have just read, so a repeated lookup skips the index.
 func (e *Entries) seek(slot uint32, suffix []byte) {
-	if e.aim(slot, suffix) {
-		e.last = e.t.lookup(e.hash, e.own)
+	if e.setProbe(slot, suffix) {
+		e.last = e.t.lookup(e.hash, e.local)
 	}
 }
 
 // setProbe sets the local key to look up, and reports whether it differs from the previous one.
-func (e *Entries) aim(slot uint32, suffix []byte) bool {
-	if len(e.own) == 4+len(suffix) && slotOf(e.own) == slot && string(e.own[4:]) == string(suffix) {
+func (e *Entries) setProbe(slot uint32, suffix []byte) bool {
+	if len(e.local) == 4+len(suffix) && slotOf(e.local) == slot && string(e.local[4:]) == string(suffix) {
 		return false
 	}
-	binary.LittleEndian.PutUint32(e.own[:4], slot)
-	e.own = append(e.own[:4], suffix...)
-	e.hash = hashOwn(e.own)
+	binary.LittleEndian.PutUint32(e.local[:4], slot)
+	e.local = append(e.local[:4], suffix...)
+	e.hash = hashLocal(e.local)
 	return true
 }
 
 // hashLocal hashes a local key. The common 9-byte suffix, an encoded integer, is mixed inline.
-func hashOwn(own []byte) uint64 {
-	if len(own) == 13 {
-		h := binary.LittleEndian.Uint64(own[5:])*0x9e3779b97f4a7c15 ^ uint64(slotOf(own))*0xd6e8feb86659fd93
+func hashLocal(local []byte) uint64 {
+	if len(local) == 13 {
+		h := binary.LittleEndian.Uint64(local[5:])*0x9e3779b97f4a7c15 ^ uint64(slotOf(local))*0xd6e8feb86659fd93
 		h ^= h >> 32
 		h *= 0xd6e8feb86659fd93
 		return h ^ h>>29
 	}
-	return rowkey.HashOf(own)
+	return rowkey.HashOf(local)
 }
 
 // Find returns the row of a key with the given suffix, or NoSlot.
@@ -98,7 +98,7 @@ func (e *Entries) Find(slot uint32, suffix []byte) (row uint32) {
 		return row
 	}
 	if e.seek(slot, suffix); e.last != NoSlot {
-		e.t.keep(e.last)
+		e.t.beforeWrite(e.last)
 	}
 	return e.last
 }
@@ -113,14 +113,14 @@ func (e *Entries) Put(slot uint32, suffix []byte) (row uint32) {
 // Ensure finds or creates a row, and reports whether it created one. Unlike Put, it does not mark
 // the row dirty, so the caller must call Touch on a new row.
 func (e *Entries) Ensure(slot uint32, suffix []byte) (row uint32, fresh bool) {
-	if e.aim(slot, suffix) || e.last == NoSlot {
-		if e.last, fresh = e.t.upsert(e.hash, e.own); fresh {
+	if e.setProbe(slot, suffix) || e.last == NoSlot {
+		if e.last, fresh = e.t.upsert(e.hash, e.local); fresh {
 			if e.link(e.last, slot); e.t.partial {
 				e.readRows()
 			}
 		}
 	}
-	e.t.keep(e.last)
+	e.t.beforeWrite(e.last)
 	return e.last, fresh
 }
 
@@ -132,7 +132,7 @@ func (e *Entries) Add(slot uint32) (row uint32) {
 		// If the index has never been probed, all rows came from Add and cannot collide, so the
 		// lookup is skipped. A partial table will need the index to load rows. It builds the index
 		// from the start, because building a large one later would stall the lane.
-		if !e.t.listed && !e.k.partial {
+		if !e.t.built && !e.k.partial {
 			return e.insert(slot, e.number)
 		}
 		if row, fresh := e.Ensure(slot, e.number); fresh {
@@ -144,8 +144,8 @@ func (e *Entries) Add(slot uint32) (row uint32) {
 
 // insert adds a dirty row without checking for an existing one. The table must be complete.
 func (e *Entries) insert(slot uint32, suffix []byte) (row uint32) {
-	e.aim(slot, suffix)
-	e.last = e.t.insert(e.hash, e.own)
+	e.setProbe(slot, suffix)
+	e.last = e.t.insert(e.hash, e.local)
 	e.link(e.last, slot)
 	e.Touch(e.last)
 	return e.last
@@ -173,7 +173,7 @@ func (e *Entries) Touch(row uint32) {
 func (e *Entries) touch(row uint32) {
 	e.t.Touch(row)
 	if e.k.partial { // pin checks this too, but only after the costly key lookup
-		e.k.mark(slotOf(e.t.Key(row)))
+		e.k.pin(slotOf(e.t.Key(row)))
 	}
 }
 
@@ -186,7 +186,7 @@ func (e *Entries) Delete(row uint32) {
 		e.unlink(row, slot)
 		e.t.delete(row)
 	}
-	e.k.mark(slot)
+	e.k.pin(slot)
 }
 
 // Of iterates over the rows of a key. The loop may delete the current row.
@@ -270,7 +270,7 @@ func (e *Entries) link(row, slot uint32) {
 		e.head[slot] = link(row + 1)
 	}
 	e.count[slot]++
-	e.k.hold(slot)
+	e.k.ref(slot)
 	if e.timed != nil {
 		e.timed.linked(row, slot)
 	}
@@ -298,7 +298,7 @@ func (e *Entries) detach(row, slot uint32) {
 		e.head[slot] = n
 	}
 	e.count[slot]--
-	e.k.release(slot)
+	e.k.unref(slot)
 }
 
 // evict drops all rows of a key from memory. None of them may have uncommitted changes.
@@ -317,34 +317,34 @@ func (e *Entries) evict(slot uint32) {
 func (e *Entries) usage() usage {
 	each, loose := int64(8), int64(0)
 	if e.timed != nil {
-		if each += 8 + timerBytes; e.timed.loose != nil {
-			loose = e.timed.loose.Bytes()
+		if each += 8 + timerBytes; e.timed.external != nil {
+			loose = e.timed.external.Bytes()
 		}
 	}
-	return e.t.usage().add(usage{held: loose + each*int64(e.t.limit()), live: loose + each*int64(e.t.size())})
+	return e.t.usage().add(usage{allocated: loose + each*int64(e.t.limit()), live: loose + each*int64(e.t.size())})
 }
 
 // timerBytes is the approximate memory per timer in a timers.Set.
 const timerBytes = 32
 
 // entryPart adapts Entries to Part.
-type entryRows Entries
+type entryPart Entries
 
 // Freeze implements Part.
-func (r *entryRows) Freeze(f *Frame) {
+func (r *entryPart) Freeze(f *Frame) {
 	if r.timed != nil {
-		r.timed.catchUp()
+		r.timed.flushPostponed()
 	}
 	f.table(r.t, nil, 0)
-	if r.timed != nil && r.timed.loose != nil {
-		f.loose = r.timed.loose.Freeze()
+	if r.timed != nil && r.timed.external != nil {
+		f.external = r.timed.external.Freeze()
 	}
 }
 
 // Load implements Part.
-func (r *entryRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
+func (r *entryPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
 	e := (*Entries)(r)
-	if e.timed != nil && e.timed.isGone(SuffixTime(suffix)) {
+	if e.timed != nil && e.timed.isExpired(SuffixTime(suffix)) {
 		return
 	}
 	slot := e.k.lookup(hash, key)
@@ -353,7 +353,7 @@ func (r *entryRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 		if deleted {
 			return
 		}
-		slot, _ = e.k.addHollow(hash, key)
+		slot, _ = e.k.addUnloaded(hash, key)
 	}
 	if e.t.partial {
 		e.loadSparse(slot, suffix, rows, i)
@@ -375,7 +375,7 @@ func (e *Entries) load(slot, row uint32, rows *segment.Rows, i int) {
 		e.unlink(row, slot)
 		e.t.drop(row)
 	case !deleted:
-		if e.last = e.t.loadRow(e.hash, e.own, rows, i); row == NoSlot {
+		if e.last = e.t.loadRow(e.hash, e.local, rows, i); row == NoSlot {
 			e.link(e.last, slot)
 		}
 	}

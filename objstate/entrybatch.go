@@ -18,17 +18,17 @@ type entryBatch struct {
 // the row of key slots[k] with suffix suffixes.At(rows[k]). The result reuses the memory of dst.
 func (e *Entries) EnsureAll(slots []uint32, suffixes rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	b := &e.batch
-	own, offsets := b.keys.Bytes[:0], append(b.keys.Offsets[:0], 0)
+	local, offsets := b.keys.Bytes[:0], append(b.keys.Offsets[:0], 0)
 	b.hashes = b.hashes[:0]
 	for k, slot := range slots {
-		from := len(own)
-		own = append(binary.LittleEndian.AppendUint32(own, slot), suffixes.At(int(rows[k]))...)
-		offsets = append(offsets, int32(len(own)))
-		b.hashes = append(b.hashes, hashOwn(own[from:]))
+		from := len(local)
+		local = append(binary.LittleEndian.AppendUint32(local, slot), suffixes.At(int(rows[k]))...)
+		offsets = append(offsets, int32(len(local)))
+		b.hashes = append(b.hashes, hashLocal(local[from:]))
 	}
-	b.keys = rowkey.Column{Bytes: own, Offsets: offsets}
+	b.keys = rowkey.Column{Bytes: local, Offsets: offsets}
 	b.collects, b.fresh = true, b.fresh[:0]
-	dst = e.t.Slots(b.hashes, b.keys, e.k.s.ordinals(len(slots)), dst)
+	dst = e.t.Slots(b.hashes, b.keys, e.k.s.identity(len(slots)), dst)
 	b.collects = false
 	for _, row := range b.fresh {
 		e.link(row, e.Owner(row))
@@ -39,5 +39,5 @@ func (e *Entries) EnsureAll(slots []uint32, suffixes rowkey.Column, rows []int32
 // TouchOf is like Touch, but faster if the caller knows the slot of the row's key.
 func (e *Entries) TouchOf(slot, row uint32) {
 	e.t.Touch(row)
-	e.k.mark(slot)
+	e.k.pin(slot)
 }

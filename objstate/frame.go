@@ -12,12 +12,12 @@ import (
 // Frame holds unsorted copies of the rows that a part modified between two barriers. It is the
 // counterpart of an immutable memtable that waits to be flushed.
 type Frame struct {
-	rows  segment.Rows
-	times []int64 // selects each row's period; only for parts with periods
-	timed bool
-	loose []func() ExternalRows
+	rows     segment.Rows
+	times    []int64 // selects each row's period; only for parts with periods
+	timed    bool
+	external []func() ExternalRows
 
-	copying  []*Table // tables with rows left to copy
+	pending  []*Table // tables with rows left to copy
 	expected int      // rows that are scheduled, but have no capacity reserved yet
 	deleted  []deletedRows
 
@@ -27,10 +27,10 @@ type Frame struct {
 
 // deletedRows lists the keys deleted from a table. A key may have been inserted again since.
 type deletedRows struct {
-	keys   []deletedKey
-	suffix []byte // shared by all keys, unless ownSuffixes is set
-	at     int64
-	own    bool
+	keys        []deletedKey
+	suffix      []byte // shared by all keys, unless ownSuffixes is set
+	at          int64
+	ownSuffixes bool
 }
 
 func newFrame(p *part) *Frame {
@@ -46,22 +46,22 @@ func newFrame(p *part) *Frame {
 
 // empty reports whether there is nothing to write.
 func (f *Frame) empty() bool {
-	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.loose == nil
+	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil
 }
 
 // reset removes all content but keeps the memory.
 func (f *Frame) reset() {
 	f.rows.Reset()
-	f.times, f.copying, f.expected, f.deleted, f.loose = f.times[:0], nil, 0, nil, nil
+	f.times, f.pending, f.expected, f.deleted, f.external = f.times[:0], nil, 0, nil, nil
 }
 
 // addTombstones appends a tombstone for each deleted key, and reports whether there were any. The
 // frame may then have duplicate keys; see dedupe.
-func (f *Frame) addDeletes() bool {
+func (f *Frame) addTombstones() bool {
 	for _, d := range f.deleted {
 		for _, k := range d.keys {
 			suffix, at := d.suffix, d.at
-			if d.own {
+			if d.ownSuffixes {
 				if suffix = k.suffix; f.timed {
 					at = int64(SuffixTime(suffix))
 				}
@@ -74,7 +74,7 @@ func (f *Frame) addDeletes() bool {
 
 // reserve allocates capacity for n more rows with the given key length. Growing incrementally would
 // cost more than copying the rows.
-func (f *Frame) expect(n, key int) {
+func (f *Frame) reserve(n, key int) {
 	r := &f.rows
 	r.KeyBytes = withRoom(r.KeyBytes, n*key)
 	r.KeyOffsets = withRoom(r.KeyOffsets, n)
@@ -111,8 +111,8 @@ func withRoom[T uncleared.Value](s []T, n int) []T {
 func (t *Table) keyLength(slots []uint32) int {
 	sum, n, longest := 0, 0, 0
 	for i := 0; i < len(slots); i += 1 + len(slots)/64 {
-		_, key, own := t.expanded(slots[i])
-		sum, n, longest = sum+len(key)+len(own), n+1, max(longest, len(key)+len(own))
+		_, key, local := t.expanded(slots[i])
+		sum, n, longest = sum+len(key)+len(local), n+1, max(longest, len(key)+len(local))
 	}
 	return min(longest, sum/n+sum/n/16+1)
 }
@@ -122,14 +122,14 @@ func (t *Table) keyLength(slots []uint32) int {
 func (f *Frame) puts(t *Table, slots []uint32, suffix []byte, at int64) {
 	r, before := &f.rows, f.rows.Len()
 	if f.expected > 0 {
-		f.expect(f.expected, 4+len(suffix)+t.keyLength(t.copying.slots))
+		f.reserve(f.expected, 4+len(suffix)+t.keyLength(t.pending.slots))
 		f.expected = 0
 	}
 	keys, offsets := r.KeyBytes, r.KeyOffsets
 	for _, slot := range slots {
-		hash, key, own := t.expanded(slot)
+		hash, key, local := t.expanded(slot)
 		if t.expand != nil {
-			suffix = own
+			suffix = local
 		}
 		keys = binary.BigEndian.AppendUint32(keys, rowkey.Hash32(hash))
 		keys = append(append(keys, key...), suffix...)
@@ -217,7 +217,7 @@ func (f *Frame) delete(hash uint64, key, suffix []byte, at int64) {
 			c.Strings = append(c.Strings, "")
 			continue
 		}
-		c.Null(len(f.rows.Ops) - 1)
+		c.AppendNull(len(f.rows.Ops) - 1)
 	}
 }
 

@@ -20,7 +20,7 @@ type Expiry struct {
 type Frozen struct {
 	s         *Store
 	watermark base.Time
-	dead      []base.Time // by part: periods that end by this time have expired; may be NoTime
+	expiry    []base.Time // by part: periods that end by this time have expired; may be NoTime
 	frames    []*Frame    // by part; nil if the part is unchanged
 }
 
@@ -38,43 +38,43 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	for _, add := range s.before {
 		add()
 	}
-	f := &Frozen{s: s, watermark: w, dead: make([]base.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
+	f := &Frozen{s: s, watermark: w, expiry: make([]base.Time, len(s.parts)), frames: make([]*Frame, len(s.parts))}
 	committed := s.committed(snapshot)
 	// Free empty keys first, so that their tombstones are part of this snapshot.
 	for _, k := range s.keys {
-		k.tidy()
+		k.freeEmpty()
 	}
 	for i, p := range s.parts {
-		if f.dead[i] = base.NoTime; expire {
-			f.dead[i] = p.deadAt(w)
+		if f.expiry[i] = base.NoTime; expire {
+			f.expiry[i] = p.expiredAt(w)
 		}
-		if !p.touched {
+		if !p.active {
 			continue // nothing has changed
 		}
-		fr := s.spare.take(p)
+		fr := s.frames.get(p)
 		fr.snapshot, fr.committed = snapshot, committed
 		if p.Freeze(fr); !fr.empty() {
 			f.frames[i] = fr
 		}
-		for _, t := range fr.copying {
+		for _, t := range fr.pending {
 			for c := range t.Cols { // encoding an object takes about three copies of it
-				s.ReserveCopies(&t.Cols[c], t.copying.slots, 3)
+				s.ReserveCopies(&t.Cols[c], t.pending.slots, 3)
 			}
 		}
 	}
 	// A key with modified entries must stay in memory until the snapshot commits, even if the key
 	// has no values to write.
 	for _, k := range s.keys {
-		k.Table.settle(committed)
+		k.Table.onCommit(committed)
 		k.markInFlight(snapshot)
 	}
 	return f
 }
 
 // expiredAt returns the time up to which the part's periods have expired at watermark w.
-func (p *part) deadAt(w base.Time) base.Time {
+func (p *part) expiredAt(w base.Time) base.Time {
 	switch {
-	case p.Earliest != nil && p.touched:
+	case p.Earliest != nil && p.active:
 		return p.Earliest()
 	case p.ExpiredBefore != nil && w != base.NoTime:
 		return p.ExpiredBefore(w)
@@ -94,8 +94,8 @@ func (s *Store) committed(snapshot uint64) uint64 {
 func (f *Frozen) Expired() []Expiry {
 	var out []Expiry
 	for i, p := range f.s.parts {
-		if f.dead[i] != base.NoTime {
-			out = append(out, Expiry{p.Name, f.dead[i]})
+		if f.expiry[i] != base.NoTime {
+			out = append(out, Expiry{p.Name, f.expiry[i]})
 		}
 	}
 	return out
@@ -119,38 +119,38 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 		if fr == nil {
 			continue
 		}
-		fr.addLoose()
-		if err := f.encodePart(f.s.parts[i], f.dead[i], fr, add); err != nil {
+		fr.addExternal()
+		if err := f.encodePart(f.s.parts[i], f.expiry[i], fr, add); err != nil {
 			return fmt.Errorf("encode table %q: %w", f.s.parts[i].Name, err)
 		}
 		f.frames[i] = nil
-		f.s.spare.give(f.s.parts[i], fr)
+		f.s.frames.put(f.s.parts[i], fr)
 	}
 	return nil
 }
 
-func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte, Meta) error) error {
-	deletes := fr.addDeletes()
+func (f *Frozen) encodePart(p *part, expiry base.Time, fr *Frame, add func([]byte, Meta) error) error {
+	deletes := fr.addTombstones()
 	if fr.rows.Len() == 0 { // all external rows have expired since the barrier
 		return nil
 	}
 	order := segment.Sort(&fr.rows)
 	if deletes {
-		order = withoutReplaced(&fr.rows, order)
+		order = dedupe(&fr.rows, order)
 	}
 	if p.PeriodWidth == 0 {
 		return f.encode(p, Period{}, &fr.rows, order, add)
 	}
 	// Forget expired periods. They need no tombstones, and new periods may overlap them.
 	for k := range p.live {
-		p.live[k] = slices.DeleteFunc(p.live[k], func(i Period) bool { return i.Hi <= dead })
+		p.live[k] = slices.DeleteFunc(p.live[k], func(i Period) bool { return i.Hi <= expiry })
 	}
-	groups := f.byPeriod(p, dead, fr, &order)
+	groups := f.byPeriod(p, expiry, fr, &order)
 	slices.SortFunc(groups, func(a, b periodRows) int { return cmp.Compare(a.Lo, b.Lo) })
 	for _, g := range groups {
 		rows := order
-		if len(g.places) < len(order.Rows) {
-			rows = order.Pick(g.places)
+		if len(g.positions) < len(order.Rows) {
+			rows = order.Pick(g.positions)
 		}
 		if err := f.encode(p, g.Period, &fr.rows, rows, add); err != nil {
 			return err
@@ -162,17 +162,17 @@ func (f *Frozen) encodePart(p *part, dead base.Time, fr *Frame, add func([]byte,
 // periodRows lists the rows of one period by their positions in the sort order.
 type periodRows struct {
 	Period
-	places []uint32
+	positions []uint32
 }
 
 // byPeriod groups the sorted rows by period. Periods are few, so a linear search suffices.
-func (f *Frozen) byPeriod(p *part, dead base.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
+func (f *Frozen) byPeriod(p *part, expiry base.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
 	in := 0 // index of the hash range that contains the row
 	for i, row := range order.Rows {
 		for uint64(order.Hashes[i]) >= f.s.o.Ranges[in].Hi {
 			in++
 		}
-		b, ok := f.period(p, in, dead, fr, int(row))
+		b, ok := f.period(p, in, expiry, fr, int(row))
 		if !ok {
 			continue
 		}
@@ -180,14 +180,14 @@ func (f *Frozen) byPeriod(p *part, dead base.Time, fr *Frame, order *segment.Ord
 		if g < 0 {
 			g, groups = len(groups), append(groups, periodRows{Period: b})
 		}
-		groups[g].places = append(groups[g].places, uint32(i))
+		groups[g].positions = append(groups[g].positions, uint32(i))
 	}
 	return groups
 }
 
 // dedupe keeps one row per key. A put wins over a tombstone: puts are taken from the table at the
 // barrier, so the key must have been inserted again after its deletion.
-func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
+func dedupe(rows *segment.Rows, order segment.Order) segment.Order {
 	repeats := func(k int) bool {
 		return order.Hashes[k] == order.Hashes[k-1] && string(order.Key(k)) == string(order.Key(k-1))
 	}
@@ -213,7 +213,7 @@ func withoutReplaced(rows *segment.Rows, order segment.Order) segment.Order {
 // period returns the live period for row i, which lies in hash range k, and creates one for a put
 // if necessary. For a tombstone without a live period, ok is false: the row that it would delete
 // has already expired.
-func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Period, ok bool) {
+func (f *Frozen) period(p *part, k int, expiry base.Time, fr *Frame, i int) (b Period, ok bool) {
 	t := base.Time(fr.times[i])
 	for _, l := range p.live[k] {
 		if l.Contains(t) {
@@ -227,7 +227,7 @@ func (f *Frozen) period(p *part, k int, dead base.Time, fr *Frame, i int) (b Per
 	// the clock that expires the table.
 	reference := f.watermark
 	if p.Earliest != nil {
-		reference = dead
+		reference = expiry
 	}
 	if reference == base.NoTime || reference == base.EndOfTime {
 		reference = base.Time(slices.Min(fr.times))

@@ -12,13 +12,13 @@ import (
 // Each entry stores these 32 bits as a tag. Pages can therefore grow without reading keys, and a
 // probe reads a key only to confirm a match.
 type index struct {
-	dir    []*page // indexed by the hash bits above pageBits; elements may share a page
-	listed bool    // whether the pages are populated; see insert
-	keys   slotKeys
-	live   int
-	free   []uint32 // deleted slots, to be reused
+	dir   []*page // indexed by the hash bits above pageBits; elements may share a page
+	built bool    // whether the pages are populated; see insert
+	keys  slotKeys
+	live  int
+	free  []uint32 // deleted slots, to be reused
 
-	warmed entry // written by prefetch and never read
+	prefetched entry // written by prefetch and never read
 }
 
 // NoSlot is returned for a key that has no slot.
@@ -47,8 +47,8 @@ func (x *index) lookup(hash uint64, key []byte) uint32 {
 	if x.live == 0 {
 		return NoSlot
 	}
-	if !x.listed {
-		x.list()
+	if !x.built {
+		x.build()
 	}
 	p := x.page(hash)
 	for i := hash; ; i++ {
@@ -56,7 +56,7 @@ func (x *index) lookup(hash uint64, key []byte) uint32 {
 		if e == 0 {
 			return NoSlot
 		}
-		if e.tag() == uint32(hash) && x.keys.is(e.slot(), key) {
+		if e.tag() == uint32(hash) && x.keys.equal(e.slot(), key) {
 			return e.slot()
 		}
 	}
@@ -64,8 +64,8 @@ func (x *index) lookup(hash uint64, key []byte) uint32 {
 
 // upsert returns the slot of a key, adding the key if necessary, and reports whether it did.
 func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
-	if !x.listed {
-		x.list()
+	if !x.built {
+		x.build()
 	}
 	p := x.page(hash)
 	i := hash
@@ -74,11 +74,11 @@ func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 		if e == 0 {
 			break
 		}
-		if e.tag() == uint32(hash) && x.keys.is(e.slot(), key) {
+		if e.tag() == uint32(hash) && x.keys.equal(e.slot(), key) {
 			return e.slot(), false
 		}
 	}
-	slot = x.take(hash, key)
+	slot = x.allocSlot(hash, key)
 	if e := entryOf(hash, slot); p.full() {
 		x.dir = grow(x.dir, p)
 		x.page(hash).put(e)
@@ -90,7 +90,7 @@ func (x *index) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
 }
 
 // allocSlot stores a key in a free slot. It does not update the pages.
-func (x *index) take(hash uint64, key []byte) (slot uint32) {
+func (x *index) allocSlot(hash uint64, key []byte) (slot uint32) {
 	x.live++
 	if n := len(x.free); n > 0 {
 		slot = x.free[n-1]
@@ -118,27 +118,27 @@ func (x *index) KeysOf(slots []uint32) ([]uint64, rowkey.Column) {
 // insert adds a key that is known to be absent. The pages are built lazily at the first lookup:
 // many tables are only appended to and flushed, and each page update costs a cache miss.
 func (x *index) insert(hash uint64, key []byte) (slot uint32) {
-	if slot = x.take(hash, key); x.listed {
-		x.enter(hash, slot)
+	if slot = x.allocSlot(hash, key); x.built {
+		x.addEntry(hash, slot)
 	}
 	return slot
 }
 
 // build populates the pages from the slots.
-func (x *index) list() {
+func (x *index) build() {
 	if x.dir == nil {
 		x.dir = []*page{newPage(firstEntries, 0)}
 	}
-	x.listed = true
+	x.built = true
 	for slot := range uint32(x.keys.n) {
 		if x.keys.inUse(slot) {
-			x.enter(x.keys.hash(slot), slot)
+			x.addEntry(x.keys.hash(slot), slot)
 		}
 	}
 }
 
 // addEntry adds the page entry for a slot.
-func (x *index) enter(hash uint64, slot uint32) {
+func (x *index) addEntry(hash uint64, slot uint32) {
 	if p := x.page(hash); p.full() {
 		x.dir = grow(x.dir, p)
 	}
@@ -182,7 +182,7 @@ func (x *index) upsertBatch(hashes []uint64, keys rowkey.Column, rows []int32, d
 		n := min(probeRows, len(rows))
 		if x.find(&s, hashes, keys, rows[:n], dst[:n]) {
 			for k, r := range rows[:n] {
-				if dst[k] >= otherKey { // or NoSlot
+				if dst[k] >= tagCollision { // or NoSlot
 					dst[k] = x.ensure(hashes[r], keys.At(int(r)), fresh)
 				}
 			}
@@ -198,7 +198,7 @@ func (x *index) lookupBatch(hashes []uint64, keys rowkey.Column, rows []int32, d
 		n := min(probeRows, len(rows))
 		if x.find(&s, hashes, keys, rows[:n], dst[:n]) {
 			for k, r := range rows[:n] {
-				if dst[k] == otherKey {
+				if dst[k] == tagCollision {
 					dst[k] = x.lookup(hashes[r], keys.At(int(r)))
 				}
 			}
@@ -218,21 +218,21 @@ func (x *index) ensure(hash uint64, key []byte, fresh func(slot uint32)) uint32 
 // find sets dst to the slot of each row's key, to NoSlot if the key is absent, or to tagCollision.
 // It reports whether any row is left without a slot.
 func (x *index) find(s *probes, hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) (some bool) {
-	x.guess(s, hashes, rows, dst)
+	x.probeTags(s, hashes, rows, dst)
 	return x.keys.confirm(&s.cells, keys, rows, dst)
 }
 
 // probeTags sets dst to the first slot whose tag matches each row's hash, or to NoSlot, and loads
 // the cells of these slots. Tags can collide, so the caller must compare the keys.
-func (x *index) guess(s *probes, hashes []uint64, rows []int32, dst []uint32) {
+func (x *index) probeTags(s *probes, hashes []uint64, rows []int32, dst []uint32) {
 	if x.live == 0 {
 		for k := range dst {
 			dst[k] = NoSlot
 		}
 		return
 	}
-	if !x.listed {
-		x.list()
+	if !x.built {
+		x.build()
 	}
 	dir := x.dir
 	for k, r := range rows {
@@ -251,8 +251,8 @@ func (x *index) guess(s *probes, hashes []uint64, rows []int32, dst []uint32) {
 }
 
 // prefetch loads the entries of slots that are about to be deleted, to overlap the cache misses.
-func (x *index) warm(slots []uint32) {
-	if !x.listed {
+func (x *index) prefetch(slots []uint32) {
+	if !x.built {
 		return
 	}
 	sum := entry(0)
@@ -261,12 +261,12 @@ func (x *index) warm(slots []uint32) {
 		p := x.page(h).entries
 		sum |= p[h&uint64(len(p)-1)]
 	}
-	x.warmed = sum // keeps the compiler from eliminating the loads
+	x.prefetched = sum // keeps the compiler from eliminating the loads
 }
 
 // delete removes the key of a slot in use. The slot will be reused.
 func (x *index) delete(slot uint32) {
-	if x.listed {
+	if x.built {
 		hash := x.keys.hash(slot)
 		x.page(hash).remove(entryOf(hash, slot))
 	}
@@ -277,14 +277,14 @@ func (x *index) delete(slot uint32) {
 
 // rekey changes the key of a slot. The new key must be absent from the index.
 func (x *index) rekey(slot uint32, hash uint64, key []byte) {
-	if x.listed {
+	if x.built {
 		was := x.keys.hash(slot)
 		x.page(was).remove(entryOf(was, slot))
 	}
 	x.keys.drop(slot)
 	x.keys.set(slot, hash, key)
-	if x.listed {
-		x.enter(hash, slot)
+	if x.built {
+		x.addEntry(hash, slot)
 	}
 }
 

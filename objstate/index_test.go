@@ -101,7 +101,7 @@ func (m *plainIndex) unlisted(t *testing.T, x *index, r *rand.Rand, n int, hash 
 		x.rekey(slot, hash(other), other)
 		m.slots[string(other)], m.keys[slot] = slot, string(other)
 	}
-	if x.listed {
+	if x.built {
 		t.Fatal("the pages have keys that nobody has looked up")
 	}
 }

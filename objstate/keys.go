@@ -15,22 +15,22 @@ import (
 // timers, which all refer to the key's slot. By default, a key is loaded and evicted with all its
 // values and entries. Its slot is freed when it has no state left.
 type Keys struct {
-	Table   // the values
-	s       *Store
-	holds   []uint32 // by slot: reference count from entries and timers in memory
-	parts   []handle // values and entries
-	entries []*Entries
-	timers  []*Timers
-	beside  []Sidecar
-	tail    *Tail // may be nil
-	content []int // value columns, excluding TTL timestamps
-	cursors []int // by column: position of Sweep
-	blind   bool  // see WriteOnly
-	begun   bool
-	loose   []uint32    // candidates for freeEmpty
-	leaving []uint32    // empty slots with an uncommitted tombstone; may contain duplicates
-	settled uint64      // last snapshot seen by onCommit
-	wants   []LookupKey // scratch
+	Table      // the values
+	s          *Store
+	refs       []uint32 // by slot: reference count from entries and timers in memory
+	parts      []handle // values and entries
+	entries    []*Entries
+	timers     []*Timers
+	sidecars   []Sidecar
+	tail       *Tail // may be nil
+	content    []int // value columns, excluding TTL timestamps
+	cursors    []int // by column: position of Sweep
+	writeOnly  bool  // see WriteOnly
+	begun      bool
+	maybeEmpty []uint32    // candidates for freeEmpty
+	deleting   []uint32    // empty slots with an uncommitted tombstone; may contain duplicates
+	lastCommit uint64      // last snapshot seen by onCommit
+	lookups    []LookupKey // scratch
 }
 
 // Keys adds keyed state to the store. Its tables must be added before the first batch.
@@ -39,7 +39,7 @@ func (s *Store) Keys() *Keys {
 	k.fill = k.read
 	k.add = func(slot uint32) {
 		k.prepare(slot)
-		k.loose = append(k.loose, slot)
+		k.maybeEmpty = append(k.maybeEmpty, slot)
 	}
 	s.keys = append(s.keys, k)
 	return k
@@ -59,19 +59,19 @@ func (k *Keys) Values(spec Spec) {
 	// A column may have been added to the job, in which case older segments lack it.
 	spec.Schema = nullable(spec.Schema)
 	spec.SingleRow = true
-	k.parts = append(k.parts, k.s.register(spec, (*valueRows)(k)))
+	k.parts = append(k.parts, k.s.register(spec, (*valuePart)(k)))
 }
 
 // WriteOnly declares that the operator only does blind writes: it overwrites or deletes the values
 // of every key that it passes to Slots. Stored rows are then never loaded, and committed rows are
 // evicted at once.
 func (k *Keys) WriteOnly() {
-	k.blind = true
+	k.writeOnly = true
 	k.fill = func() {
 		for _, slot := range k.missing {
 			k.flags[slot] |= flagStored // the key may be stored, so a delete needs a tombstone
 		}
-		k.filled()
+		k.markLoaded()
 	}
 }
 
@@ -86,7 +86,7 @@ func nullable(s segment.Schema) segment.Schema {
 
 // maxPreloadRows limits the rows that a lane preloads, to about 200 ms of work. A byte limit alone
 // is not enough, because rows can compress very well.
-const wholeRows = 1 << 18
+const maxPreloadRows = 1 << 18
 
 // begin decides at first use whether to preload the stored state or to load keys on demand.
 func (k *Keys) begin() {
@@ -95,7 +95,7 @@ func (k *Keys) begin() {
 	// pressure nothing is preloaded, because only partial tables can evict.
 	stored, rows := int64(0), int64(0)
 	for _, h := range k.parts {
-		h.touch()
+		h.activate()
 		stored += h.stored(Period{})
 		rows += h.storedRows(Period{})
 	}
@@ -103,7 +103,7 @@ func (k *Keys) begin() {
 	pageTimers := k.s.spill != nil && slices.ContainsFunc(k.timers, func(t *Timers) bool {
 		return t.h.storedRows(Period{}) > k.s.RowBudget()
 	})
-	if k.blind || pageTimers || stored > k.s.whole() || rows > min(wholeRows, k.s.RowBudget()) ||
+	if k.writeOnly || pageTimers || stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget()) ||
 		k.s.bounded() && len(k.parts) > 0 {
 		k.partial = true
 		if k.s.bounded() || rows > k.s.RowBudget() {
@@ -116,7 +116,7 @@ func (k *Keys) begin() {
 	}
 	for _, t := range k.timers {
 		if t.begin(); pageTimers {
-			t.page()
+			t.startPaging()
 		}
 	}
 	for _, e := range k.entries {
@@ -135,39 +135,39 @@ func (k *Keys) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []ui
 		k.begin()
 	}
 	if rows == nil {
-		rows = k.s.ordinals(len(hashes))
+		rows = k.s.identity(len(hashes))
 	}
 	return k.Table.Slots(hashes, keys, rows, dst)
 }
 
 // read loads the stored state of all queued keys.
 func (k *Keys) read() {
-	k.wants = k.wanted(k.wants, nil)
+	k.lookups = k.lookupKeys(k.lookups, nil)
 	for _, h := range k.parts {
 		if !h.p.lazy {
-			h.lookup(k.wants, base.NoTime)
+			h.lookup(k.lookups, base.NoTime)
 		}
 	}
 	for _, t := range k.timers {
 		if t.front != nil {
-			t.h.lookup(k.wants, base.NoTime)
+			t.h.lookup(k.lookups, base.NoTime)
 		}
 	}
 	if k.tail != nil {
 		k.tail.reset(k.missing)
 	}
-	k.filled()
+	k.markLoaded()
 }
 
 // maxReadAhead limits the number of keys loaded speculatively.
-const maxAhead = 1024
+const maxReadAhead = 1024
 
 // readAhead loads a key and, in the same lookup, the keys that the callback others requests.
-func (k *Keys) readSoon(slot uint32, others func(want func(slot uint32))) {
-	k.want(slot)
+func (k *Keys) readAhead(slot uint32, others func(want func(slot uint32))) {
+	k.request(slot)
 	others(func(slot uint32) {
-		if len(k.missing) < maxAhead && k.isHollow(slot) {
-			k.want(slot)
+		if len(k.missing) < maxReadAhead && k.isUnloaded(slot) {
+			k.request(slot)
 		}
 	})
 	if len(k.missing) > 0 {
@@ -178,14 +178,14 @@ func (k *Keys) readSoon(slot uint32, others func(want func(slot uint32))) {
 // Delete deletes the values of a key. Its entries and timers are unaffected.
 func (k *Keys) Delete(slot uint32) {
 	k.erase(slot)
-	k.loose = append(k.loose, slot)
+	k.maybeEmpty = append(k.maybeEmpty, slot)
 }
 
 // Clear sets one value to null.
 func (k *Keys) Clear(slot uint32, column int) {
 	k.Touch(slot)
 	k.Cols[column].zero(slot)
-	k.loose = append(k.loose, slot)
+	k.maybeEmpty = append(k.maybeEmpty, slot)
 }
 
 // Sweep examines a nullable column in the next n slots and clears each value that has expired. It
@@ -201,33 +201,33 @@ func (k *Keys) Sweep(column, n int, expired func(slot uint32) bool) {
 
 // Len returns the number of keys in memory. It must not be called while an operator holds a slot.
 func (k *Keys) Len() int {
-	k.tidy()
+	k.freeEmpty()
 	return k.index.size()
 }
 
 // ref records that an entry or timer refers to a key.
-func (k *Keys) hold(slot uint32) {
-	if int(slot) >= len(k.holds) {
-		k.holds = append(k.holds, make([]uint32, len(k.flags)-len(k.holds))...)
+func (k *Keys) ref(slot uint32) {
+	if int(slot) >= len(k.refs) {
+		k.refs = append(k.refs, make([]uint32, len(k.flags)-len(k.refs))...)
 	}
-	k.holds[slot]++
+	k.refs[slot]++
 }
 
 // unref undoes ref.
-func (k *Keys) release(slot uint32) {
-	if k.holds[slot]--; k.holds[slot] == 0 {
-		k.loose = append(k.loose, slot)
+func (k *Keys) unref(slot uint32) {
+	if k.refs[slot]--; k.refs[slot] == 0 {
+		k.maybeEmpty = append(k.maybeEmpty, slot)
 	}
 }
 
-func (k *Keys) held(slot uint32) bool { return int(slot) < len(k.holds) && k.holds[slot] > 0 }
+func (k *Keys) referenced(slot uint32) bool { return int(slot) < len(k.refs) && k.refs[slot] > 0 }
 
 // isEmpty reports whether a key has no state in memory.
-func (k *Keys) vacant(slot uint32) bool {
-	return !k.held(slot) && (k.flags[slot]&(flagDirty|flagStored) == 0 || k.void(slot))
+func (k *Keys) isEmpty(slot uint32) bool {
+	return !k.referenced(slot) && (k.flags[slot]&(flagDirty|flagStored) == 0 || k.allNull(slot))
 }
 
-func (k *Keys) void(slot uint32) bool {
+func (k *Keys) allNull(slot uint32) bool {
 	for _, c := range k.content {
 		if v := k.Cols[c].Valid; v == nil || v[slot] {
 			return false
@@ -237,51 +237,51 @@ func (k *Keys) void(slot uint32) bool {
 }
 
 // freeEmpty frees the slots of keys without state. The operator must not hold any slot.
-func (k *Keys) tidy() {
-	for i, slot := range k.loose {
+func (k *Keys) freeEmpty() {
+	for i, slot := range k.maybeEmpty {
 		if i%probeRows == 0 {
-			k.warm(k.loose[i:min(i+probeRows, len(k.loose))])
+			k.prefetch(k.maybeEmpty[i:min(i+probeRows, len(k.maybeEmpty))])
 		}
 		switch {
-		case !k.inUse(slot) || !k.vacant(slot):
-		case k.isHollow(slot):
-			k.dropHollow(slot) // its state was never read, so there is nothing to delete
+		case !k.inUse(slot) || !k.isEmpty(slot):
+		case k.isUnloaded(slot):
+			k.dropUnloaded(slot) // its state was never read, so there is nothing to delete
 		default:
 			k.delete(slot)
 			if !k.inUse(slot) {
 				continue
 			}
-			if k.idle(slot) {
+			if k.evictable(slot) {
 				k.drop(slot)
 			} else { // a partial table keeps the slot until the deletion is committed
-				k.leaving = append(k.leaving, slot)
+				k.deleting = append(k.deleting, slot)
 			}
 		}
 	}
-	k.loose = k.loose[:0]
+	k.maybeEmpty = k.maybeEmpty[:0]
 }
 
 // onCommit implements evictor. It also frees the slots whose tombstones are now committed.
-func (k *Keys) settle(committed uint64) {
-	k.Table.settle(committed)
+func (k *Keys) onCommit(committed uint64) {
+	k.Table.onCommit(committed)
 	for _, e := range k.entries {
-		e.t.settle(committed)
+		e.t.onCommit(committed)
 	}
-	if committed == k.settled && committed != math.MaxUint64 {
+	if committed == k.lastCommit && committed != math.MaxUint64 {
 		return
 	}
-	k.settled = committed
-	k.leaving = slices.DeleteFunc(k.leaving, func(slot uint32) bool {
-		if !k.inUse(slot) || !k.vacant(slot) {
+	k.lastCommit = committed
+	k.deleting = slices.DeleteFunc(k.deleting, func(slot uint32) bool {
+		if !k.inUse(slot) || !k.isEmpty(slot) {
 			return true // already freed, or in use again
 		}
-		if !k.idle(slot) {
+		if !k.evictable(slot) {
 			return false
 		}
 		k.drop(slot)
 		return true
 	})
-	if k.blind {
+	if k.writeOnly {
 		k.evict(k.index.size(), k.evictKey)
 	}
 }
@@ -292,13 +292,13 @@ func (k *Keys) memory() usage {
 	for _, e := range k.entries {
 		u = u.add(e.usage())
 	}
-	for _, b := range k.beside {
+	for _, b := range k.sidecars {
 		n := b.Bytes()
-		u = u.add(usage{held: n, live: n})
+		u = u.add(usage{allocated: n, live: n})
 	}
 	for _, t := range k.timers {
 		n, removed := timerBytes*int64(t.set.Len()), 4*timerBytes*int64(len(t.removed))
-		u = u.add(usage{held: n + removed, live: n + removed, busy: removed})
+		u = u.add(usage{allocated: n + removed, live: n + removed, uncommitted: removed})
 	}
 	return u
 }
@@ -326,7 +326,7 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 	for _, t := range k.timers {
 		t.purge()
 	}
-	k.tidy()
+	k.freeEmpty()
 	return slots
 }
 
@@ -335,11 +335,11 @@ func (k *Keys) evictKey(slot uint32) {
 	for _, e := range k.entries {
 		e.evict(slot)
 	}
-	for _, b := range k.beside {
+	for _, b := range k.sidecars {
 		b.Forget(slot)
 	}
-	if k.held(slot) {
-		k.hollow(slot)
+	if k.referenced(slot) {
+		k.unload(slot)
 		return
 	}
 	k.drop(slot)
@@ -348,37 +348,37 @@ func (k *Keys) evictKey(slot uint32) {
 // Check verifies the entry lists and reference counts, and that no slot has leaked. It is for
 // tests, and must not be called while an operator holds a slot.
 func (k *Keys) Check() error {
-	k.tidy()
+	k.freeEmpty()
 	// Recount the references from scratch, then compare them with the maintained counts.
-	holds := make([]uint32, k.limit())
+	refs := make([]uint32, k.limit())
 	for _, e := range k.entries {
-		for slot := range holds {
+		for slot := range refs {
 			for row := range e.Of(uint32(slot)) {
 				if got := slotOf(e.t.Key(row)); got != uint32(slot) {
 					return fmt.Errorf("an entry of the key in slot %d is listed under slot %d", got, slot)
 				}
-				holds[slot]++
+				refs[slot]++
 			}
 		}
 		if e.timed != nil {
 			e.timed.events.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) {
 				if x.ID == keyDue {
-					holds[x.Slot]++
+					refs[x.Slot]++
 				}
 			})
 		}
 	}
 	for _, t := range k.timers {
-		t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { holds[x.Slot]++ })
+		t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { refs[x.Slot]++ })
 	}
-	for slot, n := range holds {
+	for slot, n := range refs {
 		s := uint32(slot)
 		switch {
-		case n > 0 != k.held(s) || n > 0 && k.holds[slot] != n:
+		case n > 0 != k.referenced(s) || n > 0 && k.refs[slot] != n:
 			return fmt.Errorf("the key in slot %d has %d entries and timers, but another number of holds", slot, n)
 		case n > 0 && !k.inUse(s):
 			return fmt.Errorf("slot %d is free, but has %d entries and timers", slot, n)
-		case k.inUse(s) && k.vacant(s) && !slices.Contains(k.leaving, s):
+		case k.inUse(s) && k.isEmpty(s) && !slices.Contains(k.deleting, s):
 			return fmt.Errorf("the key in slot %d is kept without state", slot)
 		}
 	}
@@ -386,13 +386,13 @@ func (k *Keys) Check() error {
 }
 
 // valuePart adapts the values of Keys to Part.
-type valueRows Keys
+type valuePart Keys
 
 // Freeze implements Part.
-func (r *valueRows) Freeze(f *Frame) { f.table(&r.Table, nil, 0) }
+func (r *valuePart) Freeze(f *Frame) { f.table(&r.Table, nil, 0) }
 
 // Load implements Part.
-func (r *valueRows) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) {
+func (r *valuePart) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) {
 	k := (*Keys)(r)
 	if rows.Ops[i] == segment.Delete {
 		if slot := k.lookup(hash, key); slot != NoSlot {
@@ -401,13 +401,13 @@ func (r *valueRows) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) 
 				k.Cols[c].zero(slot)
 			}
 			k.flags[slot] &^= flagStored
-			k.loose = append(k.loose, slot)
+			k.maybeEmpty = append(k.maybeEmpty, slot)
 		}
 		return
 	}
 	slot := k.loadRow(hash, key, rows, i)
-	if k.void(slot) { // it may have had values only in columns that were since removed
+	if k.allNull(slot) { // it may have had values only in columns that were since removed
 		k.flags[slot] &^= flagStored
-		k.loose = append(k.loose, slot)
+		k.maybeEmpty = append(k.maybeEmpty, slot)
 	}
 }

@@ -36,7 +36,7 @@ func (s *KeyScan) Next(n int) (slots []uint32) {
 		}
 	}
 	if len(slots) > 0 || !k.partial {
-		k.keep(slots...)
+		k.beforeWrite(slots...)
 		return slots
 	}
 	s.slot = -1

@@ -45,7 +45,7 @@ func (f Fetch) One(s Span) ([]byte, error) {
 }
 
 // segmentID identifies a segment by its location in the bucket.
-type segmentAt struct {
+type segmentID struct {
 	object string
 	off    int64
 }
@@ -54,11 +54,11 @@ type segmentAt struct {
 // segment. Several levels may share a segment.
 type level struct {
 	Ref
-	seg *open
+	seg *openSegment
 }
 
 // openSegment is a segment whose block index is in memory.
-type open struct {
+type openSegment struct {
 	*segment.Reader
 	filter segment.Filter        // nil if the segment has none, or it exceeds the memory budget
 	file   objstore.ObjectReader // nil if the object is not open
@@ -73,14 +73,14 @@ func (s *Store) levels(p *part) ([]level, error) {
 	}
 	// Reuse the open segments of the previous version.
 	refs := now.Of(p.Name)
-	segs := map[segmentAt]*open{}
+	segs := map[segmentID]*openSegment{}
 	var fresh []Ref
 	for _, l := range p.levels {
-		segs[segmentAt{l.Object, l.Offset}] = l.seg
+		segs[segmentID{l.Object, l.Offset}] = l.seg
 	}
 	for _, r := range refs {
-		if at := (segmentAt{r.Object, r.Offset}); segs[at] == nil {
-			segs[at] = &open{}
+		if at := (segmentID{r.Object, r.Offset}); segs[at] == nil {
+			segs[at] = &openSegment{}
 			fresh = append(fresh, r)
 		}
 	}
@@ -92,9 +92,9 @@ func (s *Store) levels(p *part) ([]level, error) {
 	// Install the new version and close the files of obsolete segments.
 	old := p.levels
 	p.levels = make([]level, len(refs))
-	kept := map[*open]bool{}
+	kept := map[*openSegment]bool{}
 	for i, r := range refs {
-		p.levels[i] = level{r, segs[segmentAt{r.Object, r.Offset}]}
+		p.levels[i] = level{r, segs[segmentID{r.Object, r.Offset}]}
 		kept[p.levels[i].seg] = true
 	}
 	for _, l := range old {
@@ -103,14 +103,14 @@ func (s *Store) levels(p *part) ([]level, error) {
 		}
 	}
 	p.version = now.ID
-	err := s.keepFilters(p)
+	err := s.loadFilters(p)
 	p.indexes = p.indexBytes()
 	return p.levels, err
 }
 
 // openAll opens segments by fetching their tails together. A tail normally holds the bloom filter,
 // index and footer, so no further request is needed.
-func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
+func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) error {
 	spans := make([]Span, len(refs))
 	for i, r := range refs {
 		n := r.tail()
@@ -134,7 +134,7 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
-		segs[segmentAt{r.Object, r.Offset}].Reader = seg
+		segs[segmentID{r.Object, r.Offset}].Reader = seg
 		tail = nil // do not retain it: it may alias a much larger coalesced read
 	}
 	return nil
@@ -142,14 +142,14 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentAt]*open) error {
 
 // loadFilters loads bloom filters, smallest first, until the memory budget is spent. The large
 // bottommost segment holds most keys anyway, so its filter would save the fewest reads.
-func (s *Store) keepFilters(p *part) error {
-	var segs []*open
+func (s *Store) loadFilters(p *part) error {
+	var segs []*openSegment
 	for _, l := range p.levels {
 		if !slices.Contains(segs, l.seg) {
 			segs = append(segs, l.seg)
 		}
 	}
-	slices.SortFunc(segs, func(a, b *open) int { return cmp.Compare(a.FilterBytes(), b.FilterBytes()) })
+	slices.SortFunc(segs, func(a, b *openSegment) int { return cmp.Compare(a.FilterBytes(), b.FilterBytes()) })
 	left := s.o.filterBytes()
 	for _, o := range segs {
 		if left -= o.FilterBytes(); left < 0 {
@@ -169,7 +169,7 @@ func (s *Store) keepFilters(p *part) error {
 
 // indexBytes returns the memory used by the block indexes and bloom filters of open segments.
 func (p *part) indexBytes() (n int64) {
-	seen := map[*open]bool{}
+	seen := map[*openSegment]bool{}
 	for _, l := range p.levels {
 		if !seen[l.seg] {
 			seen[l.seg] = true
@@ -250,7 +250,7 @@ func (s *Store) openFile(l *level) (objstore.ObjectReader, error) {
 	return f, err
 }
 
-func (s *Store) closeFile(o *open) {
+func (s *Store) closeFile(o *openSegment) {
 	if o.file != nil {
 		_ = o.file.Close() // read-only, so no data can be lost
 		o.file = nil

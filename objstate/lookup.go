@@ -44,63 +44,63 @@ func (w *LookupKey) compareRow(key []byte) int {
 }
 
 // maxLookupKeys limits the number of keys looked up in one round of requests.
-const maxWants = 4096
+const maxLookupKeys = 4096
 
 // lookup is a batched point lookup that passes the matching rows to Part.Load. Versions of a row
 // arrive oldest first; with Spec.SingleRow, only the newest is loaded. The time at selects a
 // period, or all periods if it is base.NoTime. lookup panics with a *StorageError if segments
 // cannot be read.
-func (h handle) lookup(wants []LookupKey, at base.Time) {
-	for len(wants) > 0 {
-		n := min(len(wants), maxWants)
-		h.s.query.sort(wants[:n])
+func (h handle) lookup(lookups []LookupKey, at base.Time) {
+	for len(lookups) > 0 {
+		n := min(len(lookups), maxLookupKeys)
+		h.s.query.sort(lookups[:n])
 		h.retryRead(func() error { return h.s.lookup(h.p, at) })
-		wants = wants[n:]
+		lookups = lookups[n:]
 	}
 }
 
 // query is a lookup in progress. Its memory is reused by the next one.
 type query struct {
-	wants  []LookupKey // sorted by key
-	hashes []uint32    // hash32 of each key
-	found  []bool      // keys that need not be searched in older levels
-	left   int         // number of keys not found yet
-	order  []uint64    // scratch
-	likely []int32     // keys that passed the current level's bloom filter
-	needs  []need
-	spans  []Span
-	picks  []pick
-	rows   []int
-	buf    []byte
+	lookups    []LookupKey // sorted by key
+	hashes     []uint32    // hash32 of each key
+	found      []bool      // keys that need not be searched in older levels
+	left       int         // number of keys not found yet
+	order      []uint64    // scratch
+	candidates []int32     // keys that passed the current level's bloom filter
+	reads      []blockRead
+	spans      []Span
+	matches    []match
+	rows       []int
+	buf        []byte
 }
 
 // blockRead is a block that may hold the keys lookups[from:to].
-type need struct {
+type blockRead struct {
 	level, block int
 	from, to     int
 }
 
 // match pairs a lookup key with a row of a block.
-type pick struct{ want, row int }
+type match struct{ want, row int }
 
 // sort copies the keys into q in segment order. It sorts the hashes as integers, and compares keys
 // only to break ties.
-func (q *query) sort(wants []LookupKey) {
+func (q *query) sort(lookups []LookupKey) {
 	q.order = q.order[:0]
-	for i := range wants {
-		q.order = append(q.order, uint64(rowkey.Hash32(wants[i].Hash))<<32|uint64(i))
+	for i := range lookups {
+		q.order = append(q.order, uint64(rowkey.Hash32(lookups[i].Hash))<<32|uint64(i))
 	}
 	slices.Sort(q.order)
-	q.wants, q.hashes = q.wants[:0], q.hashes[:0]
+	q.lookups, q.hashes = q.lookups[:0], q.hashes[:0]
 	for _, o := range q.order {
-		q.wants, q.hashes = append(q.wants, wants[uint32(o)]), append(q.hashes, uint32(o>>32))
+		q.lookups, q.hashes = append(q.lookups, lookups[uint32(o)]), append(q.hashes, uint32(o>>32))
 	}
-	for from, to := 0, 1; from < len(q.wants); from, to = to, to+1 {
-		for to < len(q.wants) && q.hashes[to] == q.hashes[from] {
+	for from, to := 0, 1; from < len(q.lookups); from, to = to, to+1 {
+		for to < len(q.lookups) && q.hashes[to] == q.hashes[from] {
 			to++
 		}
 		if to-from > 1 {
-			slices.SortFunc(q.wants[from:to], func(v, w LookupKey) int {
+			slices.SortFunc(q.lookups[from:to], func(v, w LookupKey) int {
 				return cmp.Or(bytes.Compare(v.Key, w.Key), bytes.Compare(v.Suffix, w.Suffix))
 			})
 		}
@@ -117,10 +117,10 @@ func (s *Store) lookup(p *part, at base.Time) error {
 		return err
 	}
 	q := &s.query
-	q.found, q.left = slices.Grow(q.found[:0], len(q.wants))[:len(q.wants)], len(q.wants)
+	q.found, q.left = slices.Grow(q.found[:0], len(q.lookups))[:len(q.lookups)], len(q.lookups)
 	clear(q.found)
 	s.stats.Lookups += int64(q.left)
-	q.needs = q.needs[:0]
+	q.reads = q.reads[:0]
 	for k := range levels {
 		i := k
 		if p.SingleRow { // newest first, because the first match shadows all older versions
@@ -136,7 +136,7 @@ func (s *Store) lookup(p *part, at base.Time) error {
 		if err := s.readEach(p, &levels[i]); err != nil {
 			return err
 		}
-		if q.needs = q.needs[:0]; q.left == 0 {
+		if q.reads = q.reads[:0]; q.left == 0 {
 			return nil
 		}
 	}
@@ -148,25 +148,25 @@ func (q *query) plan(number int, l *level) {
 	// Prune the keys by the level's bounds, then by its bloom filter.
 	from := sort.Search(len(q.hashes), func(j int) bool { return uint64(q.hashes[j]) >= l.Bounds.Lo })
 	to := from + sort.Search(len(q.hashes)-from, func(j int) bool { return uint64(q.hashes[from+j]) >= l.Bounds.Hi })
-	q.likely = l.seg.filter.Select(q.hashes[from:to], from, q.likely[:0])
+	q.candidates = l.seg.filter.Select(q.hashes[from:to], from, q.candidates[:0])
 	blocks := l.seg.Blocks()
 	// Keys and blocks are both sorted, so each search resumes at the previous block.
 	b := 0
-	for _, likely := range q.likely {
+	for _, likely := range q.candidates {
 		j := int(likely)
 		if q.found[j] {
 			continue
 		}
-		w := &q.wants[j]
+		w := &q.lookups[j]
 		if b = l.seg.SeekBlock(q.hashes[j], b); b < len(blocks) && w.compareRow(blocks[b].Last) < 0 {
 			b += sort.Search(len(blocks)-b, func(k int) bool { return w.compareRow(blocks[b+k].Last) >= 0 })
 		}
 		for k := b; k < len(blocks) && w.compareRow(blocks[k].First) <= 0; k++ {
-			if last := len(q.needs) - 1; last >= 0 && q.needs[last].level == number && q.needs[last].block == k {
-				q.needs[last].to = j + 1
+			if last := len(q.reads) - 1; last >= 0 && q.reads[last].level == number && q.reads[last].block == k {
+				q.reads[last].to = j + 1
 				continue
 			}
-			q.needs = append(q.needs, need{number, k, j, j + 1})
+			q.reads = append(q.reads, blockRead{number, k, j, j + 1})
 		}
 	}
 }
@@ -177,15 +177,15 @@ const lookupBytes = 16 << 20
 // fetchAll fetches and loads the planned blocks of all levels, in batches of bounded size.
 func (s *Store) fetchAll(p *part, levels []level) error {
 	q := &s.query
-	s.stats.Blocks += int64(len(q.needs))
+	s.stats.Blocks += int64(len(q.reads))
 	q.spans = q.spans[:0]
-	for _, n := range q.needs {
+	for _, n := range q.reads {
 		b := &levels[n.level].seg.Blocks()[n.block]
 		q.spans = append(q.spans, levels[n.level].span(b.Offset, b.Length()))
 	}
-	for from := 0; from < len(q.needs); {
+	for from := 0; from < len(q.reads); {
 		to, total := from, int64(0)
-		for to < len(q.needs) && (to == from || total+q.spans[to].N <= min(lookupBytes, max(1<<20, 4*s.whole()))) {
+		for to < len(q.reads) && (to == from || total+q.spans[to].N <= min(lookupBytes, max(1<<20, 4*s.preloadBytes()))) {
 			total += q.spans[to].N
 			to++
 		}
@@ -193,7 +193,7 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 		if err != nil {
 			return err
 		}
-		for k, n := range q.needs[from:to] {
+		for k, n := range q.reads[from:to] {
 			if err := s.loadFound(p, &levels[n.level], n, data[k]); err != nil {
 				return err
 			}
@@ -213,9 +213,9 @@ const (
 // readEach reads and loads the planned blocks of one level from a local file.
 func (s *Store) readEach(p *part, l *level) error {
 	q := &s.query
-	s.stats.Blocks += int64(len(q.needs))
+	s.stats.Blocks += int64(len(q.reads))
 	blocks := l.seg.Blocks()
-	for needs := q.needs; len(needs) > 0; {
+	for needs := q.reads; len(needs) > 0; {
 		// Extend the read over as many following blocks as the limits allow.
 		first := &blocks[needs[0].block]
 		n, end := 1, first.Offset+first.Length()
@@ -246,7 +246,7 @@ func (s *Store) readEach(p *part, l *level) error {
 }
 
 // loadFound passes the matching rows of a block to the part.
-func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
+func (s *Store) loadFound(p *part, l *level, n blockRead, block []byte) error {
 	rows, err := s.query.pick(p, l, n, block)
 	if err == nil && rows != nil {
 		rows, err = project(rows, l.seg.Schema(), p.Schema)
@@ -254,8 +254,8 @@ func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
 	if err != nil {
 		return fmt.Errorf("segment at offset %d of %s: %w", l.Offset, l.Object, err)
 	}
-	for i, x := range s.query.picks {
-		w, key := &s.query.wants[x.want], rows.Key(i)[4:]
+	for i, x := range s.query.matches {
+		w, key := &s.query.lookups[x.want], rows.Key(i)[4:]
 		p.Load(w.Hash, key[:len(w.Key)], key[len(w.Key):], rows, i)
 	}
 	return s.check()
@@ -263,8 +263,8 @@ func (s *Store) loadFound(p *part, l *level, n need, block []byte) error {
 
 // pick searches a block and decodes the matching rows, parallel to q.matches. It returns nil if no
 // row matches.
-func (q *query) pick(p *part, l *level, n need, block []byte) (*segment.Rows, error) {
-	q.picks, q.rows = q.picks[:0], q.rows[:0]
+func (q *query) pick(p *part, l *level, n blockRead, block []byte) (*segment.Rows, error) {
+	q.matches, q.rows = q.matches[:0], q.rows[:0]
 	keys, err := p.block.Seek(l.seg.Reader, n.block, block)
 	if err != nil {
 		return nil, err
@@ -274,21 +274,21 @@ func (q *query) pick(p *part, l *level, n need, block []byte) (*segment.Rows, er
 		if q.found[j] {
 			continue
 		}
-		w := &q.wants[j]
+		w := &q.lookups[j]
 		at = keys.Search(q.hashes[j], at)
 		i := at
 		if i < keys.Len() && q.compare(w, keys, i) < 0 {
 			i += sort.Search(keys.Len()-i, func(k int) bool { return q.compare(w, keys, i+k) >= 0 })
 		}
 		for ; i < keys.Len() && q.compare(w, keys, i) == 0; i++ {
-			q.picks, q.rows = append(q.picks, pick{j, i}), append(q.rows, i)
+			q.matches, q.rows = append(q.matches, match{j, i}), append(q.rows, i)
 			if p.SingleRow {
 				q.found[j] = true
 				q.left--
 			}
 		}
 	}
-	if len(q.picks) == 0 {
+	if len(q.matches) == 0 {
 		return nil, nil
 	}
 	return p.block.Pick(q.rows)

@@ -8,10 +8,10 @@ import (
 // Memory is the state memory budget that all stores of a worker share. It is safe for concurrent
 // use.
 type Memory struct {
-	limit int64
-	used  atomic.Int64
-	busy  atomic.Int64 // bytes that cannot be evicted until a snapshot commits
-	live  atomic.Int64 // bytes in occupied slots
+	limit       int64
+	used        atomic.Int64
+	uncommitted atomic.Int64 // bytes that cannot be evicted until a snapshot commits
+	live        atomic.Int64 // bytes in occupied slots
 
 	stores atomic.Int64 // number of stores that can spill
 }
@@ -27,60 +27,60 @@ func (m *Memory) Limit() int64 { return m.limit }
 func (m *Memory) Used() int64 { return m.used.Load() }
 
 // NeedsSnapshot reports whether uncommitted changes are large enough to trigger an early snapshot.
-func (m *Memory) NeedsSnapshot() bool { return m != nil && m.busy.Load() > m.limit/6 }
+func (m *Memory) NeedsSnapshot() bool { return m != nil && m.uncommitted.Load() > m.limit/6 }
 
 // Full reports whether uncommitted changes are large enough for a write stall: sources must pause
 // until the next commit.
-func (m *Memory) Full() bool { return m != nil && m.busy.Load() > m.limit/3 }
+func (m *Memory) Full() bool { return m != nil && m.uncommitted.Load() > m.limit/3 }
 
 // evictor is state that can be evicted and reloaded. Only the lane's goroutine calls its methods.
-type managed interface {
+type evictor interface {
 	// onCommit makes the changes up to the given committed snapshot evictable.
-	settle(committed uint64)
+	onCommit(committed uint64)
 	memory() usage
 	// shrink tries to evict the given number of bytes, and returns the number of evicted slots.
 	shrink(bytes int64) (slots int)
 	// startPaging makes complete tables partial. All their changes must have been flushed.
-	page()
+	startPaging()
 }
 
 // usage is the memory usage of a table in bytes.
 type usage struct {
-	held int64 // including free slots
-	live int64 // in occupied slots
-	busy int64 // in slots with uncommitted changes
+	allocated   int64 // including free slots
+	live        int64 // in occupied slots
+	uncommitted int64 // in slots with uncommitted changes
 }
 
 func (u usage) add(v usage) usage {
-	return usage{u.held + v.held, u.live + v.live, u.busy + v.busy}
+	return usage{u.allocated + v.allocated, u.live + v.live, u.uncommitted + v.uncommitted}
 }
 
 // manage makes m subject to the store's memory limit.
-func (s *Store) manage(m managed) { s.managed = append(s.managed, m) }
+func (s *Store) manage(m evictor) { s.evictors = append(s.evictors, m) }
 
 // Trim frees empty slots and, if the worker exceeds its memory limit, evicts cold keys. The
 // operator must not hold any slot.
 func (s *Store) Trim() {
 	for _, k := range s.keys {
-		k.tidy()
+		k.freeEmpty()
 	}
 	if s.o.Committed != nil {
-		s.settle(s.o.Committed())
+		s.onCommit(s.o.Committed())
 	}
 	m := s.o.Memory
-	if len(s.managed) == 0 || m == nil {
+	if len(s.evictors) == 0 || m == nil {
 		return
 	}
 	// Measuring walks every table, so only sample while memory is plentiful.
 	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.NeedsSnapshot() && m.limit/2-m.used.Load() > plentiful {
 		return
 	}
-	before := s.share.live
+	before := s.reported.live
 	s.measure()
-	s.adapt(s.share.live - before)
+	s.adapt(s.reported.live - before)
 	// Release pooled frames first, because they hold no state.
-	if m.used.Load() > m.limit && s.spare.bytes() > 0 {
-		s.spare.drop()
+	if m.used.Load() > m.limit && s.frames.bytes() > 0 {
+		s.frames.drop()
 		s.measure()
 	}
 	if m.used.Load() <= m.limit {
@@ -88,10 +88,10 @@ func (s *Store) Trim() {
 	}
 	// Tables never release slots. Eviction instead frees slots for new keys, which stops the
 	// growth. Every table of every store evicts the same fraction.
-	keep := headroom * float64(m.limit) / float64(m.used.Load())
-	for _, t := range s.managed {
+	keep := evictionTarget * float64(m.limit) / float64(m.used.Load())
+	for _, t := range s.evictors {
 		u := t.memory()
-		if drop := u.live - int64(keep*float64(u.held)); drop > u.live/64 {
+		if drop := u.live - int64(keep*float64(u.allocated)); drop > u.live/64 {
 			s.stats.Evicted += int64(t.shrink(drop))
 		}
 	}
@@ -100,37 +100,37 @@ func (s *Store) Trim() {
 
 const (
 	// evictionTarget is the fraction of a table's allowance that remains occupied after eviction.
-	headroom = 0.9
+	evictionTarget = 0.9
 	// While plentiful bytes are free, Trim measures only every measureEvery calls. That many
 	// batches usually add far less.
 	plentiful, measureEvery = 256 << 20, 8
 )
 
-func (s *Store) settle(committed uint64) {
-	for _, m := range s.managed {
-		m.settle(committed)
+func (s *Store) onCommit(committed uint64) {
+	for _, m := range s.evictors {
+		m.onCommit(committed)
 	}
 }
 
 func (s *Store) usage() usage {
-	total := usage{held: s.indexBytes() + s.spare.bytes()}
-	for _, m := range s.managed {
+	total := usage{allocated: s.indexBytes() + s.frames.bytes()}
+	for _, m := range s.evictors {
 		total = total.add(m.memory())
 	}
 	return total
 }
 
 // Bytes estimates the memory that the store holds.
-func (s *Store) Bytes() int64 { return s.usage().held }
+func (s *Store) Bytes() int64 { return s.usage().allocated }
 
 // measure publishes the store's current usage to the worker's Memory.
 func (s *Store) measure() { s.report(s.usage()) }
 
 func (s *Store) report(now usage) {
-	s.o.Memory.used.Add(now.held - s.share.held)
-	s.o.Memory.live.Add(now.live - s.share.live)
-	s.o.Memory.busy.Add(now.busy - s.share.busy)
-	s.share, s.stats.Peak = now, max(s.stats.Peak, now.held)
+	s.o.Memory.used.Add(now.allocated - s.reported.allocated)
+	s.o.Memory.live.Add(now.live - s.reported.live)
+	s.o.Memory.uncommitted.Add(now.uncommitted - s.reported.uncommitted)
+	s.reported, s.stats.Peak = now, max(s.stats.Peak, now.allocated)
 }
 
 // Close closes the store's files and returns its memory to the worker's budget.
@@ -171,15 +171,15 @@ func (s *Store) RowBudget() int64 {
 
 // preloadBytes returns the stored size up to which a table is preloaded instead of loaded on
 // demand.
-func (s *Store) whole() int64 {
+func (s *Store) preloadBytes() int64 {
 	if s.o.Memory == nil {
-		return maxWholeBytes
+		return maxPreloadBytes
 	}
-	return min(maxWholeBytes, s.o.Memory.limit/32)
+	return min(maxPreloadBytes, s.o.Memory.limit/32)
 }
 
 // maxPreloadBytes is small enough not to delay startup noticeably.
-const maxWholeBytes = 16 << 20
+const maxPreloadBytes = 16 << 20
 
 func (s *Store) indexBytes() (n int64) {
 	for _, p := range s.parts {
@@ -191,10 +191,10 @@ func (s *Store) indexBytes() (n int64) {
 // usage estimates the table's memory usage from the average size of a slot.
 func (t *Table) usage() usage {
 	fixed, slots := t.index.bytes()
-	slots += int64(cap(t.flags)) + 4*int64(cap(t.dirty)+cap(t.marks)+cap(t.inFlight)+cap(t.missing))
-	for _, c := range []*copying{t.copying, t.spare} {
+	slots += int64(cap(t.flags)) + 4*int64(cap(t.dirty)+cap(t.pins)+cap(t.inFlight)+cap(t.missing))
+	for _, c := range []*pendingCopy{t.pending, t.spare} {
 		if c != nil {
-			slots += 4*int64(cap(c.slots)) + 8*int64(cap(c.waits))
+			slots += 4*int64(cap(c.slots)) + 8*int64(cap(c.uncopied))
 		}
 	}
 	// Unlike fixed-width data, long keys and strings exist only for occupied slots.
@@ -203,10 +203,10 @@ func (t *Table) usage() usage {
 	for i := range t.Cols {
 		slots, data = slots+t.Cols[i].bytes(), data.add(t.Cols[i].strings())
 	}
-	u := data.add(usage{held: fixed + slots})
+	u := data.add(usage{allocated: fixed + slots})
 	if n := int64(t.size()); n > 0 {
 		each := float64(slots)/float64(t.limit()) + float64(data.live)/float64(n)
-		u.live, u.busy = fixed+int64(each*float64(n)), int64(each*float64(t.busy()))
+		u.live, u.uncommitted = fixed+int64(each*float64(n)), int64(each*float64(t.uncommitted()))
 	}
 	if len(t.deleted) > 0 {
 		n := int64(len(t.deleted)) * int64(64+len(t.deleted[0].key)+len(t.deleted[0].suffix))
@@ -217,7 +217,7 @@ func (t *Table) usage() usage {
 
 // withGarbage returns the usage of an arena that is compacted once it is half garbage. Live bytes
 // are charged for the average amount of garbage.
-func withGarbage(held, live int64) usage { return usage{held: held, live: min(held, live+live/2)} }
+func withGarbage(held, live int64) usage { return usage{allocated: held, live: min(held, live+live/2)} }
 
 // bytes returns the memory of the column's slots.
 func (c *Column) bytes() int64 {
@@ -236,5 +236,5 @@ func (c *Column) strings() usage {
 	for i := 0; i < len(c.Strings); i += step {
 		sum += int64(c.size(i)) * int64(step)
 	}
-	return usage{held: sum, live: sum}
+	return usage{allocated: sum, live: sum}
 }

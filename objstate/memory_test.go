@@ -108,11 +108,11 @@ func TestBusyKeysCountOnce(t *testing.T) {
 	r := newMemoryRun(t, 1<<30)
 	r.change(0, keys)
 	r.change(0, keys)
-	if got := r.keys.busy(); got != keys {
+	if got := r.keys.uncommitted(); got != keys {
 		t.Errorf("%d keys are busy before the barrier, want %d", got, keys)
 	}
 	r.store.Freeze(base.NoTime, 1)
-	if got := r.keys.busy(); got != keys {
+	if got := r.keys.uncommitted(); got != keys {
 		t.Errorf("%d keys are busy after the barrier, want %d", got, keys)
 	}
 	r.change(0, keys/2)

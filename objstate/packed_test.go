@@ -87,7 +87,7 @@ func TestPacking(t *testing.T) {
 		for c, f := range schema {
 			x := &columns.Cols[c]
 			if f.Nullable && i > 300 && r.IntN(4) == 0 {
-				x.Null(i)
+				x.AppendNull(i)
 				continue
 			}
 			switch f.Name {

@@ -32,11 +32,11 @@ func newPage(entries, depth int) *page { return &page{entries: make([]entry, ent
 
 // full reports whether the page must grow before another entry is added.
 func (p *page) full() bool {
-	room := len(p.entries) / 2
+	capacity := len(p.entries) / 2
 	if len(p.entries) <= sparseEntries {
-		room /= 2
+		capacity /= 2
 	}
-	return p.live >= room
+	return p.live >= capacity
 }
 
 // first reports whether i is the lowest directory index that refers to the page.

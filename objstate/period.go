@@ -26,7 +26,7 @@ const farthest = base.Time(1) << 60
 // distance from reference to t, and at least minWidth. It is halved until the period overlaps no
 // live period. If all live periods were created with the same minWidth, a period of that width
 // always fits.
-func periodOf(t, reference base.Time, origin int64, live []Period) Period {
+func periodOf(t, reference base.Time, minWidth int64, live []Period) Period {
 	for _, l := range live {
 		if l.Contains(t) {
 			return l
@@ -41,14 +41,14 @@ func periodOf(t, reference base.Time, origin int64, live []Period) Period {
 		return Period{base.NoTime, -farthest}
 	}
 	distance := int64(max(0, t-max(reference, -farthest)))
-	width := origin
+	width := minWidth
 	for width <= distance/8 && width < int64(farthest)/4 {
 		width *= 2
 	}
 	for {
 		lo := t - mod(t, width)
 		i := Period{max(lo, -farthest), min(lo+base.Time(width), farthest)}
-		if width <= origin || !slices.ContainsFunc(live, func(l Period) bool { return l.Lo < i.Hi && l.Hi > i.Lo }) {
+		if width <= minWidth || !slices.ContainsFunc(live, func(l Period) bool { return l.Lo < i.Hi && l.Hi > i.Lo }) {
 			return i
 		}
 		width /= 2

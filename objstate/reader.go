@@ -15,17 +15,17 @@ type Reader struct {
 // Reader returns a reader for a table. It searches all periods, so spec need not describe them.
 func (s *Store) Reader(spec Spec) *Reader {
 	r := &Reader{}
-	r.h = s.register(spec, (*readRows)(r))
+	r.h = s.register(spec, (*readerPart)(r))
 	return r
 }
 
 // Find yields the committed rows that match the lookup keys, including tombstones. Versions of a
 // row arrive oldest first; with Spec.SingleRow, only the newest is yielded. The arguments of yield
 // are valid only during the call.
-func (r *Reader) Find(wants []LookupKey, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
+func (r *Reader) Find(lookups []LookupKey, yield func(key, suffix []byte, rows *segment.Rows, i int)) (err error) {
 	defer recoverStorage(&err)
 	r.yield = yield
-	r.h.lookup(wants, base.NoTime)
+	r.h.lookup(lookups, base.NoTime)
 	return nil
 }
 
@@ -58,12 +58,12 @@ func recoverStorage(err *error) {
 }
 
 // readerPart adapts Reader to Part.
-type readRows Reader
+type readerPart Reader
 
 // Freeze implements Part. There are no changes to write.
-func (*readRows) Freeze(*Frame) {}
+func (*readerPart) Freeze(*Frame) {}
 
 // Load implements Part.
-func (r *readRows) Load(_ uint64, key, suffix []byte, rows *segment.Rows, i int) {
+func (r *readerPart) Load(_ uint64, key, suffix []byte, rows *segment.Rows, i int) {
 	r.yield(key, suffix, rows, i)
 }

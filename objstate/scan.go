@@ -77,7 +77,7 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 		err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
 			hash := uint64(binary.BigEndian.Uint32(rows.Key(i)))
 			if hash >= end {
-				return errEnough
+				return errStopScan
 			}
 			if rows.Ops[i] != segment.Delete {
 				out.Append(rows, i)
@@ -87,7 +87,7 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 			}
 			return nil
 		})
-		if errors.Is(err, errEnough) {
+		if errors.Is(err, errStopScan) {
 			return nil
 		}
 		return err
@@ -96,7 +96,7 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 }
 
 // errStopScan ends a scan early.
-var errEnough = errors.New("the scan has read enough")
+var errStopScan = errors.New("the scan has read enough")
 
 // cursors returns a cursor for each segment that may have rows of the given hashes and times.
 func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cursor, error) {

@@ -48,11 +48,11 @@ func (k *slotKeys) key(slot uint32) []byte {
 	if n := int(c[len(c)-1]); n != inArena {
 		return c[:n:n]
 	}
-	return k.arena.get(placeOf(c))
+	return k.arena.get(arenaRefOf(c))
 }
 
 // equal reports whether the slot holds the key.
-func (k *slotKeys) is(slot uint32, key []byte) bool {
+func (k *slotKeys) equal(slot uint32, key []byte) bool {
 	c := k.cell(slot)
 	if len(key) < narrow && len(c) == narrow {
 		lo, hi := pack(key)
@@ -65,7 +65,7 @@ func (k *slotKeys) is(slot uint32, key []byte) bool {
 	if n != inArena {
 		return string(c[:n]) == string(key)
 	}
-	return string(k.arena.get(placeOf(c))) == string(key)
+	return string(k.arena.get(arenaRefOf(c))) == string(key)
 }
 
 // same16 reports whether the first 16 bytes are the same.
@@ -88,7 +88,7 @@ func (k *slotKeys) read(cells *[probeRows]cell, slots []uint32) {
 }
 
 // tagCollision replaces a slot whose tag matched but whose key did not.
-const otherKey = NoSlot - 1
+const tagCollision = NoSlot - 1
 
 // confirm compares each row's key with the cell that read has loaded, and replaces mismatches by
 // tagCollision. It reports whether any row is left without a slot.
@@ -102,7 +102,7 @@ func (k *slotKeys) confirm(cells *[probeRows]cell, keys rowkey.Column, rows []in
 		from, to, same := int(keys.Offsets[r]), int(keys.Offsets[r+1]), false
 		switch n := to - from; {
 		case n >= narrow || !narrowCells:
-			same = k.is(slots[i], b[from:to])
+			same = k.equal(slots[i], b[from:to])
 		case from+narrow <= len(b):
 			// Load 16 bytes and mask off the bytes of the following key.
 			c, m := &cells[i&(probeRows-1)], &masks[n]
@@ -113,7 +113,7 @@ func (k *slotKeys) confirm(cells *[probeRows]cell, keys rowkey.Column, rows []in
 			same = cells[i&(probeRows-1)] == cell{lo, hi}
 		}
 		if !same {
-			slots[i], some = otherKey, true
+			slots[i], some = tagCollision, true
 		}
 	}
 	return some
@@ -198,20 +198,20 @@ func (k *slotKeys) add(hash uint64, key []byte) uint32 {
 func (k *slotKeys) drop(slot uint32) {
 	c := k.cell(slot)
 	if c[len(c)-1] == inArena {
-		k.arena.waste += int(placeOf(c).n)
+		k.arena.waste += int(arenaRefOf(c).n)
 	}
 	c[len(c)-1] = 0
 	if k.arena.waste > chunkBytes && 2*k.arena.waste > k.arena.used {
-		k.repack()
+		k.compact()
 	}
 }
 
 // compact copies the live keys to a new arena.
-func (k *slotKeys) repack() {
+func (k *slotKeys) compact() {
 	var a arena
 	for slot := range uint32(k.n) {
 		if c := k.cell(slot); c[len(c)-1] == inArena {
-			a.add(k.arena.get(placeOf(c))).put(c)
+			a.add(k.arena.get(arenaRefOf(c))).put(c)
 		}
 	}
 	k.arena = a

@@ -29,51 +29,51 @@ func (k *Keys) pageRows() {
 
 // readRows loads the queued rows of a sparse table.
 func (e *Entries) readRows() {
-	wants := e.k.wants[:0]
+	lookups := e.k.lookups[:0]
 	for _, row := range e.t.missing {
 		hash, key, suffix := e.t.expanded(row)
-		wants = append(wants, LookupKey{hash, key, suffix})
+		lookups = append(lookups, LookupKey{hash, key, suffix})
 	}
-	e.k.wants = wants
-	e.h.lookup(wants, base.NoTime)
-	e.t.filled()
+	e.k.lookups = lookups
+	e.h.lookup(lookups, base.NoTime)
+	e.t.markLoaded()
 }
 
 // localKey returns the local key of a row and its hash. The key is valid until the next call.
-func (e *Entries) ownKey(slot uint32, suffix []byte) (hash uint64, own []byte) {
+func (e *Entries) localKey(slot uint32, suffix []byte) (hash uint64, local []byte) {
 	e.number = append(binary.LittleEndian.AppendUint32(e.number[:0], slot), suffix...)
-	return hashOwn(e.number), e.number
+	return hashLocal(e.number), e.number
 }
 
 // loadSparse applies row i of a segment to the table, and returns its slot. It does not link the row.
 func (e *Entries) loadSparse(slot uint32, suffix []byte, rows *segment.Rows, i int) (row uint32) {
-	hash, own := e.ownKey(slot, suffix)
-	return e.t.loadRow(hash, own, rows, i)
+	hash, local := e.localKey(slot, suffix)
+	return e.t.loadRow(hash, local, rows, i)
 }
 
 // evictRows evicts a fraction of the rows of a sparse table, and returns their number.
 func (e *Entries) evictRows(fraction float64) int {
-	return e.t.evict(int(fraction*float64(e.t.size()))+1, e.forget)
+	return e.t.evict(int(fraction*float64(e.t.size()))+1, e.evictRow)
 }
 
 // evictRow drops a row from memory. It remains in segments.
-func (e *Entries) forget(row uint32) {
+func (e *Entries) evictRow(row uint32) {
 	e.unlink(row, e.Owner(row))
 	e.t.drop(row)
 }
 
 // streamDue calls due for each due row of a sparse table that is not in memory. The row is loaded
 // only for the duration of the call.
-func (t *TimedEntries) streamDue(low base.Time, due func(slot, row uint32) error) error {
-	return t.h.scanFrom(0, t.passed, low, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
-		if at := SuffixTime(suffix); at <= t.passed || at > low {
+func (t *TimedEntries) streamDue(watermark base.Time, due func(slot, row uint32) error) error {
+	return t.h.scanFrom(0, t.passed, watermark, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
+		if at := SuffixTime(suffix); at <= t.passed || at > watermark {
 			return nil
 		}
-		if len(t.k.loose) >= maxAhead {
-			t.k.tidy()
+		if len(t.k.maybeEmpty) >= maxReadAhead {
+			t.k.freeEmpty()
 		}
-		slot, _ := t.k.addHollow(hash, key)
-		if t.t.lookup(t.ownKey(slot, suffix)) != NoSlot { // the row in memory is newer
+		slot, _ := t.k.addUnloaded(hash, key)
+		if t.t.lookup(t.localKey(slot, suffix)) != NoSlot { // the row in memory is newer
 			return nil
 		}
 		row := t.loadSparse(slot, suffix, rows, i)

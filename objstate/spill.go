@@ -42,19 +42,19 @@ func (s *Store) Reclaim() error {
 	// Complete tables do not track in-flight changes, so they can become partial only after a
 	// spill.
 	m := s.o.Memory
-	outgrown := !s.paging && m.used.Load() > m.limit-m.limit/4 && s.share.held > s.quota()
-	if !outgrown && !s.overfull() {
+	outgrown := !s.paging && m.used.Load() > m.limit-m.limit/4 && s.reported.allocated > s.quota()
+	if !outgrown && !s.shouldSpill() {
 		return s.check()
 	}
 	if err := s.spillNow(); err != nil {
 		return err
 	}
 	s.paging = true
-	for _, t := range s.managed {
-		t.page()
+	for _, t := range s.evictors {
+		t.startPaging()
 	}
 	s.Trim()
-	s.pinned = s.share.live
+	s.pinned = s.reported.live
 	return s.check()
 }
 
@@ -63,11 +63,11 @@ func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores
 
 // shouldSpill reports whether uncommitted changes hold too much memory, either directly or by
 // pinning the other entries of their keys.
-func (s *Store) overfull() bool {
+func (s *Store) shouldSpill() bool {
 	m, least := s.o.Memory, max(minSpill, s.quota())
-	s.pinned = min(s.pinned, s.share.live)
-	return m.busy.Load() > m.limit/2 && s.share.busy > least ||
-		m.live.Load() > m.limit+m.limit/8 && s.share.busy > 0 && s.share.live > s.pinned+least
+	s.pinned = min(s.pinned, s.reported.live)
+	return m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least ||
+		m.live.Load() > m.limit+m.limit/8 && s.reported.uncommitted > 0 && s.reported.live > s.pinned+least
 }
 
 // spillNow writes all changes to segments, which makes every slot evictable.
@@ -76,7 +76,7 @@ func (s *Store) spillNow() error {
 		return err
 	}
 	s.stats.Spills++
-	s.settle(math.MaxUint64)
+	s.onCommit(math.MaxUint64)
 	return nil
 }
 
@@ -130,18 +130,18 @@ func (s *Store) LoadsEntries() bool {
 }
 
 // startPaging implements evictor.
-func (k *Keys) page() {
+func (k *Keys) startPaging() {
 	complete := !k.partial
 	k.partial = true
 	k.pageRows()
 	reload := false
 	for _, t := range k.timers {
-		reload = t.page() || reload
+		reload = t.startPaging() || reload
 	}
 	for _, e := range k.entries {
 		if t := e.timed; t != nil && complete {
-			if t.begin(); t.loose != nil {
-				t.loose.Drop()
+			if t.begin(); t.external != nil {
+				t.external.Drop()
 				reload = true
 			}
 		}
@@ -152,7 +152,7 @@ func (k *Keys) page() {
 }
 
 // startPaging implements evictor.
-func (w *windowRows) page() {
+func (w *windowPart) startPaging() {
 	w.spare = nil
 	for _, t := range w.open {
 		t.partial = true

@@ -86,7 +86,7 @@ type Spec struct {
 	PeriodWidth int64 // minimum width in microseconds, or 0 for a table without periods
 	// ExpiredBefore returns the time before which rows have expired at watermark w. It is nil if
 	// the table does not expire by event time.
-	ExpiredBefore func(w base.Time) (dead base.Time)
+	ExpiredBefore func(w base.Time) (expiry base.Time)
 	// Earliest replaces ExpiredBefore for tables that expire by another clock. It is called at
 	// barriers, and returns a lower bound on the times of live rows, or NoTime if there is no known
 	// bound.
@@ -102,18 +102,18 @@ type Spec struct {
 
 // Store holds the state of one operator in one lane. Only the lane's goroutine may use it.
 type Store struct {
-	o       Options
-	decoder *rowkey.Decoder
-	parts   []*part
-	managed []managed
-	keys    []*Keys
-	numbers []int32 // cached identity selection
-	share   usage   // last usage published to Options.Memory
-	query   query
-	spare   spareFrames
-	before  []func() // called by Freeze
-	files   int      // number of open files
-	stats   Stats
+	o        Options
+	decoder  *rowkey.Decoder
+	parts    []*part
+	evictors []evictor
+	keys     []*Keys
+	numbers  []int32 // cached identity selection
+	reported usage   // last usage published to Options.Memory
+	query    query
+	frames   framePool
+	before   []func() // called by Freeze
+	files    int      // number of open files
+	stats    Stats
 	pressure
 }
 
@@ -134,7 +134,7 @@ type part struct {
 	Spec
 	Part
 	lazy    bool       // rows are loaded separately from their key
-	touched bool       // the part has been used, so snapshots must freeze it
+	active  bool       // the part has been used, so snapshots must freeze it
 	live    [][]Period // live periods by range; owned by the encoding goroutine
 	version any        // Version.ID of levels
 	levels  []level
@@ -152,7 +152,7 @@ func NewStore(o Options) (*Store, error) {
 }
 
 // identity returns the selection 0, 1, ..., n-1.
-func (s *Store) ordinals(n int) []int32 {
+func (s *Store) identity(n int) []int32 {
 	for i := len(s.numbers); i < n; i++ {
 		s.numbers = append(s.numbers, int32(i))
 	}
@@ -163,7 +163,7 @@ func (s *Store) ordinals(n int) []int32 {
 func (s *Store) Watermark() base.Time { return s.o.Watermark }
 
 // Add registers a custom Part. Every later snapshot freezes it.
-func (s *Store) Add(spec Spec, p Part) { s.register(spec, p).touch() }
+func (s *Store) Add(spec Spec, p Part) { s.register(spec, p).activate() }
 
 // BeforeFreeze registers f to run at the start of each Freeze, so that an operator can write
 // buffered rows to its tables.
@@ -206,11 +206,11 @@ func (s *Store) Specs() []Spec {
 
 // activate includes the part in all later snapshots. It returns false if the part was already
 // active.
-func (h handle) touch() bool {
-	if h.p.touched {
+func (h handle) activate() bool {
+	if h.p.active {
 		return false
 	}
-	h.p.touched = true
+	h.p.active = true
 	// The periods of a partition must not overlap, so new rows have to reuse the existing periods.
 	if h.p.PeriodWidth > 0 {
 		for _, r := range h.s.o.Refs().Of(h.p.Name) {
@@ -225,7 +225,7 @@ func (h handle) touch() bool {
 }
 
 // expiry returns the time before which rows had expired when the store was opened.
-func (h handle) dead() base.Time {
+func (h handle) expiry() base.Time {
 	if h.p.ExpiredBefore == nil || h.s.o.Watermark == base.NoTime {
 		return base.NoTime
 	}
@@ -235,9 +235,9 @@ func (h handle) dead() base.Time {
 // periods returns the part's periods that have not expired, in ascending order.
 func (h handle) periods() []Period {
 	var out []Period
-	dead := h.dead()
+	expiry := h.expiry()
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if r.Period.Hi > dead && !slices.Contains(out, r.Period) {
+		if r.Period.Hi > expiry && !slices.Contains(out, r.Period) {
 			out = append(out, r.Period)
 		}
 	}
@@ -248,9 +248,9 @@ func (h handle) periods() []Period {
 // stored returns the size in bytes of a period's segments, or of all the part's segments if b
 // is zero.
 func (h handle) stored(b Period) (n int64) {
-	seen := map[segmentAt]bool{}
+	seen := map[segmentID]bool{}
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if at := (segmentAt{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
+		if at := (segmentID{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
 			seen[at] = true
 			n += r.Length
 		}
@@ -260,9 +260,9 @@ func (h handle) stored(b Period) (n int64) {
 
 // storedRows returns the number of rows in a period's segments, or in all if b is zero.
 func (h handle) storedRows(b Period) (n int64) {
-	seen := map[segmentAt]bool{}
+	seen := map[segmentID]bool{}
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if at := (segmentAt{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
+		if at := (segmentID{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
 			seen[at] = true
 			n += r.Rows
 		}
@@ -274,12 +274,12 @@ func (h handle) storedRows(b Period) (n int64) {
 // Overlapping periods must be loaded together; see cluster. It panics with a *StorageError if
 // segments cannot be read.
 func (h handle) load(periods ...Period) {
-	dead := h.dead()
+	expiry := h.expiry()
 	h.readOnce(func() error {
 		refs := slices.DeleteFunc(slices.Clone(h.s.o.Refs().Of(h.p.Name)), func(r Ref) bool {
-			return len(periods) > 0 && !slices.Contains(periods, r.Period) || h.p.PeriodWidth > 0 && r.Period.Hi <= dead
+			return len(periods) > 0 && !slices.Contains(periods, r.Period) || h.p.PeriodWidth > 0 && r.Period.Hi <= expiry
 		})
-		return h.s.load(h.p, refs, dead)
+		return h.s.load(h.p, refs, expiry)
 	})
 }
 
@@ -287,7 +287,7 @@ func (h handle) load(periods ...Period) {
 const loadBytes = 32 << 20
 
 // load reads whole segments, oldest first in each partition.
-func (s *Store) load(p *part, refs []Ref, dead base.Time) error {
+func (s *Store) load(p *part, refs []Ref, expiry base.Time) error {
 	for len(refs) > 0 {
 		var spans []Span
 		total := int64(0)
@@ -302,7 +302,7 @@ func (s *Store) load(p *part, refs []Ref, dead base.Time) error {
 			return err
 		}
 		for i, b := range data {
-			if err := s.loadRef(p, refs[i], b, dead); err != nil {
+			if err := s.loadRef(p, refs[i], b, expiry); err != nil {
 				return fmt.Errorf("segment at offset %d of %s: %w", refs[i].Offset, refs[i].Object, err)
 			}
 		}
@@ -311,7 +311,7 @@ func (s *Store) load(p *part, refs []Ref, dead base.Time) error {
 	return nil
 }
 
-func (s *Store) loadRef(p *part, r Ref, b []byte, dead base.Time) error {
+func (s *Store) loadRef(p *part, r Ref, b []byte, expiry base.Time) error {
 	if got := segment.Checksum(b); got != r.CRC {
 		return base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
 	}
@@ -320,16 +320,16 @@ func (s *Store) loadRef(p *part, r Ref, b []byte, dead base.Time) error {
 		return err
 	}
 	for _, rng := range s.o.Ranges {
-		clip := r.Bounds.Intersect(rng)
-		if clip.Empty() {
+		bounds := r.Bounds.Intersect(rng)
+		if bounds.Empty() {
 			continue
 		}
-		err := seg.Scan(clip.Lo, clip.Hi, func(rows *segment.Rows) error {
+		err := seg.Scan(bounds.Lo, bounds.Hi, func(rows *segment.Rows) error {
 			rows, err := project(rows, seg.Schema(), p.Schema)
 			if err != nil {
 				return err
 			}
-			return s.apply(p, rows, dead)
+			return s.apply(p, rows, expiry)
 		})
 		if err != nil {
 			return err
@@ -338,14 +338,14 @@ func (s *Store) loadRef(p *part, r Ref, b []byte, dead base.Time) error {
 	return nil
 }
 
-func (s *Store) apply(p *part, rows *segment.Rows, dead base.Time) error {
+func (s *Store) apply(p *part, rows *segment.Rows, expiry base.Time) error {
 	for i := range rows.Len() {
 		k := rows.Key(i)[4:]
 		n, err := s.decoder.Len(k)
 		if err != nil {
 			return err
 		}
-		if p.PeriodWidth > 0 && p.Time(k[n:]) < dead {
+		if p.PeriodWidth > 0 && p.Time(k[n:]) < expiry {
 			continue
 		}
 		p.Load(rowkey.HashOf(k[:n]), k[:n], k[n:], rows, i)

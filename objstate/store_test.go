@@ -79,7 +79,7 @@ func TestBornAndDeadWritesNothing(t *testing.T) {
 		refs:    map[rowkey.Range]map[string][]Ref{rowkey.Even(1)[0]: {}},
 	}
 	l := w.lanes(1)[0]
-	l.hv.touch()
+	l.hv.activate()
 	tab := l.values.table(0)
 	key := rowkey.AppendString(nil, "x")
 	slot, _ := tab.upsert(rowkey.HashOf(key), key)
@@ -107,7 +107,7 @@ func TestExpiredLooseRowsWriteNothing(t *testing.T) {
 	}
 	rows := s.Keys().TimedEntries(Spec{Name: "rows", Schema: schema}, 1, 0)
 	rows.AttachLog(expiredLog{})
-	rows.h.touch()
+	rows.h.activate()
 	written := func([]byte, Meta) error { return errors.New("a segment was written") }
 	if err := s.Freeze(5, 1).Encode(written); err != nil {
 		t.Fatal(err)
@@ -156,33 +156,33 @@ func TestDamagedSegments(t *testing.T) {
 func TestPeriods(t *testing.T) {
 	r := rand.New(rand.NewPCG(4, 4))
 	for range 200 {
-		origin := int64(1 + r.IntN(100))
+		minWidth := int64(1 + r.IntN(100))
 		var live []Period
-		low := base.Time(r.Int64N(1e6) - 5e5)
+		watermark := base.Time(r.Int64N(1e6) - 5e5)
 		for range 300 {
-			at := low + base.Time(r.Int64N(1<<r.IntN(40)))
+			at := watermark + base.Time(r.Int64N(1<<r.IntN(40)))
 			if r.IntN(50) == 0 {
-				at = []base.Time{base.EndOfTime, base.EndOfTime - 5, low, -1 << 61}[r.IntN(4)]
+				at = []base.Time{base.EndOfTime, base.EndOfTime - 5, watermark, -1 << 61}[r.IntN(4)]
 			}
-			i := periodOf(min(at, base.EndOfTime-1), low, origin, live)
+			i := periodOf(min(at, base.EndOfTime-1), watermark, minWidth, live)
 			if !i.Contains(min(at, base.EndOfTime-1)) {
-				t.Fatalf("base %d: %v does not contain %d", origin, i, at)
+				t.Fatalf("base %d: %v does not contain %d", minWidth, i, at)
 			}
 			if slices.Contains(live, i) {
 				continue
 			}
 			for _, l := range live {
 				if l.Lo < i.Hi && l.Hi > i.Lo {
-					t.Fatalf("base %d: %v overlaps %v", origin, i, l)
+					t.Fatalf("base %d: %v overlaps %v", minWidth, i, l)
 				}
 			}
 			live = append(live, i)
 			if len(live) > 120 { // four per doubling of the distance
-				t.Fatalf("base %d: %d live periods", origin, len(live))
+				t.Fatalf("base %d: %d live periods", minWidth, len(live))
 			}
 			if r.IntN(20) == 0 {
-				low += base.Time(r.Int64N(1000))
-				live = slices.DeleteFunc(live, func(l Period) bool { return l.Hi <= low })
+				watermark += base.Time(r.Int64N(1000))
+				live = slices.DeleteFunc(live, func(l Period) bool { return l.Hi <= watermark })
 			}
 		}
 	}

@@ -26,33 +26,33 @@ type Column struct {
 }
 
 // extend grows the column to n slots, and makes room for more. New slots hold zero values.
-func (c *Column) extend(n, room int) {
+func (c *Column) extend(n, capacity int) {
 	switch c.Field.Type.ID() {
 	case arrow.FLOAT64:
-		c.Floats = extended(c.Floats, n, room)
+		c.Floats = extended(c.Floats, n, capacity)
 	case arrow.BOOL:
-		c.Bools = extended(c.Bools, n, room)
+		c.Bools = extended(c.Bools, n, capacity)
 	case arrow.STRING, arrow.BINARY:
 		old := len(c.Strings)
 		if n > cap(c.Strings) { // memory with pointers must be clear
-			c.Strings = append(make([]string, 0, max(n, room)), c.Strings...)
+			c.Strings = append(make([]string, 0, max(n, capacity)), c.Strings...)
 		}
 		c.Strings = c.Strings[:n]
 		clear(c.Strings[old:])
 	default:
-		c.Ints = extended(c.Ints, n, room)
+		c.Ints = extended(c.Ints, n, capacity)
 	}
 	if c.Field.Nullable {
-		c.Valid = extended(c.Valid, n, room)
+		c.Valid = extended(c.Valid, n, capacity)
 	}
 }
 
 // extended returns a slice with n values, the first of which are those of s. The room behind them is not touched, because
 // the first use of memory takes longer than filling it.
-func extended[T int64 | float64 | bool | uint8](s []T, n, room int) []T {
+func extended[T int64 | float64 | bool | uint8](s []T, n, capacity int) []T {
 	old := len(s)
 	if n > cap(s) {
-		s = append(uncleared.WithCap[T](max(n, room)), s...)
+		s = append(uncleared.WithCap[T](max(n, capacity)), s...)
 	}
 	s = s[:n]
 	clear(s[old:])
@@ -131,17 +131,17 @@ func (c *Column) Load(slot uint32, from *segment.Column, i int) {
 
 // Flags of a slot.
 const (
-	flagDirty    = 1 << iota // modified since the last barrier
-	flagStored               // segments hold a version of the row
-	flagMarked               // see Table.pin
-	flagInFlight             // part of a snapshot that may not be committed yet
-	flagUsed                 // CLOCK reference bit; partial tables only
-	flagHollow               // the values must be loaded from segments
-	flagWanted               // unloaded, and listed in Table.missing
-	flagKnown                // see Table.MarkCached
+	flagDirty      = 1 << iota // modified since the last barrier
+	flagStored                 // segments hold a version of the row
+	flagPinned                 // see Table.pin
+	flagInFlight               // part of a snapshot that may not be committed yet
+	flagReferenced             // CLOCK reference bit; partial tables only
+	flagUnloaded               // the values must be loaded from segments
+	flagQueued                 // unloaded, and listed in Table.missing
+	flagCached                 // see Table.MarkCached
 
 	// flagUncommitted matches the slots that cannot be evicted.
-	flagBusy = flagDirty | flagMarked | flagInFlight
+	flagUncommitted = flagDirty | flagPinned | flagInFlight
 )
 
 // Table is a columnar memtable: a hash index from key to slot, and columns indexed by slot. An
@@ -155,12 +155,12 @@ type Table struct {
 	Cols    []Column
 	flags   []uint8      // by slot
 	dirty   []uint32     // slots with flagDirty; may include deleted slots
-	marks   []uint32     // slots with flagPinned
+	pins    []uint32     // slots with flagPinned
 	both    int          // number of slots that are in both dirty and pins
 	deleted []deletedKey // stored keys deleted since the last barrier
 
-	copying *copying // nil unless the last snapshot has rows left to copy
-	spare   *copying // buffers for the next snapshot
+	pending *pendingCopy // nil unless the last snapshot has rows left to copy
+	spare   *pendingCopy // buffers for the next snapshot
 
 	inFlight         []uint32 // slots with flagInFlight; may include deleted slots
 	inFlightSnapshot uint64
@@ -182,7 +182,7 @@ type deletedKey struct {
 
 // expand converts a local key (see Entries) into the stream key, its hash and the suffix. The
 // suffix is valid until the next call.
-type expand func(own []byte) (hash uint64, key, suffix []byte)
+type expand func(local []byte) (hash uint64, key, suffix []byte)
 
 // newTable returns an empty, complete table.
 func newTable(schema segment.Schema) *Table {
@@ -201,28 +201,28 @@ func (t *Table) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []u
 	t.upsertBatch(hashes, keys, rows, dst, t.add)
 	if t.partial {
 		for _, slot := range dst {
-			t.want(slot)
+			t.request(slot)
 		}
 	}
 	if len(t.missing) > 0 {
 		t.fill()
 	}
-	t.keep(dst...)
+	t.beforeWrite(dst...)
 	return dst
 }
 
 // upsert returns the slot of a key, adding the key if necessary. In a partial table, a new slot is
 // queued for loading. The slot is not marked dirty.
 func (t *Table) upsert(hash uint64, key []byte) (slot uint32, fresh bool) {
-	slot, fresh = t.addHollow(hash, key)
-	t.want(slot)
-	t.keep(slot)
+	slot, fresh = t.addUnloaded(hash, key)
+	t.request(slot)
+	t.beforeWrite(slot)
 	return slot, fresh
 }
 
 // addUnloaded is like upsert for callers that do not need the values: it queues nothing for
 // loading.
-func (t *Table) addHollow(hash uint64, key []byte) (slot uint32, fresh bool) {
+func (t *Table) addUnloaded(hash uint64, key []byte) (slot uint32, fresh bool) {
 	slot, fresh = t.index.upsert(hash, key)
 	if fresh {
 		t.add(slot)
@@ -234,40 +234,40 @@ func (t *Table) addHollow(hash uint64, key []byte) (slot uint32, fresh bool) {
 func (t *Table) insert(hash uint64, key []byte) (slot uint32) {
 	slot = t.index.insert(hash, key)
 	t.add(slot)
-	t.keep(slot)
+	t.beforeWrite(slot)
 	return slot
 }
 
 // growSlots is the maximum number of slots that prepare initializes at once.
-const moreSlots = 1 << 10
+const growSlots = 1 << 10
 
 // prepare grows the columns to cover a new slot. A reused slot has already been zeroed by remove.
 func (t *Table) prepare(slot uint32) {
 	if n := len(t.flags); int(slot) >= n {
-		room := n + n/2
+		capacity := n + n/2
 		if !t.partial {
-			room += n / 2 // untouched capacity is cheap, unless it counts against a limit
+			capacity += n / 2 // untouched capacity is cheap, unless it counts against a limit
 		}
-		n += max(firstSlots, min(n, moreSlots))
+		n += max(firstSlots, min(n, growSlots))
 		for i := range t.Cols {
-			t.Cols[i].extend(n, room)
+			t.Cols[i].extend(n, capacity)
 		}
-		t.flags = extended(t.flags, n, room)
+		t.flags = extended(t.flags, n, capacity)
 	}
 	if t.partial {
-		t.flags[slot] = flagHollow
+		t.flags[slot] = flagUnloaded
 	}
 }
 
 // Touch marks slots dirty, so that the next snapshot writes their rows.
 func (t *Table) Touch(slots ...uint32) {
-	t.keep(slots...)
+	t.beforeWrite(slots...)
 	flags := t.flags
 	for _, slot := range slots {
 		if f := flags[slot]; f&flagDirty == 0 {
 			flags[slot] = f | flagDirty
 			t.dirty = append(t.dirty, slot)
-			t.both += int(f & flagMarked / flagMarked)
+			t.both += int(f & flagPinned / flagPinned)
 		}
 	}
 }
@@ -280,17 +280,17 @@ func (t *Table) TouchOne(slot uint32) {
 }
 
 // MarkCached records that the operator has cached data derived from the key's state.
-func (t *Table) MarkCached(slot uint32) { t.flags[slot] |= flagKnown }
+func (t *Table) MarkCached(slot uint32) { t.flags[slot] |= flagCached }
 
 // Cached reports whether the key has stayed in memory since MarkCached. If not, its entries may
 // have new row numbers, and the operator must rebuild its derived data.
-func (t *Table) Cached(slot uint32) bool { return t.flags[slot]&flagKnown != 0 }
+func (t *Table) Cached(slot uint32) bool { return t.flags[slot]&flagCached != 0 }
 
 // Has reports whether a slot holds a row, that is, whether it is dirty or stored.
 func (t *Table) Has(slot uint32) bool { return t.flags[slot]&(flagDirty|flagStored) != 0 }
 
 // untouched reports whether a key was added but never written.
-func (t *Table) untouched(slot uint32) bool { return t.flags[slot]&(flagBusy|flagStored) == 0 }
+func (t *Table) untouched(slot uint32) bool { return t.flags[slot]&(flagUncommitted|flagStored) == 0 }
 
 // Stored reports whether a slot's row has been read from segments, or written to them at a barrier.
 func (t *Table) Stored(slot uint32) bool { return t.flags[slot]&flagStored != 0 }
@@ -307,33 +307,33 @@ func (t *Table) delete(slot uint32) {
 
 // erase deletes the row of a slot, but not the slot.
 func (t *Table) erase(slot uint32) {
-	t.unstore(slot)
+	t.addTombstone(slot)
 	for i := range t.Cols {
 		t.Cols[i].zero(slot)
 	}
 }
 
 // addTombstone makes the next snapshot delete the stored version of a row, if there is one.
-func (t *Table) unstore(slot uint32) {
-	t.keep(slot)
+func (t *Table) addTombstone(slot uint32) {
+	t.beforeWrite(slot)
 	if t.flags[slot]&flagStored != 0 {
 		hash, key, suffix := t.expanded(slot)
 		t.deleted = append(t.deleted, deletedKey{hash, bytes.Clone(key), bytes.Clone(suffix)})
-		t.mark(slot)
+		t.pin(slot)
 	}
 	t.flags[slot] &^= flagDirty | flagStored // collectDirty skips stale elements of t.dirty
 }
 
 // rekey moves a row to another local key, which must be unused.
-func (t *Table) rekey(slot uint32, hash uint64, own []byte) {
-	t.unstore(slot)
-	t.index.rekey(slot, hash, own)
+func (t *Table) rekey(slot uint32, hash uint64, local []byte) {
+	t.addTombstone(slot)
+	t.index.rekey(slot, hash, local)
 }
 
 // remove frees a slot without writing a tombstone. It zeroes the values, so that loops over whole
 // columns can ignore whether a slot is free.
 func (t *Table) remove(slot uint32) {
-	t.keep(slot)
+	t.beforeWrite(slot)
 	t.flags[slot] = 0
 	for i := range t.Cols {
 		t.Cols[i].zero(slot)
@@ -351,12 +351,12 @@ func (t *Table) expanded(slot uint32) (hash uint64, key, suffix []byte) {
 
 // reset makes the table empty and complete, and keeps its memory.
 func (t *Table) reset() {
-	t.keepAll()
+	t.finishCopy()
 	t.index.reset()
 	for i := range t.Cols {
 		t.Cols[i].reset()
 	}
-	t.flags, t.dirty, t.marks = t.flags[:0], t.dirty[:0], t.marks[:0]
+	t.flags, t.dirty, t.pins = t.flags[:0], t.dirty[:0], t.pins[:0]
 	t.deleted, t.inFlight, t.missing = t.deleted[:0], t.inFlight[:0], t.missing[:0]
 	t.partial, t.hand, t.both = false, 0, 0
 }
@@ -364,9 +364,9 @@ func (t *Table) reset() {
 // freeze hands the changes since the last barrier to f. The suffix is appended to each key, and at
 // selects the period.
 func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
-	t.keepAll() // an abandoned snapshot may have left rows uncopied
-	t.settle(f.committed)
-	if t.settleDirty(); len(t.dirty) > 0 {
+	t.finishCopy() // an abandoned snapshot may have left rows uncopied
+	t.onCommit(f.committed)
+	if t.collectDirty(); len(t.dirty) > 0 {
 		t.copyLater(f, suffix, at)
 	}
 	if len(t.deleted) > 0 {
@@ -377,7 +377,7 @@ func (t *Table) freeze(f *Frame, suffix []byte, at int64) {
 }
 
 // collectDirty removes stale and duplicate slots from t.dirty, and marks the rest as stored.
-func (t *Table) settleDirty() {
+func (t *Table) collectDirty() {
 	set := uint8(flagStored)
 	if t.partial {
 		set |= flagInFlight
@@ -400,7 +400,7 @@ func (t *Table) settleDirty() {
 func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slot uint32) {
 	if rows.Ops[i] == segment.Delete {
 		if slot := t.lookup(hash, key); slot != NoSlot {
-			t.unload(slot)
+			t.applyTombstone(slot)
 		}
 		return NoSlot
 	}
@@ -423,8 +423,8 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 }
 
 // applyTombstone discards the older version of a row that has just been loaded.
-func (t *Table) unload(slot uint32) {
-	if t.flags[slot]&flagHollow == 0 {
+func (t *Table) applyTombstone(slot uint32) {
+	if t.flags[slot]&flagUnloaded == 0 {
 		t.remove(slot)
 		return
 	}

@@ -87,15 +87,15 @@ func (t *Tail) Request(slots []uint32, ranks []int64) []uint32 {
 // Load reads the rows that the announced changes need.
 func (t *Tail) Load() {
 	keys := t.e.k
-	keys.wants = keys.wants[:0]
+	keys.lookups = keys.lookups[:0]
 	for _, slot := range t.slots {
-		keys.wants = append(keys.wants, LookupKey{Hash: keys.Hash(slot), Key: keys.Key(slot)})
+		keys.lookups = append(keys.lookups, LookupKey{Hash: keys.Hash(slot), Key: keys.Key(slot)})
 	}
-	t.e.h.lookup(keys.wants, base.NoTime)
+	t.e.h.lookup(keys.lookups, base.NoTime)
 	for _, slot := range t.slots {
 		k := t.of(slot)
 		*k = keyTail{truncated: k.least > math.MinInt64, floor: k.least, safe: k.need}
-		keys.flags[slot] &^= flagKnown
+		keys.flags[slot] &^= flagCached
 	}
 	t.slots = t.slots[:0]
 }
@@ -111,13 +111,13 @@ func (t *Tail) load(slot, row uint32, rows *segment.Rows, i int) {
 		return
 	}
 	if rank := t.Rank(e.last); rank < k.least || k.truncated && rank >= k.floor {
-		e.forget(e.last)
+		e.evictRow(e.last)
 		return
 	}
 	// Rows do not arrive in rank order, so trim to the lookback whenever their number has doubled.
 	// This is safe only if no newer segment can delete a row of the lookback.
 	if t.AppendOnly && e.Count(slot) >= k.trimAt {
-		if k.least = max(k.least, t.context(t.sorted(slot), k.need)); k.truncated {
+		if k.least = max(k.least, t.lookback(t.sorted(slot), k.need)); k.truncated {
 			k.least = min(k.least, k.floor)
 		}
 		t.dropBelow(slot, k.least)
@@ -136,7 +136,7 @@ func (t *Tail) sorted(slot uint32) []int64 {
 }
 
 // lookback returns the lowest rank on which a change at the given rank depends.
-func (t *Tail) context(sorted []int64, rank int64) int64 {
+func (t *Tail) lookback(sorted []int64, rank int64) int64 {
 	floor := int64(math.MinInt64)
 	if before, _ := slices.BinarySearch(sorted, rank); t.Rows > 0 && before >= t.Rows {
 		floor = sorted[before-t.Rows]
@@ -150,7 +150,7 @@ func (t *Tail) context(sorted []int64, rank int64) int64 {
 func (t *Tail) dropBelow(slot uint32, floor int64) (dropped int) {
 	for row := range t.e.Of(slot) {
 		if t.Rank(row) < floor {
-			t.e.forget(row)
+			t.e.evictRow(row)
 			dropped++
 		}
 	}
@@ -166,15 +166,15 @@ func (t *Tail) shrink() (dropped int) {
 	keys := t.e.k
 	for slot := range uint32(keys.limit()) {
 		n := t.e.Count(slot)
-		if n < minTail+2*t.Rows || !keys.idle(slot) {
+		if n < minTail+2*t.Rows || !keys.evictable(slot) {
 			continue
 		}
 		k, ranks := t.of(slot), t.sorted(slot)
 		safe := ranks[n-n/4]
-		if floor := t.context(ranks, safe); floor > ranks[0] {
+		if floor := t.lookback(ranks, safe); floor > ranks[0] {
 			dropped += t.dropBelow(slot, floor)
 			*k = keyTail{truncated: true, floor: floor, safe: safe}
-			keys.flags[slot] &^= flagKnown
+			keys.flags[slot] &^= flagCached
 		}
 	}
 	return dropped

@@ -19,19 +19,19 @@ type TimedEntries struct {
 	passed   base.Time // rows up to this time have fired
 	// Stored rows before discovered have an event. Later rows get one when the watermark enters
 	// their period.
-	reached base.Time
-	events  *timers.Set
-	times   []base.Time // by row
-	behind  []uint32    // rows with a stale suffix; may include deleted rows; see Postpone
-	loose   ExternalLog // may be nil
-	suffix  []byte      // scratch
+	discovered base.Time
+	events     *timers.Set
+	times      []base.Time // by row
+	postponed  []uint32    // rows with a stale suffix; may include deleted rows; see Postpone
+	external   ExternalLog // may be nil
+	suffix     []byte      // scratch
 }
 
 // Event kinds, used as timer IDs. Events with equal times fire in this order.
 const (
-	rowDue  = iota // the row is due
-	keyDue         // the key is unloaded and has a due row
-	rowGone        // the row has expired
+	rowDue     = iota // the row is due
+	keyDue            // the key is unloaded and has a due row
+	rowExpired        // the row has expired
 )
 
 // TimedEntries adds a table of timed rows. The minimum period width should be a fraction of a row's
@@ -39,7 +39,7 @@ const (
 func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
 	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: timers.NewSet()}
 	spec.PeriodWidth, spec.Time = int64(width), SuffixTime
-	spec.ExpiredBefore = func(low base.Time) base.Time { return ExpiredAt(low, lateness) + 1 }
+	spec.ExpiredBefore = func(watermark base.Time) base.Time { return ExpiredAt(watermark, lateness) + 1 }
 	t.Entries = k.Entries(spec)
 	t.Entries.timed = t
 	return t
@@ -50,30 +50,30 @@ func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries 
 // watermark, expired rows may reappear.
 func (t *TimedEntries) RetainAtEnd() {
 	before := t.h.p.ExpiredBefore
-	t.h.p.ExpiredBefore = func(low base.Time) base.Time {
-		if low == base.EndOfTime {
+	t.h.p.ExpiredBefore = func(watermark base.Time) base.Time {
+		if watermark == base.EndOfTime {
 			return base.NoTime
 		}
-		return before(low)
+		return before(watermark)
 	}
 }
 
 // begin initializes t.discovered. In a complete table, there is nothing left to discover.
 func (t *TimedEntries) begin() {
-	if t.reached = base.EndOfTime; t.k.partial {
-		t.reached = t.passed
+	if t.discovered = base.EndOfTime; t.k.partial {
+		t.discovered = t.passed
 	}
 }
 
 // Put finds or creates the row of a key at a time, and marks it dirty. The bytes in more
 // distinguish rows with equal times. Put returns NoSlot if the time has expired.
 func (t *TimedEntries) Put(slot uint32, at base.Time, more []byte) (row uint32) {
-	if t.isGone(at) {
+	if t.isExpired(at) {
 		return NoSlot
 	}
 	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), more...)
 	// A row that is later than all others of its key must be new, so the index can stay unbuilt.
-	if last := t.First(slot); !t.t.listed && !t.k.partial && (last == NoSlot || t.times[last] < at) {
+	if last := t.First(slot); !t.t.built && !t.k.partial && (last == NoSlot || t.times[last] < at) {
 		return t.insert(slot, t.suffix)
 	}
 	return t.Entries.Put(slot, t.suffix)
@@ -87,7 +87,7 @@ func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
 		// A 3-byte serial number keeps the local key within a narrow cell.
 		t.number = append(t.number[:0], byte(t.serial>>16), byte(t.serial>>8), byte(t.serial))
 		t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), t.number...)
-		if t.isGone(at) {
+		if t.isExpired(at) {
 			return NoSlot
 		}
 		if row, fresh := t.Ensure(slot, t.suffix); fresh {
@@ -108,10 +108,10 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 		return row
 	}
 	slot := slotOf(t.t.Key(row))
-	if t.stays(row, at) {
+	if t.keepsOrder(row, at) {
 		t.unlinked(row)
 		t.times[row] = at
-		t.rename(row, slot)
+		t.updateSuffix(row, slot)
 		t.linked(row, slot)
 		return row
 	}
@@ -125,60 +125,60 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 }
 
 // keepsOrder reports whether at lies strictly between the times of the row's list neighbors.
-func (t *TimedEntries) stays(row uint32, at base.Time) bool {
+func (t *TimedEntries) keepsOrder(row uint32, at base.Time) bool {
 	later, earlier := t.prev[row], t.next[row]
 	return (later == 0 || t.times[later-1] > at) && (earlier == 0 || t.times[earlier-1] < at)
 }
 
 // updateSuffix rewrites the suffix of a row to match its time.
-func (t *TimedEntries) rename(row, slot uint32) {
+func (t *TimedEntries) updateSuffix(row, slot uint32) {
 	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(t.times[row])^1<<63), t.Suffix(row)[8:]...)
-	t.aim(slot, t.suffix)
-	t.t.rekey(row, t.hash, t.own)
+	t.setProbe(slot, t.suffix)
+	t.t.rekey(row, t.hash, t.local)
 	t.last = row
 	t.Touch(row)
 }
 
 // maxPostponed limits the suffix updates at a barrier to a few milliseconds.
-const maxBehind = 1 << 14
+const maxPostponed = 1 << 14
 
 // Postpone is a cheaper Move for a row that is firing. Rows tend to be postponed repeatedly, so the
 // suffix is updated lazily, by the next snapshot. No other row of the key may ever have had the
 // same time.
 func (t *TimedEntries) Postpone(row uint32, at base.Time) {
-	if t.k.partial || !t.stays(row, at) {
+	if t.k.partial || !t.keepsOrder(row, at) {
 		t.Move(row, at)
 		return
 	}
 	if SuffixTime(t.Suffix(row)) == t.times[row] {
-		t.behind = append(t.behind, row)
+		t.postponed = append(t.postponed, row)
 	}
 	if t.lateness > 0 {
-		t.events.Remove(timers.Timer{At: t.end(t.times[row]), Slot: row, ID: rowGone})
+		t.events.Remove(timers.Timer{At: t.expiryTime(t.times[row]), Slot: row, ID: rowExpired})
 	}
 	t.times[row] = at
 	t.events.Add(timers.Timer{At: at, Slot: row, ID: rowDue})
-	if len(t.behind) >= maxBehind {
-		t.catchUp()
+	if len(t.postponed) >= maxPostponed {
+		t.flushPostponed()
 	}
 }
 
 // flushPostponed updates the suffixes of postponed rows.
-func (t *TimedEntries) catchUp() {
-	for _, row := range t.behind {
+func (t *TimedEntries) flushPostponed() {
+	for _, row := range t.postponed {
 		if t.t.inUse(row) && SuffixTime(t.Suffix(row)) != t.times[row] {
-			t.rename(row, slotOf(t.t.Key(row)))
+			t.updateSuffix(row, slotOf(t.t.Key(row)))
 		}
 	}
-	t.behind = t.behind[:0]
+	t.postponed = t.postponed[:0]
 }
 
-func (t *TimedEntries) isGone(at base.Time) bool { return at <= ExpiredAt(t.passed, t.lateness) }
+func (t *TimedEntries) isExpired(at base.Time) bool { return at <= ExpiredAt(t.passed, t.lateness) }
 
 // fire processes the events up to the watermark in time order.
-func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) error {
-	until := low // the bound of Pop is exclusive
-	if low != base.EndOfTime {
+func (t *TimedEntries) fire(watermark base.Time, due func(slot, row uint32) error) error {
+	until := watermark // the bound of Pop is exclusive
+	if watermark != base.EndOfTime {
 		until++
 	}
 	for {
@@ -190,11 +190,11 @@ func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) err
 		switch x.ID {
 		case rowDue:
 			if t.lateness > 0 {
-				t.events.Add(timers.Timer{At: t.end(x.At), Slot: x.Slot, ID: rowGone})
+				t.events.Add(timers.Timer{At: t.expiryTime(x.At), Slot: x.Slot, ID: rowExpired})
 			}
 			slot := slotOf(t.t.Key(x.Slot))
-			t.k.keep(slot) // due may modify the key's values and the entry
-			t.t.keep(x.Slot)
+			t.k.beforeWrite(slot) // due may modify the key's values and the entry
+			t.t.beforeWrite(x.Slot)
 			if err := due(slot, x.Slot); err != nil {
 				return err
 			}
@@ -204,13 +204,13 @@ func (t *TimedEntries) fire(low base.Time, due func(slot, row uint32) error) err
 				t.drop(x.Slot)
 			}
 		case keyDue:
-			t.k.release(x.Slot)
-			t.readDue(x, low)
-		case rowGone:
+			t.k.unref(x.Slot)
+			t.readDue(x, watermark)
+		case rowExpired:
 			t.drop(x.Slot)
 		}
 	}
-	t.passed = low
+	t.passed = watermark
 	return nil
 }
 
@@ -224,22 +224,22 @@ func (t *TimedEntries) drop(row uint32) {
 }
 
 // expiryTime returns the watermark at which a row with time at expires.
-func (t *TimedEntries) end(at base.Time) base.Time {
+func (t *TimedEntries) expiryTime(at base.Time) base.Time {
 	return min(at, base.EndOfTime-t.lateness) + t.lateness
 }
 
 // scheduleLoad arranges for an unloaded key to be loaded when the watermark reaches at.
-func (t *TimedEntries) note(hash uint64, key []byte, at base.Time) {
-	slot, fresh := t.k.addHollow(hash, key)
-	if (fresh || t.k.isHollow(slot)) && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
-		t.k.hold(slot)
+func (t *TimedEntries) scheduleLoad(hash uint64, key []byte, at base.Time) {
+	slot, fresh := t.k.addUnloaded(hash, key)
+	if (fresh || t.k.isUnloaded(slot)) && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
+		t.k.ref(slot)
 	}
 }
 
 // readDue loads a due key, and reads ahead other keys that are due soon.
-func (t *TimedEntries) readDue(x timers.Timer, low base.Time) {
-	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
-		t.events.Within(x.At, soonAfter(x.At, low), func(y timers.Timer, _ bool) {
+func (t *TimedEntries) readDue(x timers.Timer, watermark base.Time) {
+	t.k.readAhead(x.Slot, func(want func(slot uint32)) {
+		t.events.Within(x.At, readAheadEnd(x.At, watermark), func(y timers.Timer, _ bool) {
 			if y.ID == keyDue {
 				want(y.Slot)
 			}
@@ -252,13 +252,13 @@ func (t *TimedEntries) linked(row, slot uint32) {
 	at := t.Time(row)
 	if t.k.partial {
 		if was, _ := t.events.Remove(timers.Timer{At: at, Slot: slot, ID: keyDue}); was {
-			t.k.release(slot)
+			t.k.unref(slot)
 		}
 	}
 	if at > t.passed {
 		t.events.Add(timers.Timer{At: at, Slot: row, ID: rowDue})
 	} else {
-		t.events.Add(timers.Timer{At: t.end(at), Slot: row, ID: rowGone})
+		t.events.Add(timers.Timer{At: t.expiryTime(at), Slot: row, ID: rowExpired})
 	}
 }
 
@@ -266,13 +266,13 @@ func (t *TimedEntries) linked(row, slot uint32) {
 func (t *TimedEntries) unlinked(row uint32) {
 	at := t.Time(row)
 	if was, _ := t.events.Remove(timers.Timer{At: at, Slot: row, ID: rowDue}); !was {
-		t.events.Remove(timers.Timer{At: t.end(at), Slot: row, ID: rowGone})
+		t.events.Remove(timers.Timer{At: t.expiryTime(at), Slot: row, ID: rowExpired})
 	}
 }
 
 // evicted schedules a reload for an evicted row that has yet to fire, unless discover will find it.
 func (t *TimedEntries) evicted(slot uint32, at base.Time) {
-	if at > t.passed && at < t.reached && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
-		t.k.hold(slot)
+	if at > t.passed && at < t.discovered && t.events.Add(timers.Timer{At: at, Slot: slot, ID: keyDue}) {
+		t.k.ref(slot)
 	}
 }

@@ -23,11 +23,11 @@ func (f *frontier) covers(at base.Time, hash uint64) bool {
 // startPaging drops all timers from memory, and reports whether the caller must evict all keys. All
 // changes must have been flushed. It does nothing while timers are firing, because segments do not
 // record which have fired.
-func (t *Timers) page() bool {
+func (t *Timers) startPaging() bool {
 	if t.front != nil || t.firing {
 		return false
 	}
-	t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { t.k.release(x.Slot) })
+	t.set.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { t.k.unref(x.Slot) })
 	t.set, t.stored, t.front = timers.NewSet(), nil, &frontier{at: t.passed}
 	return true
 }
@@ -38,7 +38,7 @@ func (t *Timers) pin(x timers.Timer) bool {
 	if t.front == nil || t.front.covers(x.At, t.k.Hash(x.Slot)) {
 		return false
 	}
-	t.k.mark(x.Slot)
+	t.k.pin(x.Slot)
 	return true
 }
 
@@ -49,13 +49,13 @@ func (t *Timers) purge() {
 	}
 	var evicted []timers.Timer
 	t.set.Within(t.front.at, base.EndOfTime, func(x timers.Timer, _ bool) {
-		if t.k.isHollow(x.Slot) && !t.front.covers(x.At, t.k.Hash(x.Slot)) {
+		if t.k.isUnloaded(x.Slot) && !t.front.covers(x.At, t.k.Hash(x.Slot)) {
 			evicted = append(evicted, x)
 		}
 	})
 	for _, x := range evicted {
 		t.set.Remove(x)
-		t.k.release(x.Slot)
+		t.k.unref(x.Slot)
 	}
 }
 
@@ -86,7 +86,7 @@ func (t *Timers) advance(now base.Time) {
 			*f = frontier{at: min(first, now)}
 			continue
 		}
-		until, rows := t.h.reached(f.at, f.at+1)
+		until, rows := t.h.periodsEnd(f.at, f.at+1)
 		if f.hash > 0 {
 			until = f.at
 		} else if rows > t.k.s.RowBudget() {
@@ -101,22 +101,22 @@ func (t *Timers) advance(now base.Time) {
 func (t *Timers) readUntil(until base.Time) (next frontier) {
 	from, left, last := *t.front, t.k.s.RowBudget(), uint64(0)
 	next = frontier{at: max(until, from.at+1)}
-	visit := func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
+	yield := func(hash uint64, key, suffix []byte, _ *segment.Rows, _ int) error {
 		x, h := timers.Timer{At: SuffixTime(suffix), ID: suffix[8]}, uint64(rowkey.Hash32(hash))
 		if from.covers(x.At, hash) || !next.covers(x.At, hash) {
 			return nil
 		}
 		if until == from.at && left <= 0 && h != last {
 			next = frontier{from.at, h}
-			return errEnough
+			return errStopScan
 		}
 		left, last = left-1, h
-		if x.Slot, _ = t.k.addHollow(hash, key); t.k.isHollow(x.Slot) { // otherwise memory is newer
+		if x.Slot, _ = t.k.addUnloaded(hash, key); t.k.isUnloaded(x.Slot) { // otherwise memory is newer
 			t.load(x)
 		}
 		return nil
 	}
-	_ = t.h.scanFrom(from.hash, from.at, next.at-1, visit) // fails only with errStopScan
+	_ = t.h.scanFrom(from.hash, from.at, next.at-1, yield) // fails only with errStopScan
 	return next
 }
 

@@ -34,7 +34,7 @@ type removedTimer struct {
 }
 
 // timerPeriodWidth is the minimum period width for timers, in microseconds.
-const timerBase = 60_000_000
+const timerPeriodWidth = 60_000_000
 
 // Timers adds a table of event-time timers or, if wall is set, processing-time timers.
 //
@@ -45,16 +45,16 @@ func (k *Keys) Timers(name string, wall bool) *Timers {
 	t := &Timers{k: k, wall: wall, set: timers.NewSet()}
 	spec := Spec{
 		Name:        name,
-		PeriodWidth: timerBase,
+		PeriodWidth: timerPeriodWidth,
 		Time:        func(suffix []byte) base.Time { return timerTime(SuffixTime(suffix)) },
 	}
 	if wall {
 		spec.Earliest = t.earliest
 	} else {
-		spec.ExpiredBefore = func(low base.Time) base.Time { return low }
+		spec.ExpiredBefore = func(watermark base.Time) base.Time { return watermark }
 	}
-	t.h = k.s.register(spec, (*timerRows)(t))
-	t.passed = t.h.dead()
+	t.h = k.s.register(spec, (*timerPart)(t))
+	t.passed = t.h.expiry()
 	k.timers = append(k.timers, t)
 	return t
 }
@@ -65,7 +65,7 @@ func timerTime(at base.Time) base.Time { return min(at, base.EndOfTime-1) }
 
 // begin finds the stored clusters. It reads no rows.
 func (t *Timers) begin() {
-	if t.h.touch() {
+	if t.h.activate() {
 		t.stored = clusters(t.h.periods())
 	}
 }
@@ -76,7 +76,7 @@ func (t *Timers) Set(x timers.Timer) bool {
 		return false
 	}
 	t.pin(x)
-	t.k.hold(x.Slot)
+	t.k.ref(x.Slot)
 	return true
 }
 
@@ -96,9 +96,9 @@ func (t *Timers) remove(x timers.Timer) bool {
 		return false
 	}
 	if t.pin(x); inStore {
-		t.removed = append(t.removed, t.remembered(x))
+		t.removed = append(t.removed, t.withKey(x))
 	}
-	t.k.release(x.Slot)
+	t.k.unref(x.Slot)
 	return true
 }
 
@@ -129,11 +129,11 @@ func (t *Timers) Pop(now base.Time) (x timers.Timer, ok bool) {
 	if !t.k.begun {
 		t.k.begin()
 	}
-	if x, ok = t.pop(now); ok && t.k.isHollow(x.Slot) {
+	if x, ok = t.pop(now); ok && t.k.isUnloaded(x.Slot) {
 		t.readDue(x, now)
 	}
 	if ok {
-		t.k.keep(x.Slot)
+		t.k.beforeWrite(x.Slot)
 	}
 	return x, ok
 }
@@ -153,33 +153,33 @@ func (t *Timers) pop(now base.Time) (x timers.Timer, ok bool) {
 		return x, false
 	}
 	if (t.pin(x) || t.wall) && inStore {
-		t.removed = append(t.removed, t.remembered(x))
+		t.removed = append(t.removed, t.withKey(x))
 	}
-	t.k.release(x.Slot)
+	t.k.unref(x.Slot)
 	return x, true
 }
 
 // readAheadTime is how far past a due timer the keys of other timers are read ahead, in
 // microseconds.
-const readAhead = 1_000_000
+const readAheadTime = 1_000_000
 
 // readAheadEnd returns the end of the read-ahead window, without overflowing.
-func soonAfter(at, now base.Time) base.Time {
-	return min(now, min(at, base.EndOfTime-readAhead)+readAhead)
+func readAheadEnd(at, now base.Time) base.Time {
+	return min(now, min(at, base.EndOfTime-readAheadTime)+readAheadTime)
 }
 
 // readDue loads the key of a due timer, and reads ahead the keys of the timers that follow.
 func (t *Timers) readDue(x timers.Timer, now base.Time) {
-	t.k.readSoon(x.Slot, func(want func(slot uint32)) {
+	t.k.readAhead(x.Slot, func(want func(slot uint32)) {
 		if t.front != nil { // use firing order, or keys could be evicted again before they fire
-			t.set.Peek(maxAhead, func(y timers.Timer) {
+			t.set.Peek(maxReadAhead, func(y timers.Timer) {
 				if y.At <= now {
 					want(y.Slot)
 				}
 			})
 			return
 		}
-		t.set.Within(x.At, soonAfter(x.At, now), func(y timers.Timer, _ bool) { want(y.Slot) })
+		t.set.Within(x.At, readAheadEnd(x.At, now), func(y timers.Timer, _ bool) { want(y.Slot) })
 	})
 }
 
@@ -221,7 +221,7 @@ func (t *Timers) earliest() base.Time {
 	return timerTime(at)
 }
 
-func (t *Timers) remembered(x timers.Timer) removedTimer {
+func (t *Timers) withKey(x timers.Timer) removedTimer {
 	return removedTimer{x, t.k.Hash(x.Slot), slices.Clone(t.k.Key(x.Slot))}
 }
 
@@ -229,10 +229,10 @@ func (t *Timers) remembered(x timers.Timer) removedTimer {
 func suffixOfTimer(x timers.Timer) []byte { return append(TimeSuffix(x.At), x.ID) }
 
 // timerPart adapts Timers to Part.
-type timerRows Timers
+type timerPart Timers
 
 // Freeze implements Part.
-func (r *timerRows) Freeze(f *Frame) {
+func (r *timerPart) Freeze(f *Frame) {
 	for _, g := range r.removed {
 		if slot := r.k.lookup(g.hash, g.key); slot != NoSlot &&
 			r.set.Has(timers.Timer{At: g.At, Slot: slot, ID: g.ID}) {
@@ -247,7 +247,7 @@ func (r *timerRows) Freeze(f *Frame) {
 }
 
 // Load implements Part.
-func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
+func (r *timerPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
 	x := timers.Timer{At: SuffixTime(suffix), ID: suffix[8]}
 	deleted := rows.Ops[i] == segment.Delete
 	if r.front != nil && r.front.covers(x.At, hash) {
@@ -267,19 +267,19 @@ func (r *timerRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 	if deleted {
 		if x.Slot = r.k.lookup(hash, key); x.Slot != NoSlot {
 			if was, _ := r.set.Remove(x); was {
-				r.k.release(x.Slot)
+				r.k.unref(x.Slot)
 			}
 		}
 		return
 	}
-	x.Slot, _ = r.k.addHollow(hash, key)
+	x.Slot, _ = r.k.addUnloaded(hash, key)
 	(*Timers)(r).load(x)
 }
 
 // load sets a timer that has been read from segments.
 func (t *Timers) load(x timers.Timer) {
 	if !t.set.Has(x) {
-		t.k.hold(x.Slot)
+		t.k.ref(x.Slot)
 	}
 	t.set.Load(x)
 }

@@ -22,21 +22,21 @@ type TTL struct {
 type Clocks struct{ Event, Wall base.Time }
 
 // ttlFilter is a compaction filter that finds rows whose values have all expired.
-type expiry struct {
+type ttlFilter struct {
 	values []int   // columns that must be null or expired
 	used   []int   // by value: column with its last use, or -1 if it never expires
 	dead   []int64 // by value: a last use at or before this time has expired
 }
 
 // newTTLFilter returns nil if no row can have expired.
-func newExpiry(schema segment.Schema, ttls []TTL, p Clocks) *expiry {
+func newTTLFilter(schema segment.Schema, ttls []TTL, p Clocks) *ttlFilter {
 	if len(ttls) == 0 {
 		return nil
 	}
 	at := func(name string) int {
 		return slices.IndexFunc(schema, func(f arrow.Field) bool { return f.Name == name })
 	}
-	e, any := &expiry{}, false
+	e, any := &ttlFilter{}, false
 	for c, f := range schema {
 		if slices.ContainsFunc(ttls, func(t TTL) bool { return t.LastUsed == f.Name }) {
 			continue
@@ -61,7 +61,7 @@ func newExpiry(schema segment.Schema, ttls []TTL, p Clocks) *expiry {
 }
 
 // expired reports whether all values of row i are null or expired.
-func (e *expiry) expired(rows *segment.Rows, i int) bool {
+func (e *ttlFilter) expired(rows *segment.Rows, i int) bool {
 	if e == nil {
 		return false
 	}

@@ -33,7 +33,7 @@ func TestCompactDropsWhatHasExpired(t *testing.T) {
 		for i, v := range values {
 			c := &rows.Cols[i]
 			if v == null {
-				c.Null(n)
+				c.AppendNull(n)
 				continue
 			}
 			c.Ints = append(c.Ints, v)

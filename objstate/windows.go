@@ -12,19 +12,19 @@ import (
 // Windows is keyed state for event-time windows, with one Table per window end. A window expires as
 // a whole, without tombstones, once the watermark has passed its end by the allowed lateness.
 type Windows struct {
-	s        *Store
-	h        handle
-	schema   segment.Schema
-	slide    base.Time
-	lateness base.Time
-	low      base.Time
-	begun    bool
+	s         *Store
+	h         handle
+	schema    segment.Schema
+	slide     base.Time
+	lateness  base.Time
+	watermark base.Time
+	begun     bool
 
 	open    map[base.Time]*Table
 	ends    []base.Time      // of open windows, ascending
 	spare   []*Table         // empty tables for new windows
 	stored  []*storedWindows // windows found in segments at startup, ascending
-	wants   []LookupKey      // scratch
+	lookups []LookupKey      // scratch
 	scratch *Table           // holds one row at a time while stored rows are streamed
 	slots   []uint32         // scratch
 }
@@ -42,17 +42,17 @@ type storedWindows struct {
 // key in one window.
 func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 	w := &Windows{
-		s:        s,
-		schema:   spec.Schema,
-		slide:    slide,
-		lateness: lateness,
-		low:      s.Watermark(),
-		open:     map[base.Time]*Table{},
-		scratch:  newTable(spec.Schema),
+		s:         s,
+		schema:    spec.Schema,
+		slide:     slide,
+		lateness:  lateness,
+		watermark: s.Watermark(),
+		open:      map[base.Time]*Table{},
+		scratch:   newTable(spec.Schema),
 	}
 	spec.PeriodWidth, spec.Time = int64(slide), SuffixTime
-	spec.ExpiredBefore = func(low base.Time) base.Time { return w.closed(low) + 1 }
-	w.h = s.register(spec, (*windowRows)(w))
+	spec.ExpiredBefore = func(watermark base.Time) base.Time { return w.closed(watermark) + 1 }
+	w.h = s.register(spec, (*windowPart)(w))
 	return w
 }
 
@@ -65,28 +65,28 @@ func SuffixTime(suffix []byte) base.Time {
 }
 
 // closed returns the latest window end that has expired at a watermark.
-func (w *Windows) closed(low base.Time) base.Time { return ExpiredAt(low, w.lateness) }
+func (w *Windows) closed(watermark base.Time) base.Time { return ExpiredAt(watermark, w.lateness) }
 
 // ExpiredAt returns the latest row time that has expired at a watermark, given the allowed
 // lateness.
-func ExpiredAt(low, lateness base.Time) base.Time {
-	switch low {
+func ExpiredAt(watermark, lateness base.Time) base.Time {
+	switch watermark {
 	case base.NoTime:
 		return base.NoTime
 	case base.EndOfTime:
-		return low - 1
+		return watermark - 1
 	}
-	return max(low, base.NoTime+lateness) - lateness
+	return max(watermark, base.NoTime+lateness) - lateness
 }
 
 // begin finds the periods that hold stored windows. It reads no rows.
 func (w *Windows) begin() {
 	w.begun = true
-	w.h.touch()
+	w.h.activate()
 	for _, c := range clusters(w.h.periods()) {
 		w.stored = append(w.stored, &storedWindows{cluster: c})
 	}
-	w.s.manage((*windowRows)(w))
+	w.s.manage((*windowPart)(w))
 }
 
 // StoredUntil returns an upper bound on the ends of the windows that were stored at startup, or
@@ -115,7 +115,7 @@ func (w *Windows) At(end base.Time) *Table {
 	if !w.begun {
 		w.begin()
 	}
-	if end <= w.closed(w.low) && w.low != base.NoTime {
+	if end <= w.closed(w.watermark) && w.watermark != base.NoTime {
 		return nil
 	}
 	if t := w.open[end]; t != nil {
@@ -128,11 +128,11 @@ func (w *Windows) At(end base.Time) *Table {
 			partial = partial || c.partial
 		}
 	}
-	return w.make(end, partial)
+	return w.ensure(end, partial)
 }
 
 // ensure returns the table of a window, creating it if necessary.
-func (w *Windows) make(end base.Time, partial bool) *Table {
+func (w *Windows) ensure(end base.Time, partial bool) *Table {
 	if t := w.open[end]; t != nil {
 		return t
 	}
@@ -154,9 +154,9 @@ func (w *Windows) make(end base.Time, partial bool) *Table {
 
 // fill loads the queued keys of a window's table.
 func (w *Windows) fill(t *Table, end base.Time) {
-	w.wants = t.wanted(w.wants, TimeSuffix(end))
-	w.h.lookup(w.wants, end)
-	t.filled()
+	w.lookups = t.lookupKeys(w.lookups, TimeSuffix(end))
+	w.h.lookup(w.lookups, end)
+	t.markLoaded()
 }
 
 // openStored preloads a cluster if it is small enough, and otherwise marks it as partial.
@@ -170,7 +170,7 @@ func (w *Windows) openStored(c *storedWindows) {
 		total += w.h.stored(b)
 		rows += w.h.storedRows(b)
 	}
-	if c.partial = total > w.s.whole() || rows > w.s.RowBudget() || w.s.bounded(); c.partial {
+	if c.partial = total > w.s.preloadBytes() || rows > w.s.RowBudget() || w.s.bounded(); c.partial {
 		c.ends = w.endsOf(c)
 		return
 	}
@@ -183,7 +183,7 @@ const fewWindows = 64
 
 // endsOf returns the ends of a cluster's unexpired windows in ascending order.
 func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
-	closed := w.closed(w.low)
+	closed := w.closed(w.watermark)
 	if (c.Hi-c.Lo)/w.slide <= fewWindows {
 		for end := c.Lo - c.Lo%w.slide; end < c.Hi; end += w.slide {
 			if end >= c.Lo && end > closed {
@@ -207,20 +207,20 @@ func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 // Advance raises the watermark, calls due for each window whose end it has reached, in window
 // order, and then drops expired windows. The rows of one window may be spread over several calls.
 // The slots are valid only during the call, and due may overwrite the slice.
-func (w *Windows) Advance(low base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
+func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
 	if !w.begun {
 		w.begin()
 	}
-	was := w.low
+	was := w.watermark
 	// Most watermarks reach neither an open nor a stored window.
-	if (len(w.ends) == 0 || w.ends[0] > low) && (len(w.stored) == 0 || w.stored[0].Lo > low) {
-		w.low = low
+	if (len(w.ends) == 0 || w.ends[0] > watermark) && (len(w.stored) == 0 || w.stored[0].Lo > watermark) {
+		w.watermark = watermark
 		return nil
 	}
-	w.openDue(low) // a window may have keys that are only in segments
-	w.low = low
+	w.openDue(watermark) // a window may have keys that are only in segments
+	w.watermark = watermark
 	n := 0
-	for ; n < len(w.ends) && w.ends[n] <= low; n++ {
+	for ; n < len(w.ends) && w.ends[n] <= watermark; n++ {
 		end := w.ends[n]
 		if was == base.NoTime || end > was { // otherwise it was due at an earlier watermark
 			if err := w.rows(end, due); err != nil {
@@ -228,7 +228,7 @@ func (w *Windows) Advance(low base.Time, due func(end base.Time, t *Table, slots
 			}
 		}
 	}
-	closed, gone := w.closed(low), 0
+	closed, gone := w.closed(watermark), 0
 	for gone < n && w.ends[gone] <= closed {
 		w.close(w.ends[gone])
 		gone++
@@ -238,18 +238,18 @@ func (w *Windows) Advance(low base.Time, due func(end base.Time, t *Table, slots
 }
 
 // openDue opens the stored windows that a watermark reaches.
-func (w *Windows) openDue(low base.Time) {
+func (w *Windows) openDue(watermark base.Time) {
 	for _, c := range w.stored {
-		if c.Lo > low {
+		if c.Lo > watermark {
 			break
 		}
 		w.openStored(c)
-		for len(c.ends) > 0 && c.ends[0] <= low {
-			w.make(c.ends[0], true)
+		for len(c.ends) > 0 && c.ends[0] <= watermark {
+			w.ensure(c.ends[0], true)
 			c.ends = c.ends[1:]
 		}
 	}
-	closed := w.closed(low)
+	closed := w.closed(watermark)
 	w.stored = slices.DeleteFunc(w.stored, func(c *storedWindows) bool { return c.Hi <= closed })
 }
 
@@ -267,7 +267,7 @@ func (w *Windows) close(end base.Time) {
 // and the rows in memory follow in a single call.
 func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots []uint32) error) error {
 	t := w.open[end]
-	t.keepAll() // yield may change rows
+	t.finishCopy() // yield may change rows
 	if t.partial {
 		err := w.h.scan(end, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
 			if SuffixTime(suffix) != end || t.lookup(hash, key) != NoSlot { // the row in memory is newer
@@ -294,40 +294,40 @@ func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots 
 }
 
 // windowPart adapts Windows to Part and evictor.
-type windowRows Windows
+type windowPart Windows
 
 // Freeze implements Part.
-func (w *windowRows) Freeze(f *Frame) {
+func (w *windowPart) Freeze(f *Frame) {
 	for _, end := range w.ends {
 		f.table(w.open[end], TimeSuffix(end), int64(end))
 	}
 }
 
 // Load implements Part.
-func (w *windowRows) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
-	(*Windows)(w).make(SuffixTime(suffix), false).loadRow(hash, key, rows, i)
+func (w *windowPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
+	(*Windows)(w).ensure(SuffixTime(suffix), false).loadRow(hash, key, rows, i)
 }
 
 // onCommit implements evictor.
-func (w *windowRows) settle(committed uint64) {
+func (w *windowPart) onCommit(committed uint64) {
 	for _, t := range w.open {
-		t.settle(committed)
+		t.onCommit(committed)
 	}
 }
 
 // memory implements evictor.
-func (w *windowRows) memory() (u usage) {
+func (w *windowPart) memory() (u usage) {
 	for _, t := range w.open {
 		u = u.add(t.usage())
 	}
 	for _, t := range w.spare {
-		u.held += t.usage().held
+		u.allocated += t.usage().allocated
 	}
 	return u
 }
 
 // shrink implements evictor. Every window evicts the same fraction of its keys.
-func (w *windowRows) shrink(bytes int64) (slots int) {
+func (w *windowPart) shrink(bytes int64) (slots int) {
 	w.spare = nil
 	live := max(1, w.memory().live)
 	for _, end := range w.ends {

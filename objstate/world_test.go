@@ -53,8 +53,8 @@ func (p *plain) slot(h handle, at int64, key []byte) (*Table, uint32) {
 	t := p.table(at)
 	slot, _ := t.upsert(rowkey.HashOf(key), key)
 	if len(t.missing) > 0 {
-		h.lookup(t.wanted(nil, p.suffix(at)), base.Time(at))
-		t.filled()
+		h.lookup(t.lookupKeys(nil, p.suffix(at)), base.Time(at))
+		t.markLoaded()
 	}
 	return t, slot
 }
@@ -79,14 +79,14 @@ func (p *plain) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int)
 
 // world is a bucket with committed references, and a model of the state that they must hold.
 type world struct {
-	t       *testing.T
-	r       *rand.Rand
-	objects map[string][]byte
-	parts   []rowkey.Range
-	refs    map[rowkey.Range]map[string][]Ref // by partition and table
-	model   map[string]string                 // committed state: time/key -> value
-	now     map[string]string                 // state with uncommitted changes
-	low     base.Time
+	t         *testing.T
+	r         *rand.Rand
+	objects   map[string][]byte
+	parts     []rowkey.Range
+	refs      map[rowkey.Range]map[string][]Ref // by partition and table
+	model     map[string]string                 // committed state: time/key -> value
+	now       map[string]string                 // state with uncommitted changes
+	watermark base.Time
 
 	partial   bool   // lanes look up missing keys, and evict
 	version   int    // of refs
@@ -109,7 +109,7 @@ type lane struct {
 
 // ready loads a part at its first use, unless it is read key by key.
 func (l *lane) ready(h handle) {
-	if h.touch() && !l.partial {
+	if h.activate() && !l.partial {
 		h.load()
 	}
 }
@@ -152,7 +152,7 @@ func (w *world) lanes(n int) []*lane {
 		var err error
 		l.store, err = NewStore(Options{
 			Ranges:    l.ranges,
-			Watermark: w.low,
+			Watermark: w.watermark,
 			KeyFields: keyFields,
 			Fetch:     w.fetch,
 			Open:      open,
@@ -175,7 +175,7 @@ func (w *world) lanes(n int) []*lane {
 			Schema:        schema,
 			PeriodWidth:   10,
 			Time:          suffixTime,
-			ExpiredBefore: func(low base.Time) base.Time { return low },
+			ExpiredBefore: func(watermark base.Time) base.Time { return watermark },
 		}, l.timed)
 		out = append(out, l)
 	}
@@ -191,11 +191,11 @@ func (w *world) change(lanes []*lane) {
 	l := lanes[i]
 	at, h, p := int64(0), l.hv, l.values
 	if w.r.IntN(2) == 0 {
-		at, h, p = int64(w.low)+1+w.r.Int64N(1<<w.r.IntN(12)), l.ht, l.timed
+		at, h, p = int64(w.watermark)+1+w.r.Int64N(1<<w.r.IntN(12)), l.ht, l.timed
 	}
 	l.ready(h)
 	p.table(at).evict(w.r.IntN(4), p.table(at).drop)
-	p.table(at).settle(w.committed)
+	p.table(at).onCommit(w.committed)
 	id := fmt.Sprintf("%d/%s", at, key)
 	if w.r.IntN(3) == 0 {
 		if t := p.table(at); t.partial || t.lookup(hash, key) != NoSlot {
@@ -249,15 +249,15 @@ func (w *world) snapshot(lanes []*lane) {
 
 // freeze freezes all lanes at a new watermark.
 func (w *world) freeze(lanes []*lane) {
-	w.low += base.Time(w.r.IntN(30))
+	w.watermark += base.Time(w.r.IntN(30))
 	w.snapshots++
 	for _, l := range lanes {
 		for at := range l.timed.tables {
-			if base.Time(at) < w.low {
+			if base.Time(at) < w.watermark {
 				delete(l.timed.tables, at) // the window has fired, which writes nothing
 			}
 		}
-		w.frozen = append(w.frozen, l.store.Freeze(w.low, w.snapshots))
+		w.frozen = append(w.frozen, l.store.Freeze(w.watermark, w.snapshots))
 	}
 	w.expire()
 	w.filed = maps.Clone(w.now)
@@ -299,7 +299,7 @@ func (w *world) commit(lanes []*lane) {
 // expire removes the windows that the watermark has passed from the model.
 func (w *world) expire() {
 	for id := range w.now {
-		if at := timeOf(id); at != 0 && base.Time(at) < w.low {
+		if at := timeOf(id); at != 0 && base.Time(at) < w.watermark {
 			delete(w.now, id)
 		}
 	}
@@ -326,9 +326,9 @@ func (w *world) compact(n int) {
 	for _, i := range at[from:to] {
 		in = append(in, refs[i])
 	}
-	clip := in[0].Bounds
+	bounds := in[0].Bounds
 	for _, r := range in {
-		clip = rowkey.Range{Lo: min(clip.Lo, r.Bounds.Lo), Hi: max(clip.Hi, r.Bounds.Hi)}
+		bounds = rowkey.Range{Lo: min(bounds.Lo, r.Bounds.Lo), Hi: max(bounds.Hi, r.Bounds.Hi)}
 	}
 	seg, info, err := Compact(w.fetch, in, from == 0)
 	if err != nil {
@@ -345,7 +345,7 @@ func (w *world) compact(n int) {
 				Length: int64(len(seg)),
 				CRC:    info.CRC,
 				Period: period,
-				Bounds: clip,
+				Bounds: bounds,
 				Rows:   int64(info.Rows),
 			})
 		}
@@ -428,7 +428,7 @@ func (w *world) scanned(lanes []*lane) map[string]string {
 					at := int64(0)
 					if p.timed {
 						at = int64(suffixTime(suffix))
-						if base.Time(at) < w.low {
+						if base.Time(at) < w.watermark {
 							return nil
 						}
 					}

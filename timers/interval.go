@@ -53,12 +53,12 @@ type interval struct {
 }
 
 // minEntries is the minimum size of a hash set.
-const leastEntries = 16
+const minEntries = 16
 
 // reset empties the interval and gives it a new number.
 func (v *interval) reset(number int64) {
 	if v.entries == nil {
-		v.resize(leastEntries)
+		v.resize(minEntries)
 	}
 	clear(v.entries)
 	v.number, v.used, v.live, v.recent, v.many = number, 0, 0, v.recent[:0], false
@@ -110,7 +110,7 @@ func (v *interval) drop(at int) {
 // rebuild drops all tombstones and fits the hash set to the number of timers that are set.
 func (v *interval) rebuild() {
 	old := v.entries
-	n := leastEntries
+	n := minEntries
 	for 8*(v.live+1) > 3*n {
 		n *= 2
 	}
@@ -127,7 +127,7 @@ func (v *interval) rebuild() {
 
 // compact frees memory once most entries are tombstones. Otherwise, repeatedly setting and
 // canceling timers would grow the interval without bound.
-func (v *interval) tidy(s *sorter) {
+func (v *interval) compact(s *sorter) {
 	if v.used-v.live > 32+3*v.live {
 		v.rebuild()
 	}
@@ -138,14 +138,14 @@ func (v *interval) tidy(s *sorter) {
 
 // trackAdded records a new timer for Changes. Beyond an eighth of the entries, a full scan is
 // cheaper.
-func (v *interval) note(i item) {
+func (v *interval) trackAdded(i item) {
 	if v.many = v.many || len(v.recent) >= len(v.entries)/8; !v.many {
 		v.recent = append(v.recent, i)
 	}
 }
 
 // flush calls put for each fresh timer and marks it as stored.
-func (v *interval) settle(put func(Timer)) {
+func (v *interval) flush(put func(Timer)) {
 	if v.many {
 		for at, e := range v.entries {
 			if e.state() == fresh {

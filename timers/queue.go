@@ -22,7 +22,7 @@ func (q *queue) fill(entries []item, s *sorter) { q.items, q.sorted = s.order(en
 // before its next use.
 func (q *queue) clear(s *sorter) {
 	if q.sorted {
-		s.give(q.items)
+		s.put(q.items)
 	}
 	*q = queue{}
 }
@@ -77,7 +77,7 @@ func (q *queue) pop() {
 type sorter struct{ spare [][]item }
 
 // get returns an empty buffer, from the pool if possible.
-func (s *sorter) take() []item {
+func (s *sorter) get() []item {
 	n := len(s.spare)
 	if n == 0 {
 		return nil
@@ -88,7 +88,7 @@ func (s *sorter) take() []item {
 }
 
 // put returns a buffer to the pool.
-func (s *sorter) give(items []item) {
+func (s *sorter) put(items []item) {
 	if len(s.spare) < 2 {
 		s.spare = append(s.spare, items[:0])
 	}
@@ -107,7 +107,7 @@ var digitShifts = [...]uint{32 + stateBits, 64 - 2*digitBits, 64 - digitBits}
 
 // order returns the live entries in firing order, with their state bits cleared.
 func (s *sorter) order(entries []item) []item {
-	a := s.take()
+	a := s.get()
 	for _, e := range entries {
 		if e.set() {
 			a = append(a, e&^stateMask)
@@ -118,7 +118,7 @@ func (s *sorter) order(entries []item) []item {
 		return a
 	}
 	// LSD radix sort, with one stable pass per digit.
-	b := slices.Grow(s.take(), len(a))[:len(a)]
+	b := slices.Grow(s.get(), len(a))[:len(a)]
 	for k, shift := range digitShifts {
 		width := uint(digitBits)
 		if k == 0 {
@@ -144,6 +144,6 @@ func (s *sorter) order(entries []item) []item {
 		}
 		a, b = b, a
 	}
-	s.give(b)
+	s.put(b)
 	return a
 }

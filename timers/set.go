@@ -18,11 +18,11 @@ type Timer struct {
 type Set struct {
 	live      int
 	intervals map[int64]*interval
-	near      [256]*interval // direct-mapped cache of intervals
+	cache     [256]*interval // direct-mapped cache of intervals
 	order     []*interval    // all intervals, ascending
 	dirty     []*interval    // intervals with timers added since Changes; may include recycled intervals
 	spare     []*interval    // pool of past intervals
-	kept      int            // entries of all spare intervals
+	pooled    int            // entries of all spare intervals
 	sorter    sorter
 }
 
@@ -35,14 +35,14 @@ func (s *Set) Len() int { return s.live }
 // Add sets a timer, which the next call to Changes will report. It returns false if the timer was
 // already set.
 func (s *Set) Add(t Timer) bool {
-	v := s.make(intervalOf(t.At))
+	v := s.ensure(intervalOf(t.At))
 	i := itemOf(t)
 	at, was := v.find(i)
 	if was >= fresh {
 		return false
 	}
 	s.insert(v, i, at, was, fresh)
-	v.note(i)
+	v.trackAdded(i)
 	if !v.dirty {
 		v.dirty = true
 		s.dirty = append(s.dirty, v)
@@ -52,7 +52,7 @@ func (s *Set) Add(t Timer) bool {
 
 // Load sets a timer and marks it as stored, so that Changes does not report it.
 func (s *Set) Load(t Timer) {
-	v := s.make(intervalOf(t.At))
+	v := s.ensure(intervalOf(t.At))
 	i := itemOf(t)
 	if at, was := v.find(i); was >= fresh {
 		v.entries[at] = i | item(stored)
@@ -72,26 +72,26 @@ func (s *Set) insert(v *interval, i item, at int, was, now state) {
 
 // interval returns the interval with the given number, or nil if no timer has been set in it.
 func (s *Set) interval(number int64) *interval {
-	near := &s.near[uint64(number)%uint64(len(s.near))]
-	if v := *near; v != nil && v.number == number {
+	cache := &s.cache[uint64(number)%uint64(len(s.cache))]
+	if v := *cache; v != nil && v.number == number {
 		return v
 	}
 	v := s.intervals[number]
 	if v != nil {
-		*near = v
+		*cache = v
 	}
 	return v
 }
 
 // ensure returns the interval with the given number, creating it if necessary.
-func (s *Set) make(number int64) *interval {
+func (s *Set) ensure(number int64) *interval {
 	if v := s.interval(number); v != nil {
 		return v
 	}
 	v := &interval{}
 	if n := len(s.spare); n > 0 {
 		v, s.spare = s.spare[n-1], s.spare[:n-1]
-		s.kept -= len(v.entries)
+		s.pooled -= len(v.entries)
 	}
 	v.reset(number)
 	s.intervals[number] = v
@@ -101,21 +101,21 @@ func (s *Set) make(number int64) *interval {
 }
 
 // maxPooledEntries limits the pool of past intervals to 32 MiB.
-const keptEntries = 4 << 20
+const maxPooledEntries = 4 << 20
 
 // removeFirst removes the earliest interval, which must have no live timers. It pools the interval
 // unless its hash set was oversized.
-func (s *Set) shut() {
+func (s *Set) removeFirst() {
 	v := s.order[0]
 	s.order[0] = nil
 	s.order = s.order[1:] // reslice, because there may be thousands to shift
 	delete(s.intervals, v.number)
-	if near := &s.near[uint64(v.number)%uint64(len(s.near))]; *near == v {
-		*near = nil
+	if cache := &s.cache[uint64(v.number)%uint64(len(s.cache))]; *cache == v {
+		*cache = nil
 	}
 	v.queue.clear(&s.sorter)
-	if 8*v.used > len(v.entries) && s.kept+len(v.entries) <= keptEntries {
-		s.kept += len(v.entries)
+	if 8*v.used > len(v.entries) && s.pooled+len(v.entries) <= maxPooledEntries {
+		s.pooled += len(v.entries)
 		s.spare = append(s.spare, v)
 	}
 }
@@ -131,14 +131,14 @@ func (s *Set) find(t Timer) (v *interval, at int, is state) {
 
 // Within calls yield for each timer in the closed range [lo,hi], in no particular order. inStore
 // reports whether the timer is stored. yield must not modify the set.
-func (s *Set) Within(lo, hi base.Time, visit func(t Timer, inStore bool)) {
+func (s *Set) Within(lo, hi base.Time, yield func(t Timer, inStore bool)) {
 	for _, v := range s.order {
 		if v.number < intervalOf(lo) || v.number > intervalOf(hi) {
 			continue
 		}
 		for _, e := range v.entries {
 			if t := v.timer(e); e.set() && t.At >= lo && t.At <= hi {
-				visit(t, e.state() == stored)
+				yield(t, e.state() == stored)
 			}
 		}
 	}
@@ -161,7 +161,7 @@ func (s *Set) Remove(t Timer) (was, inStore bool) {
 	}
 	s.live--
 	v.drop(at)
-	v.tidy(&s.sorter)
+	v.compact(&s.sorter)
 	return true, is == stored
 }
 
@@ -171,7 +171,7 @@ func (s *Set) first() *interval {
 		if v := s.order[0]; v.live > 0 {
 			return v
 		}
-		s.shut()
+		s.removeFirst()
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (s *Set) Pop(w base.Time) (t Timer, inStore, ok bool) {
 
 // Peek calls yield for up to n timers that will fire soon, as a hint for read-ahead. It may omit
 // timers, and may include canceled timers.
-func (s *Set) Peek(n int, visit func(Timer)) {
+func (s *Set) Peek(n int, yield func(Timer)) {
 	v := s.first()
 	if v == nil {
 		return
@@ -205,7 +205,7 @@ func (s *Set) Peek(n int, visit func(Timer)) {
 	v.first(&s.sorter) // fills the queue
 	q := &v.queue
 	for _, i := range q.items[q.next:min(len(q.items), q.next+n)] {
-		visit(v.timer(i))
+		yield(v.timer(i))
 	}
 }
 
@@ -223,7 +223,7 @@ func (s *Set) Next() (at base.Time, ok bool) {
 // it as stored.
 func (s *Set) Changes(put func(Timer)) {
 	for _, v := range s.dirty {
-		v.settle(put)
+		v.flush(put)
 		v.dirty = false
 	}
 	clear(s.dirty)

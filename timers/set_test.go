@@ -72,13 +72,13 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 3))
 		s, want := NewSet(), &list{stored: map[Timer]bool{}}
-		low := base.Time(r.Int64N(4*intervalWidth) - 2*intervalWidth)
+		watermark := base.Time(r.Int64N(4*intervalWidth) - 2*intervalWidth)
 		burst := 1 + r.IntN(2)*r.IntN(40)
 		pick := func() Timer {
 			if len(want.timers) > 0 && r.IntN(3) == 0 {
 				return want.timers[r.IntN(len(want.timers))]
 			}
-			return randomTimer(r, low)
+			return randomTimer(r, watermark)
 		}
 		for step := range 300 {
 			name := fmt.Sprintf("seed %d, step %d", seed, step)
@@ -111,11 +111,11 @@ func TestSetAgainstSortedSlice(t *testing.T) {
 			case 9:
 				sameChanges(t, name, s, want)
 			default:
-				low += base.Time(r.Int64N(20))
+				watermark += base.Time(r.Int64N(20))
 				if r.IntN(10) == 0 {
-					low += base.Time(r.Int64N(2 * intervalWidth))
+					watermark += base.Time(r.Int64N(2 * intervalWidth))
 				}
-				w := low
+				w := watermark
 				if r.IntN(60) == 0 {
 					w = base.EndOfTime
 				}

@@ -17,7 +17,7 @@ func TestTrackerIsTheLeastOfItsInputs(t *testing.T) {
 		for i := range inputs {
 			inputs[i] = base.NoTime
 		}
-		tr, low := NewTracker(len(inputs)), base.NoTime
+		tr, watermark := NewTracker(len(inputs)), base.NoTime
 		for step := range 100 {
 			i := r.IntN(len(inputs))
 			w := base.Time(r.Int64N(int64(step+1)) - 20) // often lower than before
@@ -30,11 +30,11 @@ func TestTrackerIsTheLeastOfItsInputs(t *testing.T) {
 			inputs[i] = max(inputs[i], w)
 			want := slices.Min(inputs)
 			got, rose := tr.Set(i, w)
-			if got != want || rose != (want > low) {
+			if got != want || rose != (want > watermark) {
 				t.Fatalf("seed %d, step %d: Set(%d, %d) is %d %v, want %d %v",
-					seed, step, i, w, got, rose, want, want > low)
+					seed, step, i, w, got, rose, want, want > watermark)
 			}
-			low = want
+			watermark = want
 		}
 	}
 }
@@ -42,10 +42,10 @@ func TestTrackerIsTheLeastOfItsInputs(t *testing.T) {
 // A silent input holds the combined watermark back; an input that has ended does not.
 func TestTrackerHoldsForSilentInputs(t *testing.T) {
 	steps := []struct {
-		input int
-		w     base.Time
-		low   base.Time
-		rose  bool
+		input     int
+		w         base.Time
+		watermark base.Time
+		rose      bool
 	}{
 		{0, 5, base.NoTime, false},
 		{1, 7, base.NoTime, false},
@@ -59,8 +59,8 @@ func TestTrackerHoldsForSilentInputs(t *testing.T) {
 	}
 	tr := NewTracker(3)
 	for i, s := range steps {
-		if low, rose := tr.Set(s.input, s.w); low != s.low || rose != s.rose {
-			t.Errorf("step %d: Set(%d, %d) is %d %v, want %d %v", i, s.input, s.w, low, rose, s.low, s.rose)
+		if watermark, rose := tr.Set(s.input, s.w); watermark != s.watermark || rose != s.rose {
+			t.Errorf("step %d: Set(%d, %d) is %d %v, want %d %v", i, s.input, s.w, watermark, rose, s.watermark, s.rose)
 		}
 	}
 }

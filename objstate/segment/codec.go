@@ -75,7 +75,7 @@ const headerBytes = 8
 
 // rawSpace returns the spare capacity of dst where append would put an uncompressed buffer of n
 // bytes. Building the buffer there saves a copy. The capacity must be sufficient.
-func (c *compressor) room(dst []byte, n int) []byte {
+func (c *compressor) rawSpace(dst []byte, n int) []byte {
 	at := len(dst)
 	if c.codec != None {
 		at += headerBytes
@@ -86,11 +86,11 @@ func (c *compressor) room(dst []byte, n int) []byte {
 // append appends buffer number of a block in Arrow's format: a length prefix and the compressed
 // bytes. If compression saves less than 1/divisor, the buffer is stored uncompressed. That applies
 // to most key buffers, which can then be searched in place.
-func (c *compressor) append(dst, raw []byte, number, part int) []byte {
+func (c *compressor) append(dst, raw []byte, number, divisor int) []byte {
 	if c.codec == None || len(raw) == 0 {
 		return appendInPlace(dst, raw)
 	}
-	if c.waits(number) || !c.compress(raw, part) {
+	if c.skip(number) || !c.compress(raw, divisor) {
 		return appendInPlace(binary.LittleEndian.AppendUint64(dst, math.MaxUint64), raw)
 	}
 	c.backoff[number] = backoff{}
@@ -107,7 +107,7 @@ func appendInPlace(dst, raw []byte) []byte {
 
 // skip reports whether the buffer is backing off. If not, it records a failure in advance, which
 // the caller clears on success.
-func (c *compressor) waits(number int) bool {
+func (c *compressor) skip(number int) bool {
 	for number >= len(c.backoff) {
 		c.backoff = append(c.backoff, backoff{})
 	}
@@ -125,35 +125,35 @@ func (c *compressor) waits(number int) bool {
 const sampleBytes = 4 * lz4Block
 
 // compress compresses raw into c.tmp and reports whether that saves at least 1/divisor.
-func (c *compressor) compress(raw []byte, part int) bool {
+func (c *compressor) compress(raw []byte, divisor int) bool {
 	if c.codec == Zstd {
 		e := zstdEncoders.Get().(*zstd.Encoder)
 		c.tmp = e.EncodeAll(raw, c.tmp[:0])
 		zstdEncoders.Put(e)
-		return len(c.tmp) <= len(raw)-len(raw)/part
+		return len(c.tmp) <= len(raw)-len(raw)/divisor
 	}
 	if len(raw) > 2*sampleBytes {
 		c.tmp = appendLZ4(c.tmp[:0], raw[:sampleBytes])
-		if len(c.tmp) > sampleBytes-sampleBytes/part {
+		if len(c.tmp) > sampleBytes-sampleBytes/divisor {
 			return false
 		}
 	}
 	c.tmp = appendLZ4(c.tmp[:0], raw)
-	return len(c.tmp) <= len(raw)-len(raw)/part
+	return len(c.tmp) <= len(raw)-len(raw)/divisor
 }
 
 // appendLZ4 appends a buffer as an LZ4 frame.
 func appendLZ4(dst, raw []byte) []byte {
 	dst = append(dst, lz4Frame[:]...)
 	for len(raw) > 0 {
-		part := raw[:min(len(raw), lz4Block)]
-		raw = raw[len(part):]
+		divisor := raw[:min(len(raw), lz4Block)]
+		raw = raw[len(divisor):]
 		at := len(dst)
-		dst = appendLZ4Block(append(dst, 0, 0, 0, 0), part)
+		dst = appendLZ4Block(append(dst, 0, 0, 0, 0), divisor)
 		head := uint32(len(dst) - at - 4)
-		if int(head) >= len(part) {
-			dst = append(dst[:at+4], part...)
-			head = uint32(len(part)) | 1<<31 // uncompressed
+		if int(head) >= len(divisor) {
+			dst = append(dst[:at+4], divisor...)
+			head = uint32(len(divisor)) | 1<<31 // uncompressed
 		}
 		binary.LittleEndian.PutUint32(dst[at:], head)
 	}
@@ -243,14 +243,14 @@ func decompressLZ4(out, b []byte) error {
 
 // decompressRange returns bytes [from,to) of a buffer's content. With LZ4, it decompresses only the
 // blocks that overlap the range.
-func part(codec Codec, b []byte, from, to int, tmp *[]byte) ([]byte, error) {
+func decompressRange(codec Codec, b []byte, from, to int, tmp *[]byte) ([]byte, error) {
 	if codec == LZ4 && len(b) > 0 {
 		size, rest, err := declaredSize(b)
 		if err != nil {
 			return nil, err
 		}
 		if size != math.MaxUint64 && from >= 0 && from < to && uint64(to) <= size {
-			if out, ok := partLZ4(rest, int(size), from, to, tmp); ok {
+			if out, ok := decompressLZ4Range(rest, int(size), from, to, tmp); ok {
 				return out, nil
 			}
 		}
@@ -267,7 +267,7 @@ func part(codec Codec, b []byte, from, to int, tmp *[]byte) ([]byte, error) {
 
 // decompressLZ4Range returns bytes [from,to) of a frame whose content has the given size. It fails
 // unless the frame's blocks hold lz4Block bytes each.
-func partLZ4(b []byte, size, from, to int, tmp *[]byte) (part []byte, ok bool) {
+func decompressLZ4Range(b []byte, size, from, to int, tmp *[]byte) (divisor []byte, ok bool) {
 	if len(b) < len(lz4Frame) || string(b[:len(lz4Frame)]) != string(lz4Frame[:]) {
 		return nil, false
 	}

@@ -61,7 +61,7 @@ func (c *Cursor) block() error {
 		return err
 	}
 	c.from++
-	c.rows, err = Project(rows.clip(c.lo, c.hi), c.r.schema, c.want)
+	c.rows, err = Project(rows.within(c.lo, c.hi), c.r.schema, c.want)
 	return err
 }
 

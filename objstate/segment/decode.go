@@ -270,7 +270,7 @@ func (x *blockDecoder) column(k kind, c *Column) {
 }
 
 // within returns the rows whose hash32 is in [lo,hi). The rows must be sorted.
-func (r *Rows) clip(lo, hi uint64) *Rows {
+func (r *Rows) within(lo, hi uint64) *Rows {
 	from, to := 0, r.Len()
 	for from < to && uint64(hash32(r.Key(from))) < lo {
 		from++

@@ -66,7 +66,7 @@ func Encode(dst []byte, schema Schema, r *Rows, order Order, o Options) ([]byte,
 		}
 	}
 	if o.BlockRows == 0 {
-		o.BlockRows = rowsOf(o.BlockBytes, order.rowBytes)
+		o.BlockRows = rowsPerBlock(o.BlockBytes, order.rowBytes)
 	}
 	w, err := NewWriter(dst, schema, order.keyWidth, o)
 	if err != nil {
@@ -86,7 +86,7 @@ func Encode(dst []byte, schema Schema, r *Rows, order Order, o Options) ([]byte,
 }
 
 // rowsPerBlock returns the number of rows of rowBytes each that fill a block of blockBytes.
-func rowsOf(blockBytes int, rowBytes int64) int {
+func rowsPerBlock(blockBytes int, rowBytes int64) int {
 	if blockBytes == 0 {
 		blockBytes = defaultBlockBytes
 	}
@@ -186,7 +186,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		dst = b.append(dst)
 	}
 	region("sabot.index", at)
-	meta = append(meta, [2]string{"sabot.check", fmt.Sprint(checkOf(meta))})
+	meta = append(meta, [2]string{"sabot.check", fmt.Sprint(footerChecksum(meta))})
 	w.fb.Reset()
 	foot := footer(w.fb, w.schema, w.keyWidth, w.blocks, meta)
 	dst = append(dst, foot...)
@@ -203,7 +203,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 }
 
 // footerChecksum returns the checksum of a footer's custom metadata.
-func checkOf(meta [][2]string) uint32 {
+func footerChecksum(meta [][2]string) uint32 {
 	sum := crc32.New(castagnoli)
 	for _, m := range meta {
 		fmt.Fprintf(sum, "%s=%s\n", m[0], m[1]) // writing to a hash never fails
@@ -272,10 +272,10 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	w.grow(gap + 64<<10)
 	w.dst = w.dst[:start+gap]
 	buffers := w.buffers[:0]
-	add := func(raw []byte, part int) { // compresses a buffer and pads it to 8 bytes, as Arrow requires
-		w.grow(len(raw) + bufferExtra)
+	add := func(raw []byte, divisor int) { // compresses a buffer and pads it to 8 bytes, as Arrow requires
+		w.grow(len(raw) + bufferOverhead)
 		from := len(w.dst)
-		w.dst = w.c.append(w.dst, raw, len(buffers), part)
+		w.dst = w.c.append(w.dst, raw, len(buffers), divisor)
 		buffers = append(buffers, [2]int{from - start - gap, len(w.dst) - from})
 		w.dst = padded(w.dst, len(w.dst)-start-gap)
 	}
@@ -308,14 +308,14 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 		body:   uint32(body),
 		crc:    crc32.Checksum(w.dst[start:], castagnoli),
 	})
-	w.sum()
+	w.updateChecksum()
 	w.rows += n
 	return nil
 }
 
 // updateChecksum adds the latest block to the segment's checksum while it is still in the CPU
 // cache.
-func (w *Writer) sum() {
+func (w *Writer) updateChecksum() {
 	w.crc, w.summed = crc32.Update(w.crc, castagnoli, w.dst[w.summed:]), len(w.dst)
 }
 
@@ -344,13 +344,13 @@ func (w *Writer) grow(n int) {
 }
 
 // bufferOverhead is an upper bound on the header and padding of a buffer.
-const bufferExtra = 64
+const bufferOverhead = 64
 
 // buffer returns n uninitialized bytes in which to build the next buffer. If the buffer stays
 // uncompressed, it needs no further copy.
 func (w *Writer) buffer(n int) []byte {
-	w.grow(n + bufferExtra)
-	return w.c.room(w.dst, n)
+	w.grow(n + bufferOverhead)
+	return w.c.rawSpace(w.dst, n)
 }
 
 // Checksum returns the CRC32C of b. For a whole segment, it equals Info.CRC.

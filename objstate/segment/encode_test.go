@@ -13,7 +13,7 @@ func TestRowsOfBlock(t *testing.T) {
 		{0, 100, 81}, {0, 0, maxBlockRows}, {0, 1 << 10, 32}, {0, 64 << 10, 16}, {0, 1 << 20, 1}, {0, 1 << 30, 1},
 		{64 << 10, 100, 655},
 	} {
-		if got := rowsOf(c.block, c.row); got != c.want {
+		if got := rowsPerBlock(c.block, c.row); got != c.want {
 			t.Errorf("blocks of %d bytes with rows of %d bytes have %d rows, want %d", c.block, c.row, got, c.want)
 		}
 	}

@@ -23,7 +23,7 @@ func newFilter(n int) Filter {
 }
 
 // locate maps a hash32 to a block, and to two bits in each of the block's four words.
-func (f Filter) spread(hash uint32) (block uint64, m [4]uint64) {
+func (f Filter) locate(hash uint32) (block uint64, m [4]uint64) {
 	h := uint64(hash) * 0x9e3779b97f4a7c15
 	h ^= h >> 29
 	h *= 0xbf58476d1ce4e5b9
@@ -37,7 +37,7 @@ func (f Filter) spread(hash uint32) (block uint64, m [4]uint64) {
 }
 
 func (f Filter) add(hash uint32) {
-	block, m := f.spread(hash)
+	block, m := f.locate(hash)
 	b := f[block*filterBlock : (block+1)*filterBlock]
 	for i, v := range m {
 		binary.LittleEndian.PutUint64(b[8*i:], binary.LittleEndian.Uint64(b[8*i:])|v)
@@ -49,7 +49,7 @@ func (f Filter) Has(hash uint32) bool { return f == nil || f.missing(hash) == 0 
 
 // missing returns a nonzero value if any of the hash's bits is unset.
 func (f Filter) missing(hash uint32) uint64 {
-	block, m := f.spread(hash)
+	block, m := f.locate(hash)
 	b := f[block*filterBlock : (block+1)*filterBlock]
 	return m[0]&^binary.LittleEndian.Uint64(b) | m[1]&^binary.LittleEndian.Uint64(b[8:]) |
 		m[2]&^binary.LittleEndian.Uint64(b[16:]) | m[3]&^binary.LittleEndian.Uint64(b[24:])

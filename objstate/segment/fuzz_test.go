@@ -192,7 +192,7 @@ func FuzzEncode(f *testing.F) {
 			rows.Ops = append(rows.Ops, Op(len(v)%2))
 			ints, texts := &rows.Cols[0], &rows.Cols[1]
 			if len(v)%3 == 0 {
-				ints.Null(rows.Len() - 1)
+				ints.AppendNull(rows.Len() - 1)
 			} else {
 				ints.Ints = append(ints.Ints, int64(len(v)))
 				if ints.Valid != nil {

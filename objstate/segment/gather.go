@@ -13,23 +13,23 @@ import (
 // and its minSaving.
 
 // keysAndOps adds the buffers of the columns key and op, and returns their null counts.
-func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw []byte, part int)) (nulls []int, err error) {
+func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw []byte, divisor int)) (nulls []int, err error) {
 	n := len(keys.offsets) - 1
 	from, to := keys.offsets[0], keys.offsets[n]
 	if w.keyWidth > 0 && int(to-from) != w.keyWidth*n {
 		return nil, fmt.Errorf("%d keys must have %d bytes each, but have %d in total", n, w.keyWidth, to-from)
 	}
-	part := w.savedPart(false)
-	add(nil, part)
+	divisor := w.minSaving(false)
+	add(nil, divisor)
 	if w.keyWidth == 0 {
 		s := w.buffer(4 * (n + 1))
 		for i, at := range keys.offsets {
 			binary.LittleEndian.PutUint32(s[4*i:], at-from)
 		}
-		add(s, part)
+		add(s, divisor)
 	}
-	add(keys.bytes[from:to], part)
-	add(nil, part)
+	add(keys.bytes[from:to], divisor)
+	add(nil, divisor)
 	s := w.buffer(n)
 	for k := range s {
 		i := k
@@ -38,41 +38,41 @@ func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw [
 		}
 		s[k] = byte(r.Ops[i])
 	}
-	add(s, part)
+	add(s, divisor)
 	return []int{0, 0}, nil
 }
 
 // column adds the buffers of a value column and returns the number of nulls.
-func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, part int)) (nulls int) {
-	part := w.savedPart(false)
+func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, divisor int)) (nulls int) {
+	divisor := w.minSaving(false)
 	if nulls = c.nulls(rows); nulls > 0 {
-		add(w.bits(c.Valid, rows), part)
+		add(w.bits(c.Valid, rows), divisor)
 	} else {
-		add(nil, part)
+		add(nil, divisor)
 	}
 	switch k {
 	case kindInt:
-		add(w.ints(c.Ints, rows), part)
+		add(w.ints(c.Ints, rows), divisor)
 	case kindFloat:
-		add(w.floats(c.Floats, rows), part)
+		add(w.floats(c.Floats, rows), divisor)
 	case kindBool:
-		add(w.bits(c.Bools, rows), part)
+		add(w.bits(c.Bools, rows), divisor)
 	case kindBytes:
 		if c.Strings != nil {
-			offsets, size := w.textOffsets(c.Strings, rows)
-			add(offsets, part)
-			add(w.texts(c.Strings, rows, size), w.savedPart(true))
+			offsets, size := w.stringOffsets(c.Strings, rows)
+			add(offsets, divisor)
+			add(w.strings(c.Strings, rows, size), w.minSaving(true))
 			break
 		}
 		offsets, size := w.offsets(c.Offsets, rows)
-		add(offsets, part)
-		add(w.bytes(c.Offsets, c.Bytes, rows, size), w.savedPart(true))
+		add(offsets, divisor)
+		add(w.bytes(c.Offsets, c.Bytes, rows, size), w.minSaving(true))
 	}
 	return nulls
 }
 
 // minSaving returns d such that a buffer is compressed only if that saves 1/d of it.
-func (w *Writer) savedPart(text bool) int {
+func (w *Writer) minSaving(text bool) int {
 	switch {
 	case !w.o.ShortLived:
 		return 4
@@ -151,7 +151,7 @@ func (w *Writer) bytes(offsets []uint32, from []byte, rows []uint32, size int) [
 }
 
 // stringOffsets is like offsets for Column.Strings.
-func (w *Writer) textOffsets(from []string, rows []uint32) (offsets []byte, size int) {
+func (w *Writer) stringOffsets(from []string, rows []uint32) (offsets []byte, size int) {
 	s := w.buffer(4 * (len(rows) + 1))
 	total := uint32(0)
 	binary.LittleEndian.PutUint32(s, 0)
@@ -163,7 +163,7 @@ func (w *Writer) textOffsets(from []string, rows []uint32) (offsets []byte, size
 }
 
 // strings is like bytes for Column.Strings.
-func (w *Writer) texts(from []string, rows []uint32, size int) []byte {
+func (w *Writer) strings(from []string, rows []uint32, size int) []byte {
 	s := w.buffer(size)[:0]
 	for _, i := range rows {
 		s = append(s, from[i]...)

@@ -6,7 +6,7 @@ import (
 )
 
 // lz4HashBits is log2 of the size of the match table.
-const lz4Hashes = 10
+const lz4HashBits = 10
 
 // End-of-block restrictions and minimum match length of the LZ4 block format.
 const (
@@ -21,11 +21,11 @@ const (
 // General-purpose encoders clear a match table for a 64 KiB window before each block. For blocks
 // this small, that costs more than the compression.
 func appendLZ4Block(dst, src []byte) []byte {
-	var seen [1 << lz4Hashes]uint16 // last position of each hash; candidates are verified below
-	literals := 0                   // start of the pending literals
+	var seen [1 << lz4HashBits]uint16 // last position of each hash; candidates are verified below
+	literals := 0                     // start of the pending literals
 	for i := 1; i <= len(src)-lz4LastMatch; {
 		next := binary.LittleEndian.Uint64(src[i:])
-		h := next << 16 * 0x9e3779b97f4a7c15 >> (64 - lz4Hashes) // hash six bytes: shorter matches save little
+		h := next << 16 * 0x9e3779b97f4a7c15 >> (64 - lz4HashBits) // hash six bytes: shorter matches save little
 		from := int(seen[h])
 		seen[h] = uint16(i)
 		if binary.LittleEndian.Uint32(src[from:]) != uint32(next) {
@@ -35,7 +35,7 @@ func appendLZ4Block(dst, src []byte) []byte {
 		for i > literals && from > 0 && src[i-1] == src[from-1] {
 			i, from = i-1, from-1
 		}
-		n := lz4MinMatch + sameBytes(src[from+lz4MinMatch:], src[i+lz4MinMatch:len(src)-lz4LastLiterals])
+		n := lz4MinMatch + commonPrefix(src[from+lz4MinMatch:], src[i+lz4MinMatch:len(src)-lz4LastLiterals])
 		dst = appendLZ4Sequence(dst, src[literals:i], n-lz4MinMatch)
 		dst = binary.LittleEndian.AppendUint16(dst, uint16(i-from))
 		dst = appendLZ4Length(dst, n-lz4MinMatch)
@@ -64,7 +64,7 @@ func appendLZ4Length(dst []byte, n int) []byte {
 }
 
 // commonPrefix returns the length of the common prefix of a and b. a must be at least as long as b.
-func sameBytes(a, b []byte) (n int) {
+func commonPrefix(a, b []byte) (n int) {
 	for ; n+8 <= len(b); n += 8 {
 		if x := binary.LittleEndian.Uint64(a[n:]) ^ binary.LittleEndian.Uint64(b[n:]); x != 0 {
 			return n + bits.TrailingZeros64(x)/8

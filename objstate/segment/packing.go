@@ -98,8 +98,8 @@ func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 }
 
 // packed transposes packed rows into column buffers, and returns the null count of each column.
-func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw []byte, part int)) (nulls []int) {
-	part := w.savedPart(false)
+func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw []byte, divisor int)) (nulls []int) {
+	divisor := w.minSaving(false)
 	all := make([]byte, p.valid) // intersection of all bitmaps, to find columns without nulls
 	for i := range all {
 		all[i] = 0xff
@@ -114,7 +114,7 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw [
 	for c, k := range p.kinds {
 		n := 0
 		if all[c/8]>>(c%8)&1 != 0 {
-			add(nil, part)
+			add(nil, divisor)
 		} else {
 			s := w.buffer((len(rows) + 7) / 8)
 			clear(s)
@@ -125,13 +125,13 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw [
 					s[i/8] |= 1 << (i % 8)
 				}
 			}
-			add(s, part)
+			add(s, divisor)
 		}
 		nulls = append(nulls, n)
 		switch k {
 		case kindBytes:
-			add(w.packedOffsets(p, from, rows), part)
-			add(w.packedTexts(p, from, rows), w.savedPart(true))
+			add(w.packedOffsets(p, from, rows), divisor)
+			add(w.packedTexts(p, from, rows), w.minSaving(true))
 		case kindBool:
 			s := w.buffer((len(rows) + 7) / 8)
 			clear(s)
@@ -140,9 +140,9 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw [
 					s[i/8] |= 1 << (i % 8)
 				}
 			}
-			add(s, part)
+			add(s, divisor)
 		default:
-			add(w.packedValues(p.Offset(c), from, rows), part)
+			add(w.packedValues(p.Offset(c), from, rows), divisor)
 		}
 	}
 	return nulls

@@ -92,7 +92,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 	// Consume the remaining buffers in order, starting with the unused bitmap of the op column.
 	x.partial = len(rows) <= maxPartial
 	x.next()
-	ops := x.parts()
+	ops := x.lazyBuffer()
 	for _, i := range rows {
 		op := Op(ops.at(i, i+1, 1)[0])
 		if op > Delete {
@@ -114,7 +114,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 const maxPartial = 4
 
 // lazyBuffer gives random access to a buffer that may still be compressed.
-type parts struct {
+type lazyBuffer struct {
 	x   *blockDecoder
 	raw []byte
 	tmp *[]byte
@@ -122,7 +122,7 @@ type parts struct {
 }
 
 // lazyBuffer returns the next buffer.
-func (x *blockDecoder) parts() (p parts) {
+func (x *blockDecoder) lazyBuffer() (p lazyBuffer) {
 	p.x = x
 	if x.partial {
 		p.raw, p.tmp = x.raw()
@@ -132,15 +132,15 @@ func (x *blockDecoder) parts() (p parts) {
 	return p
 }
 
-func (p *parts) empty() bool { return len(p.raw) == 0 && len(p.all) == 0 }
+func (p *lazyBuffer) empty() bool { return len(p.raw) == 0 && len(p.all) == 0 }
 
 // at returns values [i,j) of the buffer, each width bytes long. They are valid until the next call.
-func (p *parts) at(i, j, width int) []byte {
+func (p *lazyBuffer) at(i, j, width int) []byte {
 	from, to := i*width, j*width
 	b := p.all
 	if p.x.partial && p.tmp != nil {
 		var err error
-		if b, err = part(p.x.codec, p.raw, from, to, p.tmp); err == nil {
+		if b, err = decompressRange(p.x.codec, p.raw, from, to, p.tmp); err == nil {
 			return b
 		}
 		b = nil
@@ -157,13 +157,13 @@ func (x *blockDecoder) pick(k kind, c *Column, rows []int) {
 	c.init(k)
 	valid := c.Valid
 	c.Valid = nil
-	if bits := x.parts(); !bits.empty() {
+	if bits := x.lazyBuffer(); !bits.empty() {
 		c.Valid = reuse(valid, len(rows))
 		for k, i := range rows {
 			c.Valid[k] = bits.bit(i)
 		}
 	}
-	b := x.parts()
+	b := x.lazyBuffer()
 	switch k {
 	case kindInt:
 		c.Ints = reuse(c.Ints, len(rows))
@@ -186,8 +186,8 @@ func (x *blockDecoder) pick(k kind, c *Column, rows []int) {
 }
 
 // pickBytes decodes the given rows of a variable-length column.
-func (x *blockDecoder) pickBytes(c *Column, rows []int, offsets parts) {
-	bytes := x.parts()
+func (x *blockDecoder) pickBytes(c *Column, rows []int, offsets lazyBuffer) {
+	bytes := x.lazyBuffer()
 	c.Offsets, c.Bytes = append(c.Offsets[:0], 0), c.Bytes[:0]
 	for _, i := range rows {
 		two := offsets.at(i, i+2, 4)
@@ -203,6 +203,6 @@ func (x *blockDecoder) pickBytes(c *Column, rows []int, offsets parts) {
 	}
 }
 
-func (p *parts) bit(i int) bool { return bit(p.at(i/8, i/8+1, 1), i%8) }
+func (p *lazyBuffer) bit(i int) bool { return bit(p.at(i/8, i/8+1, 1), i%8) }
 
 func bit(b []byte, i int) bool { return b[i/8]>>(i%8)&1 != 0 }

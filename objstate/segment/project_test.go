@@ -141,7 +141,7 @@ func TestMergeOfTwoTypes(t *testing.T) {
 	for _, typ := range []arrow.DataType{arrow.PrimitiveTypes.Int64, arrow.PrimitiveTypes.Float64} {
 		rows := New(Schema{{Name: "v", Type: typ}})
 		rows.KeyBytes, rows.KeyOffsets, rows.Ops = []byte("key1"), []uint32{0, 4}, []Op{Put}
-		rows.Cols[0].Null(0)
+		rows.Cols[0].AppendNull(0)
 		b, _, err := Encode(nil, Schema{{Name: "v", Type: typ}}, rows, Order{}, Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -35,14 +35,14 @@ func (b BlockInfo) append(dst []byte) []byte {
 
 // Reader reads a segment. It is safe for concurrent use.
 type Reader struct {
-	get      func(off, n int64) ([]byte, error)
-	schema   Schema
-	rows     int
-	keyWidth int
-	blocks   []BlockInfo
-	lasts    []uint32 // hash32 of each block's last key, stored densely for SeekBlock
-	filter   region
-	kept     Filter // set if the tail read by Open included the filter
+	get          func(off, n int64) ([]byte, error)
+	schema       Schema
+	rows         int
+	keyWidth     int
+	blocks       []BlockInfo
+	lasts        []uint32 // hash32 of each block's last key, stored densely for SeekBlock
+	filter       region
+	cachedFilter Filter // set if the tail read by Open included the filter
 }
 
 // region is a checksummed byte range listed in the footer.
@@ -117,7 +117,7 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 	// Keep the filter if the tail contains it. Otherwise Filter reads it when needed.
 	from := size - int64(len(b))
 	if r.filter.n > 0 && r.filter.off >= from {
-		if r.kept, err = r.parseFilter(b[r.filter.off-from : r.filter.off-from+r.filter.n]); err != nil {
+		if r.cachedFilter, err = r.parseFilter(b[r.filter.off-from : r.filter.off-from+r.filter.n]); err != nil {
 			return nil, err
 		}
 	}
@@ -148,7 +148,7 @@ func checkFooter(meta map[string]string) error {
 			entries = append(entries, [2]string{name, v})
 		}
 	}
-	if want := fmt.Sprint(checkOf(entries)); meta["sabot.check"] != want {
+	if want := fmt.Sprint(footerChecksum(entries)); meta["sabot.check"] != want {
 		return corrupt("the checksum of its footer is %s, want %s", want, meta["sabot.check"])
 	}
 	return nil
@@ -193,8 +193,8 @@ func (r *Reader) FilterBytes() int64 { return r.filter.n }
 // Filter returns the segment's filter, or nil if it has none. It sends a request unless Open has
 // read the filter already.
 func (r *Reader) Filter() (Filter, error) {
-	if r.kept != nil || r.filter.n == 0 {
-		return r.kept, nil
+	if r.cachedFilter != nil || r.filter.n == 0 {
+		return r.cachedFilter, nil
 	}
 	b, err := r.get(r.filter.off, r.filter.n)
 	if err != nil {
@@ -304,7 +304,7 @@ func (r *Reader) Scan(lo, hi uint64, fn func(*Rows) error) error {
 			if err != nil {
 				return err
 			}
-			if rows = rows.clip(lo, hi); rows.Len() == 0 {
+			if rows = rows.within(lo, hi); rows.Len() == 0 {
 				continue
 			}
 			if err := fn(rows); err != nil {

@@ -106,8 +106,8 @@ func (c *Column) init(k kind) {
 	}
 }
 
-// Null appends a null to a column that has n values so far.
-func (c *Column) Null(n int) {
+// AppendNull appends a null to a column that has n values so far.
+func (c *Column) AppendNull(n int) {
 	if c.Valid == nil {
 		c.Valid = make([]bool, n, n+16)
 		for i := range c.Valid {
@@ -138,7 +138,7 @@ func (r *Rows) Append(from *Rows, i int) {
 	for k := range r.Cols {
 		c, f := &r.Cols[k], &from.Cols[k]
 		if f.Valid != nil && !f.Valid[i] {
-			c.Null(n)
+			c.AppendNull(n)
 			continue
 		}
 		switch {

@@ -57,15 +57,15 @@ func (o *Order) Append(from *Order, i int) {
 }
 
 // Pick returns the subset of o at the given ascending positions.
-func (o *Order) Pick(places []uint32) Order {
+func (o *Order) Pick(positions []uint32) Order {
 	out := Order{
-		Rows:     make([]uint32, len(places)),
-		Hashes:   make([]uint32, len(places)),
-		keys:     keyList{make([]uint32, 1, len(places)+1), make([]byte, 0, len(o.keys.bytes)*len(places)/max(1, len(o.Rows)))},
+		Rows:     make([]uint32, len(positions)),
+		Hashes:   make([]uint32, len(positions)),
+		keys:     keyList{make([]uint32, 1, len(positions)+1), make([]byte, 0, len(o.keys.bytes)*len(positions)/max(1, len(o.Rows)))},
 		keyWidth: o.keyWidth,
 		rowBytes: o.rowBytes,
 	}
-	for k, i := range places {
+	for k, i := range positions {
 		out.Rows[k], out.Hashes[k] = o.Rows[i], o.Hashes[i]
 		out.keys.bytes = append(out.keys.bytes, o.Key(int(i))...)
 		out.keys.offsets = append(out.keys.offsets, uint32(len(out.keys.bytes)))
@@ -75,8 +75,8 @@ func (o *Order) Pick(places []uint32) Order {
 
 // sortable is a row with an abbreviated key: the first 8 bytes after the common prefix.
 type sortable struct {
-	head  uint64
-	place uint32 // among the rows with the same hash32
+	abbreviated uint64
+	position    uint32 // among the rows with the same hash32
 }
 
 // Sort returns the stable sort order of r by key. Keys must have at least 4 bytes.
@@ -94,7 +94,7 @@ func Sort(r *Rows) Order {
 		for _, v := range a {
 			next[v>>shift&(1<<11-1)]++
 		}
-		accumulate(next[:])
+		prefixSum(next[:])
 		for _, v := range a {
 			d := v >> shift & (1<<11 - 1)
 			b[next[d]] = v
@@ -147,7 +147,7 @@ func (o *Order) copyKeys(r *Rows) {
 }
 
 // prefixSum replaces counts by their exclusive prefix sums.
-func accumulate(counts []uint32) {
+func prefixSum(counts []uint32) {
 	sum := uint32(0)
 	for i, c := range counts {
 		counts[i] = sum
@@ -177,17 +177,17 @@ func (s *keySorter) sort(o Order) {
 			i = -1 // restart; the prefix usually stabilizes within a few keys
 			continue
 		}
-		s.heads[i] = sortable{headOf(key[same:]), uint32(i)}
+		s.heads[i] = sortable{abbreviate(key[same:]), uint32(i)}
 	}
-	sorted := sortHeads(s.heads)
+	sorted := sortAbbreviated(s.heads)
 	for i := 0; i < n; {
 		j := i + 1
-		for j < n && sorted[j].head == sorted[i].head {
+		for j < n && sorted[j].abbreviated == sorted[i].abbreviated {
 			j++
 		}
 		if j-i > 1 {
 			slices.SortStableFunc(sorted[i:j], func(x, y sortable) int {
-				return bytes.Compare(o.Key(int(x.place))[same:], o.Key(int(y.place))[same:])
+				return bytes.Compare(o.Key(int(x.position))[same:], o.Key(int(y.position))[same:])
 			})
 		}
 		i = j
@@ -196,9 +196,9 @@ func (s *keySorter) sort(o Order) {
 	s.rows, s.keys.offsets, s.keys.bytes = s.rows[:0], s.keys.offsets[:0], s.keys.bytes[:0]
 	start := o.keys.offsets[0]
 	for _, x := range sorted {
-		s.rows = append(s.rows, o.Rows[x.place])
+		s.rows = append(s.rows, o.Rows[x.position])
 		s.keys.offsets = append(s.keys.offsets, start+uint32(len(s.keys.bytes)))
-		s.keys.bytes = append(s.keys.bytes, o.Key(int(x.place))...)
+		s.keys.bytes = append(s.keys.bytes, o.Key(int(x.position))...)
 	}
 	copy(o.Rows, s.rows)
 	copy(o.keys.offsets, s.keys.offsets)
@@ -213,7 +213,7 @@ func commonStart(a, b []byte) (n int) {
 }
 
 // abbreviate returns the first 8 bytes of a key as a big-endian integer, padded with zeros.
-func headOf(key []byte) uint64 {
+func abbreviate(key []byte) uint64 {
 	if len(key) >= 8 {
 		return binary.BigEndian.Uint64(key)
 	}
@@ -223,15 +223,15 @@ func headOf(key []byte) uint64 {
 }
 
 // maxInsertionSort is the number of rows up to which insertion sort beats radix sort.
-const fewHeads = 64
+const maxInsertionSort = 64
 
 // sortAbbreviated sorts stably by abbreviated key. The slice must have a capacity of twice its
 // length, and the result aliases either half.
-func sortHeads(heads []sortable) []sortable {
-	if len(heads) <= fewHeads {
+func sortAbbreviated(heads []sortable) []sortable {
+	if len(heads) <= maxInsertionSort {
 		for i := 1; i < len(heads); i++ {
 			x, k := heads[i], i
-			for ; k > 0 && heads[k-1].head > x.head; k-- {
+			for ; k > 0 && heads[k-1].abbreviated > x.abbreviated; k-- {
 				heads[k] = heads[k-1]
 			}
 			heads[k] = x
@@ -241,7 +241,7 @@ func sortHeads(heads []sortable) []sortable {
 	// LSD radix sort that skips the bits in which all keys agree.
 	differ := uint64(0)
 	for _, h := range heads {
-		differ |= h.head ^ heads[0].head
+		differ |= h.abbreviated ^ heads[0].abbreviated
 	}
 	a, b := heads, heads[len(heads):2*len(heads)]
 	for differ != 0 {
@@ -249,11 +249,11 @@ func sortHeads(heads []sortable) []sortable {
 		differ &^= (1<<8 - 1) << shift
 		var next [1 << 8]uint32
 		for _, h := range a {
-			next[h.head>>shift&(1<<8-1)]++
+			next[h.abbreviated>>shift&(1<<8-1)]++
 		}
-		accumulate(next[:])
+		prefixSum(next[:])
 		for _, h := range a {
-			d := h.head >> shift & (1<<8 - 1)
+			d := h.abbreviated >> shift & (1<<8 - 1)
 			b[next[d]] = h
 			next[d]++
 		}

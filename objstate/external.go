@@ -42,37 +42,37 @@ type ExternalLog interface {
 }
 
 // AttachLog includes the rows of log in the table's snapshots and memory usage.
-func (t *TimedEntries) AttachLog(log ExternalLog) { t.loose = log }
+func (t *TimedEntries) AttachLog(log ExternalLog) { t.external = log }
 
 // Adopt moves an external row that a snapshot has already written into the table. It returns NoSlot
 // if the row has expired. The caller must fill in the values that were written.
 func (t *TimedEntries) Adopt(slot uint32, at base.Time, number uint64) (row uint32) {
-	if t.isGone(at) {
+	if t.isExpired(at) {
 		return NoSlot
 	}
-	t.suffix = looseSuffix(t.suffix[:0], at, number)
+	t.suffix = externalSuffix(t.suffix[:0], at, number)
 	row, _ = t.Ensure(slot, t.suffix)
 	t.t.flags[row] |= flagStored
 	return row
 }
 
-func looseSuffix(dst []byte, at base.Time, number uint64) []byte {
+func externalSuffix(dst []byte, at base.Time, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(at)^1<<63), number)
 }
 
 // addExternal copies the external rows into the frame. It runs on the encoding goroutine.
-func (f *Frame) addLoose() {
-	for _, get := range f.loose {
+func (f *Frame) addExternal() {
+	for _, get := range f.external {
 		r, before := get(), f.rows.Len()
 		if len(r.Rows) == 0 {
 			r.Release()
 			continue
 		}
-		f.expect(len(r.Rows), 4+len(r.Keys.At(int(r.Rows[0])))+16)
+		f.reserve(len(r.Rows), 4+len(r.Keys.At(int(r.Rows[0])))+16)
 		slots, suffix := make([]uint32, len(r.Rows)), []byte(nil)
 		for i, k := range r.Rows {
 			slots[i] = uint32(i)
-			suffix = looseSuffix(suffix[:0], r.Times[i], r.Number+uint64(k))
+			suffix = externalSuffix(suffix[:0], r.Times[i], r.Number+uint64(k))
 			f.row(r.Hashes[k], r.Keys.At(int(k)), suffix, int64(r.Times[i]), segment.Put)
 		}
 		for i := range f.rows.Cols {
@@ -80,7 +80,7 @@ func (f *Frame) addLoose() {
 		}
 		r.Release()
 	}
-	f.loose = nil
+	f.external = nil
 }
 
 // Complete reports whether every key that has state is in memory. Like Slots, it may preload the
@@ -96,7 +96,7 @@ func (k *Keys) Complete() bool {
 // Complete is true.
 func (k *Keys) Find(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
 	if rows == nil {
-		rows = k.s.ordinals(len(hashes))
+		rows = k.s.identity(len(hashes))
 	}
 	dst = slices.Grow(dst[:0], len(rows))[:len(rows)]
 	k.lookupBatch(hashes, keys, rows, dst)

@@ -10,4 +10,4 @@ type Sidecar interface {
 }
 
 // AddSidecar charges b to the store's memory limit and notifies it of evictions.
-func (k *Keys) AddSidecar(b Sidecar) { k.beside = append(k.beside, b) }
+func (k *Keys) AddSidecar(b Sidecar) { k.sidecars = append(k.sidecars, b) }

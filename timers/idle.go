@@ -8,15 +8,15 @@ import "time"
 // The gap between two polls counts only up to a cap. Otherwise a lane that was blocked by
 // backpressure would find its splits idle, and the rows that arrived meanwhile would be late.
 type IdleDetector struct {
-	asked  time.Time // time of the last empty poll; zero after a row
-	unsure bool      // the last poll was inconclusive
-	lasted time.Duration
-	before time.Duration // idle time carried over from earlier processes
+	lastPoll time.Time // time of the last empty poll; zero after a row
+	unknown  bool      // the last poll was inconclusive
+	elapsed  time.Duration
+	carried  time.Duration // idle time carried over from earlier processes
 }
 
 // ResumeIdleDetector returns a detector for a split that has already been empty for d, for use by
 // short-lived processes. That time counts once a poll confirms that the split is still empty.
-func ResumeIdleDetector(d time.Duration) IdleDetector { return IdleDetector{before: d} }
+func ResumeIdleDetector(d time.Duration) IdleDetector { return IdleDetector{carried: d} }
 
 // IdlePolls is the minimum number of consecutive empty polls, after the first, that make a split
 // idle. One empty poll after a long pause may only mean that the reader has not fetched yet.
@@ -24,20 +24,20 @@ const IdlePolls = 8
 
 // RecordEmpty records a poll that found no rows. The timeout must match the one passed to Idle.
 func (s *IdleDetector) RecordEmpty(now time.Time, timeout time.Duration) {
-	if !s.asked.IsZero() {
-		s.lasted += min(now.Sub(s.asked), (timeout+IdlePolls-1)/IdlePolls)
+	if !s.lastPoll.IsZero() {
+		s.elapsed += min(now.Sub(s.lastPoll), (timeout+IdlePolls-1)/IdlePolls)
 	}
-	s.asked, s.unsure = now, false
+	s.lastPoll, s.unknown = now, false
 }
 
 // RecordUnknown records a poll that could not tell whether there are rows, for example because the
 // server is unreachable. It restarts the idle timeout.
-func (s *IdleDetector) RecordUnknown(now time.Time) { s.asked, s.unsure, s.lasted = now, true, 0 }
+func (s *IdleDetector) RecordUnknown(now time.Time) { s.lastPoll, s.unknown, s.elapsed = now, true, 0 }
 
 // Quiet reports whether the last poll returned no rows.
-func (s *IdleDetector) Quiet() bool { return !s.asked.IsZero() }
+func (s *IdleDetector) Quiet() bool { return !s.lastPoll.IsZero() }
 
 // Idle reports whether the split has been empty for the timeout. A timeout of 0 disables idleness.
 func (s *IdleDetector) Idle(timeout time.Duration) bool {
-	return timeout > 0 && s.Quiet() && !s.unsure && s.lasted+s.before >= timeout
+	return timeout > 0 && s.Quiet() && !s.unknown && s.elapsed+s.carried >= timeout
 }

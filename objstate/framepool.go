@@ -5,7 +5,7 @@ import "sync"
 // framePool keeps one frame per part for reuse by the next snapshot, because page faults on fresh
 // memory cost more than copying the rows. The lane gets frames, and the encoding goroutine puts
 // them back.
-type spareFrames struct {
+type framePool struct {
 	mu     sync.Mutex
 	frames map[*part]*Frame
 	held   int64 // bytes of all frames
@@ -13,14 +13,14 @@ type spareFrames struct {
 
 const (
 	// maxPooledBytes is the capacity of the largest frame that is pooled.
-	maxSpareBytes = 128 << 20
+	maxPooledBytes = 128 << 20
 	// maxPooledRatio limits the ratio of capacity to content, so that one large snapshot does not
 	// retain its memory forever.
-	maxSpareRatio = 4
+	maxPooledRatio = 4
 )
 
 // get returns an empty frame for a part.
-func (s *spareFrames) take(p *part) *Frame {
+func (s *framePool) get(p *part) *Frame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.frames[p]
@@ -33,11 +33,11 @@ func (s *spareFrames) take(p *part) *Frame {
 }
 
 // put returns a frame to the pool.
-func (s *spareFrames) give(p *part, f *Frame) {
+func (s *framePool) put(p *part, f *Frame) {
 	used := f.rows.Bytes()
 	f.reset()
 	held := f.capacity()
-	if held > maxSpareBytes || held > maxSpareRatio*used {
+	if held > maxPooledBytes || held > maxPooledRatio*used {
 		return
 	}
 	s.mu.Lock()
@@ -49,14 +49,14 @@ func (s *spareFrames) give(p *part, f *Frame) {
 	s.held += held
 }
 
-func (s *spareFrames) bytes() int64 {
+func (s *framePool) bytes() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held
 }
 
 // drop releases all pooled frames.
-func (s *spareFrames) drop() {
+func (s *framePool) drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.frames, s.held = nil, 0

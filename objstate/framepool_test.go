@@ -11,7 +11,7 @@ import (
 // managedTable is a plain part that is subject to the memory limit.
 type managedTable struct{ *plain }
 
-func (m managedTable) settle(uint64) {}
+func (m managedTable) onCommit(uint64) {}
 
 func (m managedTable) memory() usage { return m.table(0).usage() }
 
@@ -37,7 +37,7 @@ func snapshotOf(t *testing.T, s *Store, p *plain, snapshot uint64, keys int) {
 	}
 }
 
-func (managedTable) page() {}
+func (managedTable) startPaging() {}
 
 // TestSpareFrames checks that the memory of a snapshot's frames counts as used, serves the next snapshot, and
 // is released when memory is short or a snapshot needs little of it.
@@ -49,7 +49,7 @@ func TestSpareFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &plain{tables: map[int64]*Table{}}
-	s.register(Spec{Name: "t", Schema: schema}, p).touch()
+	s.register(Spec{Name: "t", Schema: schema}, p).activate()
 	s.manage(managedTable{p})
 	used := func() int64 {
 		s.Trim()
@@ -57,7 +57,7 @@ func TestSpareFrames(t *testing.T) {
 	}
 
 	snapshotOf(t, s, p, 1, 10_000)
-	kept, tables := s.spare.bytes(), p.table(0).usage().held
+	kept, tables := s.frames.bytes(), p.table(0).usage().allocated
 	if kept < 10_000*30 {
 		t.Errorf("%d bytes are kept after 10,000 rows of at least 30 bytes", kept)
 	}
@@ -65,21 +65,21 @@ func TestSpareFrames(t *testing.T) {
 		t.Errorf("%d bytes are in use, want %d for the table and %d for spare frames", got, tables, kept)
 	}
 	snapshotOf(t, s, p, 2, 9_000)
-	if got := s.spare.bytes(); got != kept {
+	if got := s.frames.bytes(); got != kept {
 		t.Errorf("%d bytes are kept after another cut, want the same %d", got, kept)
 	}
 	snapshotOf(t, s, p, 3, 100)
-	if got := s.spare.bytes(); got != 0 {
+	if got := s.frames.bytes(); got != 0 {
 		t.Errorf("%d bytes are kept after a cut that needed a hundredth of them", got)
 	}
 	snapshotOf(t, s, p, 4, 10_000)
-	tables = p.table(0).usage().held
+	tables = p.table(0).usage().allocated
 	memory.limit = tables + kept/2
-	if got := used(); got != tables || s.spare.bytes() != 0 {
-		t.Errorf("with short memory %d bytes are in use and %d are kept, want %d and 0", got, s.spare.bytes(), tables)
+	if got := used(); got != tables || s.frames.bytes() != 0 {
+		t.Errorf("with short memory %d bytes are in use and %d are kept, want %d and 0", got, s.frames.bytes(), tables)
 	}
 	snapshotOf(t, s, p, 5, 10_000)
-	if f := s.Freeze(base.NoTime, 6); f.frames[0] != nil || s.spare.bytes() != 0 {
-		t.Errorf("%d bytes are kept after a cut without changes", s.spare.bytes())
+	if f := s.Freeze(base.NoTime, 6); f.frames[0] != nil || s.frames.bytes() != 0 {
+		t.Errorf("%d bytes are kept after a cut without changes", s.frames.bytes())
 	}
 }

@@ -5,46 +5,46 @@ package objstate
 // This is row-level copy-on-write. Copying all dirty rows at the barrier would stall the lane, so
 // the barrier only records their slots. The lane then copies them incrementally between events
 // (Frozen.Copy), and Table.beforeWrite copies a row early if it is about to be modified.
-type copying struct {
-	frame  *Frame
-	slots  []uint32 // rows that were dirty at the barrier
-	next   int      // slots[:next] have been copied
-	waits  []uint64 // bitmap of the slots that have not been copied
-	suffix []byte   // see Table.freeze
-	at     int64
-	chunk  []uint32 // scratch
+type pendingCopy struct {
+	frame    *Frame
+	slots    []uint32 // rows that were dirty at the barrier
+	next     int      // slots[:next] have been copied
+	uncopied []uint64 // bitmap of the slots that have not been copied
+	suffix   []byte   // see Table.freeze
+	at       int64
+	chunk    []uint32 // scratch
 }
 
 // copyLater schedules the rows in t.dirty to be copied to f. It takes ownership of that slice.
 func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	c := t.spare // reuse the previous snapshot's buffers
 	if t.spare = nil; c == nil {
-		c = &copying{}
+		c = &pendingCopy{}
 	}
 	words := (t.limit() + 63) / 64
-	if cap(c.waits) < words {
-		c.waits = make([]uint64, words+words/2)
+	if cap(c.uncopied) < words {
+		c.uncopied = make([]uint64, words+words/2)
 	}
-	c.waits = c.waits[:words] // the previous snapshot has cleared every bit
+	c.uncopied = c.uncopied[:words] // the previous snapshot has cleared every bit
 	c.frame, c.suffix, c.at, c.next = f, suffix, at, 0
 	c.slots, t.dirty = t.dirty, c.slots[:0]
 	for _, slot := range c.slots {
-		c.waits[slot/64] |= 1 << (slot % 64)
+		c.uncopied[slot/64] |= 1 << (slot % 64)
 	}
-	t.copying = c
-	f.copying = append(f.copying, t)
+	t.pending = c
+	f.pending = append(f.pending, t)
 	f.expected += len(c.slots)
 }
 
 // beforeWrite must be called before rows are modified. It copies any that a snapshot still needs.
-func (t *Table) keep(slots ...uint32) {
-	if t.copying != nil {
+func (t *Table) beforeWrite(slots ...uint32) {
+	if t.pending != nil {
 		t.copyNow(slots)
 	}
 }
 
 func (t *Table) copyNow(slots []uint32) {
-	c := t.copying
+	c := t.pending
 	c.chunk = c.chunk[:0]
 	for _, slot := range slots {
 		if c.take(slot) {
@@ -55,8 +55,8 @@ func (t *Table) copyNow(slots []uint32) {
 }
 
 // finishCopy copies all rows that a snapshot still needs.
-func (t *Table) keepAll() {
-	for t.copying != nil {
+func (t *Table) finishCopy() {
+	for t.pending != nil {
 		t.copySome(copyChunk)
 	}
 }
@@ -66,7 +66,7 @@ const copyChunk = 1024
 
 // copySome processes the next n slots at most, and returns the number processed.
 func (t *Table) copySome(n int) int {
-	c := t.copying
+	c := t.pending
 	some := c.slots[c.next:min(len(c.slots), c.next+n)]
 	c.chunk = c.chunk[:0]
 	for _, slot := range some {
@@ -76,24 +76,24 @@ func (t *Table) copySome(n int) int {
 	}
 	c.write(t)
 	if c.next += len(some); c.next == len(c.slots) {
-		t.copying, t.spare = nil, c
+		t.pending, t.spare = nil, c
 		c.frame = nil
 	}
 	return len(some)
 }
 
 // take clears the bit of a slot and reports whether it was set.
-func (c *copying) take(slot uint32) bool {
+func (c *pendingCopy) take(slot uint32) bool {
 	word, bit := int(slot/64), uint64(1)<<(slot%64)
-	if word >= len(c.waits) || c.waits[word]&bit == 0 {
+	if word >= len(c.uncopied) || c.uncopied[word]&bit == 0 {
 		return false
 	}
-	c.waits[word] &^= bit
+	c.uncopied[word] &^= bit
 	return true
 }
 
 // write copies the rows in chunk to the frame.
-func (c *copying) write(t *Table) {
+func (c *pendingCopy) write(t *Table) {
 	if len(c.chunk) > 0 {
 		c.frame.puts(t, c.chunk, c.suffix, c.at)
 	}
@@ -106,15 +106,15 @@ func (f *Frozen) Copy(n int) (done bool) {
 		if fr == nil {
 			continue
 		}
-		for len(fr.copying) > 0 {
-			t := fr.copying[0]
-			for t.copying != nil && t.copying.frame == fr {
+		for len(fr.pending) > 0 {
+			t := fr.pending[0]
+			for t.pending != nil && t.pending.frame == fr {
 				if n <= 0 {
 					return false
 				}
 				n -= t.copySome(min(n, copyChunk))
 			}
-			fr.copying = fr.copying[1:]
+			fr.pending = fr.pending[1:]
 		}
 	}
 	return true

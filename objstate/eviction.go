@@ -2,61 +2,61 @@ package objstate
 
 // request marks a slot of a partial table as referenced, and queues it for loading if it is
 // unloaded.
-func (t *Table) want(slot uint32) {
+func (t *Table) request(slot uint32) {
 	if !t.partial {
 		return
 	}
-	f := t.flags[slot] | flagUsed
-	if f&(flagHollow|flagWanted) == flagHollow {
-		f |= flagWanted
+	f := t.flags[slot] | flagReferenced
+	if f&(flagUnloaded|flagQueued) == flagUnloaded {
+		f |= flagQueued
 		t.missing = append(t.missing, slot)
 	}
 	t.flags[slot] = f
 }
 
 // lookupKeys returns the lookup keys of the queued slots, reusing the given slice.
-func (t *Table) wanted(wants []LookupKey, suffix []byte) []LookupKey {
-	wants = wants[:0]
+func (t *Table) lookupKeys(lookups []LookupKey, suffix []byte) []LookupKey {
+	lookups = lookups[:0]
 	for _, slot := range t.missing {
-		wants = append(wants, LookupKey{t.Hash(slot), t.Key(slot), suffix})
+		lookups = append(lookups, LookupKey{t.Hash(slot), t.Key(slot), suffix})
 	}
-	return wants
+	return lookups
 }
 
 // markLoaded marks the queued slots as loaded and empties the queue.
-func (t *Table) filled() {
+func (t *Table) markLoaded() {
 	for _, slot := range t.missing {
-		t.flags[slot] &^= flagHollow | flagWanted
+		t.flags[slot] &^= flagUnloaded | flagQueued
 	}
 	t.missing = t.missing[:0]
 }
 
 // pin keeps a key in memory until the next snapshot commits. It is for changes that do not dirty
 // the key's own row, such as a tombstone or a modified entry.
-func (t *Table) mark(slot uint32) {
+func (t *Table) pin(slot uint32) {
 	if !t.partial {
 		return
 	}
-	if f := t.flags[slot]; f&flagMarked == 0 {
-		t.flags[slot] = f | flagMarked
-		t.marks = append(t.marks, slot)
+	if f := t.flags[slot]; f&flagPinned == 0 {
+		t.flags[slot] = f | flagPinned
+		t.pins = append(t.pins, slot)
 		t.both += int(f & flagDirty / flagDirty)
 	}
 }
 
 // markInFlight records that all changes since the last barrier are part of the given snapshot.
 func (t *Table) markInFlight(snapshot uint64) {
-	for _, slot := range t.marks {
+	for _, slot := range t.pins {
 		f := t.flags[slot]
-		if t.flags[slot] = f&^flagMarked | flagInFlight; f&flagInFlight == 0 {
+		if t.flags[slot] = f&^flagPinned | flagInFlight; f&flagInFlight == 0 {
 			t.inFlight = append(t.inFlight, slot)
 		}
 	}
-	t.inFlightSnapshot, t.dirty, t.marks, t.both = snapshot, t.dirty[:0], t.marks[:0], 0
+	t.inFlightSnapshot, t.dirty, t.pins, t.both = snapshot, t.dirty[:0], t.pins[:0], 0
 }
 
 // onCommit makes the in-flight slots evictable if their snapshot has been committed.
-func (t *Table) settle(committed uint64) {
+func (t *Table) onCommit(committed uint64) {
 	if t.inFlightSnapshot <= committed {
 		for _, slot := range t.inFlight {
 			t.flags[slot] &^= flagInFlight
@@ -66,10 +66,10 @@ func (t *Table) settle(committed uint64) {
 }
 
 // uncommitted returns an upper bound on the number of slots that cannot be evicted.
-func (t *Table) busy() int { return t.changed() + len(t.inFlight) }
+func (t *Table) uncommitted() int { return t.changed() + len(t.inFlight) }
 
 // changed returns an upper bound on the number of slots modified since the last barrier.
-func (t *Table) changed() int { return len(t.dirty) + len(t.marks) - t.both }
+func (t *Table) changed() int { return len(t.dirty) + len(t.pins) - t.both }
 
 // evict chooses up to n clean, cold slots and returns how many it found. It passes each to drop,
 // which must remove or unload the slot.
@@ -84,7 +84,7 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 	var found [probeRows]uint32
 	slots, k := uint32(t.limit()), 0
 	flush := func() {
-		t.warm(found[:k])
+		t.prefetch(found[:k])
 		for _, slot := range found[:k] {
 			drop(slot)
 		}
@@ -97,9 +97,9 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 		}
 		slot := t.hand
 		switch f := t.flags[slot]; {
-		case !t.inUse(slot) || f&(flagBusy|flagHollow) != 0:
-		case f&flagUsed != 0:
-			t.flags[slot] = f &^ flagUsed
+		case !t.inUse(slot) || f&(flagUncommitted|flagUnloaded) != 0:
+		case f&flagReferenced != 0:
+			t.flags[slot] = f &^ flagReferenced
 		default:
 			if found[k], k = slot, k+1; k == probeRows {
 				flush()
@@ -114,21 +114,21 @@ func (t *Table) evict(n int, drop func(slot uint32)) (evicted int) {
 func (t *Table) drop(slot uint32) { t.remove(slot) }
 
 // unload evicts the values of a slot but keeps its key.
-func (t *Table) hollow(slot uint32) {
+func (t *Table) unload(slot uint32) {
 	for i := range t.Cols {
 		t.Cols[i].zero(slot)
 	}
-	t.flags[slot] = flagHollow
+	t.flags[slot] = flagUnloaded
 }
 
 // dropUnloaded frees an unloaded slot, unless it is queued for loading.
-func (t *Table) dropHollow(slot uint32) {
-	if t.flags[slot]&flagWanted == 0 {
+func (t *Table) dropUnloaded(slot uint32) {
+	if t.flags[slot]&flagQueued == 0 {
 		t.remove(slot)
 	}
 }
 
 // evictable reports whether a slot is loaded and has no uncommitted changes.
-func (t *Table) idle(slot uint32) bool { return t.flags[slot]&(flagBusy|flagHollow) == 0 }
+func (t *Table) evictable(slot uint32) bool { return t.flags[slot]&(flagUncommitted|flagUnloaded) == 0 }
 
-func (t *Table) isHollow(slot uint32) bool { return t.flags[slot]&flagHollow != 0 }
+func (t *Table) isUnloaded(slot uint32) bool { return t.flags[slot]&flagUnloaded != 0 }
