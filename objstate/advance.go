@@ -20,9 +20,7 @@ func (t *TimedEntries) Advance(watermark base.Time, due func(slot, row uint32) e
 // AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
 // called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
 func (t *TimedEntries) AdvanceHolding(watermark base.Time, due func(slot, row uint32) error, release func() error) error {
-	if !t.k.begun {
-		t.k.begin()
-	}
+	t.k.begin()
 	var err error
 	if t.t.partial {
 		err = t.streamDue(watermark, due)
@@ -63,7 +61,7 @@ func (h handle) periodsEnd(from, to base.Time) (until base.Time, rows int64) {
 		if c.Lo < to && c.Hi > from {
 			until = max(until, c.Hi)
 			for _, b := range c.Periods {
-				rows += max(1, h.storedRows(b))
+				rows += max(1, h.stored(b).rows)
 			}
 		}
 	}

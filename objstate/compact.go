@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -100,7 +99,7 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 		err = w.finish(w.bounds.Hi)
 	}
 	if err != nil {
-		return fmt.Errorf("merge %d segments, the first of them in %s: %w", len(m.Inputs), m.Inputs[0].Object, err)
+		return fmt.Errorf("compact %d segments starting with %s: %w", len(m.Inputs), m.Inputs[0].Object, err)
 	}
 	return nil
 }
@@ -225,10 +224,7 @@ func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
 		if err != nil {
 			return nil, err
 		}
-		if got := segment.Checksum(b); got != r.CRC {
-			return nil, base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
-		}
-		return segment.OpenBytes(b)
+		return r.open(b)
 	}
 	return segment.Open(func(off, n int64) ([]byte, error) {
 		if err := r.checkRange(off, n); err != nil {

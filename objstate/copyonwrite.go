@@ -51,7 +51,9 @@ func (t *Table) copyNow(slots []uint32) {
 			c.chunk = append(c.chunk, slot)
 		}
 	}
-	c.write(t)
+	if len(c.chunk) > 0 {
+		c.frame.puts(t, c.chunk, c.suffix, c.at)
+	}
 }
 
 // finishCopy copies all rows that a snapshot still needs.
@@ -68,13 +70,7 @@ const copyChunk = 1024
 func (t *Table) copySome(n int) int {
 	c := t.pending
 	some := c.slots[c.next:min(len(c.slots), c.next+n)]
-	c.chunk = c.chunk[:0]
-	for _, slot := range some {
-		if c.take(slot) {
-			c.chunk = append(c.chunk, slot)
-		}
-	}
-	c.write(t)
+	t.copyNow(some)
 	if c.next += len(some); c.next == len(c.slots) {
 		t.pending, t.spare = nil, c
 		c.frame = nil
@@ -90,13 +86,6 @@ func (c *pendingCopy) take(slot uint32) bool {
 	}
 	c.uncopied[word] &^= bit
 	return true
-}
-
-// write copies the rows in chunk to the frame.
-func (c *pendingCopy) write(t *Table) {
-	if len(c.chunk) > 0 {
-		c.frame.puts(t, c.chunk, c.suffix, c.at)
-	}
 }
 
 // Copy copies about n dirty rows and reports whether all have been copied. The lane calls it

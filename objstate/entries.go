@@ -335,7 +335,7 @@ func (r *entryPart) Freeze(f *Frame) {
 	if r.timed != nil {
 		r.timed.flushPostponed()
 	}
-	f.table(r.t, nil, 0)
+	r.t.freeze(f, nil, 0)
 	if r.timed != nil && r.timed.external != nil {
 		f.external = r.timed.external.Freeze()
 	}

@@ -115,9 +115,7 @@ func (t *Table) drop(slot uint32) { t.remove(slot) }
 
 // unload evicts the values of a slot but keeps its key.
 func (t *Table) unload(slot uint32) {
-	for i := range t.Cols {
-		t.Cols[i].zero(slot)
-	}
+	t.clearValues(slot)
 	t.flags[slot] = flagUnloaded
 }
 

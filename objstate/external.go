@@ -57,7 +57,7 @@ func (t *TimedEntries) Adopt(slot uint32, at base.Time, number uint64) (row uint
 }
 
 func externalSuffix(dst []byte, at base.Time, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(at)^1<<63), number)
+	return binary.BigEndian.AppendUint64(appendTime(dst, at), number)
 }
 
 // addExternal copies the external rows into the frame. It runs on the encoding goroutine.
@@ -76,7 +76,7 @@ func (f *Frame) addExternal() {
 			f.row(r.Hashes[k], r.Keys.At(int(k)), suffix, int64(r.Times[i]), segment.Put)
 		}
 		for i := range f.rows.Cols {
-			gather(&f.rows.Cols[i], before, &r.Cols[i], slots)
+			f.rows.Cols[i].Gather(before, &r.Cols[i], slots)
 		}
 		r.Release()
 	}
@@ -86,9 +86,7 @@ func (f *Frame) addExternal() {
 // Complete reports whether every key that has state is in memory. Like Slots, it may preload the
 // stored state.
 func (k *Keys) Complete() bool {
-	if !k.begun {
-		k.begin()
-	}
+	k.begin()
 	return !k.partial
 }
 

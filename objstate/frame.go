@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -75,35 +74,10 @@ func (f *Frame) addTombstones() bool {
 // reserve allocates capacity for n more rows with the given key length. Growing incrementally would
 // cost more than copying the rows.
 func (f *Frame) reserve(n, key int) {
-	r := &f.rows
-	r.KeyBytes = withRoom(r.KeyBytes, n*key)
-	r.KeyOffsets = withRoom(r.KeyOffsets, n)
-	r.Ops = withRoom(r.Ops, n)
+	f.rows.Reserve(n, key)
 	if f.timed {
-		f.times = withRoom(f.times, n)
+		f.times = slices.Grow(f.times, n)
 	}
-	for i := range r.Cols {
-		c := &r.Cols[i]
-		switch {
-		case c.Floats != nil:
-			c.Floats = withRoom(c.Floats, n)
-		case c.Bools != nil:
-			c.Bools = withRoom(c.Bools, n)
-		case c.Strings != nil:
-			c.Strings = slices.Grow(c.Strings, n)
-		default:
-			c.Ints = withRoom(c.Ints, n)
-		}
-	}
-}
-
-// withRoom returns s with room for n more elements. Unlike slices.Grow it does not write to the new memory,
-// whose first touch takes long.
-func withRoom[T uncleared.Value](s []T, n int) []T {
-	if cap(s)-len(s) >= n {
-		return s
-	}
-	return append(uncleared.WithCap[T](len(s)+n), s...)
 }
 
 // keyLength estimates the average length of key plus suffix from a sample of the slots. If lengths
@@ -146,55 +120,8 @@ func (f *Frame) puts(t *Table, slots []uint32, suffix []byte, at int64) {
 		r.Ops = append(r.Ops, segment.Put)
 	}
 	for i := range r.Cols {
-		gather(&r.Cols[i], before, &t.Cols[i], slots)
+		r.Cols[i].Gather(before, &t.Cols[i], slots)
 	}
-}
-
-// gather appends the values of the given slots to c, which has before rows so far.
-func gather(c *segment.Column, before int, from *Column, slots []uint32) {
-	switch {
-	case from.Floats != nil:
-		c.Floats = gathered(c.Floats, from.Floats, slots)
-	case from.Bools != nil:
-		c.Bools = gathered(c.Bools, from.Bools, slots)
-	case from.Strings != nil:
-		if len(from.objects) == 0 {
-			c.Strings = gathered(c.Strings, from.Strings, slots)
-			break
-		}
-		for _, slot := range slots {
-			c.Strings = append(c.Strings, from.text(slot))
-		}
-	default:
-		c.Ints = gathered(c.Ints, from.Ints, slots)
-	}
-	switch {
-	case from.Valid != nil && (c.Valid != nil || anyNull(from.Valid, slots)):
-		if c.Valid == nil {
-			c.Valid = slices.Repeat([]bool{true}, before)
-		}
-		c.Valid = gathered(c.Valid, from.Valid, slots)
-	case c.Valid != nil:
-		c.Valid = append(c.Valid, slices.Repeat([]bool{true}, len(slots))...)
-	}
-}
-
-func gathered[T any](dst, from []T, slots []uint32) []T {
-	at := len(dst)
-	dst = slices.Grow(dst, len(slots))[:at+len(slots)]
-	for i, slot := range slots {
-		dst[at+i] = from[slot]
-	}
-	return dst
-}
-
-func anyNull(valid []bool, slots []uint32) bool {
-	for _, slot := range slots {
-		if !valid[slot] {
-			return true
-		}
-	}
-	return false
 }
 
 func (f *Frame) row(hash uint64, key, suffix []byte, at int64, op segment.Op) {
@@ -236,7 +163,3 @@ func (f *Frame) Row(hash uint64, key, suffix []byte, at int64, op segment.Op, va
 		}
 	}
 }
-
-// table appends the rows of t that have changed since the last barrier. The suffix follows each
-// key, and at selects the period.
-func (f *Frame) table(t *Table, suffix []byte, at int64) { t.freeze(f, suffix, at) }

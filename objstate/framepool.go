@@ -67,8 +67,7 @@ func (f *Frame) capacity() int64 {
 	r := &f.rows
 	n := cap(r.KeyBytes) + 4*cap(r.KeyOffsets) + cap(r.Ops) + 8*cap(f.times)
 	for i := range r.Cols {
-		c := &r.Cols[i]
-		n += 8*(cap(c.Ints)+cap(c.Floats)) + cap(c.Bools) + 16*cap(c.Strings) + cap(c.Valid)
+		n += int(r.Cols[i].SlotBytes())
 	}
 	return int64(n)
 }

@@ -1,6 +1,7 @@
 package objstate
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -188,26 +189,21 @@ func (f *Frozen) byPeriod(p *part, expiry base.Time, fr *Frame, order *segment.O
 // dedupe keeps one row per key. A put wins over a tombstone: puts are taken from the table at the
 // barrier, so the key must have been inserted again after its deletion.
 func dedupe(rows *segment.Rows, order segment.Order) segment.Order {
-	repeats := func(k int) bool {
-		return order.Hashes[k] == order.Hashes[k-1] && string(order.Key(k)) == string(order.Key(k-1))
+	duplicate := func(k int) bool {
+		return k > 0 && order.Hashes[k] == order.Hashes[k-1] && bytes.Equal(order.Key(k), order.Key(k-1))
 	}
-	first := 1
-	for first < len(order.Rows) && !repeats(first) {
-		first++
-	}
-	if first >= len(order.Rows) { // the common case: no duplicates
-		return order
-	}
-	out := order.Empty()
+	keep := make([]uint32, 0, len(order.Rows))
 	for k, row := range order.Rows {
-		last := len(out.Rows) - 1
-		if last < 0 || k < first || !repeats(k) {
-			out.Append(&order, k)
+		if !duplicate(k) {
+			keep = append(keep, uint32(k))
 		} else if rows.Ops[row] == segment.Put {
-			out.Rows[last] = row
+			keep[len(keep)-1] = uint32(k)
 		}
 	}
-	return *out
+	if len(keep) == len(order.Rows) {
+		return order
+	}
+	return order.Pick(keep)
 }
 
 // period returns the live period for row i, which lies in hash range k, and creates one for a put

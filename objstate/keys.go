@@ -90,18 +90,21 @@ const maxPreloadRows = 1 << 18
 
 // begin decides at first use whether to preload the stored state or to load keys on demand.
 func (k *Keys) begin() {
+	if k.begun {
+		return
+	}
 	k.begun = true
 	// Values and entries are loaded together, so one decision covers all tables. Under memory
 	// pressure nothing is preloaded, because only partial tables can evict.
 	stored, rows := int64(0), int64(0)
 	for _, h := range k.parts {
 		h.activate()
-		stored += h.stored(Period{})
-		rows += h.storedRows(Period{})
+		size := h.stored()
+		stored, rows = stored+size.bytes, rows+size.rows
 	}
 	// Timers are paged only in a store that can spill, since firing them may change many keys at once.
 	pageTimers := k.s.spill != nil && slices.ContainsFunc(k.timers, func(t *Timers) bool {
-		return t.h.storedRows(Period{}) > k.s.RowBudget()
+		return t.h.stored().rows > k.s.RowBudget()
 	})
 	if k.writeOnly || pageTimers || stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget()) ||
 		k.s.bounded() && len(k.parts) > 0 {
@@ -131,9 +134,7 @@ func (k *Keys) begin() {
 // all rows. Keys that are not in memory are loaded in one batched lookup; if that fails, Slots
 // panics with a *StorageError. The slots are valid until the lane's next batch or watermark.
 func (k *Keys) Slots(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
-	if !k.begun {
-		k.begin()
-	}
+	k.begin()
 	if rows == nil {
 		rows = k.s.identity(len(hashes))
 	}
@@ -184,7 +185,7 @@ func (k *Keys) Delete(slot uint32) {
 // Clear sets one value to null.
 func (k *Keys) Clear(slot uint32, column int) {
 	k.Touch(slot)
-	k.Cols[column].zero(slot)
+	k.Cols[column].Clear(slot)
 	k.maybeEmpty = append(k.maybeEmpty, slot)
 }
 
@@ -389,7 +390,7 @@ func (k *Keys) Check() error {
 type valuePart Keys
 
 // Freeze implements Part.
-func (r *valuePart) Freeze(f *Frame) { f.table(&r.Table, nil, 0) }
+func (r *valuePart) Freeze(f *Frame) { r.Table.freeze(f, nil, 0) }
 
 // Load implements Part.
 func (r *valuePart) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) {
@@ -397,9 +398,7 @@ func (r *valuePart) Load(hash uint64, key, _ []byte, rows *segment.Rows, i int) 
 	if rows.Ops[i] == segment.Delete {
 		if slot := k.lookup(hash, key); slot != NoSlot {
 			// Entries or timers may still refer to the key, so its slot must stay for now.
-			for c := range k.Cols {
-				k.Cols[c].zero(slot)
-			}
+			k.clearValues(slot)
 			k.flags[slot] &^= flagStored
 			k.maybeEmpty = append(k.maybeEmpty, slot)
 		}

@@ -19,9 +19,7 @@ type KeyScan struct {
 
 // Scan starts a scan of all keys.
 func (k *Keys) Scan() *KeyScan {
-	if !k.begun {
-		k.begin()
-	}
+	k.begin()
 	return &KeyScan{k: k, ranges: append([]rowkey.Range{}, k.s.o.Ranges...)}
 }
 

@@ -201,7 +201,7 @@ func (t *Table) usage() usage {
 	a := &t.keys.arena
 	data := withGarbage(a.bytes(), int64(a.used-a.waste))
 	for i := range t.Cols {
-		slots, data = slots+t.Cols[i].bytes(), data.add(t.Cols[i].strings())
+		slots, data = slots+t.Cols[i].SlotBytes(), data.add(withGarbage(t.Cols[i].DataBytes()))
 	}
 	u := data.add(usage{allocated: fixed + slots})
 	if n := int64(t.size()); n > 0 {
@@ -218,23 +218,3 @@ func (t *Table) usage() usage {
 // withGarbage returns the usage of an arena that is compacted once it is half garbage. Live bytes
 // are charged for the average amount of garbage.
 func withGarbage(held, live int64) usage { return usage{allocated: held, live: min(held, live+live/2)} }
-
-// bytes returns the memory of the column's slots.
-func (c *Column) bytes() int64 {
-	return 8*int64(cap(c.Ints)+cap(c.Floats)) + int64(cap(c.Bools)+cap(c.Valid)) + 16*int64(cap(c.Strings)+cap(c.objects))
-}
-
-// sampleSize is the number of strings from which the size of all strings in a column is estimated.
-const sampleSize = 64
-
-// strings returns the memory of the column's strings and objects.
-func (c *Column) strings() usage {
-	if c.rows != nil {
-		return withGarbage(c.rows.bytes(), int64(c.rows.live))
-	}
-	step, sum := max(1, len(c.Strings)/sampleSize), int64(0)
-	for i := 0; i < len(c.Strings); i += step {
-		sum += int64(c.size(i)) * int64(step)
-	}
-	return usage{allocated: sum, live: sum}
-}

@@ -80,6 +80,23 @@ func (s *Store) spillNow() error {
 	return nil
 }
 
+// ReserveCopies checks that the process can afford n copies of the large objects in the given
+// slots. If not, it panics with a *StorageError.
+func (s *Store) ReserveCopies(c *Column, slots []uint32, n int64) {
+	if !c.HasObjects() || s.o.Reserve == nil {
+		return
+	}
+	large := int64(0)
+	for _, slot := range slots {
+		if size := c.Size(slot); size > 1<<20 {
+			large += int64(size)
+		}
+	}
+	if err := s.reserve(n * large); err != nil {
+		panic(&StorageError{s.parts[0].Name, err})
+	}
+}
+
 func (s *Store) check() error { return s.reserve(0) }
 
 func (s *Store) reserve(bytes int64) error {
@@ -98,7 +115,7 @@ func (s *Store) Admit(n int) int {
 	}
 	if !s.started {
 		s.started = true
-		large := func(p *part) bool { return handle{s, p}.storedRows(Period{}) > s.RowBudget() }
+		large := func(p *part) bool { return handle{s, p}.stored().rows > s.RowBudget() }
 		if s.o.Memory.limit < plentiful || slices.ContainsFunc(s.parts, large) {
 			s.step = firstStep
 		}

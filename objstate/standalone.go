@@ -1,6 +1,8 @@
 package objstate
 
 import (
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -50,4 +52,11 @@ func (t *Table) AppendKey(slot uint32, hashes []uint64, keys rowkey.Column) ([]u
 	keys.Bytes = append(keys.Bytes, t.Key(slot)...)
 	keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
 	return append(hashes, t.Hash(slot)), keys
+}
+
+// OneSlot returns a standalone column with a single zero or null value.
+func OneSlot(f arrow.Field) Column {
+	c := Column{Field: f}
+	c.Extend(1, 1)
+	return c
 }

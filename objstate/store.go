@@ -29,6 +29,14 @@ type Ref struct {
 // tail returns how many bytes to read from the segment's end for its filter, index and footer.
 func (r Ref) tail() int64 { return cmp.Or(r.Tail, segment.TailBytes(r.Length)) }
 
+// open verifies and opens a segment that has been read in full.
+func (r Ref) open(b []byte) (*segment.Reader, error) {
+	if got := segment.Checksum(b); got != r.CRC {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+	}
+	return segment.OpenBytes(b)
+}
+
 // StorageError reports that state could not be read. It unwinds the operator's call as a panic. The
 // lane recovers it, and the group restarts.
 type StorageError struct {
@@ -245,30 +253,21 @@ func (h handle) periods() []Period {
 	return out
 }
 
-// stored returns the size in bytes of a period's segments, or of all the part's segments if b
-// is zero.
-func (h handle) stored(b Period) (n int64) {
+// stored returns the size of the segments in the given periods, or in the whole part if none are
+// given.
+func (h handle) stored(periods ...Period) (size storedSize) {
 	seen := map[segmentID]bool{}
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if at := (segmentID{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
-			seen[at] = true
-			n += r.Length
+		if id := (segmentID{r.Object, r.Offset}); !seen[id] && (len(periods) == 0 || slices.Contains(periods, r.Period)) {
+			seen[id] = true
+			size.bytes += r.Length
+			size.rows += r.Rows
 		}
 	}
-	return n
+	return size
 }
 
-// storedRows returns the number of rows in a period's segments, or in all if b is zero.
-func (h handle) storedRows(b Period) (n int64) {
-	seen := map[segmentID]bool{}
-	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if at := (segmentID{r.Object, r.Offset}); (b == Period{} || r.Period == b) && !seen[at] {
-			seen[at] = true
-			n += r.Rows
-		}
-	}
-	return n
-}
+type storedSize struct{ bytes, rows int64 }
 
 // load passes every row of the given periods, or of the whole part if none are given, to Part.Load.
 // Overlapping periods must be loaded together; see cluster. It panics with a *StorageError if
@@ -312,10 +311,7 @@ func (s *Store) load(p *part, refs []Ref, expiry base.Time) error {
 }
 
 func (s *Store) loadRef(p *part, r Ref, b []byte, expiry base.Time) error {
-	if got := segment.Checksum(b); got != r.CRC {
-		return base.WithKind(base.Corrupt, fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
-	}
-	seg, err := segment.OpenBytes(b)
+	seg, err := r.open(b)
 	if err != nil {
 		return err
 	}

@@ -4,130 +4,15 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/rowkey"
-	"github.com/sabot-stream/sabot/arrow/uncleared"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Column is a value column of a table, indexed by slot. The field's type determines the slice in
-// use.
-type Column struct {
-	Field   arrow.Field
-	Ints    []int64 // int64, timestamp[us]
-	Floats  []float64
-	Bools   []bool
-	Strings []string // utf8, binary
-	Valid   []bool   // nullable columns only
+// Column is a value column of a table, indexed by slot.
+type Column = segment.Column
 
-	objects []Object   // by slot, up to the last one that has had any
-	rows    *rowMemory // of packed rows; nil: the column has none
-}
-
-// extend grows the column to n slots, and makes room for more. New slots hold zero values.
-func (c *Column) extend(n, capacity int) {
-	switch c.Field.Type.ID() {
-	case arrow.FLOAT64:
-		c.Floats = extended(c.Floats, n, capacity)
-	case arrow.BOOL:
-		c.Bools = extended(c.Bools, n, capacity)
-	case arrow.STRING, arrow.BINARY:
-		old := len(c.Strings)
-		if n > cap(c.Strings) { // memory with pointers must be clear
-			c.Strings = append(make([]string, 0, max(n, capacity)), c.Strings...)
-		}
-		c.Strings = c.Strings[:n]
-		clear(c.Strings[old:])
-	default:
-		c.Ints = extended(c.Ints, n, capacity)
-	}
-	if c.Field.Nullable {
-		c.Valid = extended(c.Valid, n, capacity)
-	}
-}
-
-// extended returns a slice with n values, the first of which are those of s. The room behind them is not touched, because
-// the first use of memory takes longer than filling it.
-func extended[T int64 | float64 | bool | uint8](s []T, n, capacity int) []T {
-	old := len(s)
-	if n > cap(s) {
-		s = append(uncleared.WithCap[T](max(n, capacity)), s...)
-	}
-	s = s[:n]
-	clear(s[old:])
-	return s
-}
-
-// Zero sets a slot's value to zero, and to null if the column is nullable.
-func (c *Column) zero(slot uint32) {
-	switch {
-	case c.Floats != nil:
-		c.Floats[slot] = 0
-	case c.Bools != nil:
-		c.Bools[slot] = false
-	case c.rows != nil:
-		c.setRow(slot, "")
-	case c.Strings != nil:
-		c.Strings[slot] = ""
-		c.dropObject(slot)
-	default:
-		c.Ints[slot] = 0
-	}
-	if c.Valid != nil {
-		c.Valid[slot] = false
-	}
-}
-
-// copy copies a value from one slot to another.
-func (c *Column) copy(to, from uint32) {
-	switch {
-	case c.Floats != nil:
-		c.Floats[to] = c.Floats[from]
-	case c.Bools != nil:
-		c.Bools[to] = c.Bools[from]
-	case c.rows != nil:
-		c.setRow(to, c.Strings[from])
-	case c.Strings != nil:
-		c.Strings[to] = c.Strings[from]
-		if o := c.Object(from); o != nil {
-			c.SetObject(to, o)
-		} else {
-			c.dropObject(to)
-		}
-	default:
-		c.Ints[to] = c.Ints[from]
-	}
-	if c.Valid != nil {
-		c.Valid[to] = c.Valid[from]
-	}
-}
-
-func (c *Column) reset() {
-	clear(c.objects)
-	if c.rows != nil {
-		*c.rows = rowMemory{}
-	}
-	c.Ints, c.Floats, c.Bools, c.Strings, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Strings[:0], c.Valid[:0]
-}
-
-// Load sets a slot's value from row i of a segment's column.
-func (c *Column) Load(slot uint32, from *segment.Column, i int) {
-	switch {
-	case c.Floats != nil:
-		c.Floats[slot] = from.Floats[i]
-	case c.Bools != nil:
-		c.Bools[slot] = from.Bools[i]
-	case c.Strings != nil:
-		c.Strings[slot] = string(from.Bytes[from.Offsets[i]:from.Offsets[i+1]])
-		c.dropObject(slot)
-	default:
-		c.Ints[slot] = from.Ints[i]
-	}
-	if c.Valid != nil {
-		c.Valid[slot] = from.Valid == nil || from.Valid[i]
-	}
-}
+// Object is a value that a Column holds in deserialized form.
+type Object = segment.Object
 
 // Flags of a slot.
 const (
@@ -186,10 +71,7 @@ type expand func(local []byte) (hash uint64, key, suffix []byte)
 
 // newTable returns an empty, complete table.
 func newTable(schema segment.Schema) *Table {
-	t := &Table{Cols: make([]Column, len(schema))}
-	for i, f := range schema {
-		t.Cols[i].Field = f
-	}
+	t := &Table{Cols: segment.NewColumns(schema)}
 	t.add = t.prepare
 	return t
 }
@@ -250,9 +132,9 @@ func (t *Table) prepare(slot uint32) {
 		}
 		n += max(firstSlots, min(n, growSlots))
 		for i := range t.Cols {
-			t.Cols[i].extend(n, capacity)
+			t.Cols[i].Extend(n, capacity)
 		}
-		t.flags = extended(t.flags, n, capacity)
+		t.flags = append(t.flags, make([]uint8, n-len(t.flags))...)
 	}
 	if t.partial {
 		t.flags[slot] = flagUnloaded
@@ -308,8 +190,12 @@ func (t *Table) delete(slot uint32) {
 // erase deletes the row of a slot, but not the slot.
 func (t *Table) erase(slot uint32) {
 	t.addTombstone(slot)
+	t.clearValues(slot)
+}
+
+func (t *Table) clearValues(slot uint32) {
 	for i := range t.Cols {
-		t.Cols[i].zero(slot)
+		t.Cols[i].Clear(slot)
 	}
 }
 
@@ -335,9 +221,7 @@ func (t *Table) rekey(slot uint32, hash uint64, local []byte) {
 func (t *Table) remove(slot uint32) {
 	t.beforeWrite(slot)
 	t.flags[slot] = 0
-	for i := range t.Cols {
-		t.Cols[i].zero(slot)
-	}
+	t.clearValues(slot)
 	t.index.delete(slot)
 }
 
@@ -354,7 +238,7 @@ func (t *Table) reset() {
 	t.finishCopy()
 	t.index.reset()
 	for i := range t.Cols {
-		t.Cols[i].reset()
+		t.Cols[i].Reset()
 	}
 	t.flags, t.dirty, t.pins = t.flags[:0], t.dirty[:0], t.pins[:0]
 	t.deleted, t.inFlight, t.missing = t.deleted[:0], t.inFlight[:0], t.missing[:0]
@@ -417,7 +301,7 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 			t.Cols[c].SetRow(slot, row)
 			break
 		}
-		t.Cols[c].Load(slot, &rows.Cols[c], i)
+		t.Cols[c].Set(slot, &rows.Cols[c], i)
 	}
 	return slot
 }
@@ -428,8 +312,6 @@ func (t *Table) applyTombstone(slot uint32) {
 		t.remove(slot)
 		return
 	}
-	for i := range t.Cols {
-		t.Cols[i].zero(slot)
-	}
+	t.clearValues(slot)
 	t.flags[slot] &^= flagStored
 }

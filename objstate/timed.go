@@ -1,8 +1,6 @@
 package objstate
 
 import (
-	"encoding/binary"
-
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -71,7 +69,7 @@ func (t *TimedEntries) Put(slot uint32, at base.Time, more []byte) (row uint32) 
 	if t.isExpired(at) {
 		return NoSlot
 	}
-	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), more...)
+	t.suffix = append(appendTime(t.suffix[:0], at), more...)
 	// A row that is later than all others of its key must be new, so the index can stay unbuilt.
 	if last := t.First(slot); !t.t.built && !t.k.partial && (last == NoSlot || t.times[last] < at) {
 		return t.insert(slot, t.suffix)
@@ -86,7 +84,7 @@ func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
 		t.serial++
 		// A 3-byte serial number keeps the local key within a narrow cell.
 		t.number = append(t.number[:0], byte(t.serial>>16), byte(t.serial>>8), byte(t.serial))
-		t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), t.number...)
+		t.suffix = append(appendTime(t.suffix[:0], at), t.number...)
 		if t.isExpired(at) {
 			return NoSlot
 		}
@@ -107,7 +105,7 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 		t.Touch(row)
 		return row
 	}
-	slot := slotOf(t.t.Key(row))
+	slot := t.Owner(row)
 	if t.keepsOrder(row, at) {
 		t.unlinked(row)
 		t.times[row] = at
@@ -115,10 +113,10 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 		t.linked(row, slot)
 		return row
 	}
-	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(at)^1<<63), t.Suffix(row)[8:]...)
+	t.suffix = append(appendTime(t.suffix[:0], at), t.Suffix(row)[8:]...)
 	to := t.Entries.Put(slot, t.suffix)
 	for i := range t.Cols {
-		t.Cols[i].copy(to, row)
+		t.Cols[i].Set(to, &t.Cols[i], int(row))
 	}
 	t.Delete(row)
 	return to
@@ -132,7 +130,7 @@ func (t *TimedEntries) keepsOrder(row uint32, at base.Time) bool {
 
 // updateSuffix rewrites the suffix of a row to match its time.
 func (t *TimedEntries) updateSuffix(row, slot uint32) {
-	t.suffix = append(binary.BigEndian.AppendUint64(t.suffix[:0], uint64(t.times[row])^1<<63), t.Suffix(row)[8:]...)
+	t.suffix = append(appendTime(t.suffix[:0], t.times[row]), t.Suffix(row)[8:]...)
 	t.setProbe(slot, t.suffix)
 	t.t.rekey(row, t.hash, t.local)
 	t.last = row
@@ -167,7 +165,7 @@ func (t *TimedEntries) Postpone(row uint32, at base.Time) {
 func (t *TimedEntries) flushPostponed() {
 	for _, row := range t.postponed {
 		if t.t.inUse(row) && SuffixTime(t.Suffix(row)) != t.times[row] {
-			t.updateSuffix(row, slotOf(t.t.Key(row)))
+			t.updateSuffix(row, t.Owner(row))
 		}
 	}
 	t.postponed = t.postponed[:0]
@@ -219,7 +217,7 @@ func (t *TimedEntries) drop(row uint32) {
 	if row == t.last {
 		t.last = NoSlot
 	}
-	t.detach(row, slotOf(t.t.Key(row)))
+	t.detach(row, t.Owner(row))
 	t.t.drop(row)
 }
 

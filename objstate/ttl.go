@@ -36,7 +36,7 @@ func newTTLFilter(schema segment.Schema, ttls []TTL, p Clocks) *ttlFilter {
 	at := func(name string) int {
 		return slices.IndexFunc(schema, func(f arrow.Field) bool { return f.Name == name })
 	}
-	e, any := &ttlFilter{}, false
+	e, active := &ttlFilter{}, false
 	for c, f := range schema {
 		if slices.ContainsFunc(ttls, func(t TTL) bool { return t.LastUsed == f.Name }) {
 			continue
@@ -51,10 +51,10 @@ func newTTLFilter(schema segment.Schema, ttls []TTL, p Clocks) *ttlFilter {
 				continue
 			}
 			n := len(e.used) - 1
-			e.used[n], e.dead[n], any = at(t.LastUsed), int64(now-t.Length), true
+			e.used[n], e.dead[n], active = at(t.LastUsed), int64(now-t.Length), true
 		}
 	}
-	if !any {
+	if !active {
 		return nil
 	}
 	return e
@@ -66,13 +66,13 @@ func (e *ttlFilter) expired(rows *segment.Rows, i int) bool {
 		return false
 	}
 	for k, c := range e.values {
-		if v := rows.Cols[c].Valid; v != nil && !v[i] {
+		if rows.Cols[c].IsNull(i) {
 			continue
 		}
 		if e.used[k] < 0 {
 			return false
 		}
-		if used := &rows.Cols[e.used[k]]; used.Valid != nil && !used.Valid[i] || used.Ints[i] > e.dead[k] {
+		if used := &rows.Cols[e.used[k]]; used.IsNull(i) || used.Ints[i] > e.dead[k] {
 			return false
 		}
 	}

@@ -57,7 +57,11 @@ func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 }
 
 // TimeSuffix encodes a time as the first 8 bytes of a suffix. The encoding preserves order.
-func TimeSuffix(t base.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t)^1<<63) }
+func TimeSuffix(t base.Time) []byte { return appendTime(nil, t) }
+
+func appendTime(b []byte, t base.Time) []byte {
+	return binary.BigEndian.AppendUint64(b, uint64(t)^1<<63)
+}
 
 // SuffixTime is the inverse of TimeSuffix. It ignores any further bytes.
 func SuffixTime(suffix []byte) base.Time {
@@ -81,6 +85,9 @@ func ExpiredAt(watermark, lateness base.Time) base.Time {
 
 // begin finds the periods that hold stored windows. It reads no rows.
 func (w *Windows) begin() {
+	if w.begun {
+		return
+	}
 	w.begun = true
 	w.h.activate()
 	for _, c := range clusters(w.h.periods()) {
@@ -92,9 +99,7 @@ func (w *Windows) begin() {
 // StoredUntil returns an upper bound on the ends of the windows that were stored at startup, or
 // NoTime if there are none.
 func (w *Windows) StoredUntil() base.Time {
-	if !w.begun {
-		w.begin()
-	}
+	w.begin()
 	if len(w.stored) == 0 {
 		return base.NoTime
 	}
@@ -103,18 +108,14 @@ func (w *Windows) StoredUntil() base.Time {
 
 // Has reports whether the window with the given end is open or may have stored rows.
 func (w *Windows) Has(end base.Time) bool {
-	if !w.begun {
-		w.begin()
-	}
+	w.begin()
 	return w.open[end] != nil || slices.ContainsFunc(w.stored, func(c *storedWindows) bool { return c.Contains(end) })
 }
 
 // At returns the table of the window with the given end, or nil if the window has expired. The
 // table is valid until the next call to Advance.
 func (w *Windows) At(end base.Time) *Table {
-	if !w.begun {
-		w.begin()
-	}
+	w.begin()
 	if end <= w.closed(w.watermark) && w.watermark != base.NoTime {
 		return nil
 	}
@@ -165,12 +166,8 @@ func (w *Windows) openStored(c *storedWindows) {
 		return
 	}
 	c.opened = true
-	total, rows := int64(0), int64(0)
-	for _, b := range c.Periods {
-		total += w.h.stored(b)
-		rows += w.h.storedRows(b)
-	}
-	if c.partial = total > w.s.preloadBytes() || rows > w.s.RowBudget() || w.s.bounded(); c.partial {
+	size := w.h.stored(c.Periods...)
+	if c.partial = size.bytes > w.s.preloadBytes() || size.rows > w.s.RowBudget() || w.s.bounded(); c.partial {
 		c.ends = w.endsOf(c)
 		return
 	}
@@ -208,9 +205,7 @@ func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 // order, and then drops expired windows. The rows of one window may be spread over several calls.
 // The slots are valid only during the call, and due may overwrite the slice.
 func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
-	if !w.begun {
-		w.begin()
-	}
+	w.begin()
 	was := w.watermark
 	// Most watermarks reach neither an open nor a stored window.
 	if (len(w.ends) == 0 || w.ends[0] > watermark) && (len(w.stored) == 0 || w.stored[0].Lo > watermark) {
@@ -299,7 +294,7 @@ type windowPart Windows
 // Freeze implements Part.
 func (w *windowPart) Freeze(f *Frame) {
 	for _, end := range w.ends {
-		f.table(w.open[end], TimeSuffix(end), int64(end))
+		w.open[end].freeze(f, TimeSuffix(end), int64(end))
 	}
 }
 

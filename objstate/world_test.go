@@ -61,7 +61,7 @@ func (p *plain) slot(h handle, at int64, key []byte) (*Table, uint32) {
 
 func (p *plain) Freeze(f *Frame) {
 	for at, t := range p.tables {
-		f.table(t, p.suffix(at), at)
+		t.freeze(f, p.suffix(at), at)
 	}
 }
 

@@ -12,7 +12,7 @@ type Cursor struct {
 	first    int64  // offset of run in the segment
 	bytes    int64  // size of a request
 	want     Schema // output schema
-	dec      Decoder
+	dec      *Decoder
 	at       BlockInfo // current block
 	stored   []byte    // encoded bytes of the current block
 	rows     *Rows
@@ -23,7 +23,25 @@ type Cursor struct {
 // the schema want; see Project.
 func (r *Reader) Cursor(want Schema, lo, hi uint64, runBytes int64) *Cursor {
 	from, to := r.within(lo, hi)
-	return &Cursor{r: r, lo: lo, hi: hi, from: from, to: to, bytes: runBytes, want: want}
+	return &Cursor{r: r, lo: lo, hi: hi, from: from, to: to, bytes: runBytes, want: want, dec: new(Decoder)}
+}
+
+// scanReadAhead is the request size of Scan.
+const scanReadAhead = 4 << 20
+
+// Scan passes the rows whose hash32 is in [lo,hi) to fn, one block at a time in key order. fn takes
+// ownership of the rows.
+func (r *Reader) Scan(lo, hi uint64, fn func(*Rows) error) error {
+	for c := r.Cursor(r.schema, lo, hi, scanReadAhead); c.from < c.to; c.dec = new(Decoder) {
+		err := c.block()
+		if err == nil && c.rows.Len() > 0 {
+			err = fn(c.rows)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Next moves to the next row. It returns false if there is none.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	flatbuffers "github.com/google/flatbuffers/go"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Decoder decodes blocks into reusable buffers. The zero value is ready to use. A Decoder is not
@@ -69,9 +71,6 @@ func (d *Decoder) open(r *Reader, i int, b []byte) (x blockDecoder, err error) {
 	x.meta, x.at, x.left = rb.Bytes, rb.Vector(flatbuffers.UOffsetT(bufs)), rb.VectorLen(flatbuffers.UOffsetT(bufs))
 	return x, nil
 }
-
-// decode decodes block i into new memory.
-func (r *Reader) decode(i int, b []byte) (*Rows, error) { return new(Decoder).Decode(r, i, b) }
 
 // blockDecoder decodes the buffers of a block in sequence. Errors are sticky: after the first,
 // methods return zero values.
@@ -189,7 +188,7 @@ func (x *blockDecoder) all(schema Schema) {
 		r.Ops[i] = Op(o)
 	}
 	for i, f := range schema {
-		x.column(kindOf(f.Type), &r.Cols[i])
+		x.column(types.LayoutOf(f.Type), &r.Cols[i])
 	}
 }
 
@@ -202,7 +201,7 @@ func buffersOf(schema Schema) int {
 	n := 0
 	for _, f := range schema {
 		n += 2
-		if kindOf(f.Type) == kindBytes {
+		if types.LayoutOf(f.Type) == types.Bytes {
 			n++
 		}
 	}
@@ -234,7 +233,7 @@ func (x *blockDecoder) keys(r *Rows, fixed bool) {
 	}
 }
 
-func (x *blockDecoder) column(k kind, c *Column) {
+func (x *blockDecoder) column(k types.Layout, c *Column) {
 	c.init(k)
 	valid := c.Valid
 	c.Valid = nil
@@ -250,65 +249,21 @@ func (x *blockDecoder) column(k kind, c *Column) {
 		}
 	}
 	switch k {
-	case kindInt:
+	case types.Int:
 		b := x.sized(8 * x.rows)
 		c.Ints = reuse(c.Ints, x.rows)
 		copy(arrow.Int64Traits.CastToBytes(c.Ints), b) // all supported machines are little-endian
-	case kindFloat:
+	case types.Float:
 		b := x.sized(8 * x.rows)
 		c.Floats = reuse(c.Floats, x.rows)
 		copy(arrow.Float64Traits.CastToBytes(c.Floats), b)
-	case kindBool:
+	case types.Bool:
 		b := x.sized((x.rows + 7) / 8)
 		c.Bools = reuse(c.Bools, x.rows)
 		for i := range c.Bools {
 			c.Bools[i] = bit(b, i)
 		}
-	case kindBytes:
+	case types.Bytes:
 		c.Offsets, c.Bytes = x.offsets(c.Offsets)
 	}
-}
-
-// within returns the rows whose hash32 is in [lo,hi). The rows must be sorted.
-func (r *Rows) within(lo, hi uint64) *Rows {
-	from, to := 0, r.Len()
-	for from < to && uint64(hash32(r.Key(from))) < lo {
-		from++
-	}
-	for to > from && uint64(hash32(r.Key(to-1))) >= hi {
-		to--
-	}
-	if from == 0 && to == r.Len() {
-		return r
-	}
-	c := &Rows{
-		KeyOffsets: r.KeyOffsets[from : to+1],
-		KeyBytes:   r.KeyBytes,
-		Ops:        r.Ops[from:to],
-		Cols:       make([]Column, len(r.Cols)),
-	}
-	for i, col := range r.Cols {
-		c.Cols[i] = col.slice(from, to)
-	}
-	return c
-}
-
-func (c Column) slice(from, to int) Column {
-	s := c
-	if c.Ints != nil {
-		s.Ints = c.Ints[from:to]
-	}
-	if c.Floats != nil {
-		s.Floats = c.Floats[from:to]
-	}
-	if c.Bools != nil {
-		s.Bools = c.Bools[from:to]
-	}
-	if c.Offsets != nil {
-		s.Offsets = c.Offsets[from : to+1]
-	}
-	if c.Valid != nil {
-		s.Valid = c.Valid[from:to]
-	}
-	return s
 }

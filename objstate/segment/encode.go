@@ -10,6 +10,7 @@ import (
 
 	flatbuffers "github.com/google/flatbuffers/go"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/uncleared"
 )
 
@@ -288,7 +289,7 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 			nulls = append(nulls, w.packed(r.Packing, r.Cols[i].Strings, rows, add)...)
 			break
 		}
-		nulls = append(nulls, w.column(&r.Cols[i], kindOf(w.schema[i].Type), rows, add))
+		nulls = append(nulls, w.column(&r.Cols[i], types.LayoutOf(w.schema[i].Type), rows, add))
 	}
 	w.buffers = buffers
 	body := len(w.dst) - start - gap

@@ -7,6 +7,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	flatbuffers "github.com/google/flatbuffers/go"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Constants of Arrow's Message.fbs, Schema.fbs and File.fbs.
@@ -26,6 +28,40 @@ const (
 	blockSize     = 24 // size of the struct Block
 )
 
+// storedType describes a type that segments support, and its type table in Schema.fbs.
+type storedType struct {
+	arrow.DataType
+	tag    byte
+	fields int
+	fill   func(*flatbuffers.Builder) // sets the fields; may be nil
+}
+
+// storedTypes is fixed by the format. Callers map all other types onto it by their physical layout.
+var storedTypes = []storedType{
+	{arrow.FixedWidthTypes.Boolean, typeBool, 0, nil},
+	{arrow.BinaryTypes.String, typeUtf8, 0, nil},
+	{arrow.BinaryTypes.Binary, typeBinary, 0, nil},
+	{arrow.PrimitiveTypes.Float64, typeFloat, 1, func(b *flatbuffers.Builder) { b.PrependInt16Slot(0, double, 0) }},
+	{types.Timestamp, typeTimestamp, 2, func(b *flatbuffers.Builder) { b.PrependInt16Slot(0, microsecond, 0) }},
+	{arrow.PrimitiveTypes.Int64, typeInt, 2, func(b *flatbuffers.Builder) {
+		b.PrependInt32Slot(0, 64, 0)
+		b.PrependBoolSlot(1, true, false)
+	}},
+}
+
+// storedTypeNamed returns the type with the given Arrow name, or the zero value.
+func storedTypeNamed(name string) storedType {
+	for _, t := range storedTypes {
+		if t.String() == name {
+			return t
+		}
+	}
+	return storedType{}
+}
+
+// Supports reports whether a value column may have type t.
+func Supports(t arrow.DataType) bool { return storedTypeNamed(t.String()).DataType != nil }
+
 // columnJSON is a value column in the footer's custom metadata.
 type columnJSON struct {
 	Name string `json:"name"`
@@ -35,7 +71,7 @@ type columnJSON struct {
 func encodeSchema(s Schema) (string, error) {
 	cols := make([]columnJSON, len(s))
 	for i, f := range s {
-		if kindOf(f.Type) == 0 {
+		if !Supports(f.Type) {
 			return "", fmt.Errorf("column %q has type %s, which segments do not support", f.Name, f.Type)
 		}
 		cols[i] = columnJSON{f.Name, f.Type.String()}
@@ -49,21 +85,10 @@ func decodeSchema(text string) (Schema, error) {
 	if err := json.Unmarshal([]byte(text), &cols); err != nil {
 		return nil, err
 	}
-	types := map[string]arrow.DataType{}
-	for _, t := range []arrow.DataType{
-		arrow.FixedWidthTypes.Boolean,
-		arrow.PrimitiveTypes.Int64,
-		arrow.PrimitiveTypes.Float64,
-		arrow.BinaryTypes.String,
-		arrow.BinaryTypes.Binary,
-		&arrow.TimestampType{Unit: arrow.Microsecond},
-	} {
-		types[t.String()] = t
-	}
 	s := make(Schema, len(cols))
 	for i, c := range cols {
-		t, ok := types[c.Type]
-		if !ok {
+		t := storedTypeNamed(c.Type).DataType
+		if t == nil {
 			return nil, fmt.Errorf("column %q has unknown type %q", c.Name, c.Type)
 		}
 		s[i] = arrow.Field{Name: c.Name, Type: t, Nullable: true}
@@ -71,56 +96,16 @@ func decodeSchema(text string) (Schema, error) {
 	return s, nil
 }
 
-// kind is the representation of a column's values in memory.
-type kind uint8
-
-const (
-	kindInt kind = iota + 1
-	kindFloat
-	kindBool
-	kindBytes
-)
-
-// kindOf returns the kind for a type, or 0 if segments do not support it.
-func kindOf(t arrow.DataType) kind {
-	switch t.ID() {
-	case arrow.INT64:
-		return kindInt
-	case arrow.TIMESTAMP:
-		if t.(*arrow.TimestampType).Unit == arrow.Microsecond {
-			return kindInt
-		}
-	case arrow.FLOAT64:
-		return kindFloat
-	case arrow.BOOL:
-		return kindBool
-	case arrow.STRING, arrow.BINARY:
-		return kindBytes
-	}
-	return 0
-}
-
 // schemaTable builds the Schema table. KeyWidth is the length of every key, or 0 if lengths differ.
 func schemaTable(b *flatbuffers.Builder, s Schema, keyWidth int) flatbuffers.UOffsetT {
-	offs := []flatbuffers.UOffsetT{
-		fieldTable(b, "key", false, func() (byte, flatbuffers.UOffsetT) {
-			if keyWidth == 0 {
-				b.StartObject(0)
-				return typeBinary, b.EndObject()
-			}
-			b.StartObject(1)
-			b.PrependInt32Slot(0, int32(keyWidth), 0)
-			return typeFixed, b.EndObject()
-		}),
-		fieldTable(b, "op", false, func() (byte, flatbuffers.UOffsetT) {
-			b.StartObject(2)
-			b.PrependInt32Slot(0, 8, 0)
-			return typeInt, b.EndObject()
-		}),
+	key := storedType{tag: typeBinary}
+	if keyWidth > 0 {
+		key = storedType{nil, typeFixed, 1, func(b *flatbuffers.Builder) { b.PrependInt32Slot(0, int32(keyWidth), 0) }}
 	}
+	op := storedType{nil, typeInt, 2, func(b *flatbuffers.Builder) { b.PrependInt32Slot(0, 8, 0) }}
+	offs := []flatbuffers.UOffsetT{fieldTable(b, "key", false, key), fieldTable(b, "op", false, op)}
 	for _, f := range s {
-		typ := func() (byte, flatbuffers.UOffsetT) { return valueType(b, f.Type) }
-		offs = append(offs, fieldTable(b, f.Name, true, typ))
+		offs = append(offs, fieldTable(b, f.Name, true, storedTypeNamed(f.Type.String())))
 	}
 	b.StartVector(4, len(offs), 4)
 	for i := len(offs) - 1; i >= 0; i-- {
@@ -132,43 +117,19 @@ func schemaTable(b *flatbuffers.Builder, s Schema, keyWidth int) flatbuffers.UOf
 	return b.EndObject()
 }
 
-func valueType(b *flatbuffers.Builder, t arrow.DataType) (byte, flatbuffers.UOffsetT) {
-	switch t.ID() {
-	case arrow.BOOL:
-		b.StartObject(0)
-		return typeBool, b.EndObject()
-	case arrow.FLOAT64:
-		b.StartObject(1)
-		b.PrependInt16Slot(0, double, 0)
-		return typeFloat, b.EndObject()
-	case arrow.TIMESTAMP:
-		b.StartObject(2)
-		b.PrependInt16Slot(0, microsecond, 0)
-		return typeTimestamp, b.EndObject()
-	case arrow.STRING:
-		b.StartObject(0)
-		return typeUtf8, b.EndObject()
-	case arrow.BINARY:
-		b.StartObject(0)
-		return typeBinary, b.EndObject()
-	}
-	b.StartObject(2)
-	b.PrependInt32Slot(0, 64, 0)
-	b.PrependBoolSlot(1, true, false)
-	return typeInt, b.EndObject()
-}
-
-func fieldTable(
-	b *flatbuffers.Builder, name string, nullable bool, typ func() (byte, flatbuffers.UOffsetT),
-) flatbuffers.UOffsetT {
+func fieldTable(b *flatbuffers.Builder, name string, nullable bool, t storedType) flatbuffers.UOffsetT {
 	n := b.CreateString(name)
-	t, off := typ()
+	b.StartObject(t.fields)
+	if t.fill != nil {
+		t.fill(b)
+	}
+	off := b.EndObject()
 	b.StartVector(4, 0, 4)
 	children := b.EndVector(0)
 	b.StartObject(7)
 	b.PrependUOffsetTSlot(0, n, 0)
 	b.PrependBoolSlot(1, nullable, false)
-	b.PrependByteSlot(2, t, 0)
+	b.PrependByteSlot(2, t.tag, 0)
 	b.PrependUOffsetTSlot(3, off, 0)
 	b.PrependUOffsetTSlot(5, children, 0)
 	return b.EndObject()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -50,7 +51,7 @@ func FuzzBlock(f *testing.F) {
 			Rows: int(n),
 			crc:  crc32.Checksum(b, castagnoli),
 		}}}
-		rows, err := r.decode(0, b)
+		rows, err := new(Decoder).Decode(r, 0, b)
 		wantCorrupt(t, err)
 		if err != nil {
 			_, err := pickAll(r, b)
@@ -160,7 +161,7 @@ func FuzzFooter(f *testing.F) {
 			}
 		}
 		for _, c := range r.schema {
-			if kindOf(c.Type) == 0 {
+			if types.LayoutOf(c.Type) == 0 {
 				t.Fatalf("column %v was accepted", c)
 			}
 		}

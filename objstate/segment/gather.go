@@ -3,17 +3,20 @@ package segment
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // The functions in this file gather the Arrow buffers of a block. Their rows argument is a
-// selection vector; nil selects all rows and avoids the copy. The add callback receives each buffer
-// and its minSaving.
+// selection vector; nil selects all rows and avoids the copy.
+
+// addBuffer appends a buffer to the current block, compressed if that saves at least 1/divisor.
+type addBuffer func(raw []byte, divisor int)
 
 // keysAndOps adds the buffers of the columns key and op, and returns their null counts.
-func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw []byte, divisor int)) (nulls []int, err error) {
+func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add addBuffer) (nulls []int, err error) {
 	n := len(keys.offsets) - 1
 	from, to := keys.offsets[0], keys.offsets[n]
 	if w.keyWidth > 0 && int(to-from) != w.keyWidth*n {
@@ -43,7 +46,7 @@ func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add func(raw [
 }
 
 // column adds the buffers of a value column and returns the number of nulls.
-func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, divisor int)) (nulls int) {
+func (w *Writer) column(c *Column, k types.Layout, rows []uint32, add addBuffer) (nulls int) {
 	divisor := w.minSaving(false)
 	if nulls = c.nulls(rows); nulls > 0 {
 		add(w.bits(c.Valid, rows), divisor)
@@ -51,54 +54,31 @@ func (w *Writer) column(c *Column, k kind, rows []uint32, add func(raw []byte, d
 		add(nil, divisor)
 	}
 	switch k {
-	case kindInt:
+	case types.Int:
 		add(w.ints(c.Ints, rows), divisor)
-	case kindFloat:
-		add(w.floats(c.Floats, rows), divisor)
-	case kindBool:
+	case types.Float:
+		add(w.ints(arrow.GetData[int64](arrow.GetBytes(c.Floats)), rows), divisor)
+	case types.Bool:
 		add(w.bits(c.Bools, rows), divisor)
-	case kindBytes:
+	case types.Bytes:
 		if c.Strings != nil {
-			offsets, size := w.stringOffsets(c.Strings, rows)
-			add(offsets, divisor)
-			add(w.strings(c.Strings, rows, size), w.minSaving(true))
+			w.strings(c.Strings, 0, rows, add)
 			break
 		}
-		offsets, size := w.offsets(c.Offsets, rows)
-		add(offsets, divisor)
-		add(w.bytes(c.Offsets, c.Bytes, rows, size), w.minSaving(true))
+		w.bytes(c, rows, add)
 	}
 	return nulls
 }
 
 // minSaving returns d such that a buffer is compressed only if that saves 1/d of it.
-func (w *Writer) minSaving(text bool) int {
+func (w *Writer) minSaving(stringData bool) int {
 	switch {
 	case !w.o.ShortLived:
 		return 4
-	case text: // string data dominates compression time
+	case stringData: // string data dominates compression time
 		return 2
 	}
 	return 3
-}
-
-func (c *Column) nulls(rows []uint32) (n int) {
-	if rows == nil {
-		for _, valid := range c.Valid {
-			if !valid {
-				n++
-			}
-		}
-		return n
-	}
-	if c.Valid != nil {
-		for _, i := range rows {
-			if !c.Valid[i] {
-				n++
-			}
-		}
-	}
-	return n
 }
 
 func (w *Writer) ints(from []int64, rows []uint32) []byte {
@@ -112,63 +92,40 @@ func (w *Writer) ints(from []int64, rows []uint32) []byte {
 	return s
 }
 
-func (w *Writer) floats(from []float64, rows []uint32) []byte {
+// bytes adds the offset and data buffers for Column.Bytes.
+func (w *Writer) bytes(c *Column, rows []uint32, add addBuffer) {
 	if rows == nil {
-		return arrow.Float64Traits.CastToBytes(from)
+		add(arrow.GetBytes(c.Offsets), w.minSaving(false))
+		add(c.Bytes, w.minSaving(true))
+		return
 	}
-	s := w.buffer(8 * len(rows))
-	for k, i := range rows {
-		binary.LittleEndian.PutUint64(s[8*k:], math.Float64bits(from[i]))
-	}
-	return s
-}
-
-// offsets returns the offsets of the rows' values in the result of bytes, and its size.
-func (w *Writer) offsets(from []uint32, rows []uint32) (offsets []byte, size int) {
-	if rows == nil {
-		return arrow.Uint32Traits.CastToBytes(from), int(from[len(from)-1]) // offsets of Rows begin at 0
-	}
-	s := w.buffer(4 * (len(rows) + 1))
-	total := uint32(0)
-	binary.LittleEndian.PutUint32(s, 0)
-	for k, i := range rows {
-		total += from[i+1] - from[i]
-		binary.LittleEndian.PutUint32(s[4*(k+1):], total)
-	}
-	return s, int(total)
-}
-
-// bytes returns the values of the rows, concatenated.
-func (w *Writer) bytes(offsets []uint32, from []byte, rows []uint32, size int) []byte {
-	if rows == nil {
-		return from
-	}
-	s := w.buffer(size)[:0]
+	s, total := binary.LittleEndian.AppendUint32(w.buffer(4 * (len(rows) + 1))[:0], 0), uint32(0)
 	for _, i := range rows {
-		s = append(s, from[offsets[i]:offsets[i+1]]...)
+		total += c.Offsets[i+1] - c.Offsets[i]
+		s = binary.LittleEndian.AppendUint32(s, total)
 	}
-	return s
-}
-
-// stringOffsets is like offsets for Column.Strings.
-func (w *Writer) stringOffsets(from []string, rows []uint32) (offsets []byte, size int) {
-	s := w.buffer(4 * (len(rows) + 1))
-	total := uint32(0)
-	binary.LittleEndian.PutUint32(s, 0)
-	for k, i := range rows {
-		total += uint32(len(from[i]))
-		binary.LittleEndian.PutUint32(s[4*(k+1):], total)
-	}
-	return s, int(total)
-}
-
-// strings is like bytes for Column.Strings.
-func (w *Writer) strings(from []string, rows []uint32, size int) []byte {
-	s := w.buffer(size)[:0]
+	add(s, w.minSaving(false))
+	s = w.buffer(int(total))[:0]
 	for _, i := range rows {
-		s = append(s, from[i]...)
+		s = append(s, c.String(int(i))...)
 	}
-	return s
+	add(s, w.minSaving(true))
+}
+
+// strings adds the offset and data buffers for Column.Strings, without the first skip bytes of each
+// value. rows must not be nil.
+func (w *Writer) strings(from []string, skip int, rows []uint32, add addBuffer) {
+	s, total := binary.LittleEndian.AppendUint32(w.buffer(4 * (len(rows) + 1))[:0], 0), 0
+	for _, i := range rows {
+		total += max(0, len(from[i])-skip)
+		s = binary.LittleEndian.AppendUint32(s, uint32(total))
+	}
+	add(s, w.minSaving(false))
+	s = w.buffer(total)[:0]
+	for _, i := range rows {
+		s = append(s, from[i][min(skip, len(from[i])):]...)
+	}
+	add(s, w.minSaving(true))
 }
 
 func (w *Writer) bits(set []bool, rows []uint32) []byte {

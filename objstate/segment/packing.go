@@ -3,6 +3,10 @@ package segment
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Packing is a row-wise in-memory layout that stores several columns in one string. It does not
@@ -12,9 +16,9 @@ import (
 // per fixed-width column, and the bytes of the variable-length column, if any. The empty string
 // represents a row of nulls.
 type Packing struct {
-	kinds []kind
-	valid int // size of the validity bitmap
-	fixed int // size of the bitmap and the fixed-width values
+	layouts []types.Layout
+	valid   int // size of the validity bitmap
+	fixed   int // size of the bitmap and the fixed-width values
 }
 
 // NewPacking returns the layout for the given columns. It panics if any but the last has variable
@@ -23,13 +27,13 @@ func NewPacking(columns Schema) *Packing {
 	p := &Packing{valid: (len(columns) + 7) / 8}
 	p.fixed = p.valid
 	for i, f := range columns {
-		k := kindOf(f.Type)
-		if k != kindBytes {
+		k := types.LayoutOf(f.Type)
+		if k != types.Bytes {
 			p.fixed += 8
 		} else if i < len(columns)-1 {
-			panic("segment: only the last packed column may be of text")
+			panic("segment: only the last packed column may have variable length")
 		}
-		p.kinds = append(p.kinds, k)
+		p.layouts = append(p.layouts, k)
 	}
 	return p
 }
@@ -59,33 +63,32 @@ func PackedValue(row string, offset int) uint64 {
 
 // Size returns the packed size of row i of decoded columns.
 func (p *Packing) Size(cols []Column, i int) int {
-	n := len(p.kinds)
-	if n == 0 || p.kinds[n-1] != kindBytes {
+	n := len(p.layouts)
+	if n == 0 || p.layouts[n-1] != types.Bytes {
 		return p.fixed
 	}
-	text := &cols[n-1]
-	return p.fixed + int(text.Offsets[i+1]-text.Offsets[i])
+	return p.fixed + len(cols[n-1].String(i))
 }
 
 // Append packs row i of decoded columns, which must match the layout, and appends it to dst.
 func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 	at := len(dst)
 	for range p.valid {
-		dst = append(dst, 0)
+		dst = append(dst, 0xff) // including the padding, as in AllValid, so that equal rows have equal bytes
 	}
-	for c, k := range p.kinds {
+	for c, k := range p.layouts {
 		x := &cols[c]
-		if x.Valid == nil || x.Valid[i] {
-			dst[at+c/8] |= 1 << (c % 8)
+		if x.IsNull(i) {
+			dst[at+c/8] &^= 1 << (c % 8)
 		}
 		v := uint64(0)
 		switch k {
-		case kindBytes:
+		case types.Bytes:
 			dst = append(dst, x.Bytes[x.Offsets[i]:x.Offsets[i+1]]...)
 			continue
-		case kindFloat:
+		case types.Float:
 			v = math.Float64bits(x.Floats[i])
-		case kindBool:
+		case types.Bool:
 			if x.Bools[i] {
 				v = 1
 			}
@@ -98,7 +101,7 @@ func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 }
 
 // packed transposes packed rows into column buffers, and returns the null count of each column.
-func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw []byte, divisor int)) (nulls []int) {
+func (w *Writer) packed(p *Packing, from []string, rows []uint32, add addBuffer) (nulls []int) {
 	divisor := w.minSaving(false)
 	all := make([]byte, p.valid) // intersection of all bitmaps, to find columns without nulls
 	for i := range all {
@@ -111,36 +114,21 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add func(raw [
 			all[i] &= from[row][i]
 		}
 	}
-	for c, k := range p.kinds {
+	for c, k := range p.layouts {
 		n := 0
 		if all[c/8]>>(c%8)&1 != 0 {
 			add(nil, divisor)
 		} else {
-			s := w.buffer((len(rows) + 7) / 8)
-			clear(s)
-			for i, row := range rows {
-				if PackedNull(from[row], c) {
-					n++
-				} else {
-					s[i/8] |= 1 << (i % 8)
-				}
-			}
-			add(s, divisor)
+			valid := w.packedBits(c, from, rows)
+			n = len(rows) - bitutil.CountSetBits(valid, 0, len(rows))
+			add(valid, divisor)
 		}
 		nulls = append(nulls, n)
 		switch k {
-		case kindBytes:
-			add(w.packedOffsets(p, from, rows), divisor)
-			add(w.packedTexts(p, from, rows), w.minSaving(true))
-		case kindBool:
-			s := w.buffer((len(rows) + 7) / 8)
-			clear(s)
-			for i, row := range rows {
-				if t := from[row]; t != "" && t[p.Offset(c)] != 0 {
-					s[i/8] |= 1 << (i % 8)
-				}
-			}
-			add(s, divisor)
+		case types.Bytes:
+			w.strings(from, p.fixed, rows, add)
+		case types.Bool:
+			add(w.packedBits(8*p.Offset(c), from, rows), divisor)
 		default:
 			add(w.packedValues(p.Offset(c), from, rows), divisor)
 		}
@@ -161,28 +149,13 @@ func (w *Writer) packedValues(offset int, from []string, rows []uint32) []byte {
 	return s
 }
 
-// packedOffsets returns the offsets of the rows' texts in the result of packedTexts.
-func (w *Writer) packedOffsets(p *Packing, from []string, rows []uint32) []byte {
-	s := w.buffer(4 * (len(rows) + 1))
-	total := 0
-	binary.LittleEndian.PutUint32(s, 0)
+// packedBits returns a bitmap of the given bit of each row.
+func (w *Writer) packedBits(bit int, from []string, rows []uint32) []byte {
+	s := w.buffer((len(rows) + 7) / 8)
+	clear(s)
 	for k, row := range rows {
-		total += max(0, len(from[row])-p.fixed)
-		binary.LittleEndian.PutUint32(s[4*(k+1):], uint32(total))
-	}
-	return s
-}
-
-// packedTexts returns the texts of the rows, concatenated.
-func (w *Writer) packedTexts(p *Packing, from []string, rows []uint32) []byte {
-	size := 0
-	for _, row := range rows {
-		size += max(0, len(from[row])-p.fixed)
-	}
-	s := w.buffer(size)[:0]
-	for _, row := range rows {
 		if t := from[row]; t != "" {
-			s = append(s, t[p.fixed:]...)
+			s[k/8] |= t[bit/8] >> (bit % 8) & 1 << (k % 8)
 		}
 	}
 	return s

@@ -3,6 +3,8 @@ package segment
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Keys is a zero-copy view of the sorted keys of a block.
@@ -101,7 +103,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 		r.Ops = append(r.Ops, op)
 	}
 	for i, f := range d.schema {
-		x.pick(kindOf(f.Type), &r.Cols[i], rows)
+		x.pick(types.LayoutOf(f.Type), &r.Cols[i], rows)
 	}
 	if x.err != nil {
 		return nil, corrupt("a block: %w", x.err)
@@ -153,7 +155,7 @@ func (p *lazyBuffer) at(i, j, width int) []byte {
 }
 
 // pick decodes the given rows of the next column.
-func (x *blockDecoder) pick(k kind, c *Column, rows []int) {
+func (x *blockDecoder) pick(k types.Layout, c *Column, rows []int) {
 	c.init(k)
 	valid := c.Valid
 	c.Valid = nil
@@ -165,22 +167,22 @@ func (x *blockDecoder) pick(k kind, c *Column, rows []int) {
 	}
 	b := x.lazyBuffer()
 	switch k {
-	case kindInt:
+	case types.Int:
 		c.Ints = reuse(c.Ints, len(rows))
 		for k, i := range rows {
 			c.Ints[k] = int64(binary.LittleEndian.Uint64(b.at(i, i+1, 8)))
 		}
-	case kindFloat:
+	case types.Float:
 		c.Floats = reuse(c.Floats, len(rows))
 		for k, i := range rows {
 			c.Floats[k] = math.Float64frombits(binary.LittleEndian.Uint64(b.at(i, i+1, 8)))
 		}
-	case kindBool:
+	case types.Bool:
 		c.Bools = reuse(c.Bools, len(rows))
 		for k, i := range rows {
 			c.Bools[k] = b.bit(i)
 		}
-	case kindBytes:
+	case types.Bytes:
 		x.pickBytes(c, rows, b)
 	}
 }

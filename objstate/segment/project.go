@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 )
 
 // Project implements schema evolution: it converts rows from schema have to schema want, matching
@@ -21,7 +23,10 @@ func Project(rows *Rows, have, want Schema) (*Rows, error) {
 		case k < 0 && !w.Nullable:
 			return nil, fmt.Errorf("column %q (%s) is missing and cannot be null", w.Name, w.Type)
 		case k < 0:
-			out.Cols[i] = nulls(kindOf(w.Type), rows.Len())
+			out.Cols[i].init(types.LayoutOf(w.Type))
+			for n := range rows.Len() {
+				out.Cols[i].AppendNull(n)
+			}
 		case !arrow.TypeEqual(have[k].Type, w.Type):
 			return nil, fmt.Errorf("column %q has type %s, want %s", w.Name, have[k].Type, w.Type)
 		default:
@@ -36,22 +41,6 @@ func sameColumns(a, b Schema) bool {
 	return slices.EqualFunc(a, b, func(x, y arrow.Field) bool {
 		return x.Name == y.Name && arrow.TypeEqual(x.Type, y.Type)
 	})
-}
-
-// nulls returns a column of n nulls.
-func nulls(k kind, n int) (c Column) {
-	c.Valid = make([]bool, n)
-	switch k {
-	case kindFloat:
-		c.Floats = make([]float64, n)
-	case kindBool:
-		c.Bools = make([]bool, n)
-	case kindBytes:
-		c.Offsets = make([]uint32, n+1)
-	default:
-		c.Ints = make([]int64, n)
-	}
-	return c
 }
 
 // Union merges two schemas by column name, for compacting segments across a schema change. If the

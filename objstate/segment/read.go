@@ -3,7 +3,6 @@ package segment
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -55,9 +54,6 @@ type region struct {
 // unknown. It is usually enough for the footer and the index, and for a small filter.
 func TailBytes(size int64) int64 { return min(size, 64<<10+size/24) }
 
-// runBytes limits the size of Scan's requests. Only a larger block exceeds it.
-const runBytes = 4 << 20
-
 func corrupt(format string, args ...any) error {
 	return base.WithKind(base.Corrupt, fmt.Errorf("segment: "+format, args...))
 }
@@ -73,7 +69,7 @@ func guard(name string, err *error) {
 func OpenBytes(b []byte) (*Reader, error) {
 	return Open(func(off, n int64) ([]byte, error) {
 		if off < 0 || n < 0 || off+n > int64(len(b)) {
-			return nil, corrupt("bytes %d to %d are outside of its %d bytes", off, off+n, len(b))
+			return nil, corrupt("bytes %d to %d are out of bounds for size %d", off, off+n, len(b))
 		}
 		return b[off : off+n : off+n], nil
 	}, int64(len(b)), TailBytes(int64(len(b))))
@@ -90,13 +86,13 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 		return nil, err
 	}
 	if len(b) < 10+len(magic) || string(b[len(b)-len(magic):]) != magic {
-		return nil, corrupt("it does not end with the magic of an Arrow file")
+		return nil, corrupt("missing Arrow magic at the end of the file")
 	}
 	// Locate the footer from the end, and fetch it if the tail is too short.
 	length := int64(binary.LittleEndian.Uint32(b[len(b)-len(magic)-4:]))
 	rest := int64(len(b) - len(magic) - 4)
 	if length > size-int64(len(magic))-4 {
-		return nil, corrupt("its footer declares %d bytes, more than the segment has", length)
+		return nil, corrupt("footer length %d exceeds the segment size", length)
 	}
 	foot := b[max(0, rest-length):rest]
 	if length > rest {
@@ -130,7 +126,7 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 		return nil, err
 	}
 	if got := crc32.Checksum(raw, castagnoli); got != index.crc {
-		return nil, corrupt("the checksum of its index is %08x, want %08x", got, index.crc)
+		return nil, corrupt("index checksum is %08x, want %08x", got, index.crc)
 	}
 	return r, r.parseIndex(bytes.Clone(raw), size)
 }
@@ -138,7 +134,7 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 // checkFooter verifies the format and the checksum of a footer's custom metadata.
 func checkFooter(meta map[string]string) error {
 	if f := meta["sabot.format"]; f != format {
-		return corrupt("it has format %q, but this version of Sabot reads only %q", f, format)
+		return corrupt("unsupported format %q: this version of Sabot reads only %q", f, format)
 	}
 	var entries [][2]string
 	for _, name := range []string{
@@ -149,7 +145,7 @@ func checkFooter(meta map[string]string) error {
 		}
 	}
 	if want := fmt.Sprint(footerChecksum(entries)); meta["sabot.check"] != want {
-		return corrupt("the checksum of its footer is %s, want %s", want, meta["sabot.check"])
+		return corrupt("footer checksum is %s, want %s", want, meta["sabot.check"])
 	}
 	return nil
 }
@@ -161,28 +157,28 @@ func (r *Reader) parseFooter(meta map[string]string, size int64) (index region, 
 		return err == nil && to.off >= 0 && to.n >= 0 && to.n <= size && to.off <= size-to.n
 	}
 	if !parse("sabot.index", &index) {
-		return region{}, corrupt("its footer does not name an index")
+		return region{}, corrupt("footer has no valid index location")
 	}
 	if _, has := meta["sabot.filter"]; has {
 		if !parse("sabot.filter", &r.filter) || r.filter.n == 0 || r.filter.n%filterBlock != 0 {
-			return region{}, corrupt("its footer names an invalid filter")
+			return region{}, corrupt("footer has an invalid filter location")
 		}
 	}
 	if _, err := fmt.Sscan(meta["sabot.rows"], &r.rows); err != nil {
-		return region{}, corrupt("its footer does not have the number of rows")
+		return region{}, corrupt("footer has no row count")
 	}
 	if _, err := fmt.Sscan(meta["sabot.key"], &r.keyWidth); err != nil {
-		return region{}, corrupt("its footer does not have the length of keys")
+		return region{}, corrupt("footer has no key width")
 	}
 	if r.schema, err = decodeSchema(meta["sabot.columns"]); err != nil {
-		return region{}, corrupt("its columns are invalid: %w", err)
+		return region{}, corrupt("invalid schema: %w", err)
 	}
 	return index, nil
 }
 
 func (r *Reader) parseFilter(b []byte) (Filter, error) {
 	if got := crc32.Checksum(b, castagnoli); got != r.filter.crc {
-		return nil, corrupt("the checksum of its filter is %08x, want %08x", got, r.filter.crc)
+		return nil, corrupt("filter checksum is %08x, want %08x", got, r.filter.crc)
 	}
 	return Filter(bytes.Clone(b)), nil
 }
@@ -215,15 +211,13 @@ func (r *Reader) IndexBytes() int64 {
 // KeyWidth returns the length of every key, or 0 if lengths differ.
 func (r *Reader) KeyWidth() int { return r.keyWidth }
 
-var errIndex = errors.New("is truncated")
-
 func (r *Reader) parseIndex(b []byte, size int64) error {
 	total := 0
 	// See the package documentation for the entry format. Validate each entry here, so that later
 	// reads can trust it.
 	for len(b) > 0 {
 		if len(b) < 24 {
-			return corrupt("its index %w", errIndex)
+			return corrupt("truncated index")
 		}
 		i := BlockInfo{
 			Offset: int64(binary.LittleEndian.Uint64(b)),
@@ -235,22 +229,22 @@ func (r *Reader) parseIndex(b []byte, size int64) error {
 		b = b[24:]
 		for _, k := range []*[]byte{&i.First, &i.Last} {
 			if len(b) < 4 {
-				return corrupt("its index %w", errIndex)
+				return corrupt("truncated index")
 			}
 			n := int(binary.LittleEndian.Uint32(b))
 			if n < 4 || n > len(b)-4 {
-				return corrupt("its index %w", errIndex)
+				return corrupt("truncated index")
 			}
 			*k, b = b[4:4+n], b[4+n:]
 		}
 		if i.Offset < 0 || i.Offset > size || i.Length() > size-i.Offset || i.meta < 16 || i.Rows == 0 {
-			return corrupt("block %d of its index is outside of the segment", len(r.blocks))
+			return corrupt("index entry %d is out of bounds", len(r.blocks))
 		}
 		total += i.Rows
 		r.blocks, r.lasts = append(r.blocks, i), append(r.lasts, hash32(i.Last))
 	}
 	if total != r.rows {
-		return corrupt("its index has %d rows, but its footer has %d", total, r.rows)
+		return corrupt("index has %d rows, but footer has %d", total, r.rows)
 	}
 	return nil
 }
@@ -283,36 +277,6 @@ func (r *Reader) within(lo, hi uint64) (from, to int) {
 	rest := r.blocks[from:]
 	to = from + sort.Search(len(rest), func(i int) bool { return uint64(hash32(rest[i].First)) >= hi })
 	return from, to
-}
-
-// Scan passes the rows whose hash32 is in [lo,hi) to fn, one block at a time in key order. fn takes
-// ownership of the rows.
-func (r *Reader) Scan(lo, hi uint64, fn func(*Rows) error) error {
-	from, to := r.within(lo, hi)
-	for from < to {
-		first, end := r.blocks[from].Offset, from
-		for end < to && (end == from || r.blocks[end].end()-first <= runBytes) {
-			end++
-		}
-		b, err := r.get(first, r.blocks[end-1].end()-first)
-		if err != nil {
-			return err
-		}
-		for ; from < end; from++ {
-			bi := r.blocks[from]
-			rows, err := r.decode(from, b[bi.Offset-first:bi.end()-first])
-			if err != nil {
-				return err
-			}
-			if rows = rows.within(lo, hi); rows.Len() == 0 {
-				continue
-			}
-			if err := fn(rows); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 func (b BlockInfo) end() int64 { return b.Offset + b.Length() }

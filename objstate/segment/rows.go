@@ -1,6 +1,12 @@
 package segment
 
-import "github.com/apache/arrow-go/v18/arrow"
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+)
 
 // Op is the effect of a row on its key.
 type Op uint8
@@ -25,7 +31,7 @@ type Rows struct {
 // columns returns the number of logical columns.
 func (r *Rows) columns() int {
 	if r.Packing != nil {
-		return len(r.Cols) - 1 + len(r.Packing.kinds)
+		return len(r.Cols) - 1 + len(r.Packing.layouts)
 	}
 	return len(r.Cols)
 }
@@ -39,8 +45,8 @@ func (r *Rows) Bytes() int64 {
 	for i := range r.Cols {
 		c := &r.Cols[i]
 		n += 8*(len(c.Ints)+len(c.Floats)) + len(c.Bools) + 4*(len(c.Offsets)+len(c.Strings)) + len(c.Bytes)
-		for _, text := range c.Strings {
-			n += len(text)
+		for _, s := range c.Strings {
+			n += len(s)
 		}
 	}
 	return int64(n)
@@ -50,12 +56,26 @@ func (r *Rows) Bytes() int64 {
 func (r *Rows) Reset() {
 	r.KeyOffsets, r.KeyBytes, r.Ops = r.KeyOffsets[:1], r.KeyBytes[:0], r.Ops[:0]
 	for i := range r.Cols {
-		c := &r.Cols[i]
-		c.Ints, c.Floats, c.Bools, c.Bytes, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Bytes[:0], nil
-		clear(c.Strings) // others may own them
-		c.Strings = c.Strings[:0]
-		if c.Offsets != nil {
-			c.Offsets = c.Offsets[:1]
+		r.Cols[i].Reset()
+		r.Cols[i].Valid = nil
+	}
+}
+
+// Reserve allocates capacity for n more rows whose keys have about keyBytes each.
+func (r *Rows) Reserve(n, keyBytes int) {
+	r.KeyBytes = reserve(r.KeyBytes, n*keyBytes)
+	r.KeyOffsets = reserve(r.KeyOffsets, n)
+	r.Ops = reserve(r.Ops, n)
+	for i := range r.Cols {
+		switch c := &r.Cols[i]; {
+		case c.Ints != nil:
+			c.Ints = reserve(c.Ints, n)
+		case c.Floats != nil:
+			c.Floats = reserve(c.Floats, n)
+		case c.Bools != nil:
+			c.Bools = reserve(c.Bools, n)
+		case c.Strings != nil:
+			c.Strings = slices.Grow(c.Strings, n)
 		}
 	}
 }
@@ -65,21 +85,6 @@ func (r *Rows) Key(i int) []byte {
 	return r.KeyBytes[r.KeyOffsets[i]:r.KeyOffsets[i+1]:r.KeyOffsets[i+1]]
 }
 
-// Column is a value column. The type of its field determines the slices in use: Ints for int64 and
-// timestamp[us], Floats for float64, Bools for bool, Offsets and Bytes for utf8 and binary. The
-// value of a null, and of a deleted row, is zero.
-type Column struct {
-	Ints    []int64
-	Floats  []float64
-	Bools   []bool
-	Offsets []uint32
-	Bytes   []byte
-	// Strings may replace Offsets and Bytes in rows that are encoded, which saves a copy of the values.
-	// Readers never return it.
-	Strings []string
-	Valid   []bool // nil: no nulls
-}
-
 // Schema lists the value columns of a table. Names must be unique, and "key" and "op" are reserved.
 type Schema []arrow.Field
 
@@ -87,46 +92,9 @@ type Schema []arrow.Field
 func New(schema Schema) *Rows {
 	r := &Rows{KeyOffsets: []uint32{0}, Cols: make([]Column, len(schema))}
 	for i, f := range schema {
-		r.Cols[i].init(kindOf(f.Type))
+		r.Cols[i].init(types.LayoutOf(f.Type))
 	}
 	return r
-}
-
-// init prepares a column for values of kind k. A column of that kind keeps its memory.
-func (c *Column) init(k kind) {
-	switch {
-	case k == kindInt && c.Ints == nil:
-		c.Ints = []int64{}
-	case k == kindFloat && c.Floats == nil:
-		c.Floats = []float64{}
-	case k == kindBool && c.Bools == nil:
-		c.Bools = []bool{}
-	case k == kindBytes && c.Offsets == nil:
-		c.Offsets = []uint32{0}
-	}
-}
-
-// AppendNull appends a null to a column that has n values so far.
-func (c *Column) AppendNull(n int) {
-	if c.Valid == nil {
-		c.Valid = make([]bool, n, n+16)
-		for i := range c.Valid {
-			c.Valid[i] = true
-		}
-	}
-	c.Valid = append(c.Valid, false)
-	switch {
-	case c.Floats != nil:
-		c.Floats = append(c.Floats, 0)
-	case c.Bools != nil:
-		c.Bools = append(c.Bools, false)
-	case c.Strings != nil:
-		c.Strings = append(c.Strings, "")
-	case c.Offsets != nil:
-		c.Offsets = append(c.Offsets, uint32(len(c.Bytes)))
-	default:
-		c.Ints = append(c.Ints, 0)
-	}
 }
 
 // Append appends row i of from, which must have the same columns as r.
@@ -137,7 +105,7 @@ func (r *Rows) Append(from *Rows, i int) {
 	r.Ops = append(r.Ops, from.Ops[i])
 	for k := range r.Cols {
 		c, f := &r.Cols[k], &from.Cols[k]
-		if f.Valid != nil && !f.Valid[i] {
+		if f.IsNull(i) {
 			c.AppendNull(n)
 			continue
 		}
@@ -156,4 +124,41 @@ func (r *Rows) Append(from *Rows, i int) {
 			c.Valid = append(c.Valid, true)
 		}
 	}
+}
+
+// AppendRows appends rows [i,j) of from, which must have the same columns as r.
+func (r *Rows) AppendRows(from *Rows, i, j int) {
+	n, at := r.Len(), uint32(len(r.KeyBytes))-from.KeyOffsets[i]
+	r.KeyBytes = append(r.KeyBytes, from.KeyBytes[from.KeyOffsets[i]:from.KeyOffsets[j]]...)
+	for _, o := range from.KeyOffsets[i+1 : j+1] {
+		r.KeyOffsets = append(r.KeyOffsets, o+at)
+	}
+	r.Ops = append(r.Ops, from.Ops[i:j]...)
+	for k := range r.Cols {
+		r.Cols[k].appendRows(n, &from.Cols[k], i, j)
+	}
+}
+
+// within returns the rows whose hash32 is in [lo,hi). The rows must be sorted.
+func (r *Rows) within(lo, hi uint64) *Rows {
+	from, to := 0, r.Len()
+	for from < to && uint64(hash32(r.Key(from))) < lo {
+		from++
+	}
+	for to > from && uint64(hash32(r.Key(to-1))) >= hi {
+		to--
+	}
+	if from == 0 && to == r.Len() {
+		return r
+	}
+	c := &Rows{
+		KeyOffsets: r.KeyOffsets[from : to+1],
+		KeyBytes:   r.KeyBytes,
+		Ops:        r.Ops[from:to],
+		Cols:       make([]Column, len(r.Cols)),
+	}
+	for i, col := range r.Cols {
+		c.Cols[i] = col.slice(from, to)
+	}
+	return c
 }

@@ -44,18 +44,6 @@ func (o *Order) slice(from, to int) Order {
 	return Order{Rows: o.Rows[from:to], Hashes: o.Hashes[from:to], keys: keyList{o.keys.offsets[from : to+1], o.keys.bytes}}
 }
 
-// Empty returns an order to which some of the rows of o can be appended.
-func (o *Order) Empty() *Order {
-	return &Order{keys: keyList{offsets: []uint32{0}}, keyWidth: o.keyWidth, rowBytes: o.rowBytes}
-}
-
-// Append appends the i-th row of another order of the same rows.
-func (o *Order) Append(from *Order, i int) {
-	o.Rows, o.Hashes = append(o.Rows, from.Rows[i]), append(o.Hashes, from.Hashes[i])
-	o.keys.bytes = append(o.keys.bytes, from.Key(i)...)
-	o.keys.offsets = append(o.keys.offsets, uint32(len(o.keys.bytes)))
-}
-
 // Pick returns the subset of o at the given ascending positions.
 func (o *Order) Pick(positions []uint32) Order {
 	out := Order{
@@ -173,7 +161,7 @@ func (s *keySorter) sort(o Order) {
 	for i := 0; i < n; i++ {
 		key := o.Key(i)
 		if len(key) < same || string(key[:same]) != string(first[:same]) {
-			same = commonStart(first[:same], key)
+			same = commonPrefix(key, first[:min(same, len(key))])
 			i = -1 // restart; the prefix usually stabilizes within a few keys
 			continue
 		}
@@ -203,13 +191,6 @@ func (s *keySorter) sort(o Order) {
 	copy(o.Rows, s.rows)
 	copy(o.keys.offsets, s.keys.offsets)
 	copy(o.keys.bytes[start:], s.keys.bytes)
-}
-
-func commonStart(a, b []byte) (n int) {
-	for n < len(a) && n < len(b) && a[n] == b[n] {
-		n++
-	}
-	return n
 }
 
 // abbreviate returns the first 8 bytes of a key as a big-endian integer, padded with zeros.

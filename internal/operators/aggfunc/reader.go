@@ -114,7 +114,7 @@ func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
 	defer r.mu.Unlock()
 	for k, a := range r.aggs {
 		for j, from := range a.cols {
-			a.acc[j].Load(0, &rows.Cols[from], i)
+			a.acc[j].Set(0, &rows.Cols[from], i)
 		}
 		a.emit(a.acc, 0, b, col+k)
 	}
