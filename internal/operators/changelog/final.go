@@ -90,9 +90,8 @@ func (f *final) Flush(out operator.Collector) error {
 		if copies < 0 {
 			copies, sign = -copies, -1
 		}
-		f.rows.Entry[0] = entry
 		for range copies {
-			f.rows.AppendTo(f.out.Builder, 0, f.due.Cols, f.rows.Entry[:])
+			f.rows.AppendRow(f.out.Builder, 0, f.due.Cols, entry)
 			if err := f.out.Add(sign, 0, f.keys.Hash(slot), f.keys.Key(slot), out); err != nil {
 				return err
 			}

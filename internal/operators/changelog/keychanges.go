@@ -179,7 +179,7 @@ func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 func duplicateKey(result string, key []string, rows *rowstore.Rows, row rowstore.Ref) error {
 	values := slices.Clone(key)
 	for i, name := range key {
-		k := slices.IndexFunc(rows.Fields, func(f rowstore.Field) bool { return f.Name == name })
+		k := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == name })
 		switch v := rows.Value(row, k); {
 		case v.Kind == rowstore.StringValue:
 			values[i] += fmt.Sprintf(" = %q", v.S)

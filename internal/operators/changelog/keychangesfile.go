@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
 // spillFile holds the changes that do not fit in an upsertBuffer's memory, hash-partitioned by key.
@@ -76,9 +77,9 @@ func (c *upsertBuffer) spill() error {
 
 func (c *upsertBuffer) block(changes []uint32) changeBlock {
 	b := changeBlock{
-		Signs:     rowstore.Gather(nil, c.signs, changes),
-		RowHashes: rowstore.Gather(nil, c.rowHashes, changes),
-		KeyHashes: rowstore.Gather(nil, c.keyHashes, changes),
+		Signs:     segment.Gather(nil, c.signs, changes),
+		RowHashes: segment.Gather(nil, c.rowHashes, changes),
+		KeyHashes: segment.Gather(nil, c.keyHashes, changes),
 	}
 	rows := rowstore.NewBuffer(c.rows.Schema())
 	rows.Add(c.buffer.Cols, changes)

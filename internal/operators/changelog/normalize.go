@@ -1,12 +1,11 @@
 package changelog
 
 import (
-	"slices"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -23,13 +22,12 @@ type normalize struct {
 	duplicates bool
 	keys       *objstate.Keys
 	rows       *rowstore.Rows
+	patched    *rowstore.Rows // like rows, but bound to the row that patch has completed
 	out        *rowstore.ChangeBuilder
 	scan       *objstate.KeyScan // of a truncation in progress
 
 	sel   []int32
 	slots []uint32
-	row   [1]int32
-	slot  [1]uint32
 }
 
 // The columns of the operator's table.
@@ -43,6 +41,7 @@ func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
 		duplicates: n.Spec.Normalize.Duplicates,
 		keys:       lane.Store.Keys(),
 		rows:       rowstore.NewPacked(n.Out.Columns.Fields(), normalizedRow),
+		patched:    rowstore.NewPacked(n.Out.Columns.Fields(), normalizedRow),
 		out:        rowstore.NewChangeBuilder(n.Out),
 	}
 	x.keys.Values(x.rows.Spec(n.Spec.Name, operator.TimeColumn, operator.CopiesColumn))
@@ -72,11 +71,10 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			if !x.duplicates {
 				err = x.retract(slot, out)
 			}
-		case op == connectors.OpUpdate &&
-			slices.ContainsFunc(x.rows.TextIn, func(c int) bool { return x.unchanged(c, row) }):
+		case op == connectors.OpUpdate && x.omitsValues(row):
 			err = x.patch(slot, b, row, time, out)
 		default:
-			err = x.upsert(slot, row, time, out)
+			err = x.upsert(x.rows, slot, row, time, out)
 		}
 		if err != nil {
 			return err
@@ -88,10 +86,10 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[normalizedCopies].Ints[slot] }
 
 // upsert stores and emits a row of the bound columns.
-func (x *normalize) upsert(slot uint32, row int32, time int64, out operator.Collector) error {
+func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64, out operator.Collector) error {
 	copies := x.copies(slot)
 	if *copies > 0 && !x.duplicates {
-		if x.rows.Same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
+		if in.Same(x.keys.Cols, slot, row) { // only columns that the job does not read have changed
 			return nil
 		}
 		if err := x.emit(slot, -1, out); err != nil {
@@ -101,15 +99,24 @@ func (x *normalize) upsert(slot uint32, row int32, time int64, out operator.Coll
 	}
 	x.keys.TouchOne(slot)
 	if *copies++; *copies == 1 {
-		x.row[0], x.slot[0] = row, slot
-		x.rows.Put(x.keys.Cols, x.row[:], x.slot[:])
+		in.PutRow(x.keys.Cols, row, slot)
 		x.keys.Cols[normalizedTime].Ints[slot] = time
 	}
 	return x.emit(slot, 1, out)
 }
 
 func (x *normalize) unchanged(column int, row int32) bool {
-	return x.rows.In[column].Text(int(row)) == connectors.Unchanged
+	v := x.rows.Input(column)
+	return v.Layout == types.Bytes && v.String(int(row)) == connectors.Unchanged
+}
+
+func (x *normalize) omitsValues(row int32) bool {
+	for c := range x.rows.Fields {
+		if x.unchanged(c, row) {
+			return true
+		}
+	}
+	return false
 }
 
 // patch applies an update that omits unchanged values, which it takes from the stored row.
@@ -118,22 +125,17 @@ func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, ou
 		return out.Dead(b, int(row), "the update omits an unchanged large value, and the previous version of the row "+
 			"was a dead letter: write the value again, or take a new snapshot with --resnapshot")
 	}
-	builder := batch.NewBuilder(x.out.Schema)
-	x.rows.AppendTo(builder, 0, x.keys.Cols, []uint32{slot})
-	stored := builder.Build()
+	stored := x.rows.Take(x.keys.Cols, []uint32{slot})
 	patched := make([]arrow.Array, len(stored))
 	for c := range stored {
 		defer stored[c].Release()
-		if patched[c] = stored[c]; !x.rows.In[c].IsText || !x.unchanged(c, row) {
+		if patched[c] = stored[c]; !x.unchanged(c, row) {
 			patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)
 			defer patched[c].Release()
 		}
 	}
-	batchColumns := x.rows.In
-	defer func() { x.rows.In = batchColumns }()
-	x.rows.In = nil
-	x.rows.Bind(patched)
-	return x.upsert(slot, 0, time, out)
+	x.patched.Bind(patched)
+	return x.upsert(x.patched, slot, 0, time, out)
 }
 
 // retract removes one copy of a key's row. There is none if the row was a dead letter.
@@ -173,7 +175,6 @@ func (x *normalize) truncate(more chan<- bool, out operator.Collector) error {
 }
 
 func (x *normalize) emit(slot uint32, sign int8, out operator.Collector) error {
-	x.slot[0] = slot
-	x.rows.AppendTo(x.out.Builder, 0, x.keys.Cols, x.slot[:])
+	x.rows.AppendRow(x.out.Builder, 0, x.keys.Cols, slot)
 	return x.out.Add(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot), out)
 }

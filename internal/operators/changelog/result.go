@@ -87,7 +87,7 @@ func (r *ResultReader) Next() (recs []arrow.RecordBatch, err error) {
 		r.from = end
 		out, n := batch.NewBuilder(r.schema), 0
 		for i := range rows.Len() {
-			r.rows.AppendStored(out, 0, rows, i)
+			r.rows.AppendRow(out, 0, rows.Cols, uint32(i))
 			out.AppendString(len(r.rows.Fields), connectors.OpInsert)
 			if n++; operator.BatchFull(n, out.StringBytes()) || i == rows.Len()-1 {
 				b := batch.New(r.schema, out.Build(), n, nil)

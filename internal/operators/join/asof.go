@@ -34,7 +34,6 @@ type asOf struct {
 	cursors []cursor // by key slot
 	serial  uint32   // number of the current call of match; invalidates the cursors
 	slots   []uint32
-	one     [1]uint32
 }
 
 // asOfState is one state table of an as-of join.
@@ -175,8 +174,7 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 	left, right := &a.inputs[0], &a.inputs[1]
 	// Emit the due left rows first: they may need versions that the next phase discards.
 	err := left.timed.AdvanceHolding(watermark, func(slot, e uint32) error {
-		a.one[0] = e
-		left.AppendTo(a.due.columns, 0, left.entries.Cols, a.one[:])
+		left.AppendRow(a.due.columns, 0, left.entries.Cols, e)
 		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
 		a.due.slots = append(a.due.slots, slot)
 		if operator.BatchFull(len(a.due.slots), a.due.columns.StringBytes()) {
@@ -222,7 +220,7 @@ func (a *asOf) keepLatest(slot, e uint32) {
 	}
 	to.entries.Cols[0].Ints[row] = int64(at)
 	for i := range from.entries.Cols {
-		copyValue(&to.entries.Cols[i+1], row, &from.entries.Cols[i], e)
+		to.entries.Cols[i+1].Set(row, &from.entries.Cols[i], int(e))
 	}
 }
 
@@ -230,23 +228,6 @@ func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entr
 
 // later reports whether x wins the tie against y, which has the same time.
 func (a *asOf) later(x, y rowstore.Ref) bool { return a.order.Compare(x, y) > 0 }
-
-// copyValue copies a value from one table to another.
-func copyValue(to *objstate.Column, at uint32, from *objstate.Column, e uint32) {
-	switch {
-	case from.Floats != nil:
-		to.Floats[at] = from.Floats[e]
-	case from.Bools != nil:
-		to.Bools[at] = from.Bools[e]
-	case from.Strings != nil:
-		to.Strings[at] = from.Strings[e]
-	default:
-		to.Ints[at] = from.Ints[e]
-	}
-	if from.Valid != nil {
-		to.Valid[at] = from.Valid[e]
-	}
-}
 
 // find returns the version that was current at a time: either a buffered right row (pending) or the
 // key's latest version behind the watermark. At least one result is NoSlot. Callers must pass

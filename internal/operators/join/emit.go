@@ -247,21 +247,15 @@ type unmatchedRows struct {
 	columns *batch.Builder
 	ends    []int64 // expiry times
 	meta    batch.Rows
-	one     [1]uint32
 }
 
 func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
-	fields := make([]arrow.Field, len(rows.Fields))
-	for i, f := range rows.Fields {
-		fields[i] = f.Field
-	}
-	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(fields, nil))}
+	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(rows.Fields, nil))}
 }
 
 // add copies entry e, which is about to be deleted.
 func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
-	w.one[0] = e
-	w.rows.AppendTo(w.columns, 0, s.table.Cols, w.one[:])
+	w.rows.AppendRow(w.columns, 0, s.table.Cols, e)
 	at := int64(s.expires.Time(e))
 	w.ends = append(w.ends, at)
 	w.meta.Add(at-1, hash, key) // the last time at which it could have matched

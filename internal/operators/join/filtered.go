@@ -84,10 +84,10 @@ func (s *joinState) withoutMarkers(pairs []pair) []pair {
 	if s.unique {
 		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.table.Suffix(p.stored), s.expires != nil) })
 	}
-	if s.rows.Texts < 0 {
+	if s.rows.StringColumn() < 0 {
 		return pairs
 	}
 	// Earlier versions stored a filtered row with an empty string column, which no real row has.
-	strs := s.table.Cols[s.rows.Texts].Strings
+	strs := s.table.Cols[s.rows.StringColumn()].Strings
 	return slices.DeleteFunc(pairs, func(p pair) bool { return strs[p.stored] == "" })
 }

@@ -169,9 +169,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, err
 	}
 	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable}}
-	for _, f := range rows.Fields {
-		v.Values = append(v.Values, f.Field)
-	}
+	v.Values = append(v.Values, rows.Fields...)
 	return v, nil
 }
 
@@ -199,7 +197,7 @@ func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instan
 
 // Show implements RowView.
 func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
-	w.rows.AppendStored(b, col, rows, i)
+	w.rows.AppendRow(b, col, rows.Cols, uint32(i))
 	return nil
 }
 

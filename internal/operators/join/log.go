@@ -3,8 +3,6 @@ package join
 import (
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -214,11 +212,7 @@ func (l *batchLog) Freeze() (out []func() objstate.ExternalRows) {
 // concurrently with the lane, so it must not read mutable fields.
 func (l *batchLog) toColumns(b *loggedBatch, watermark base.Time) objstate.ExternalRows {
 	rows := l.live(b, watermark)
-	fields := make([]arrow.Field, 0, len(l.s.rows.Fields))
-	for _, f := range l.s.rows.Fields {
-		fields = append(fields, f.Field)
-	}
-	layout := rowstore.NewColumnar(fields, l.s.rows.First)
+	layout := rowstore.NewColumnar(l.s.rows.Fields, l.s.rows.First)
 	saved := rowstore.NewBuffer(layout.Schema())
 	saved.Extend(len(rows))
 	layout.Bind(l.s.columnsOf(b.Batch))

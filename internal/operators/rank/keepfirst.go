@@ -186,8 +186,7 @@ func (f *keepFirst) Watermark(low base.Time, out operator.Collector) error {
 			return nil
 		}
 		f.emitted(slot, at)
-		f.entry[0] = entry
-		f.rows.AppendTo(f.out.Builder, 0, f.wait.Cols, f.entry[:])
+		f.rows.AppendRow(f.out.Builder, 0, f.wait.Cols, entry)
 		return f.out.Add(1, at, f.keys.Hash(slot), f.keys.Key(slot), out)
 	})
 	if err != nil {

@@ -261,8 +261,7 @@ next:
 
 func (l *keepLast) emitRows(slot uint32, cols []objstate.Column, rows []uint32, sign int8, out operator.Collector) error {
 	for _, row := range rows {
-		l.entry[0] = row
-		l.rows.AppendTo(l.out.Builder, 0, cols, l.entry[:])
+		l.rows.AppendRow(l.out.Builder, 0, cols, row)
 		if err := l.out.Add(sign, 0, l.keys.Hash(slot), l.keys.Key(slot), out); err != nil {
 			return err
 		}

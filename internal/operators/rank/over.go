@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -303,7 +304,7 @@ func (o *over) bindMembers(out operator.Collector) (*batch.Batch, error) {
 	}
 	cols := o.rows.Entries.Cols
 	b := batch.New(o.columns, o.rows.Rows.Take(cols, o.entries), len(o.entries), nil)
-	b.Times = rowstore.Gather(nil, cols[timeOfRow].Ints, o.entries)
+	b.Times = segment.Gather(nil, cols[timeOfRow].Ints, o.entries)
 	return o.aggs.Bind(b, silent{out})
 }
 

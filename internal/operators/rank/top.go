@@ -376,8 +376,7 @@ func (t *top) Watermark(low base.Time, out operator.Collector) error {
 		t.now = t.Result(slot, t.now[:0])
 		rank := uint32(0)
 		for i, entry := range t.now {
-			t.rows.Entry[0] = entry
-			t.rows.AppendTo(t.out.Builder, 0, t.rows.Entries.Cols, t.rows.Entry[:])
+			t.rows.AppendRow(t.out.Builder, 0, t.rows.Entries.Cols, entry)
 			if rank = t.rank(t.now, i, rank); t.ranked {
 				t.out.AppendInt(len(t.rows.Fields), int64(rank))
 			}

@@ -1,2 +1,33 @@
-// Package rowstore stores whole rows in keyed state.
+// Package rowstore stores whole rows in keyed state, for operators that must emit or retract them
+// later: joins, top-N, deduplication and changelog normalization.
+//
+// Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
+// into slots, compares batch rows with stored rows, and gathers slots into output columns. On top of
+// it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL does.
+// KeyEncoder and Codec produce order-preserving bytes, for rows that are part of a key.
+//
+// # Stored format
+//
+// A field is stored according to its physical layout:
+//
+//	Bool, Int, Uint, Float  one column
+//	Decimal                 two int64 columns, for the upper and lower 64 bits
+//	Bytes                   part of one binary column that all such fields share
+//	Null                    not stored
+//
+// The shared column holds, for each field, a uvarint of the length plus one (0 for null) followed by
+// the bytes. A row therefore needs one allocation, however many strings it has. Bytes is also the
+// general path: it supports any type whose values are order-preserving byte strings.
+//
+// # Memory layouts
+//
+// In a memtable, rows are either columnar (the decomposition storage model, DSM) or packed into one
+// string each (the N-ary storage model, NSM). Columnar rows suit operators that read a few fields of
+// many rows. Packed rows take fewer cache misses when rows are accessed as a whole.
+//
+// # Invariants
+//
+//   - Both layouts produce the same segment format, so an operator can switch between them.
+//   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, NaNs are equal, and -0 equals +0.
+//   - Row hashes are part of stored keys and must never change.
 package rowstore

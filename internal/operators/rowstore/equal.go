@@ -1,59 +1,112 @@
 package rowstore
 
 import (
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
+	"math"
+	"slices"
 
-	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
-// Unchanged reports for each row of the columns now whether it equals row was[i] of the columns old,
-// which have the same types. A row without an old one, which is -1, has changed.
+// Equal reports whether two rows of the bound batch are equal.
+func (s *Rows) Equal(a, b int32) bool {
+	for i := range s.Fields {
+		if v := s.Input(i); !equalAt(v, int(a), v, int(b)) {
+			return false
+		}
+	}
+	return true
+}
+
+// Unchanged reports, for each row i of now, whether it equals row was[i] of old. The columns must
+// have the same types. If was[i] is negative, the row counts as changed.
 func Unchanged(was []int32, old, now []arrow.Array) []bool {
 	equal := make([]bool, len(was))
-	rest := make([]int32, 0, len(was)) // rows that are equal in all columns so far
-	for i, w := range was {
-		if w >= 0 {
-			rest = append(rest, int32(i))
-		}
+	for i, row := range was {
+		equal[i] = row >= 0
 	}
-	for c := range now {
-		same := sameValues(old[c], now[c])
-		n := 0
-		for _, i := range rest {
-			a, b := int(was[i]), int(i)
-			null := old[c].IsNull(a)
-			if null == now[c].IsNull(b) && (null || same(a, b)) {
-				rest[n] = i
-				n++
-			}
+	var a, b vector.Vector
+	for c := 0; c < len(now) && slices.Contains(equal, true); c++ {
+		a.Reset(old[c])
+		b.Reset(now[c])
+		for i, row := range was {
+			equal[i] = equal[i] && equalAt(&a, int(row), &b, i)
 		}
-		rest = rest[:n]
-	}
-	for _, i := range rest {
-		equal[i] = true
 	}
 	return equal
 }
 
-// sameValues returns a function that compares value i of a with value j of b. All NaNs are equal.
-func sameValues(a, b arrow.Array) func(i, j int) bool {
-	switch x := a.(type) {
-	case *array.String:
-		y := b.(*array.String)
-		return func(i, j int) bool { return x.Value(i) == y.Value(j) }
-	case *array.Binary:
-		y := b.(*array.Binary)
-		return func(i, j int) bool { return string(x.Value(i)) == string(y.Value(j)) }
-	case *array.Decimal128:
-		y := b.(*array.Decimal128)
-		return func(i, j int) bool { return x.Value(i) == y.Value(j) }
-	case *array.Float32, *array.Float64:
-		v, _ := operator.FloatsOf(a)
-		w, _ := operator.FloatsOf(b)
-		return func(i, j int) bool { return operator.CompareFloats(v[i], w[j]) == 0 }
+func equalAt(a *vector.Vector, i int, b *vector.Vector, j int) bool {
+	if a.IsNull(i) || b.IsNull(j) {
+		return a.IsNull(i) == b.IsNull(j)
 	}
-	x, _ := operator.Integers(a)
-	y, _ := operator.Integers(b)
-	return func(i, j int) bool { return x[i] == y[j] }
+	switch a.Layout {
+	case types.Int, types.Uint:
+		return a.Ints[i] == b.Ints[j]
+	case types.Bytes:
+		return a.String(i) == b.String(j)
+	case types.Float:
+		return floatBits(a.Floats[i]) == floatBits(b.Floats[j])
+	}
+	return a.Value(i) == b.Value(j)
+}
+
+// Same reports whether the row in a slot equals a row of the bound batch.
+func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
+	for w := range s.in.words {
+		in := &s.in.words[w]
+		v, null := s.layout.word(cols, w, slot)
+		if in.nullable && null != in.isNull(row) || !in.isNull(row) && in.canonical(v) != in.canonical(in.values[row]) {
+			return false
+		}
+	}
+	if len(s.in.strings) == 0 {
+		return true
+	}
+	encoded := s.storedStrings(cols, slot)
+	for _, f := range s.in.strings {
+		v, null, rest := nextString(encoded)
+		if null != f.IsNull(int(row)) || !null && v != f.String(int(row)) {
+			return false
+		}
+		encoded = rest
+	}
+	return true
+}
+
+// canonical maps equal values to the same word.
+func (w *wordVector) canonical(v int64) uint64 {
+	if w.float {
+		return floatBits(math.Float64frombits(uint64(v)))
+	}
+	return uint64(v)
+}
+
+// SameRow reports whether slot i of a equals slot j of b, ignoring the columns before first. Packed
+// rows are compared bytewise, so floats with different bits count as different.
+func SameRow(a []objstate.Column, i uint32, b []objstate.Column, j uint32, first int) bool {
+	for c := first; c < len(a); c++ {
+		x, y := &a[c], &b[c]
+		same := true
+		switch {
+		case x.Valid != nil && x.Valid[i] != y.Valid[j]:
+			return false
+		case x.Valid != nil && !x.Valid[i]: // both are null, and the values under them are arbitrary
+		case x.Floats != nil:
+			same = floatBits(x.Floats[i]) == floatBits(y.Floats[j])
+		case x.Bools != nil:
+			same = x.Bools[i] == y.Bools[j]
+		case x.Strings != nil:
+			same = x.Strings[i] == y.Strings[j]
+		default:
+			same = x.Ints[i] == y.Ints[j]
+		}
+		if !same {
+			return false
+		}
+	}
+	return true
 }

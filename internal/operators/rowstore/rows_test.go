@@ -109,13 +109,13 @@ func TestStoredRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	segmentRows := segmentOf(entries.Cols, slots)
-	out := batch.NewBuilder(arrow.NewSchema(plainFields(described), nil))
+	out := batch.NewBuilder(arrow.NewSchema(described.Fields, nil))
 	for i := range rows {
-		described.AppendStored(out, 0, segmentRows, i)
+		described.AppendRow(out, 0, segmentRows.Cols, uint32(i))
 	}
 	shown, names := out.Build(), described.Fields
 	for c, f := range fields {
-		k := slices.IndexFunc(names, func(x Field) bool { return x.Name == f.Name })
+		k := slices.IndexFunc(names, func(x arrow.Field) bool { return x.Name == f.Name })
 		if f.Type.ID() == arrow.NULL {
 			continue // nothing is stored
 		}
@@ -123,13 +123,6 @@ func TestStoredRows(t *testing.T) {
 			t.Errorf("column %s from a segment: got %v, want %v", f.Name, shown[k], want.Column(c))
 		}
 	}
-}
-
-func plainFields(s *Rows) (out []arrow.Field) {
-	for _, f := range s.Fields {
-		out = append(out, f.Field)
-	}
-	return out
 }
 
 // segmentOf returns the values of some slots as the columns of a segment.

@@ -22,9 +22,7 @@ type Set struct {
 	suffix  []byte  // of the last lookup
 	fixed   int     // length of its part that is the same for all lookups
 	hash    []uint64
-	added   uint64   // number of calls of AddNew
-	row     [1]int32 // scratch of add
-	Entry   [1]uint32
+	added   uint64 // number of calls of AddNew
 }
 
 // NewSet returns the rows in entries. Each entry's suffix begins with prefix. time is the column with
@@ -101,8 +99,7 @@ func (s *Set) Add(slot uint32, row int32) (entry uint32) {
 
 // fillIn stores a row of the batch in an entry.
 func (s *Set) fillIn(row int32, entry uint32) {
-	s.row[0], s.Entry[0] = row, entry
-	s.Put(s.Entries.Cols, s.row[:], s.Entry[:])
+	s.PutRow(s.Entries.Cols, row, entry)
 	if s.time >= 0 {
 		s.Entries.Cols[s.time].Ints[entry] = s.times[row]
 	}

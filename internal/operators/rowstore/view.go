@@ -2,6 +2,7 @@ package rowstore
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -23,10 +24,7 @@ func ViewRows(t *pb.Table, first int, dated bool) (*operator.View, error) {
 		return nil, err
 	}
 	k := shownRows{Rows: rows, copies: -1, dated: dated}
-	v := &operator.View{}
-	for _, f := range rows.Fields {
-		v.Values = append(v.Values, f.Field)
-	}
+	v := &operator.View{Values: slices.Clone(rows.Fields)}
 	if first > 0 && t.Columns[first-1].Name == operator.CopiesColumn.Name {
 		k.copies = first - 1
 		v.Values = append(v.Values, arrow.Field{Name: "copies", Type: types.Int64})
@@ -63,7 +61,7 @@ func (shownRows) Suffix(any) []byte { return nil }
 
 // Show implements RowView.
 func (k shownRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
-	k.AppendStored(b, col, rows, i)
+	k.AppendRow(b, col, rows.Cols, uint32(i))
 	if k.copies >= 0 {
 		b.AppendInt(col+len(k.Fields), rows.Cols[k.copies].Ints[i])
 	}

@@ -81,7 +81,7 @@ func bestRows(rows []optest.Row, limit *operator.Limit, column int) (out []strin
 		case float64:
 			return rowstore.Value{Kind: rowstore.FloatValue, F: v}
 		case bool:
-			return rowstore.Value{Kind: rowstore.IntValue, I: int64(rowstore.OneIf(v))}
+			return rowstore.Value{Kind: rowstore.IntValue, I: map[bool]int64{true: 1}[v]}
 		}
 		return rowstore.Value{}
 	}

@@ -4,11 +4,12 @@ import (
 	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 // Codec encodes whole rows as bytes that sort like their values, and decodes them again. The
@@ -22,14 +23,12 @@ type Codec struct {
 	cols    []arrow.Array
 }
 
-var orderedFloats = arrow.NewSchema([]arrow.Field{{Name: "ordered", Type: arrow.PrimitiveTypes.Uint64, Nullable: true}}, nil)
-
 func NewCodec(columns []arrow.Field) (*Codec, error) {
 	c := &Codec{floats: make([]bool, len(columns)), cols: make([]arrow.Array, len(columns))}
 	fields := make([]arrow.Field, len(columns))
 	for i, f := range columns {
 		fields[i] = f
-		if id := f.Type.ID(); id == arrow.FLOAT32 || id == arrow.FLOAT64 {
+		if types.LayoutOf(f.Type) == types.Float {
 			c.floats[i], fields[i].Type = true, arrow.PrimitiveTypes.Uint64
 		}
 	}
@@ -58,25 +57,14 @@ func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) 
 	}
 }
 
-// ordered returns a column of floats as integers that sort like them.
+// ordered maps floats losslessly to unsigned integers with the same order.
 func ordered(floats arrow.Array) arrow.Array {
-	b := batch.NewBuilder(orderedFloats)
-	for i := range floats.Len() {
-		if floats.IsNull(i) {
-			b.AppendNull(0)
-			continue
-		}
-		v := 0.0
-		switch f := floats.(type) {
-		case *array.Float32:
-			v = float64(f.Value(i))
-		case *array.Float64:
-			v = f.Value(i)
-		}
-		bits := int64(math.Float64bits(v))
-		b.AppendInt(0, bits^(bits>>63|math.MinInt64)) // flips all bits of a negative value, and the sign of others
+	v := vector.Of(floats)
+	v.Type, v.Layout, v.Ints = arrow.PrimitiveTypes.Uint64, types.Uint, make([]int64, v.Len)
+	for i, bits := range floatWords(v.Floats) {
+		v.Ints[i] = bits ^ (bits>>63 | math.MinInt64) // flip all bits if negative, else only the sign
 	}
-	return b.Build()[0]
+	return v.Array()
 }
 
 // Decode appends a row to the columns at of b. It leaves out columns whose place there is negative.
@@ -115,7 +103,7 @@ func (a contentAppender) AppendInt(col int, v int64) {
 }
 
 func (a contentAppender) AppendFloat(int, float64) {
-	panic("rowContent: floats are encoded as integers")
+	panic("rowstore: floats are encoded as integers")
 }
 
 func (a contentAppender) AppendBytes(col int, v []byte) {
