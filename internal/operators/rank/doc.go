@@ -1,2 +1,28 @@
-// Package rank implements top-N, deduplication and OVER.
+// Package rank implements the operators that order the rows of a key: top-N, deduplication and OVER
+// aggregation.
+//
+// Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
+// TopN executors. For a changelog, it caches more than N sorted rows, so that most retractions need
+// no rescan (Yi et al., "Efficient Maintenance of Materialized Top-k Views", ICDE 2003).
+//
+// # State
+//
+// The input and the options determine the implementation, and with it the state of each key:
+//
+//	topOne     N = 1, append-only input  the best row
+//	top        append-only input         the best N rows, with counts
+//	top        changelog input           all rows, with counts
+//	keepFirst  deduplication             the last emitted time, and rows ahead of the watermark
+//	keepLast   latest row with a gap     the start time and latest row of each open run
+//	over       OVER aggregation          all rows, with counts
+//
+// Sorted lists and abbreviated keys are not stored. They are rebuilt after a restart or an eviction.
+//
+// # Invariants
+//
+//   - Rows are totally ordered (see rowstore.Order), so a result does not depend on arrival order.
+//     The exceptions are late rows, and deduplication without event times.
+//   - Changes are mini-batched. An operator records a key's result before its first change, and emits
+//     the net difference by the next barrier. Emitted results therefore need no checkpointing.
+//   - Within one flush, the retractions of a key precede its inserts.
 package rank

@@ -68,10 +68,10 @@ func (g *keepRig) Step(name string) {
 	}
 }
 
-func (g *keepRig) pass(name string, low base.Time) {
-	g.at = low
+func (g *keepRig) pass(name string, watermark base.Time) {
+	g.at = watermark
 	got := g.output()
-	if err := g.op.Watermark(low, got); err != nil {
+	if err := g.op.Watermark(watermark, got); err != nil {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	if g.m.spec.Latest {
@@ -83,7 +83,7 @@ func (g *keepRig) pass(name string, low base.Time) {
 	last := map[any]int64{}
 	var want []optest.Row
 	for _, r := range rows {
-		if at, ok := last[r.Vals[0]]; base.Time(r.Time) < low && (!ok || g.within > 0 && r.Time > at+g.within) {
+		if at, ok := last[r.Vals[0]]; base.Time(r.Time) < watermark && (!ok || g.within > 0 && r.Time > at+g.within) {
 			last[r.Vals[0]] = r.Time
 			want = append(want, r)
 		}

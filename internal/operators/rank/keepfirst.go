@@ -12,28 +12,26 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// keepFirst emits the first row of each key by event time and, with a time limit, again the first one that
-// is later than the last one emitted by more than the limit.
+// keepFirst deduplicates by event time: it emits the earliest row of each key. With a time limit,
+// it also emits the next row that is more than the limit after the last emitted row.
 //
-// A row waits until the watermark has passed it, because an earlier one may still come. So the output
-// is append-only, and does not depend on the order of arrival. Of two rows with equal times the one
-// with the smaller values counts. Rows without event times are taken in the order of arrival.
+// A row is buffered until the watermark passes it, because an earlier row may still arrive. The
+// output is therefore append-only and independent of arrival order. Ties go to the row with the
+// smaller values. Without event times, the first row to arrive wins.
 type keepFirst struct {
-	within base.Time // 0: each key has one row
-	timed  bool
-	keys   *objstate.Keys
-	rows   *rowstore.Rows
-	order  *rowstore.Order
-	wait   *objstate.TimedEntries // rows that the watermark has not passed
-	low    base.Time
-	swept  base.Time // the highest watermark by which keys were forgotten, even before the input ended
-	out    *rowstore.ChangeBuilder
-	sel    []int32
-	now    []int32 // rows of the batch that are emitted at once
-	late   []int32
-	slots  []uint32
-	entry  [1]uint32
-	row    [1]int32
+	within    base.Time // 0 means one row per key
+	timed     bool
+	keys      *objstate.Keys
+	rows      *rowstore.Rows
+	order     *rowstore.Order
+	buffered  *objstate.TimedEntries // rows that the watermark has not passed
+	watermark base.Time
+	swept     base.Time // highest watermark at which keys were expired, including in earlier runs
+	out       *rowstore.ChangeBuilder
+	sel       []int32
+	now       []int32 // rows of the batch that are emitted at once
+	late      []int32
+	slots     []uint32
 }
 
 func firstColumns(within base.Time) segment.Schema {
@@ -45,7 +43,7 @@ func firstColumns(within base.Time) segment.Schema {
 
 // firstTables describes the tables of keepFirst.
 func firstTables(n *operator.Node) []*pb.Table {
-	last := operator.TableOf(n, string(firstForm), "", "last rows")
+	last := operator.TableOf(n, string(keepFirstStrategy), "", "last rows")
 	last.Evolution = pb.Evolution_FREE
 	last.Columns = operator.ColumnsOf(firstColumns(base.Time(n.Spec.Top.Within)))
 	if len(last.Columns) > 1 {
@@ -55,39 +53,44 @@ func firstTables(n *operator.Node) []*pb.Table {
 		return []*pb.Table{last}
 	}
 	waiting := operator.TableOf(n, waitingPart, waitingPart, "waiting rows")
-	waiting.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn}), rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	waiting.Columns = tableColumns(n, operator.TimeColumn)
 	return []*pb.Table{last, waiting}
 }
 
-// waitingPart names the table of the rows that wait.
+// tableColumns describes a table with the given columns followed by the input rows.
+func tableColumns(n *operator.Node, before ...arrow.Field) []*pb.Column {
+	return append(operator.ColumnsOf(before), rowstore.NewColumnar(n.In[0].Columns.Fields(), len(before)).Columns()...)
+}
+
+// waitingPart names the table of buffered rows.
 const waitingPart = "waiting"
 
 func newKeepFirst(n *operator.Node, lane operator.Lane) *keepFirst {
 	f := &keepFirst{
-		within: base.Time(n.Spec.Top.Within.Microseconds()),
-		timed:  n.In[0].Timed,
-		keys:   lane.Store.Keys(),
-		low:    lane.Store.Watermark(),
-		swept:  lane.ClosedAt(),
-		out:    rowstore.NewChangeBuilder(n.Out),
+		within:    base.Time(n.Spec.Top.Within.Microseconds()),
+		timed:     n.In[0].Timed,
+		keys:      lane.Store.Keys(),
+		watermark: lane.Store.Watermark(),
+		swept:     lane.ClosedAt(),
+		out:       rowstore.NewChangeBuilder(n.Out),
 	}
 	values := objstate.Spec{Name: n.Spec.Name, Schema: firstColumns(f.within)}
 	if f.within > 0 {
-		values.TTLs = []objstate.TTL{{Value: operator.LastColumn.Name, LastUsed: operator.LastUsedColumn.Name, Length: f.memory()}}
+		values.TTLs = []objstate.TTL{{Value: operator.LastColumn.Name, LastUsed: operator.LastUsedColumn.Name, Length: f.ttl()}}
 	}
 	f.keys.Values(values)
 	f.rows = rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	if f.timed {
 		table := f.rows.Spec(n.Spec.Name+"."+waitingPart, operator.TimeColumn)
-		f.wait = f.keys.TimedEntries(table, datedWidth, 0)
+		f.buffered = f.keys.TimedEntries(table, periodWidth, 0)
 		f.order = rowstore.NewOrder(nil, f.rows, timeOfRow, false)
 	}
 	return f
 }
 
-// memory is how long the time of a row is kept. A late row may follow an earlier one by up to the
-// limit, and be itself as far behind the watermark.
-func (f *keepFirst) memory() base.Time { return 2*f.within + 1 }
+// ttl returns how long the time of the last emitted row is kept. A duplicate may follow that row by
+// up to the limit, and may itself be late by up to the limit.
+func (f *keepFirst) ttl() base.Time { return 2*f.within + 1 }
 
 // Batch implements Operator.
 func (f *keepFirst) Batch(_ int, b *batch.Batch, out operator.Collector) error {
@@ -107,27 +110,26 @@ func (f *keepFirst) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			at = b.Times[row]
 		}
 		switch {
-		case f.repeats(slot, at):
-			if at < f.keys.Cols[0].Ints[slot] { // in time, it might have been emitted instead
+		case f.isDuplicate(slot, at):
+			if at < f.keys.Cols[0].Ints[slot] { // had it been on time, it might have won
 				f.late = append(f.late, row)
 			}
 		case !f.timed:
-			f.emitted(slot, at)
+			f.markEmitted(slot, at)
 			f.now = append(f.now, row)
-		case f.within > 0 && operator.AddSaturating(base.Time(at), f.within) < max(f.low, f.swept):
+		// The state that would identify the row as a duplicate may have expired.
+		case f.within > 0 && operator.AddSaturating(base.Time(at), f.within) < max(f.watermark, f.swept):
 			f.late = append(f.late, row)
-		case base.Time(at) >= f.low:
-			f.hold(slot, row, at)
+		case base.Time(at) >= f.watermark:
+			f.buffer(slot, row, at)
+		// The watermark has already passed the row, so there is nothing to wait for.
 		default:
-			f.emitted(slot, at)
+			f.markEmitted(slot, at)
 			f.now = append(f.now, row)
 		}
 	}
-	if len(f.late) > 0 {
-		b.Retain()
-		if err := out.Late(batch.Select(b, f.late)); err != nil {
-			return err
-		}
+	if err := emitLate(b, f.late, out); err != nil {
+		return err
 	}
 	if len(f.now) == 0 {
 		return nil
@@ -136,18 +138,18 @@ func (f *keepFirst) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Emit(batch.Select(b, f.now))
 }
 
-// repeats reports whether a row at a time comes too soon after the last one emitted, or is earlier.
-func (f *keepFirst) repeats(slot uint32, at int64) bool {
+// isDuplicate reports whether a row precedes the last emitted row or follows it within the limit.
+func (f *keepFirst) isDuplicate(slot uint32, at int64) bool {
 	last := &f.keys.Cols[0]
 	if !last.Valid[slot] {
 		return false
 	}
-	// As unsigned numbers, differences of distant times do not overflow.
+	// The unsigned difference cannot overflow.
 	return f.within == 0 || at <= last.Ints[slot] || uint64(at)-uint64(last.Ints[slot]) <= uint64(f.within)
 }
 
-// emitted notes the time of a row that is emitted.
-func (f *keepFirst) emitted(slot uint32, at int64) {
+// markEmitted records the time of an emitted row.
+func (f *keepFirst) markEmitted(slot uint32, at int64) {
 	for i := range f.keys.Cols {
 		f.keys.Cols[i].Ints[slot] = at
 	}
@@ -155,47 +157,48 @@ func (f *keepFirst) emitted(slot uint32, at int64) {
 	f.keys.Touch(slot)
 }
 
-// hold keeps a row until the watermark has passed it, unless another one counts.
-func (f *keepFirst) hold(slot uint32, row int32, at int64) {
+// buffer stores a row until the watermark passes it. It keeps only the best candidate per key or,
+// with a time limit, per key and event time.
+func (f *keepFirst) buffer(slot uint32, row int32, at int64) {
 	due := min(base.Time(at), operator.LastDue-1) + 1
 	r := rowstore.Ref{At: uint32(row)}
-	for entry := range f.wait.Of(slot) {
-		if f.within > 0 && f.wait.Time(entry) != due {
+	for entry := range f.buffered.Of(slot) {
+		if f.within > 0 && f.buffered.Time(entry) != due {
 			continue
 		}
-		if f.order.Compare(rowstore.Ref{Cols: f.wait.Cols, At: entry}, r) <= 0 {
+		if f.order.Compare(rowstore.Ref{Cols: f.buffered.Cols, At: entry}, r) <= 0 {
 			return
 		}
-		f.wait.Delete(entry)
+		f.buffered.Delete(entry)
 		break
 	}
-	f.entry[0], f.row[0] = f.wait.Put(slot, due, nil), row
-	f.rows.Put(f.wait.Cols, f.row[:], f.entry[:])
-	f.wait.Cols[timeOfRow].Ints[f.entry[0]] = at
+	entry := f.buffered.Put(slot, due, nil)
+	f.rows.PutRow(f.buffered.Cols, row, entry)
+	f.buffered.Cols[timeOfRow].Ints[entry] = at
 }
 
 // Watermark implements Operator.
-func (f *keepFirst) Watermark(low base.Time, out operator.Collector) error {
-	f.low = low
+func (f *keepFirst) Watermark(watermark base.Time, out operator.Collector) error {
+	f.watermark = watermark
 	if !f.timed {
 		return nil
 	}
-	err := f.wait.Advance(low, func(slot, entry uint32) error {
-		at := f.wait.Cols[timeOfRow].Ints[entry]
-		if f.repeats(slot, at) {
+	err := f.buffered.Advance(watermark, func(slot, entry uint32) error {
+		at := f.buffered.Cols[timeOfRow].Ints[entry]
+		if f.isDuplicate(slot, at) {
 			return nil
 		}
-		f.emitted(slot, at)
-		f.rows.AppendRow(f.out.Builder, 0, f.wait.Cols, entry)
+		f.markEmitted(slot, at)
+		f.rows.AppendRow(f.out.Builder, 0, f.buffered.Cols, entry)
 		return f.out.Add(1, at, f.keys.Hash(slot), f.keys.Key(slot), out)
 	})
 	if err != nil {
 		return err
 	}
-	if f.within > 0 && low != base.EndOfTime {
-		f.swept = max(f.swept, low)
+	if f.within > 0 && watermark != base.EndOfTime {
+		f.swept = max(f.swept, watermark)
 		f.keys.Sweep(0, operator.SweepSlots, func(slot uint32) bool {
-			return low-base.Time(f.keys.Cols[0].Ints[slot]) >= f.memory()
+			return watermark-base.Time(f.keys.Cols[0].Ints[slot]) >= f.ttl()
 		})
 	}
 	return f.out.Flush(out)

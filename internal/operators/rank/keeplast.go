@@ -8,33 +8,30 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// keepLast keeps the latest row of each run of rows. The rows of a key belong to one run as long as each is
-// later than the one before by at most a limit.
+// keepLast keeps the latest row of each run. Runs are like session windows: consecutive rows of a
+// key belong to one run if the gap between them is at most the limit.
 //
-// An entry holds each run that more rows can join. When the watermark has passed its last row by the limit,
-// the entry is gone, and the row stays in the result for good.
+// Each open run has an entry. Once the watermark has passed its last row by the limit, the entry
+// expires and that row is final.
 type keepLast struct {
-	within base.Time
-	keys   *objstate.Keys
-	runs   *objstate.TimedEntries
-	rows   *rowstore.Rows
-	order  *rowstore.Order
-	low    base.Time
-	closed base.Time // rows up to this time may belong to a run that the end of earlier input closed
-	latest base.Time // see Closer
-	out    *rowstore.ChangeBuilder
+	within    base.Time
+	keys      *objstate.Keys
+	runs      *objstate.TimedEntries
+	rows      *rowstore.Rows
+	order     *rowstore.Order
+	watermark base.Time
+	closed    base.Time // rows up to this time may belong to a run that an earlier end of input closed
+	latest    base.Time // highest event time seen
 
-	held   operator.Rounds[*runsRound]
-	places []placeInRound // by slot
+	miniBatch[*runsRound]
+	positions []roundPosition // by slot
 
 	sel, late []int32
 	slots     []uint32
-	entry     [1]uint32
-	row       [1]int32
 	old, now  []uint32
 }
 
-// runsRound is the changed keys of a round, and the runs that they had when their changes were emitted last.
+// runsRound holds the changed keys of a round and their previously emitted runs.
 type runsRound struct {
 	changed []changedRuns
 	was     *rowstore.Buffer
@@ -44,31 +41,27 @@ func (r *runsRound) ChangedKeys() int { return len(r.changed) }
 
 // changedRuns is a key whose runs have changed.
 type changedRuns struct {
-	slot     uint32 // NoSlot: the changes have been emitted
-	from, to uint32 // its runs in was
+	slot     uint32 // NoSlot if the changes were emitted early
+	from, to uint32 // range of the key's old runs in runsRound.was
 }
 
-// placeInRound is the place of a key's changes. They have been emitted if the round is not open.
-type placeInRound struct{ round, at uint32 }
+// roundPosition locates a key's pending changes. It is stale if the round is no longer open.
+type roundPosition struct{ round, at uint32 }
 
 const firstOfRun, lastOfRun = 0, 1
 
 func newKeepLast(n *operator.Node, lane operator.Lane) *keepLast {
 	l := &keepLast{
-		within: base.Time(n.Spec.Top.Within.Microseconds()),
-		keys:   lane.Store.Keys(),
-		rows:   rowstore.NewPacked(n.In[0].Columns.Fields(), 2),
-		low:    lane.Store.Watermark(),
-		out:    rowstore.NewChangeBuilder(n.Out),
+		within:    base.Time(n.Spec.Top.Within.Microseconds()),
+		keys:      lane.Store.Keys(),
+		rows:      rowstore.NewPacked(n.In[0].Columns.Fields(), 2),
+		watermark: lane.Store.Watermark(),
 	}
 	l.closed, l.latest = operator.AddSaturating(lane.ClosedAt(), l.within), base.NoTime
 	table := l.rows.Spec(n.Spec.Name, operator.RunColumn, operator.TimeColumn)
 	l.runs = l.keys.TimedEntries(table, max(1, l.within/8), 0)
 	l.order = rowstore.NewOrder(nil, l.rows, lastOfRun, true)
-	l.held = operator.NewRounds(func() *runsRound { return &runsRound{was: rowstore.NewBuffer(table.Columns())} })
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		l.out.EnableDictionaries()
-	}
+	l.init(n, func() *runsRound { return &runsRound{was: rowstore.NewBuffer(table.Columns())} }, l.emitRound)
 	return l
 }
 
@@ -83,53 +76,48 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	l.rows.Bind(b.Cols)
 	l.order.Bind(b, nil)
 	for k, slot := range l.slots {
-		if int(slot) >= len(l.places) {
-			l.places = operator.Resized(l.places, int(slot)+1+int(slot)/2)
+		if int(slot) >= len(l.positions) {
+			l.positions = operator.Resized(l.positions, int(slot)+1+int(slot)/2)
 		}
-		l.Add(slot, l.sel[k], b.Times[l.sel[k]], out)
+		l.add(slot, l.sel[k], b.Times[l.sel[k]], out)
 	}
-	if len(l.late) > 0 {
-		b.Retain()
-		if err := out.Late(batch.Select(b, l.late)); err != nil {
-			return err
-		}
+	if err := emitLate(b, l.late, out); err != nil {
+		return err
 	}
-	if now, _ := l.held.Current(); !l.held.Grown(len(now.changed)) {
-		return nil
-	}
-	_, err := l.held.FlushSome(func(r *runsRound) error { return l.emitRound(r, out) })
-	return err
+	now, _ := l.pending.Current()
+	return l.endBatch(len(now.changed), out)
 }
 
-// Add adds a row to its run, which may unite two.
-func (l *keepLast) Add(slot uint32, row int32, at int64, out operator.Collector) {
-	run, before := l.near(slot, at)
+// add adds a row to its run. A row that bridges the gap between two runs merges them.
+func (l *keepLast) add(slot uint32, row int32, at int64, out operator.Collector) {
+	run, before := l.findRuns(slot, at)
 	due := min(base.Time(at), operator.LastDue-1-l.within) + l.within + 1
-	if run == objstate.NoSlot && due <= objstate.ExpiredAt(l.low, 0) {
+	if run == objstate.NoSlot && due <= objstate.ExpiredAt(l.watermark, 0) {
 		l.late = append(l.late, row)
 		return
 	}
 	// A late row that starts a run, or moves its start, might have continued an expired run.
-	if t := base.Time(at); (t < l.low || t <= l.closed) && before == objstate.NoSlot &&
+	if t := base.Time(at); (t < l.watermark || t <= l.closed) && before == objstate.NoSlot &&
 		(run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
 		out.CountLate(1)
 	}
 	l.latest = max(l.latest, base.Time(at))
 	if run == objstate.NoSlot {
-		l.note(slot)
+		l.recordOld(slot)
 		run = l.runs.Put(slot, due, nil)
 		l.runs.Cols[firstOfRun].Ints[run] = at
 		l.set(run, row, at)
 		return
 	}
+	// Merge into the later run, whose last row supersedes the earlier run's.
 	first := min(at, l.runs.Cols[firstOfRun].Ints[run])
 	if before != objstate.NoSlot {
-		l.note(slot)
+		l.recordOld(slot)
 		first = min(first, l.runs.Cols[firstOfRun].Ints[before])
 		l.runs.Delete(before)
 	}
 	if l.order.Compare(rowstore.Ref{At: uint32(row)}, rowstore.Ref{Cols: l.runs.Cols, At: run}) < 0 {
-		l.note(slot)
+		l.recordOld(slot)
 		run = l.runs.Move(run, max(due, l.runs.Time(run)))
 		l.set(run, row, at)
 	}
@@ -144,17 +132,17 @@ func (l *keepLast) Latest() base.Time { return l.latest }
 
 // set stores the last row of a run.
 func (l *keepLast) set(run uint32, row int32, at int64) {
-	l.entry[0], l.row[0] = run, row
-	l.rows.Put(l.runs.Cols, l.row[:], l.entry[:])
+	l.rows.PutRow(l.runs.Cols, row, run)
 	l.runs.Cols[lastOfRun].Ints[run] = at
 }
 
-// near returns the run that a row at a time belongs to. If it unites two, before is the earlier one.
-func (l *keepLast) near(slot uint32, at int64) (run, before uint32) {
+// findRuns returns the run that a row at the given time joins, or NoSlot. If the row bridges two
+// runs, before is the earlier one.
+func (l *keepLast) findRuns(slot uint32, at int64) (run, before uint32) {
 	run, before = objstate.NoSlot, objstate.NoSlot
 	first, last := l.runs.Cols[firstOfRun].Ints, l.runs.Cols[lastOfRun].Ints
-	for x := range l.runs.Of(slot) { // the latest first
-		// As unsigned numbers, differences of distant times do not overflow.
+	for x := range l.runs.Of(slot) { // latest first
+		// The unsigned differences cannot overflow.
 		if at > last[x] && uint64(at)-uint64(last[x]) > uint64(l.within) {
 			break
 		}
@@ -169,34 +157,34 @@ func (l *keepLast) near(slot uint32, at int64) (run, before uint32) {
 	return run, before
 }
 
-// note saves the runs of a key that is about to change.
-func (l *keepLast) note(slot uint32) {
-	if !l.held.NeedsEntry(l.places[slot].round) {
+// recordOld saves the runs of a key before its first change since they were last emitted.
+func (l *keepLast) recordOld(slot uint32) {
+	if !l.pending.NeedsEntry(l.positions[slot].round) {
 		return
 	}
-	now, number := l.held.Current()
+	now, number := l.pending.Current()
 	l.old = l.old[:0]
 	for run := range l.runs.Of(slot) {
 		l.old = append(l.old, run)
 	}
 	from := uint32(now.was.N)
 	now.was.Add(l.runs.Cols, l.old)
-	l.places[slot] = placeInRound{number, uint32(len(now.changed))}
+	l.positions[slot] = roundPosition{number, uint32(len(now.changed))}
 	now.changed = append(now.changed, changedRuns{slot, from, uint32(now.was.N)})
 }
 
 // Watermark implements Operator.
-func (l *keepLast) Watermark(low base.Time, out operator.Collector) error {
-	l.low = low
-	err := l.runs.Advance(low, func(slot, _ uint32) error {
-		if int(slot) >= len(l.places) || l.places[slot].round < l.held.Oldest {
+func (l *keepLast) Watermark(watermark base.Time, out operator.Collector) error {
+	l.watermark = watermark
+	err := l.runs.Advance(watermark, func(slot, _ uint32) error {
+		if int(slot) >= len(l.positions) || l.positions[slot].round < l.pending.Oldest {
 			return nil
 		}
-		// The run is about to go, so the changes of its key can wait no longer.
-		r := l.held.Of(l.places[slot].round)
-		c := &r.changed[l.places[slot].at]
-		l.places[slot].round = 0
-		err := l.Emit(*c, r.was, out)
+		// Emit the key's pending changes now. After the run has expired, it would look retracted.
+		r := l.pending.Of(l.positions[slot].round)
+		c := &r.changed[l.positions[slot].at]
+		l.positions[slot].round = 0
+		err := l.emit(*c, r.was, out)
 		c.slot = objstate.NoSlot
 		return err
 	})
@@ -206,29 +194,13 @@ func (l *keepLast) Watermark(low base.Time, out operator.Collector) error {
 	return l.out.Flush(out)
 }
 
-// FlushEarly implements EarlyFlusher.
-func (l *keepLast) FlushEarly(out operator.Collector) error { return l.Flush(out) }
-
-// FlushSome implements Flusher.
-func (l *keepLast) FlushSome(out operator.Collector) (more bool, err error) {
-	return l.held.Prepare(func(r *runsRound) error { return l.emitRound(r, out) })
-}
-
-// Flush implements Flusher.
-func (l *keepLast) Flush(out operator.Collector) error {
-	if err := l.held.Flush(func(r *runsRound) error { return l.emitRound(r, out) }); err != nil {
-		return err
-	}
-	return l.out.Flush(out)
-}
-
-// emitRound emits and forgets the changes of a round.
+// emitRound emits the changes of a round and clears it.
 func (l *keepLast) emitRound(r *runsRound, out operator.Collector) error {
 	for _, c := range r.changed {
 		if c.slot == objstate.NoSlot {
 			continue
 		}
-		if err := l.Emit(c, r.was, out); err != nil {
+		if err := l.emit(c, r.was, out); err != nil {
 			return err
 		}
 	}
@@ -237,8 +209,8 @@ func (l *keepLast) emitRound(r *runsRound, out operator.Collector) error {
 	return nil
 }
 
-// Emit emits the difference between the runs of a key and those that it had.
-func (l *keepLast) Emit(c changedRuns, was *rowstore.Buffer, out operator.Collector) error {
+// emit emits the difference between the old and current runs of a key.
+func (l *keepLast) emit(c changedRuns, was *rowstore.Buffer, out operator.Collector) error {
 	l.old, l.now = l.old[:0], l.now[:0]
 	for run := range l.runs.Of(c.slot) {
 		l.now = append(l.now, run)
@@ -268,6 +240,3 @@ func (l *keepLast) emitRows(slot uint32, cols []objstate.Column, rows []uint32, 
 	}
 	return nil
 }
-
-// SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
-func (k *keepLast) SetRoundSize(keys int) { k.held.Size = keys }

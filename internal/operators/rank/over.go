@@ -16,38 +16,39 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// over returns each row with aggregates over itself and rows of its key that come before it in an order. Over a range
-// of time, rows of the same time count for each other, as in SQL.
+// over implements SQL's OVER aggregation: it extends each row with aggregates over a frame of
+// preceding rows of its key. A RANGE frame includes the row's peers, which have the same event
+// time.
 //
-// It keeps all rows of a key in order, as a top without end does, but not their results. At a Flush it
-// computes those results of each changed key that may differ, once for the rows of the last Flush and once
-// for those of now.
+// It stores all rows in order, as a top-N with unbounded N, but does not store results. A flush
+// recomputes each changed frame twice: over the old rows for the retraction, and over the current
+// rows for the insert.
 type over struct {
 	*top
-	before  int       // number of rows before the current one; 0: any number
-	within  base.Time // how much earlier they may be; 0: any time
+	before  int       // ROWS PRECEDING, or 0 for unbounded
+	within  base.Time // RANGE PRECEDING, or 0 for unbounded
 	aggs    *aggfunc.List
-	columns *arrow.Schema       // of the input
-	acc     *rowstore.Buffer    // accumulators by result
-	tail    *objstate.Tail      // nil: a frame may reach back to the first row
-	earlier map[uint32][]uint32 // by changed key: rows before its old list that were loaded since
+	columns *arrow.Schema       // input schema
+	acc     *rowstore.Buffer    // one accumulator row per frame
+	tail    *objstate.Tail      // nil for unbounded frames
+	earlier map[uint32][]uint32 // by changed key: rows loaded since its old result was recorded
 
-	frames  []frame
-	members []uint32 // the entries of all frames
-	rowOf   []int32  // by entry: its row in the batch that is aggregated, plus one
-	entries []uint32 // by row
-	places  []int32  // scratch of an update: rows
-	results []uint32 // scratch of an update: accumulators
-	shown   []uint32 // scratch of emitResults: the entries of rows
-	some    operator.ChunkSizer
+	frames     []frame
+	members    []uint32 // the entries of all frames
+	rowOf      []int32  // by entry: 1 + its row in the batch of members
+	entries    []uint32 // inverse of rowOf
+	inputRows  []int32  // scratch: input rows of an update
+	results    []uint32 // scratch: accumulator slots
+	outputRows []uint32 // scratch: entries to emit
+	chunks     operator.ChunkSizer
 }
 
-// frame is a result to emit.
+// frame is a pending output row and its window frame.
 type frame struct {
 	sign     int8
 	key      uint32
 	row      uint32 // the entry of the current row
-	from, to int    // its members
+	from, to int    // range in over.members
 }
 
 func newOver(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
@@ -65,7 +66,8 @@ func newOver(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		columns: in.Columns,
 		acc:     rowstore.NewBuffer(aggs.Schema),
 	}
-	o.retracts = true // no row ever leaves the result of its own accord
+	o.flushRound = o.emitRound
+	o.retracts = true // keep every row, as for a changelog
 	if o.before > 0 || o.within > 0 {
 		o.tail = o.rows.Entries.Tail(objstate.TailSpec{
 			Rank:       func(entry uint32) int64 { return o.order.AbbreviatedKey(o.row(entry)) },
@@ -77,8 +79,7 @@ func newOver(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	return o, nil
 }
 
-// loadFrames reads the rows of all frames that b may change, if keys have only their last rows in
-// memory.
+// loadFrames loads the evicted rows of all frames that b may change.
 func (o *over) loadFrames(b *batch.Batch) {
 	if o.tail == nil || !o.tail.Active() {
 		return
@@ -87,20 +88,20 @@ func (o *over) loadFrames(b *batch.Batch) {
 	o.slots = o.keys.Slots(b.Hashes, b.Keys, b.Sel, o.slots)
 	o.rows.BindRows(b)
 	o.order.Bind(b, o.sel)
-	// A key with pending changes has an old list, which must get the earlier rows too. Otherwise they
-	// would look like inserts.
+	// If a key has pending changes, the loaded rows must be added to its old result too. Otherwise
+	// they would look like inserts.
 	pending := map[uint32]int{} // by slot: number of rows before loading
 	for _, slot := range o.tail.Request(o.slots, o.order.AbbreviatedKeys) {
-		if o.keys.Cached(slot) && o.state[slot].round >= o.held.Oldest {
-			o.now = o.Result(slot, o.now[:0])
+		if o.keys.Cached(slot) && o.state[slot].round >= o.pending.Oldest {
+			o.now = o.result(slot, o.now[:0])
 			pending[slot] = len(o.now)
 		}
 	}
 	o.tail.Load()
 	for slot, had := range pending {
 		round := o.state[slot].round
-		o.recall(slot)
-		o.state[slot].round, o.now = round, o.Result(slot, o.now[:0])
+		o.restore(slot)
+		o.state[slot].round, o.now = round, o.result(slot, o.now[:0])
 		o.earlier[slot] = slices.Concat(o.now[:len(o.now)-had], o.earlier[slot])
 	}
 }
@@ -108,34 +109,14 @@ func (o *over) loadFrames(b *batch.Batch) {
 // Batch implements Operator.
 func (o *over) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	o.loadFrames(b)
-	if err := o.take(b, out); err != nil || !o.isFull() {
-		return err
-	}
-	_, err := o.held.FlushSome(func(r *topRound) error { return o.emitRound(r, out) })
-	return err
+	return o.top.Batch(0, b, out)
 }
 
-// FlushEarly implements EarlyFlusher.
-func (o *over) FlushEarly(out operator.Collector) error { return o.Flush(out) }
-
-// FlushSome implements Flusher.
-func (o *over) FlushSome(out operator.Collector) (more bool, err error) {
-	return o.held.Prepare(func(r *topRound) error { return o.emitRound(r, out) })
-}
-
-// Flush implements Flusher.
-func (o *over) Flush(out operator.Collector) error {
-	if err := o.held.Flush(func(r *topRound) error { return o.emitRound(r, out) }); err != nil {
-		return err
-	}
-	return o.out.Flush(out)
-}
-
-// emitRound emits and forgets the changes of a round.
+// emitRound emits the changes of a round and clears it.
 func (o *over) emitRound(r *topRound, out operator.Collector) error {
 	from := 0
 	for k, slot := range r.changed {
-		o.now = o.Result(slot, o.now[:0])
+		o.now = o.result(slot, o.now[:0])
 		old := r.old[from:r.ends[k]]
 		from = r.ends[k]
 		if rows, ok := o.earlier[slot]; ok {
@@ -154,7 +135,7 @@ func (o *over) emitRound(r *topRound, out operator.Collector) error {
 	if err := o.emitFrames(out); err != nil {
 		return err
 	}
-	o.settle(r)
+	o.finishRound(r)
 	return nil
 }
 
@@ -166,8 +147,8 @@ func (o *over) unchanged(old, now []uint32) (same int) {
 	return min(o.firstPeer(old, same), o.firstPeer(now, same))
 }
 
-// addFrames adds the results of a key's list that the other list lacks, from position same on. One key
-// may have any number of them, so they are emitted along the way.
+// addFrames queues the frames of list, from position same on, that other does not have. Their
+// number is unbounded, so it emits them in batches as it goes.
 func (o *over) addFrames(sign int8, slot uint32, list, other []uint32, same int, out operator.Collector) error {
 	a, b := 0, 0
 	for i, j := same, same; i < len(list); i++ {
@@ -182,7 +163,7 @@ func (o *over) addFrames(sign int8, slot uint32, list, other []uint32, same int,
 				continue
 			}
 		}
-		// Frames overlap, so long frames are worth aggregating together.
+		// Neighboring frames share most members, so batch several even if they are long.
 		o.addFrame(sign, slot, list[i], members)
 		if len(o.members) >= max(flushRows, min(16*len(members), 1<<18)) {
 			if err := o.emitFrames(out); err != nil {
@@ -193,8 +174,8 @@ func (o *over) addFrames(sign int8, slot uint32, list, other []uint32, same int,
 	return nil
 }
 
-// start returns the first member of the frame of row i. It is not before from, where that of an earlier row
-// starts.
+// start returns the position of the first member of row i's frame. The search begins at from, the
+// start of an earlier row's frame.
 func (o *over) start(list []uint32, from, i int) int {
 	if o.before > 0 {
 		from = max(from, i-o.before)
@@ -208,7 +189,7 @@ func (o *over) start(list []uint32, from, i int) int {
 	return from
 }
 
-// end returns the position behind the last member of the frame of row i.
+// end returns the exclusive end of row i's frame.
 func (o *over) end(list []uint32, i int) int {
 	if i >= len(list) {
 		return i
@@ -220,7 +201,7 @@ func (o *over) end(list []uint32, i int) int {
 	return end
 }
 
-// firstPeer returns the first row whose frame has row i in a list, and which is not later than it.
+// firstPeer returns the position of the first peer of row i, which is i unless frames are ranges.
 func (o *over) firstPeer(list []uint32, i int) int {
 	for o.within > 0 && i > 0 && i < len(list) && o.timeOf(list[i-1]) == o.timeOf(list[i]) {
 		i--
@@ -236,7 +217,7 @@ func (o *over) addFrame(sign int8, slot, row uint32, members []uint32) {
 	o.frames = append(o.frames, frame{sign, slot, row, from, len(o.members)})
 }
 
-// emitFrames computes the collected results and appends them to the output.
+// emitFrames aggregates the queued frames and appends the results to the output.
 func (o *over) emitFrames(out operator.Collector) error {
 	if len(o.frames) == 0 {
 		return nil
@@ -246,19 +227,20 @@ func (o *over) emitFrames(out operator.Collector) error {
 	if err != nil {
 		return err
 	}
+	// Treat each frame as a group, so that one vectorized update covers all frames.
 	o.acc.Blank(len(o.frames))
-	o.places, o.results = o.places[:0], o.results[:0]
+	o.inputRows, o.results = o.inputRows[:0], o.results[:0]
 	for k, f := range o.frames {
 		for _, entry := range o.members[f.from:f.to] {
-			o.places, o.results = append(o.places, o.rowOf[entry]-1), append(o.results, uint32(k))
+			o.inputRows, o.results = append(o.inputRows, o.rowOf[entry]-1), append(o.results, uint32(k))
 		}
 	}
-	if !o.aggs.UpdateChecked(o.acc.Cols, o.places, o.results) {
-		for _, f := range o.frames { // only the results that overflow stay empty
-			o.aggs.UpdateChecked(o.acc.Cols, o.places[f.from:f.to], o.results[f.from:f.to])
+	if !o.aggs.UpdateChecked(o.acc.Cols, o.inputRows, o.results) {
+		for _, f := range o.frames { // retry one by one, so that an overflow affects only its own frame
+			o.aggs.UpdateChecked(o.acc.Cols, o.inputRows[f.from:f.to], o.results[f.from:f.to])
 		}
 	}
-	o.aggs.UpdateUnchecked(o.acc.Cols, o.places, o.results)
+	o.aggs.UpdateUnchecked(o.acc.Cols, o.inputRows, o.results)
 	if err := o.emitResults(out); err != nil {
 		return err
 	}
@@ -272,15 +254,15 @@ func (o *over) emitFrames(out operator.Collector) error {
 // emitResults appends the current row of each frame to the output, with its aggregates.
 func (o *over) emitResults(out operator.Collector) error {
 	for from := 0; from < len(o.frames); {
-		some, before := o.frames[from:min(from+o.some.Next(), len(o.frames))], o.out.StringBytes()
-		o.shown, o.results = o.shown[:0], o.results[:0]
+		some, before := o.frames[from:min(from+o.chunks.Next(), len(o.frames))], o.out.StringBytes()
+		o.outputRows, o.results = o.outputRows[:0], o.results[:0]
 		for k, f := range some {
-			o.shown, o.results = append(o.shown, f.row), append(o.results, uint32(from+k))
+			o.outputRows, o.results = append(o.outputRows, f.row), append(o.results, uint32(from+k))
 			o.out.AddMetadata(f.sign, 0, o.keys.Hash(f.key), o.keys.Key(f.key))
 		}
-		o.rows.AppendTo(o.out.Builder, 0, o.rows.Entries.Cols, o.shown)
+		o.rows.AppendTo(o.out.Builder, 0, o.rows.Entries.Cols, o.outputRows)
 		o.aggs.Emit(o.acc.Cols, o.results, o.out.Builder, len(o.rows.Fields))
-		o.some.Built(len(some), o.out.StringBytes()-before)
+		o.chunks.Built(len(some), o.out.StringBytes()-before)
 		if err := o.out.FlushFull(out); err != nil {
 			return err
 		}
@@ -289,8 +271,8 @@ func (o *over) emitResults(out operator.Collector) error {
 	return nil
 }
 
-// bindMembers makes a batch of all members, each once, and binds it to the aggregates. They use it until it
-// is released.
+// bindMembers builds a batch of the distinct frame members and binds the aggregates to it. The
+// caller must release the batch after the aggregation.
 func (o *over) bindMembers(out operator.Collector) (*batch.Batch, error) {
 	o.entries = o.entries[:0]
 	for _, entry := range o.members {
@@ -305,12 +287,12 @@ func (o *over) bindMembers(out operator.Collector) (*batch.Batch, error) {
 	cols := o.rows.Entries.Cols
 	b := batch.New(o.columns, o.rows.Rows.Take(cols, o.entries), len(o.entries), nil)
 	b.Times = segment.Gather(nil, cols[timeOfRow].Ints, o.entries)
-	return o.aggs.Bind(b, silent{out})
+	return o.aggs.Bind(b, ignoreDead{out})
 }
 
-// silent is a Collector for rows whose conditions are computed again and again. A row for which one fails
-// does not count there, but it is no dead letter.
-type silent struct{ operator.Collector }
+// ignoreDead is a Collector that discards dead letters. An aggregate's filter is evaluated again
+// for each flush, so a failing row would be reported many times. The row is just skipped.
+type ignoreDead struct{ operator.Collector }
 
 // Dead implements Collector.
-func (silent) Dead(*batch.Batch, int, string) error { return nil }
+func (ignoreDead) Dead(*batch.Batch, int, string) error { return nil }

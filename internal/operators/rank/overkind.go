@@ -13,47 +13,47 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// OverKind adds aggregates over the rows of the same key up to each row.
+// OverKind is the operator.Kind for OVER aggregation.
 type OverKind struct{}
 
-// overTable is the kind of its table.
+// overTable is the table kind recorded in the manifest.
 const overTable = "over"
 
 // Bind implements Kind. The aggregates follow the columns of the input.
 func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows, spec := in[0], n.Over
-	stay := rows
-	stay.Changelog = false // results are computed anew from the rows that are present
-	results, reads, err := aggfunc.ResultFields(spec.Aggs, stay)
-	bad := []error{err}
+	appendOnly := rows
+	appendOnly.Changelog = false // frames are recomputed, so the aggregates never see retractions
+	results, reads, err := aggfunc.ResultFields(spec.Aggs, appendOnly)
+	errs := []error{err}
 	for _, o := range spec.By {
 		if _, err := rows.Field(o.Column); err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 		}
 		reads = append(reads, o.Column)
 	}
 	switch {
 	case spec.Range > 0 && !rows.Timed:
-		bad = append(bad, errors.New("a range of time needs an event time, which the rows do not have: count the rows instead"))
+		errs = append(errs, errors.New("a range of time needs an event time, which the rows do not have: count the rows instead"))
 	case spec.Range > 0 && spec.By != nil:
-		bad = append(bad, errors.New("a range of time needs rows in order of event time: remove the columns of the order"))
+		errs = append(errs, errors.New("a range of time needs rows in order of event time: remove the columns of the order"))
 	}
 	reads = append(reads, rows.Key...)
-	bad = append(bad, rows.Firings.CountedOnce(reads))
+	errs = append(errs, rows.Firings.CountedOnce(reads))
 	fields := append(slices.Clone(rows.Columns.Fields()), results...)
 	return operator.RowType{
 		Columns: arrow.NewSchema(fields, nil),
 		Traits:  operator.Traits{Changelog: true, Unique: rows.Unique, Partitioning: operator.PartitionedBy(rows.Key)},
 		Reads:   [][]string{reads},
 		Passes:  true,
-	}, errors.Join(append(bad, aggfunc.CheckUniqueNames(fields))...)
+	}, errors.Join(append(errs, aggfunc.CheckUniqueNames(fields))...)
 }
 
-// Tables implements Kind. All rows are stored, whatever their order and aggregates.
+// Tables implements Kind. The stored rows do not depend on the order or the aggregates.
 func (OverKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, overTable, "", "rows")
 	before := []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
-	t.Columns = append(operator.ColumnsOf(before), rowstore.NewColumnar(n.In[0].Columns.Fields(), len(before)).Columns()...)
+	t.Columns = tableColumns(n, before...)
 	return []*pb.Table{t}, nil
 }
 
@@ -70,6 +70,7 @@ func (OverKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return rowstore.ViewRows(t, 2, false)
 }
 
+// Retention describes how long state is kept.
 func (OverKind) Retention(n *operator.Node) ([]string, error) {
 	return []string{"all rows, forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
 }

@@ -9,16 +9,17 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// leader computes the leads of rows from their first column in an order alone. See Order.
-type leader struct {
+// abbreviator computes abbreviated keys from the leading sort column only. This lets an upstream
+// operator apply the runtime filter before it materializes the other columns.
+type abbreviator struct {
 	order  *rowstore.Order
-	column int // of the input; -1: the lead is the event time
+	column int // input column, or -1 for the event time
 	cols   []arrow.Array
 	all    operator.Selection
 }
 
-func newLeader(spec *plan.TopSpec, in operator.RowType) *leader {
-	l, by, time := &leader{column: -1}, spec.By, -1
+func newAbbreviator(spec *plan.TopSpec, in operator.RowType) *abbreviator {
+	l, by, time := &abbreviator{column: -1}, spec.By, -1
 	if in.Timed {
 		time = 0
 	}
@@ -35,16 +36,16 @@ func newLeader(spec *plan.TopSpec, in operator.RowType) *leader {
 	return l
 }
 
-// columns returns the columns of the input that decide the leads.
-func (l *leader) columns() []int {
+// columns returns the input columns that the abbreviator reads.
+func (l *abbreviator) columns() []int {
 	if l.column < 0 {
 		return nil
 	}
 	return []int{l.column}
 }
 
-// of returns the selected rows of a batch and their leads.
-func (l *leader) of(b *batch.Batch) (rows []int32, leads []int64) {
+// of returns the selected rows of a batch and their abbreviated keys.
+func (l *abbreviator) of(b *batch.Batch) (rows []int32, abbrevs []int64) {
 	l.cols = l.cols[:0]
 	if l.column >= 0 {
 		l.cols = append(l.cols, b.Cols[l.column])
@@ -56,21 +57,21 @@ func (l *leader) of(b *batch.Batch) (rows []int32, leads []int64) {
 }
 
 // FilterColumns implements operator.RuntimeFilter.
-func (t *topOne) FilterColumns() []int { return t.leader.columns() }
+func (t *topOne) FilterColumns() []int { return t.abbreviator.columns() }
 
-// Prefilter implements operator.RuntimeFilter. It leaves out rows with a higher lead than the stored row of their key, or than
-// another row of the batch.
+// Prefilter implements operator.RuntimeFilter. It drops rows whose abbreviated key loses to the
+// stored row or to another row of the batch.
 func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
-	rows, leads := t.leader.of(b)
+	rows, abbrevs := t.abbreviator.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {
 		if !t.keys.Cached(slot) {
-			t.recall(slot)
+			t.restore(slot)
 		}
-		t.leads[slot] = min(t.leads[slot], leads[k]) // a row with this lead is chosen, and about to be stored
+		t.abbrevs[slot] = min(t.abbrevs[slot], abbrevs[k]) // safe, because a row with this key is about to be stored
 	}
 	for k, slot := range t.slots {
-		if leads[k] == t.leads[slot] {
+		if abbrevs[k] == t.abbrevs[slot] {
 			dst = append(dst, rows[k])
 		}
 	}
@@ -78,17 +79,17 @@ func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 }
 
 // FilterColumns implements operator.RuntimeFilter.
-func (t *top) FilterColumns() []int { return t.leader.columns() }
+func (t *top) FilterColumns() []int { return t.abbreviator.columns() }
 
-// Prefilter implements operator.RuntimeFilter. It leaves out rows behind the last one that the key needs.
+// Prefilter implements operator.RuntimeFilter. It drops rows beyond their key's threshold.
 func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
-	rows, leads := t.leader.of(b)
+	rows, abbrevs := t.abbreviator.of(b)
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
 	for k, slot := range t.slots {
 		if !t.keys.Cached(slot) {
-			t.recall(slot)
+			t.restore(slot)
 		}
-		if leads[k] <= t.state[slot].bar {
+		if abbrevs[k] <= t.state[slot].threshold {
 			dst = append(dst, rows[k])
 		}
 	}

@@ -2,22 +2,22 @@ package rank
 
 import "github.com/sabot-stream/sabot/internal/operators/operator"
 
-// slotLists is a list of slots for each key, by the slot of the key. The lists are in blocks without
-// pointers: millions of small slices would keep the garbage collector busy.
+// slotLists holds a list of entries for each key slot. The lists come from a slab allocator with
+// power-of-two size classes, because millions of small slices would burden the garbage collector.
 type slotLists struct {
 	lists []slotList
-	mem   [][]uint32  // blocks
-	used  int         // of the last block
-	free  [32][]place // by binary logarithm of the size
+	mem   [][]uint32    // blocks
+	used  int           // elements allocated from the last block
+	free  [32][]slabRef // free lists by size class
 }
 
 type slotList struct {
-	place
+	slabRef
 	n    uint32
-	size uint8 // binary logarithm of the capacity plus one; 0: no memory
+	size uint8 // size class: log2(capacity) + 1, or 0 if unallocated
 }
 
-type place struct{ block, at uint32 }
+type slabRef struct{ block, at uint32 }
 
 const listBlock = 1 << 16
 
@@ -55,8 +55,8 @@ func (l *slotLists) remove(key uint32, i int) {
 	l.lists[key].n--
 }
 
-// snapshot shortens a list to n slots.
-func (l *slotLists) cut(key uint32, n int) {
+// truncate shortens a list to at most n elements.
+func (l *slotLists) truncate(key uint32, n int) {
 	if int(key) < len(l.lists) {
 		l.lists[key].n = min(l.lists[key].n, uint32(n))
 	}
@@ -66,21 +66,21 @@ func (l *slotLists) cut(key uint32, n int) {
 func (l *slotLists) grow(x *slotList) {
 	was, size := *x, x.size+1
 	if x.size == 0 {
-		size = 3 // most lists have a few slots
+		size = 3 // start with a capacity of 4
 	}
 	n := 1 << (size - 1)
 	if f := l.free[size]; len(f) > 0 {
-		x.place, l.free[size] = f[len(f)-1], f[:len(f)-1]
+		x.slabRef, l.free[size] = f[len(f)-1], f[:len(f)-1]
 	} else {
 		if len(l.mem) == 0 || l.used+n > len(l.mem[len(l.mem)-1]) {
 			l.mem, l.used = append(l.mem, make([]uint32, max(n, listBlock))), 0
 		}
-		x.place = place{uint32(len(l.mem) - 1), uint32(l.used)}
+		x.slabRef = slabRef{uint32(len(l.mem) - 1), uint32(l.used)}
 		l.used += n
 	}
 	x.size = size
 	if was.size > 0 {
 		copy(l.mem[x.block][x.at:], l.mem[was.block][was.at:was.at+was.n])
-		l.free[was.size] = append(l.free[was.size], was.place)
+		l.free[was.size] = append(l.free[was.size], was.slabRef)
 	}
 }

@@ -297,18 +297,18 @@ func (g *datedRig) Step(name string) {
 	}
 }
 
-func (g *datedRig) pass(name string, low base.Time) {
+func (g *datedRig) pass(name string, watermark base.Time) {
 	var due []optest.Row
 	g.log.Present = slices.DeleteFunc(g.log.Present, func(r optest.Row) bool {
-		if base.Time(r.Time) < low {
+		if base.Time(r.Time) < watermark {
 			due = append(due, r)
 			return true
 		}
 		return false
 	})
-	g.at = low
+	g.at = watermark
 	got := optest.NewTally(g.t, true)
-	if err := g.op.Watermark(low, got); err != nil {
+	if err := g.op.Watermark(watermark, got); err != nil {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	if err := g.op.(operator.Flusher).Flush(got); err != nil {

@@ -6,69 +6,69 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// topChanges holds the keys of a top whose results may have changed since they were emitted last.
+// topChanges tracks the keys whose results may have changed since they were last emitted.
 type topChanges struct {
-	held    operator.Rounds[*topRound]
-	isDying []bool // by entry: it is in dying of some round
+	miniBatch[*topRound]
+	isGarbage []bool // by entry: it is in the garbage of some round
 
-	now        []uint32 // scratch: the result of a key
-	minus      rankedEntries
-	plus       rankedEntries
-	before, is []rankedEntry
+	now           []uint32 // scratch: the result of a key
+	minus         rankedEntries
+	plus          rankedEntries
+	before, after []rankedEntry
 }
 
-// topRound is the changed keys of a round, with their old results.
+// topRound holds the changed keys of a round and their previously emitted results.
 type topRound struct {
 	changed []uint32
-	old     []uint32 // the entries of their results when those were emitted, one key after the other
-	ends    []int    // by changed key: the end of its part of old
-	dying   []uint32 // entries without copies; old may refer to them
-	owners  []uint32 // the keys of dying
+	old     []uint32 // concatenated old results
+	ends    []int    // by changed key: end of its result in old
+	garbage []uint32 // entries without copies; old may refer to them
+	owners  []uint32 // key slots, parallel to garbage
 }
 
 func (r *topRound) ChangedKeys() int { return len(r.changed) }
 
-// rankedEntry is a row of a result: an entry, and the rank if the output has it.
+// rankedEntry is one row of a result. The rank is 0 if the output has no rank column.
 type rankedEntry struct{ entry, rank uint32 }
 
-// rankedEntries is rows of results, with the slots of their keys.
+// rankedEntries is a list of output rows with their key slots.
 type rankedEntries struct {
 	entries, keys []uint32
 	ranks         []uint32
 }
 
-func (r *rankedEntries) Add(key uint32, e rankedEntry) {
+func (r *rankedEntries) add(key uint32, e rankedEntry) {
 	r.entries, r.keys, r.ranks = append(r.entries, e.entry), append(r.keys, key), append(r.ranks, e.rank)
 }
 
-// note records the result of a key that is about to change.
-func (t *top) note(slot uint32) {
-	if t.dated != nil || !t.held.NeedsEntry(t.state[slot].round) {
+// recordOld saves the result of a key before its first change since it was last emitted.
+func (t *top) recordOld(slot uint32) {
+	if t.windowed != nil || !t.pending.NeedsEntry(t.state[slot].round) {
 		return
 	}
-	r, number := t.held.Current()
+	r, number := t.pending.Current()
 	t.state[slot].round = number
-	r.old = t.Result(slot, r.old)
+	r.old = t.result(slot, r.old)
 	r.changed, r.ends = append(r.changed, slot), append(r.ends, len(r.old))
 }
 
-// drop deletes an entry that has no copies any more. It stays until the changes of its key are emitted, which
-// may have to retract the row.
+// drop schedules the deletion of an entry without copies. The entry must outlive the key's round,
+// which may have to emit it as a retraction.
 func (t *top) drop(slot, entry uint32) {
-	if t.dated != nil {
+	if t.windowed != nil {
 		t.remove(slot, entry)
 		return
 	}
-	if n := int(entry) + 1; n > len(t.isDying) {
-		t.isDying = operator.Resized(t.isDying, n+n/2)
+	if n := int(entry) + 1; n > len(t.isGarbage) {
+		t.isGarbage = operator.Resized(t.isGarbage, n+n/2)
 	}
-	if !t.isDying[entry] {
-		t.isDying[entry] = true
-		r, _ := t.held.Current()
-		if number := t.state[slot].round; number >= t.held.Oldest {
-			r = t.held.Of(number)
+	if !t.isGarbage[entry] {
+		t.isGarbage[entry] = true
+		r, _ := t.pending.Current()
+		if number := t.state[slot].round; number >= t.pending.Oldest {
+			r = t.pending.Of(number)
 		}
-		r.dying, r.owners = append(r.dying, entry), append(r.owners, slot)
+		r.garbage, r.owners = append(r.garbage, entry), append(r.owners, slot)
 	}
 }
 
@@ -76,76 +76,60 @@ func (t *top) drop(slot, entry uint32) {
 func (t *top) remove(slot, entry uint32) {
 	if t.retracts {
 		t.rows.Remove(slot, entry)
-	} else { // nobody looks for rows that are never retracted
+	} else { // append-only rows are never looked up, so there is no collision chain
 		t.rows.Entries.Delete(entry)
 	}
 }
 
-// FlushEarly implements EarlyFlusher.
-func (t *top) FlushEarly(out operator.Collector) error { return t.Flush(out) }
-
-// FlushSome implements Flusher.
-func (t *top) FlushSome(out operator.Collector) (more bool, err error) {
-	return t.held.Prepare(func(r *topRound) error { return t.emitRound(r, out) })
-}
-
-// Flush implements Flusher.
-func (t *top) Flush(out operator.Collector) error {
-	if err := t.held.Flush(func(r *topRound) error { return t.emitRound(r, out) }); err != nil {
-		return err
-	}
-	return t.out.Flush(out)
-}
-
-// emitRound emits and forgets the changes of a round.
+// emitRound emits the changes of a round and clears it.
 func (t *top) emitRound(r *topRound, out operator.Collector) error {
 	from := 0
 	for k, slot := range r.changed {
-		t.now = t.Result(slot, t.now[:0])
-		t.compare(slot, r.old[from:r.ends[k]], t.now)
+		t.now = t.result(slot, t.now[:0])
+		t.diff(slot, r.old[from:r.ends[k]], t.now)
 		from = r.ends[k]
 		if len(t.minus.entries)+len(t.plus.entries) >= flushRows {
-			if err := t.Emit(out); err != nil {
+			if err := t.emit(out); err != nil {
 				return err
 			}
 		}
 	}
-	if err := t.Emit(out); err != nil {
+	if err := t.emit(out); err != nil {
 		return err
 	}
-	t.settle(r)
+	t.finishRound(r)
 	return nil
 }
 
-// settle forgets the old results of a round, and deletes the entries that only they needed.
-func (t *top) settle(r *topRound) {
-	for k, entry := range r.dying {
-		t.isDying[entry] = false
+// finishRound clears a round, and deletes its garbage entries unless they were inserted again.
+func (t *top) finishRound(r *topRound) {
+	for k, entry := range r.garbage {
+		t.isGarbage[entry] = false
 		if *t.copies(entry) == 0 {
 			t.remove(r.owners[k], entry)
 		}
 	}
-	*r = topRound{r.changed[:0], r.old[:0], r.ends[:0], r.dying[:0], r.owners[:0]}
+	*r = topRound{r.changed[:0], r.old[:0], r.ends[:0], r.garbage[:0], r.owners[:0]}
 }
 
-// compare finds the rows that are in only one of two results of a key.
-func (t *top) compare(slot uint32, old, now []uint32) {
-	t.before, t.is = t.places(old, t.before[:0]), t.places(now, t.is[:0])
+// diff adds the rows that left a key's result to t.minus, and the rows that entered it to t.plus.
+func (t *top) diff(slot uint32, old, now []uint32) {
+	t.before, t.after = t.sortedByRank(old, t.before[:0]), t.sortedByRank(now, t.after[:0])
 	i, j := 0, 0
-	for i < len(t.before) || j < len(t.is) {
+	for i < len(t.before) || j < len(t.after) {
 		d := 0
 		switch {
 		case i == len(t.before):
 			d = 1
-		case j == len(t.is):
+		case j == len(t.after):
 			d = -1
 		default:
-			d = comparePlaces(t.before[i], t.is[j])
+			d = compareRanked(t.before[i], t.after[j])
 		}
 		if d < 0 {
-			t.minus.Add(slot, t.before[i])
+			t.minus.add(slot, t.before[i])
 		} else if d > 0 {
-			t.plus.Add(slot, t.is[j])
+			t.plus.add(slot, t.after[j])
 		}
 		if d <= 0 {
 			i++
@@ -156,8 +140,9 @@ func (t *top) compare(slot uint32, old, now []uint32) {
 	}
 }
 
-// places returns the rows of a result in an order in which two results can be compared.
-func (t *top) places(result []uint32, dst []rankedEntry) []rankedEntry {
+// sortedByRank appends the rows of a result to dst, sorted by rank and entry so that diff can merge
+// them.
+func (t *top) sortedByRank(result []uint32, dst []rankedEntry) []rankedEntry {
 	rank := uint32(0)
 	for i, entry := range result {
 		if t.ranked {
@@ -165,21 +150,21 @@ func (t *top) places(result []uint32, dst []rankedEntry) []rankedEntry {
 		}
 		dst = append(dst, rankedEntry{entry, rank})
 	}
-	if !t.ranked || t.ties { // otherwise they are in the order of their ranks, of which there are no two alike
-		slices.SortFunc(dst, comparePlaces)
+	if !t.ranked || t.ties { // otherwise the ranks are already strictly ascending
+		slices.SortFunc(dst, compareRanked)
 	}
 	return dst
 }
 
-func comparePlaces(a, b rankedEntry) int {
+func compareRanked(a, b rankedEntry) int {
 	if a.rank != b.rank {
 		return int(a.rank) - int(b.rank)
 	}
 	return int(a.entry) - int(b.entry)
 }
 
-// Emit emits the collected differences.
-func (t *top) Emit(out operator.Collector) error {
+// emit emits the pending retractions, then the pending inserts.
+func (t *top) emit(out operator.Collector) error {
 	if err := t.emitRows(&t.minus, -1, out); err != nil {
 		return err
 	}
@@ -197,6 +182,3 @@ func (t *top) emitRows(r *rankedEntries, sign int8, out operator.Collector) erro
 	r.entries, r.keys, r.ranks = r.entries[:0], r.keys[:0], r.ranks[:0]
 	return err
 }
-
-// SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
-func (t *topChanges) SetRoundSize(keys int) { t.held.Size = keys }

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TopKind keeps the first rows of each key in an order.
+// TopKind is the operator.Kind for top-N and deduplication.
 type TopKind struct{}
 
 // Bind implements Kind.
@@ -22,17 +22,18 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	spec, rows := n.Top, in[0]
 	out := operator.RowType{Columns: rows.Columns, Passes: true, Traits: operator.Traits{Partitioning: operator.PartitionedBy(rows.Key), Unique: rows.Unique}}
 	reads := slices.Clone(rows.Key)
-	var bad []error
+	var errs []error
 	for _, o := range spec.By {
 		if _, err := rows.Field(o.Column); err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 		}
 		reads = append(reads, o.Column)
 	}
 	out.Reads = [][]string{reads}
+	// Derive the unique keys of the output, which sinks and joins rely on.
 	if spec.Rank != "" {
 		if _, taken := rows.Columns.FieldsByName(spec.Rank); taken {
-			bad = append(bad, fmt.Errorf("there is a column %q already: choose another name for the rank", spec.Rank))
+			errs = append(errs, fmt.Errorf("there is a column %q already: choose another name for the rank", spec.Rank))
 		}
 		out.Columns = arrow.NewSchema(append(rows.Columns.Fields(), arrow.Field{Name: spec.Rank, Type: types.Int64}), nil)
 		if !spec.Ties {
@@ -42,51 +43,54 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	if spec.N == 1 && !spec.Ties && spec.Within == 0 {
 		out.Unique = append(slices.Clone(out.Unique), rows.Key)
 	}
-	switch form := topFormOf(spec, rows); {
-	case form == firstForm || form == datedForm:
+	// Only the strategies that wait for the watermark produce append-only, timed output.
+	switch chosen := strategyOf(spec, rows); {
+	case chosen == keepFirstStrategy || chosen == windowStrategy:
 		out.Timed, out.TimeKeys = rows.Timed, rows.TimeKeys
 	default:
 		out.Changelog = true
 	}
-	if topFormOf(spec, rows) != firstForm {
-		bad = append(bad, rows.Firings.CountedOnce(reads))
+	if strategyOf(spec, rows) != keepFirstStrategy {
+		errs = append(errs, rows.Firings.CountedOnce(reads))
 	}
-	if !rows.Timed && (spec.Latest || spec.By == nil && topFormOf(spec, rows) != firstForm) {
-		bad = append(bad, errors.New("which row is first or latest depends on the event time, which these rows do not have: "+
+	if !rows.Timed && (spec.Latest || spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy) {
+		errs = append(errs, errors.New("which row is first or latest depends on the event time, which these rows do not have: "+
 			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
 	}
 	if spec.Within > 0 {
 		if err := rows.AppendOnly(); err != nil {
-			bad = append(bad, err)
+			errs = append(errs, err)
 		}
 		if !rows.Timed {
-			bad = append(bad, errors.New("a time limit needs an event time: "+operator.EventTimeHint))
+			errs = append(errs, errors.New("a time limit needs an event time: "+operator.EventTimeHint))
 		}
 	}
-	return out, errors.Join(bad...)
+	return out, errors.Join(errs...)
 }
 
 // Tables implements Kind.
 func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
-	spec, form := n.Spec.Top, topFormOf(n.Spec.Top, n.In[0])
-	if form == firstForm {
+	spec, chosen := n.Spec.Top, strategyOf(n.Spec.Top, n.In[0])
+	if chosen == keepFirstStrategy {
 		return firstTables(n), nil
 	}
-	t := operator.TableOf(n, string(form), "", "rows")
+	t := operator.TableOf(n, string(chosen), "", "rows")
 	var before []arrow.Field
-	switch form {
-	case bestForm:
+	switch chosen {
+	case topOneStrategy:
 		before = []arrow.Field{operator.TimeColumn}
-	case lastForm:
+	case keepLastStrategy:
 		before = []arrow.Field{operator.RunColumn, operator.TimeColumn}
 	default:
 		before = []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
 	}
-	t.Columns = append(operator.ColumnsOf(before), rowstore.NewColumnar(n.In[0].Columns.Fields(), len(before)).Columns()...)
+	t.Columns = tableColumns(n, before...)
 	if n.In[0].Changelog {
-		t.Terms = []*pb.Term{{Name: "input", Value: "changelog"}} // all rows are stored, whatever the order
+		t.Terms = []*pb.Term{{Name: "input", Value: "changelog"}} // all rows are stored, so the order may change
 		return []*pb.Table{t}, nil
 	}
+	// Rows outside the result were discarded, so the state is valid only for the same order and
+	// limit.
 	order := ""
 	for _, o := range spec.By {
 		order += o.Column
@@ -109,28 +113,28 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 // Open implements Kind.
 func (TopKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	form := topFormOf(n.Spec.Top, n.In[0])
-	switch form {
-	case firstForm:
+	chosen := strategyOf(n.Spec.Top, n.In[0])
+	switch chosen {
+	case keepFirstStrategy:
 		return newKeepFirst(n, lane), nil
-	case bestForm:
+	case topOneStrategy:
 		return newTopOne(n, lane), nil
-	case lastForm:
+	case keepLastStrategy:
 		return newKeepLast(n, lane), nil
 	}
-	return newTop(n.Spec.Top, n, lane, form == datedForm), nil
+	return newTop(n.Spec.Top, n, lane, chosen == windowStrategy), nil
 }
 
 // View implements Kind.
 func (TopKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
-	switch topForm(t.Kind) {
-	case bestForm:
+	switch strategy(t.Kind) {
+	case topOneStrategy:
 		return rowstore.ViewRows(t, 1, false)
-	case rankedForm:
+	case generalStrategy:
 		return rowstore.ViewRows(t, 2, false)
-	case datedForm, lastForm:
+	case windowStrategy, keepLastStrategy:
 		return rowstore.ViewRows(t, 2, true)
-	case firstForm:
+	case keepFirstStrategy:
 		return rowstore.ViewLast(t)
 	case waitingPart:
 		return rowstore.ViewRows(t, 1, true)
@@ -138,24 +142,25 @@ func (TopKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return nil, operator.UnknownTable(n, t)
 }
 
+// Retention describes how long state is kept.
 func (TopKind) Retention(n *operator.Node) ([]string, error) {
 	if !n.Out.Changelog {
-		return nil, nil // its rows leave with their window
+		return nil, nil // stored rows expire with the watermark
 	}
-	what := fmt.Sprintf("the first %d rows of each key", n.Spec.Top.N)
+	kept := fmt.Sprintf("the first %d rows of each key", n.Spec.Top.N)
 	if n.In[0].Changelog {
-		what = "all rows, because those of its input may be retracted"
+		kept = "all rows, because those of its input may be retracted"
 	}
-	return []string{what + ", forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
+	return []string{kept + ", forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
 }
 
 // Features implements operator.Optimizable.
 func (TopKind) Features(n *operator.Node) operator.Features {
 	const dictionaries = operator.ConsumesDictionaries | operator.EmitDictionaries
-	switch form := topFormOf(n.Spec.Top, n.In[0]); {
-	case form == firstForm:
+	switch chosen := strategyOf(n.Spec.Top, n.In[0]); {
+	case chosen == keepFirstStrategy:
 		return 0
-	case form == lastForm || n.In[0].Changelog: // a retraction may promote any row
+	case chosen == keepLastStrategy || n.In[0].Changelog: // a retraction may promote any row
 		return dictionaries
 	}
 	return dictionaries | operator.Prefilters

@@ -7,35 +7,32 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// topOne keeps the first row of each key in an order. Its input only adds rows, so the row of a key can
-// only be replaced by a better one, and one row for each key is all there is to keep.
-//
-// It emits changes at the next Flush: a row that was replaced twice meanwhile is retracted once.
+// topOne is top-1 over append-only input. A row can only be replaced by a better one, so it stores
+// a single row per key. Changes are buffered until a flush, so intermediate winners are never
+// emitted.
 type topOne struct {
 	operator.Forward
-	keys   *objstate.Keys
-	rows   *rowstore.Rows
-	order  *rowstore.Order
-	leader *leader // see Choose
-	ranked bool    // the output has a column with the rank, which is always 1
-	out    *rowstore.ChangeBuilder
+	keys        *objstate.Keys
+	rows        *rowstore.Rows
+	order       *rowstore.Order
+	abbreviator *abbreviator // for Prefilter
+	ranked      bool         // the output has a column with the rank, which is always 1
 
-	leads  []int64  // by slot: the lead of the key's row
-	picks  []int32  // by slot: the row of the batch that replaces it, plus one
-	rounds []uint32 // by slot: the number of the round in which the key has changed last
-	held   operator.Rounds[*replacedRows]
+	abbrevs []int64  // by slot: abbreviated key of the best row
+	picks   []int32  // by slot: 1 + the batch row that replaces the stored row, or 0
+	rounds  []uint32 // by slot: round of the key's last change
+	miniBatch[*replacedRows]
 
-	sel, pick []int32 // rows of the batch: all selected ones, and those that replace others
+	sel, pick []int32 // selected and winning rows of the batch
 	slots     []uint32
-	picked    []uint32 // slots of pick
+	picked    []uint32 // slots, parallel to pick
 	replaced  []uint32
 }
 
-// replacedRows is the changed keys of a round, with the rows that they had when their changes were emitted
-// last.
+// replacedRows holds the changed keys of a round and their previously emitted rows.
 type replacedRows struct {
 	keys   []uint32
-	before []int32 // by key: the number of its row in rows; -1: it had none
+	before []int32 // by key: index into rows, or -1 for a new key
 	rows   *rowstore.Buffer
 }
 
@@ -46,20 +43,16 @@ func newTopOne(n *operator.Node, lane operator.Lane) *topOne {
 		keys:   lane.Store.Keys(),
 		rows:   rowstore.NewPacked(n.In[0].Columns.Fields(), 1),
 		ranked: n.Spec.Top.Rank != "",
-		out:    rowstore.NewChangeBuilder(n.Out),
 	}
 	time := 0
 	if !n.In[0].Timed {
 		time = -1
 	}
 	t.order = rowstore.NewOrder(n.Spec.Top.By, t.rows, time, n.Spec.Top.Latest)
-	t.leader = newLeader(n.Spec.Top, n.In[0])
+	t.abbreviator = newAbbreviator(n.Spec.Top, n.In[0])
 	table := t.rows.Spec(n.Spec.Name, operator.TimeColumn)
 	t.keys.Values(table)
-	t.held = operator.NewRounds(func() *replacedRows { return &replacedRows{rows: rowstore.NewBuffer(table.Columns())} })
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		t.out.EnableDictionaries()
-	}
+	t.init(n, func() *replacedRows { return &replacedRows{rows: rowstore.NewBuffer(table.Columns())} }, t.emitRound)
 	return t
 }
 
@@ -73,62 +66,59 @@ func (t *topOne) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	t.slots = t.keys.Slots(b.Hashes, b.Keys, b.Sel, t.slots)
 	t.rows.Bind(b.Cols)
 	t.order.Bind(b, t.sel)
-	t.choose()
-	t.save()
+	t.findWinners()
+	t.recordOld()
 	t.store(b)
-	if now, _ := t.held.Current(); !t.held.Grown(len(now.keys)) {
-		return nil
-	}
-	_, err := t.held.FlushSome(func(r *replacedRows) error { return t.emitRound(r, out) })
-	return err
+	now, _ := t.pending.Current()
+	return t.endBatch(len(now.keys), out)
 }
 
-// choose finds the rows of the batch that replace others.
-func (t *topOne) choose() {
+// findWinners finds, for each key, the best row of the batch if it beats the stored row.
+func (t *topOne) findWinners() {
 	t.picked = t.picked[:0]
 	for k, slot := range t.slots {
-		lead := t.order.AbbreviatedKeys[k]
+		abbrev := t.order.AbbreviatedKeys[k]
 		if !t.keys.Cached(slot) {
-			t.recall(slot)
+			t.restore(slot)
 		}
-		if lead > t.leads[slot] {
+		if abbrev > t.abbrevs[slot] {
 			continue
 		}
 		row := rowstore.Ref{At: uint32(t.sel[k])}
 		switch pick := t.picks[slot]; {
 		case pick > 0:
-			if lead == t.leads[slot] && t.order.Compare(row, rowstore.Ref{At: uint32(pick - 1)}) >= 0 {
+			if abbrev == t.abbrevs[slot] && t.order.Compare(row, rowstore.Ref{At: uint32(pick - 1)}) >= 0 {
 				continue
 			}
-		case lead == t.leads[slot] && t.keys.Has(slot) && t.order.Compare(row, rowstore.Ref{Cols: t.keys.Cols, At: slot}) >= 0:
+		case abbrev == t.abbrevs[slot] && t.keys.Has(slot) && t.order.Compare(row, rowstore.Ref{Cols: t.keys.Cols, At: slot}) >= 0:
 			continue
 		default:
 			t.picked = append(t.picked, slot)
 		}
-		t.leads[slot], t.picks[slot] = lead, t.sel[k]+1
+		t.abbrevs[slot], t.picks[slot] = abbrev, t.sel[k]+1
 	}
 }
 
-// recall restores the operator's data about a key that has come into memory.
-func (t *topOne) recall(slot uint32) {
-	if n := int(slot) + 1; n > len(t.leads) {
+// restore rebuilds the derived state of a key that is new or was evicted.
+func (t *topOne) restore(slot uint32) {
+	if n := int(slot) + 1; n > len(t.abbrevs) {
 		n += n / 2
-		t.leads, t.picks, t.rounds = operator.Resized(t.leads, n), operator.Resized(t.picks, n), operator.Resized(t.rounds, n)
+		t.abbrevs, t.picks, t.rounds = operator.Resized(t.abbrevs, n), operator.Resized(t.picks, n), operator.Resized(t.rounds, n)
 	}
 	t.keys.MarkCached(slot)
-	t.rounds[slot], t.leads[slot] = 0, 1<<63-1
+	t.rounds[slot], t.abbrevs[slot] = 0, 1<<63-1
 	if t.keys.Has(slot) {
-		t.leads[slot] = t.order.AbbreviatedKey(rowstore.Ref{Cols: t.keys.Cols, At: slot})
+		t.abbrevs[slot] = t.order.AbbreviatedKey(rowstore.Ref{Cols: t.keys.Cols, At: slot})
 	}
 }
 
-// save copies the rows that are about to be replaced, unless their keys have changed before in this
-// round.
-func (t *topOne) save() {
+// recordOld saves the rows that are about to be replaced, unless an open round already has their
+// key.
+func (t *topOne) recordOld() {
 	t.replaced = t.replaced[:0]
-	now, number := t.held.Current()
+	now, number := t.pending.Current()
 	for _, slot := range t.picked {
-		if !t.held.NeedsEntry(t.rounds[slot]) {
+		if !t.pending.NeedsEntry(t.rounds[slot]) {
 			continue
 		}
 		t.rounds[slot] = number
@@ -142,7 +132,7 @@ func (t *topOne) save() {
 	now.rows.Add(t.keys.Cols, t.replaced)
 }
 
-// store stores the chosen rows.
+// store writes the winning rows to the table.
 func (t *topOne) store(b *batch.Batch) {
 	t.pick = t.pick[:0]
 	for _, slot := range t.picked {
@@ -159,31 +149,14 @@ func (t *topOne) store(b *batch.Batch) {
 	t.keys.Touch(t.picked...)
 }
 
-// flushRows is the number of keys whose changes are emitted together: first the retractions, and then the
-// inserts.
+// flushRows is the approximate number of changes that are emitted together.
 const flushRows = 1024
 
-// FlushEarly implements EarlyFlusher.
-func (t *topOne) FlushEarly(out operator.Collector) error { return t.Flush(out) }
-
-// FlushSome implements Flusher.
-func (t *topOne) FlushSome(out operator.Collector) (more bool, err error) {
-	return t.held.Prepare(func(r *replacedRows) error { return t.emitRound(r, out) })
-}
-
-// Flush implements Flusher.
-func (t *topOne) Flush(out operator.Collector) error {
-	if err := t.held.Flush(func(r *replacedRows) error { return t.emitRound(r, out) }); err != nil {
-		return err
-	}
-	return t.out.Flush(out)
-}
-
-// emitRound emits and forgets the changes of a round.
+// emitRound emits the changes of a round and clears it.
 func (t *topOne) emitRound(r *replacedRows, out operator.Collector) error {
-	var minus, plus, old, now []uint32
+	var minus, plus, old []uint32
 	for from := 0; from < len(r.keys); from += flushRows {
-		minus, plus, old, now = minus[:0], plus[:0], old[:0], now[:0]
+		minus, plus, old = minus[:0], plus[:0], old[:0]
 		for k := from; k < min(from+flushRows, len(r.keys)); k++ {
 			slot, before := r.keys[k], r.before[k]
 			if before >= 0 {
@@ -194,10 +167,10 @@ func (t *topOne) emitRound(r *replacedRows, out operator.Collector) error {
 			}
 			plus = append(plus, slot)
 		}
-		if err := t.Emit(r.rows.Cols, old, minus, -1, out); err != nil {
+		if err := t.emit(r.rows.Cols, old, minus, -1, out); err != nil {
 			return err
 		}
-		if err := t.Emit(t.keys.Cols, plus, plus, 1, out); err != nil {
+		if err := t.emit(t.keys.Cols, plus, plus, 1, out); err != nil {
 			return err
 		}
 	}
@@ -206,8 +179,8 @@ func (t *topOne) emitRound(r *replacedRows, out operator.Collector) error {
 	return nil
 }
 
-// Emit appends rows of a table to the output, given the slots of their keys.
-func (t *topOne) Emit(cols []objstate.Column, rows, keys []uint32, sign int8, out operator.Collector) error {
+// emit appends stored rows to the output. keys holds their key slots.
+func (t *topOne) emit(cols []objstate.Column, rows, keys []uint32, sign int8, out operator.Collector) error {
 	t.rows.AppendTo(t.out.Builder, 0, cols, rows)
 	if t.ranked {
 		for range rows {
@@ -216,6 +189,3 @@ func (t *topOne) Emit(cols []objstate.Column, rows, keys []uint32, sign int8, ou
 	}
 	return t.out.AddAll(t.keys, keys, sign, out)
 }
-
-// SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
-func (t *topOne) SetRoundSize(keys int) { t.held.Size = keys }

@@ -8,34 +8,35 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// ChangeBuilder collects the output of an operator that retracts rows. The operator appends the values of
-// each row to the builder, and then calls add.
+// ChangeBuilder builds changelog batches. For each row, the operator appends the values to the
+// embedded builder and then calls Add.
 type ChangeBuilder struct {
 	*batch.Builder
-	Schema *arrow.Schema
-	timed  bool
-	data   batch.Rows
-	minus  bool // some row is a retraction
+	Schema         *arrow.Schema
+	timed          bool
+	data           batch.Rows
+	hasRetractions bool // some row is a retraction
 }
 
+// NewChangeBuilder returns an empty builder for rows of the given type.
 func NewChangeBuilder(out operator.RowType) *ChangeBuilder {
 	return &ChangeBuilder{Builder: batch.NewBuilder(out.Columns), Schema: out.Columns, timed: out.Timed}
 }
 
-// Add completes a row. If there is a full batch then, add passes it on.
+// Add completes a row, and emits the batch if it is full.
 func (r *ChangeBuilder) Add(sign int8, time int64, hash uint64, key []byte, out operator.Collector) error {
 	r.AddMetadata(sign, time, hash, key)
 	return r.FlushFull(out)
 }
 
-// AddMetadata adds the data of a row whose values may follow.
+// AddMetadata is like Add but never emits, so the row's values may be appended afterwards.
 func (r *ChangeBuilder) AddMetadata(sign int8, time int64, hash uint64, key []byte) {
 	r.data.Add(time, hash, key)
 	r.data.Signs = append(r.data.Signs, sign)
-	r.minus = r.minus || sign < 0
+	r.hasRetractions = r.hasRetractions || sign < 0
 }
 
-// AddAll completes rows of the given keys, which have no event time.
+// AddAll completes one row without an event time for each key slot.
 func (r *ChangeBuilder) AddAll(keys *objstate.Keys, slots []uint32, sign int8, out operator.Collector) error {
 	for _, slot := range slots {
 		r.AddMetadata(sign, 0, keys.Hash(slot), keys.Key(slot))
@@ -43,7 +44,7 @@ func (r *ChangeBuilder) AddAll(keys *objstate.Keys, slots []uint32, sign int8, o
 	return r.FlushFull(out)
 }
 
-// FlushFull passes on the rows collected so far if they fill a batch.
+// FlushFull emits the buffered rows if they fill a batch.
 func (r *ChangeBuilder) FlushFull(out operator.Collector) error {
 	if operator.BatchFull(len(r.data.Signs), r.StringBytes()) {
 		return r.Flush(out)
@@ -51,7 +52,7 @@ func (r *ChangeBuilder) FlushFull(out operator.Collector) error {
 	return nil
 }
 
-// Flush passes on the rows collected so far.
+// Flush emits the buffered rows, if any.
 func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	n := len(r.data.Signs)
 	if n == 0 {
@@ -63,9 +64,9 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	if !r.timed {
 		b.Times = nil
 	}
-	if !r.minus {
+	if !r.hasRetractions {
 		b.Signs = nil
 	}
-	r.data, r.minus = r.data.Preallocate(), false
+	r.data, r.hasRetractions = r.data.Preallocate(), false
 	return out.Emit(b)
 }

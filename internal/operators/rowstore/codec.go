@@ -12,10 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
-// Codec encodes whole rows as bytes that sort like their values, and decodes them again. The
-// encoding is that of package rowkey, apart from floats: as keys, -0 equals +0 and all NaNs are equal,
-// but a row must keep the value that it had. Floats are therefore encoded as integers in the same
-// order.
+// Codec is a lossless, order-preserving encoding of whole rows. It is the encoding of package
+// rowkey, except for floats: keys normalize -0 and NaN, so Codec first converts floats to integers.
 type Codec struct {
 	encoder *rowkey.Encoder
 	decoder *rowkey.Decoder
@@ -23,6 +21,7 @@ type Codec struct {
 	cols    []arrow.Array
 }
 
+// NewCodec returns a codec for rows with the given columns.
 func NewCodec(columns []arrow.Field) (*Codec, error) {
 	c := &Codec{floats: make([]bool, len(columns)), cols: make([]arrow.Array, len(columns))}
 	fields := make([]arrow.Field, len(columns))
@@ -40,7 +39,7 @@ func NewCodec(columns []arrow.Field) (*Codec, error) {
 	return c, err
 }
 
-// Encode sets dst to the contents of the given rows.
+// Encode sets dst to the encodings of the given rows.
 func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) {
 	for i, col := range columns {
 		c.cols[i] = batch.Take(col, rows)
@@ -67,31 +66,31 @@ func ordered(floats arrow.Array) arrow.Array {
 	return v.Array()
 }
 
-// Decode appends a row to the columns at of b. It leaves out columns whose place there is negative.
+// Decode appends field i of an encoded row to column at[i] of b, or skips it if at[i] is negative.
 func (c *Codec) Decode(row []byte, b *batch.Builder, at []int) error {
-	return c.decoder.AppendTo(row, contentAppender{c, b, at})
+	return c.decoder.AppendTo(row, codecAppender{c, b, at})
 }
 
-// contentAppender implements rowkey.Appender.
-type contentAppender struct {
+// codecAppender implements rowkey.Appender.
+type codecAppender struct {
 	*Codec
 	to *batch.Builder
 	at []int // by column of the row
 }
 
-func (a contentAppender) AppendNull(col int) {
+func (a codecAppender) AppendNull(col int) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendNull(at)
 	}
 }
 
-func (a contentAppender) AppendBool(col int, v bool) {
+func (a codecAppender) AppendBool(col int, v bool) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendBool(at, v)
 	}
 }
 
-func (a contentAppender) AppendInt(col int, v int64) {
+func (a codecAppender) AppendInt(col int, v int64) {
 	switch at := a.at[col]; {
 	case at < 0:
 	case a.floats[col]:
@@ -102,17 +101,17 @@ func (a contentAppender) AppendInt(col int, v int64) {
 	}
 }
 
-func (a contentAppender) AppendFloat(int, float64) {
+func (a codecAppender) AppendFloat(int, float64) {
 	panic("rowstore: floats are encoded as integers")
 }
 
-func (a contentAppender) AppendBytes(col int, v []byte) {
+func (a codecAppender) AppendBytes(col int, v []byte) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendBytes(at, v)
 	}
 }
 
-func (a contentAppender) AppendDecimal(col int, v decimal128.Num) {
+func (a codecAppender) AppendDecimal(col int, v decimal128.Num) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendDecimal(at, v)
 	}

@@ -13,19 +13,21 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// KeyEncoder encodes some columns of each row as a key whose bytes sort like their values. Rows in which
-// one of the columns is null have none.
+// KeyEncoder encodes selected columns of each row as an order-preserving key. A row with a null in
+// any of these columns has no key.
 type KeyEncoder struct {
 	cols    []int
 	Timed   bool // the event time comes first
 	Fields  []arrow.Field
 	encoder *rowkey.Encoder
 	Decoder *rowkey.Decoder
-	codes   rowkey.Column
-	null    []arrow.Array  // those of the columns that have nulls
-	out     *batch.Builder // of the last field; made when it is needed
+	keys    rowkey.Column
+	null    []arrow.Array  // bound columns that have nulls
+	out     *batch.Builder // for Last; created lazily
 }
 
+// NewKeyEncoder returns an encoder for the given columns, preceded by the event time if timed is
+// set.
 func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error) {
 	c := KeyEncoder{cols: cols, Timed: timed}
 	for _, i := range cols {
@@ -40,7 +42,7 @@ func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error
 	return c, err
 }
 
-// KeyFields returns the fields of the keys that encode some columns.
+// KeyFields returns the fields of the keys that a KeyEncoder produces for the given columns.
 func KeyFields(timed bool, columns ...arrow.Field) []arrow.Field {
 	if timed {
 		return append([]arrow.Field{{Name: "at", Type: types.Int64}}, columns...)
@@ -48,6 +50,7 @@ func KeyFields(timed bool, columns ...arrow.Field) []arrow.Field {
 	return columns
 }
 
+// Bind encodes all rows of a batch.
 func (c *KeyEncoder) Bind(b *batch.Batch) {
 	var cols []arrow.Array
 	if c.Timed {
@@ -61,28 +64,28 @@ func (c *KeyEncoder) Bind(b *batch.Batch) {
 			c.null = append(c.null, b.Cols[i])
 		}
 	}
-	c.encoder.Encode(cols, b.N, &c.codes)
+	c.encoder.Encode(cols, b.N, &c.keys)
 }
 
-// Of returns the code of a row, which is valid until the next batch, or nil if it has none.
+// Of returns the key of a row, or nil if it has none. The key is valid until the next call to Bind.
 func (c *KeyEncoder) Of(row int32) []byte {
 	for _, col := range c.null {
 		if col.IsNull(int(row)) {
 			return nil
 		}
 	}
-	return c.codes.At(int(row))
+	return c.keys.At(int(row))
 }
 
-// Last returns a column of the last field of each code.
-func (c *KeyEncoder) Last(codes []string) arrow.Array {
+// Last decodes the last field of each key into an array, which the caller must release.
+func (c *KeyEncoder) Last(keys []string) arrow.Array {
 	f := len(c.Fields) - 1
 	if c.out == nil {
 		c.out = batch.NewBuilder(arrow.NewSchema(c.Fields[f:], nil))
 	}
 	k := &operator.KeyFields{Out: c.out, At: -f, First: f}
-	for _, code := range codes {
-		if err := c.Decoder.AppendTo(unsafe.Slice(unsafe.StringData(code), len(code)), k); err != nil {
+	for _, key := range keys {
+		if err := c.Decoder.AppendTo(unsafe.Slice(unsafe.StringData(key), len(key)), k); err != nil {
 			panic(err) // impossible in a segment with a valid checksum
 		}
 	}

@@ -10,45 +10,46 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// Set keeps the rows of each key, and finds those that are retracted. Equal rows of a key share an
-// entry with their number. Its suffix is the time of the entry, if the entries have one, a byte that
-// tells rows with equal hashes apart, and the hash of the row.
+// Set is a multiset of rows per key, in which a retraction can find its row. Equal rows share one
+// entry with a count. An entry's suffix consists of an optional time, a collision byte, and the
+// row's hash. Hash collisions are resolved by probing successive values of the collision byte.
 type Set struct {
 	*Rows
-	Entries *objstate.Entries
-	Copies  int     // column with the number of equal rows; the columns of the rows follow it
-	time    int     // column with the event time, which is part of the row; -1: it is not
-	times   []int64 // of the batch
-	suffix  []byte  // of the last lookup
-	fixed   int     // length of its part that is the same for all lookups
-	hash    []uint64
-	added   uint64 // number of calls of AddNew
+	Entries   *objstate.Entries
+	Copies    int     // column with the count, just before Rows.First
+	time      int     // column with the event time, or -1 if equality ignores it
+	times     []int64 // event times of the bound batch
+	suffix    []byte  // suffix of the last lookup
+	prefixLen int     // length of the time prefix in suffix
+	hash      []uint64
+	added     uint64 // number of calls of AddNew
 }
 
-// NewSet returns the rows in entries. Each entry's suffix begins with prefix. time is the column with
-// the event times, or -1.
+// NewSet returns a set stored in entries, whose suffixes start with prefix. time is the column with
+// the event time, or -1.
 func NewSet(rows *Rows, entries *objstate.Entries, time int, prefix []byte) *Set {
 	return &Set{
-		Rows:    rows,
-		Entries: entries,
-		Copies:  rows.First - 1,
-		time:    time,
-		suffix:  append(append([]byte{}, prefix...), make([]byte, 9)...),
-		fixed:   len(prefix),
+		Rows:      rows,
+		Entries:   entries,
+		Copies:    rows.First - 1,
+		time:      time,
+		suffix:    append(append([]byte{}, prefix...), make([]byte, 9)...),
+		prefixLen: len(prefix),
 	}
 }
 
-// BindRows sets the batch from which rows are found and added.
+// BindRows is like Bind, but also binds the event times.
 func (s *Set) BindRows(b *batch.Batch) {
 	s.Bind(b.Cols)
 	s.times = b.Times
 }
 
-// Find returns the entry of a key that holds a row of the batch, or NoSlot. hash is that of the row.
+// Find returns the entry of a key that equals a row of the batch, or NoSlot. The hash must come
+// from Hashes.
 func (s *Set) Find(slot uint32, row int32, hash uint64) (entry uint32) {
-	s.aim(row, hash)
+	s.setHash(row, hash)
 	for n := 0; ; n++ {
-		s.suffix[s.fixed] = byte(n)
+		s.suffix[s.prefixLen] = byte(n)
 		entry = s.Entries.Find(slot, s.suffix)
 		if entry == objstate.NoSlot || s.Same(s.Entries.Cols, entry, row) &&
 			(s.time < 0 || s.Entries.Cols[s.time].Ints[entry] == s.times[row]) {
@@ -57,25 +58,25 @@ func (s *Set) Find(slot uint32, row int32, hash uint64) (entry uint32) {
 	}
 }
 
-// aim puts the hash of a row into the suffix.
-func (s *Set) aim(row int32, hash uint64) {
+// setHash writes a row's hash to s.suffix.
+func (s *Set) setHash(row int32, hash uint64) {
 	if s.time >= 0 {
 		hash = mix(hash, uint64(s.times[row]))
 	}
-	binary.LittleEndian.PutUint64(s.suffix[s.fixed+1:], hash)
+	binary.LittleEndian.PutUint64(s.suffix[s.prefixLen+1:], hash)
 }
 
-// Prefetch reads the entries of a sparse table that find and remove will probe for the given rows.
+// Prefetch loads, in one batch, the entries of a sparse table that Find and Remove will probe.
 func (s *Set) Prefetch(slots []uint32, rows []int32, hashes []uint64, signs []int8) {
 	var owners []uint32
 	suffixes := rowkey.Column{Offsets: []int32{0}}
 	add := func(slot uint32, n byte) {
-		s.suffix[s.fixed] = n
+		s.suffix[s.prefixLen] = n
 		owners, suffixes.Bytes = append(owners, slot), append(suffixes.Bytes, s.suffix...)
 		suffixes.Offsets = append(suffixes.Offsets, int32(len(suffixes.Bytes)))
 	}
 	for k, row := range rows {
-		s.aim(row, hashes[k])
+		s.setHash(row, hashes[k])
 		if add(slots[k], 0); operator.SignAt(signs, row) < 0 {
 			add(slots[k], 1)
 		}
@@ -83,34 +84,34 @@ func (s *Set) Prefetch(slots []uint32, rows []int32, hashes []uint64, signs []in
 	s.Entries.EnsureAll(owners, suffixes, operator.Iota(len(owners)), nil)
 }
 
-// FindOne is find for a row whose hash is not known yet.
+// FindOne is like Find, but computes the hash itself.
 func (s *Set) FindOne(slot uint32, row int32) (entry uint32) {
 	s.row[0] = row
 	s.hash = s.Hashes(s.row[:], s.hash)
 	return s.Find(slot, row, s.hash[0])
 }
 
-// Add adds an entry for a row that find has just not found. It has no copies yet.
+// Add creates an entry with a count of 0. It must directly follow a Find that missed the same row.
 func (s *Set) Add(slot uint32, row int32) (entry uint32) {
 	entry = s.Entries.Put(slot, s.suffix)
-	s.fillIn(row, entry)
+	s.store(row, entry)
 	return entry
 }
 
-// fillIn stores a row of the batch in an entry.
-func (s *Set) fillIn(row int32, entry uint32) {
+// store copies a row of the batch to an entry.
+func (s *Set) store(row int32, entry uint32) {
 	s.PutRow(s.Entries.Cols, row, entry)
 	if s.time >= 0 {
 		s.Entries.Cols[s.time].Ints[entry] = s.times[row]
 	}
 }
 
-// AddNew adds an entry for a row that will never be looked for. Its suffix only has to be new. With a prefix, it is
-// made of some number that differs between most rows.
+// AddNew creates an entry for a row that will never be looked up, so its suffix only has to be
+// unique. The number seeds the suffix, and should differ between most rows.
 func (s *Set) AddNew(slot uint32, row int32, number int64) (entry uint32) {
-	if s.fixed == 0 {
+	if s.prefixLen == 0 {
 		entry = s.Entries.Add(slot)
-		s.fillIn(row, entry)
+		s.store(row, entry)
 		return entry
 	}
 	if s.time >= 0 {
@@ -118,30 +119,30 @@ func (s *Set) AddNew(slot uint32, row int32, number int64) (entry uint32) {
 	}
 	for {
 		s.added++
-		binary.LittleEndian.PutUint64(s.suffix[s.fixed+1:], mix(uint64(number), s.added))
-		s.suffix[s.fixed] = 0
+		binary.LittleEndian.PutUint64(s.suffix[s.prefixLen+1:], mix(uint64(number), s.added))
+		s.suffix[s.prefixLen] = 0
 		if entry, fresh := s.Entries.Ensure(slot, s.suffix); fresh {
 			s.Entries.Touch(entry)
-			s.fillIn(row, entry)
+			s.store(row, entry)
 			return entry
 		}
 	}
 }
 
-// Remove deletes an entry without copies. It stays if another row has the same hash, because find would
-// stop at the gap.
+// Remove deletes an entry whose count is 0. If a colliding entry follows it, the entry is kept so
+// that the probe sequence stays intact.
 func (s *Set) Remove(slot, entry uint32) {
 	s.suffix = append(s.suffix[:0], s.Entries.Suffix(entry)...)
-	s.suffix[s.fixed]++
+	s.suffix[s.prefixLen]++
 	if s.Entries.Find(slot, s.suffix) == objstate.NoSlot {
 		s.Entries.Delete(entry)
 	}
 }
 
-// SetDue sets the time of the entries to look for, which is when the watermark has passed event time at.
-// It returns false if it has.
-func (s *Set) SetDue(at int64, low base.Time) bool {
+// SetDue sets the time prefix, so that entries become due when the watermark passes at. It returns
+// false if the watermark already has.
+func (s *Set) SetDue(at int64, watermark base.Time) bool {
 	due := min(base.Time(at), operator.LastDue-1) + 1
 	copy(s.suffix, objstate.TimeSuffix(due))
-	return due > objstate.ExpiredAt(low, 0)
+	return due > objstate.ExpiredAt(watermark, 0)
 }

@@ -15,15 +15,14 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ViewRows returns the view of a table that keeps the rows of a stream in its columns from first on. If
-// first is not 0 and there is a column before it with the copies of a row, the view shows it too. dated
-// rows belong to a time.
-func ViewRows(t *pb.Table, first int, dated bool) (*operator.View, error) {
+// ViewRows returns the state view of a table whose rows start at column first. If the preceding
+// column is a count of copies, the view includes it. Set timed for an objstate.TimedEntries.
+func ViewRows(t *pb.Table, first int, timed bool) (*operator.View, error) {
 	rows, err := FromColumns(t.Columns[first:], first)
 	if err != nil {
 		return nil, err
 	}
-	k := shownRows{Rows: rows, copies: -1, dated: dated}
+	k := rowView{Rows: rows, copies: -1, timed: timed}
 	v := &operator.View{Values: slices.Clone(rows.Fields)}
 	if first > 0 && t.Columns[first-1].Name == operator.CopiesColumn.Name {
 		k.copies = first - 1
@@ -33,34 +32,34 @@ func ViewRows(t *pb.Table, first int, dated bool) (*operator.View, error) {
 	return v, nil
 }
 
-// shownRows shows the rows of a stream that a table keeps.
-type shownRows struct {
+// rowView decodes stored rows for a state view.
+type rowView struct {
 	*Rows
-	copies int // column with the number of equal rows; -1: none
-	dated  bool
+	copies int // column with the count, or -1
+	timed  bool
 }
 
 // ExpiredBefore implements RowView.
-func (k shownRows) ExpiredBefore(at operator.Instant) base.Time {
-	if !k.dated || at.Watermark == base.NoTime {
+func (k rowView) ExpiredBefore(at operator.Instant) base.Time {
+	if !k.timed || at.Watermark == base.NoTime {
 		return base.NoTime
 	}
 	return objstate.ExpiredAt(at.Watermark, 0) + 1
 }
 
 // Live implements RowView.
-func (k shownRows) Live(suffix []byte, rows *segment.Rows, i int, at operator.Instant) bool {
-	if k.dated && (len(suffix) < 8 || objstate.SuffixTime(suffix) <= objstate.ExpiredAt(at.Watermark, 0)) {
+func (k rowView) Live(suffix []byte, rows *segment.Rows, i int, at operator.Instant) bool {
+	if k.timed && (len(suffix) < 8 || objstate.SuffixTime(suffix) <= objstate.ExpiredAt(at.Watermark, 0)) {
 		return false
 	}
 	return k.copies < 0 || rows.Cols[k.copies].Ints[i] != 0
 }
 
 // Suffix implements RowView.
-func (shownRows) Suffix(any) []byte { return nil }
+func (rowView) Suffix(any) []byte { return nil }
 
 // Show implements RowView.
-func (k shownRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+func (k rowView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
 	k.AppendRow(b, col, rows.Cols, uint32(i))
 	if k.copies >= 0 {
 		b.AppendInt(col+len(k.Fields), rows.Cols[k.copies].Ints[i])
@@ -68,7 +67,7 @@ func (k shownRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows,
 	return nil
 }
 
-// ViewLast returns the view of the times at which keys have had their last row.
+// ViewLast returns the state view of a table that stores the time of each key's last row.
 func ViewLast(t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {

@@ -1,0 +1,38 @@
+package rank
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// strategy selects the implementation of a top-N. Its value is stored as the table's kind.
+type strategy string
+
+const (
+	// topOneStrategy stores one row per key; see topOne.
+	topOneStrategy strategy = "best"
+	// generalStrategy stores many rows per key; see top.
+	generalStrategy strategy = "ranked"
+	// windowStrategy is a top whose key includes a window end. Its output is append-only.
+	windowStrategy strategy = "dated"
+	// keepFirstStrategy deduplicates with append-only output; see keepFirst.
+	keepFirstStrategy strategy = "first"
+	// keepLastStrategy keeps the latest row of each run; see keepLast.
+	keepLastStrategy strategy = "last"
+)
+
+func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
+	switch {
+	case s.N == 1 && s.By == nil && !s.Latest && !s.Ties && s.Rank == "" && !in.Changelog:
+		return keepFirstStrategy
+	case in.Timed && slices.ContainsFunc(in.Key, func(c string) bool { return slices.Contains(in.TimeKeys, c) }):
+		return windowStrategy
+	case s.Within > 0:
+		return keepLastStrategy
+	case s.N == 1 && !s.Ties && !in.Changelog:
+		return topOneStrategy
+	}
+	return generalStrategy
+}
