@@ -32,6 +32,12 @@ func Owners(manifest *pb.Manifest) []uint32 {
 // bucket, otherwise in memory.
 func Distributed(manifest *pb.Manifest) bool { return len(Owners(manifest)) > 1 }
 
+// SoleOwner reports whether no other group owns a split or partition. It is false for a standby
+// group, even if the job is not distributed.
+func SoleOwner(manifest *pb.Manifest, group uint32) bool {
+	return !slices.ContainsFunc(Owners(manifest), func(owner uint32) bool { return owner != group })
+}
+
 // HasRead reports whether a partition has read an exchange of the manifest.
 func HasRead(p *pb.Partition, e *pb.Exchange) bool {
 	for _, in := range p.Inputs {

@@ -1,17 +1,30 @@
-// Package exchange carries batches, watermarks and barriers between the lanes of one worker.
+// Package exchange implements the hash-partitioned shuffle between two stages. As in Volcano
+// (Graefe, "Encapsulation of Parallelism in the Volcano Query Processing System", 1990), the
+// exchange hides routing and transport from the operators.
 //
-// Each lane of a consuming stage has an Inbox, which holds one bounded queue for each producing
-// lane. The messages of one producer arrive in order. A full queue makes its producer wait, which
-// propagates backpressure up to the sources; no message is ever dropped.
+// Each keyed stage of a worker has one Receiver, which fills an Inbox for each lane of the stage.
+// Each upstream lane has a Sender. NewReceiver selects the transport from the manifest:
 //
-// Barriers are aligned: once the consumer has taken a barrier from one queue, it takes nothing more
-// from that queue until the barriers of all other producers have arrived. The rows that the
-// consumer has seen at its barrier are therefore exactly the rows that the producers had sent
-// before theirs, and a snapshot through all lanes is consistent.
+//	memory (one group owns the job)  Sender ───────────────────────────────────────────> Inbox
+//	bucket (several groups)          Sender ─> Buffer ─> pack ─> commit ─> Receiver.Run ─> Inbox
 //
-// Watermarks are combined: the inbox returns the minimum over the producers of an input whenever it
-// rises.
+// The memory transport sends watermarks and barriers in band. The bucket transport materializes
+// the shuffle: rows are uploaded with the sender's snapshot and read only after its commit. The
+// receiver then acts as a source. It injects barriers, takes watermarks from the manifest, and has
+// read positions that are checkpointed with the state of its stage.
 //
-// The package does not know the object store. Workers exchange rows through sections of packs
-// instead.
+// # Stored format
+//
+// A pb.Exchange is a run of adjacent blocks in one pack, ordered by key hash. Each block is an Arrow
+// IPC stream with the columns of the stream, followed by metadata columns (see pack.WithMetadata).
+//
+// # Invariants
+//
+//   - Rows of one key from one sender arrive in order, also when a restart changes the transport.
+//   - A watermark never overtakes rows. An input's watermark is the minimum over its producers.
+//   - Barriers are aligned (Carbone et al., "Lightweight Asynchronous Snapshots for Distributed
+//     Dataflows", 2015). At a barrier, a lane has seen exactly the rows sent before that barrier.
+//   - Queues are bounded. A full queue blocks its producer, and no row is dropped.
+//
+// The package does not write to the bucket. Package worker uploads the result of Encode.
 package exchange

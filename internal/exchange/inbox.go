@@ -107,7 +107,7 @@ func (in *Inbox) Offer(producer int, m Message) bool {
 	if m.Batch != nil {
 		q.bytes += m.Batch.Bytes()
 	}
-	signal(in.ready)
+	base.Signal(in.ready)
 	return true
 }
 
@@ -152,7 +152,7 @@ func (in *Inbox) Take() (Event, bool) {
 		if m.Batch != nil {
 			q.bytes -= m.Batch.Bytes()
 		}
-		signal(q.space)
+		base.Signal(q.space)
 		if ev, ok := in.event(q, m); ok {
 			return ev, true
 		}
@@ -210,13 +210,5 @@ func (in *Inbox) Drain() {
 			}
 		}
 		in.queues[i].items, in.queues[i].bytes = nil, 0
-	}
-}
-
-// signal sends on a channel of capacity 1 unless a signal is pending there already.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

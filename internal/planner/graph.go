@@ -30,9 +30,6 @@ type Node struct {
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
 	Applied   []AppliedRule
-	// ShufflesDictionaries is set if a source's dictionaries reach a shuffle. Only the in-memory exchange
-	// carries them, so the source must emit plain strings on a cluster.
-	ShufflesDictionaries bool
 }
 
 // AppliedRule records an optimization for Graph.Describe.

@@ -138,7 +138,6 @@ func scanDictionaries(n *Node) string {
 		return ""
 	}
 	n.Enabled |= operator.EmitDictionaries
-	n.ShufflesDictionaries = flow.shuffled
 	return "may keep strings dictionary-encoded"
 }
 
@@ -154,7 +153,6 @@ func outputDictionaries(n *Node) string {
 // dictionaryFlow follows dictionary-encoded columns downstream.
 type dictionaryFlow struct {
 	operators bool // they may reach shuffles and stateful operators
-	shuffled  bool // they have reached a shuffle
 }
 
 // accepted reports whether the nodes, and all nodes that they forward to, accept dictionaries.
@@ -166,7 +164,6 @@ func (f *dictionaryFlow) accepted(nodes []*Node) bool {
 			ok = !n.In[0].Upserts && connectors.TakesDictionaries(n.Spec.Impl)
 		case n.Shuffles(): // only single-column keys can be encoded from a dictionary
 			key := n.Out.KeyFields()
-			f.shuffled = true
 			ok = f.operators && (len(key) == 1 || !hasStrings(key)) && f.accepted(n.Consumers)
 		case n.supports(operator.ForwardsDictionaries):
 			ok = f.accepted(n.Consumers)

@@ -18,9 +18,6 @@ const (
 	Upload SnapshotPhase = "upload"
 )
 
-// SnapshotPhases lists all phases.
-var SnapshotPhases = []SnapshotPhase{Align, Freeze, Encode, Upload}
-
 // phases tracks the phase of the open snapshot. Any goroutine may use it.
 type phases struct {
 	clock   clock.Clock

@@ -14,6 +14,7 @@ type backlog struct {
 	limit   int64        // 0: unbounded
 	waiting atomic.Int64 // not part of a snapshot yet
 	held    atomic.Int64 // waiting, and in the snapshot that is being written
+	unsent  atomic.Int64 // the part of waiting that is buffered in exchange senders
 }
 
 // maxHeld bounds a backlog if the process has no memory bound.
@@ -32,6 +33,11 @@ func backlogOf(memory *objstate.Memory) int64 {
 func (b *backlog) add(bytes int64) {
 	b.waiting.Add(bytes)
 	b.held.Add(bytes)
+}
+
+func (b *backlog) addUnsent(bytes int64) {
+	b.unsent.Add(bytes)
+	b.add(bytes)
 }
 
 // snapshot records that a snapshot has taken rows of the given size.

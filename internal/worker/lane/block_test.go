@@ -29,11 +29,15 @@ func TestBlockOfOtherColumns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := decodeBlock(plain, textSchema, nil); base.KindOf(err) != base.Corrupt {
+	records, err := pack.Decode(plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := pack.ToBatch(records[0], textSchema, pack.HashField); base.KindOf(err) != base.Corrupt {
 		t.Errorf("rows without hashes: %v", err)
 	}
 	swapped := arrow.NewSchema([]arrow.Field{textSchema.Field(0)}, nil)
-	if _, err := decodeBlock(plain, swapped, nil); base.KindOf(err) != base.Corrupt {
+	if _, err := pack.ToBatch(records[0], swapped, pack.HashField); base.KindOf(err) != base.Corrupt {
 		t.Errorf("rows whose hashes are text: %v", err)
 	}
 }

@@ -30,7 +30,6 @@ const (
 func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) (*Set, error) {
 	s := &Set{
 		group:     group,
-		stages:    len(opt.Graph.Stages),
 		snapshots: newSnapshotter(opt.Hold),
 		progress:  newProgress(opt.Notify),
 	}
@@ -41,15 +40,19 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		return s, nil
 	}
 	b := &builder{
-		opt:      opt,
-		set:      s,
-		manifest: manifest,
-		shared:   slices.ContainsFunc(checkpoint.Owners(manifest), func(owner uint32) bool { return owner != group }),
-		stages:   make([]*stageLanes, len(opt.Graph.Stages)),
+		opt:       opt,
+		set:       s,
+		manifest:  manifest,
+		allSplits: checkpoint.SoleOwner(manifest, group),
+		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
 	}
 	// Inboxes come first, because the lanes of a stage send to those of the next one.
 	for _, st := range opt.Graph.Stages {
-		b.stages[st.ID] = b.plan(st)
+		if !st.Keyed() {
+			b.planSources(st)
+		} else if err := b.planKeyed(ctx, st); err != nil {
+			return nil, err
+		}
 	}
 	for _, st := range opt.Graph.Stages {
 		for i := range b.stages[st.ID].n {
@@ -58,33 +61,26 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 			}
 		}
 	}
-	for _, st := range opt.Graph.Stages {
-		if err := b.reader(ctx, st); err != nil {
-			return nil, err
-		}
-	}
 	s.splitAssigner = newSplitAssigner(manifest, group, s.sources)
 	return s, nil
 }
 
 // builder creates the lanes of a group from a manifest.
 type builder struct {
-	opt      Options
-	set      *Set
-	manifest *pb.Manifest
-	// shared is whether other groups have a share of the job: stages then exchange rows through the bucket. It is
-	// true for a group that stands by as well, which has no lanes that could take rows in memory.
-	shared bool
-	stages []*stageLanes
-	limit  *limiter
-	align  *aligner
-	peers  map[string]*sourcePeers // by source
+	opt       Options
+	set       *Set
+	manifest  *pb.Manifest
+	allSplits bool // the group reads all splits of the job
+	stages    []*stageLanes
+	limit     *limiter
+	align     *aligner
+	peers     map[string]*sourcePeers // by source
 }
 
 // latest implements operators.Lane.Latest. Of several sources, it goes by the one that ends first, because an operator may
 // read only that one.
 func (b *builder) latest() base.Time {
-	if b.shared {
+	if !b.allSplits {
 		return base.NoTime
 	}
 	first := base.EndOfTime
@@ -98,66 +94,81 @@ func (b *builder) latest() base.Time {
 	return first
 }
 
-// stageLanes describes the lanes of one stage. It is known before they are created.
+// stageLanes is the layout of a stage, which is planned before its lanes are created.
 type stageLanes struct {
-	n       int // number of lanes
-	inboxes []*exchange.Inbox
-	ranges  [][]rowkey.Range // by lane
-	first   []int            // by input: number of its first producer in each inbox
-	all     []rowkey.Range   // partitions of all groups
-	parts   []*pb.Partition  // partitions of this group
+	n        int               // number of lanes
+	receiver exchange.Receiver // keyed stages only
+	ranges   [][]rowkey.Range  // partitions, by lane
 }
 
-// plan decides how many lanes a stage has, and which of them owns which partitions.
-func (b *builder) plan(st *planner.Stage) *stageLanes {
-	s := &stageLanes{}
-	if !st.Keyed() {
-		splits := 0
-		for range checkpoint.SplitsOf(b.manifest, b.set.group) {
-			splits++
-		}
-		for _, src := range b.manifest.Sources {
-			if src.Live {
-				splits = b.opt.Lanes // as many as may come
-			}
-		}
-		s.n = max(1, min(b.opt.Lanes, splits))
-		b.limit = newLimiter(b.opt.Rate, b.opt.Clock)
-		b.align = newAligner(s.n)
-		b.peers = map[string]*sourcePeers{}
-		for _, src := range st.Sources {
-			b.peers[src.Spec.Name] = newSourcePeers(s.n)
-		}
-		return s
+// planSources chooses the number of source lanes and creates the state that they share.
+func (b *builder) planSources(st *planner.Stage) {
+	splits := 0
+	for range checkpoint.SplitsOf(b.manifest, b.set.group) {
+		splits++
 	}
-	for _, p := range checkpoint.StageOf(b.manifest, uint32(st.ID)).GetPartitions() {
-		s.all = append(s.all, rowkey.Range{Lo: p.Lo, Hi: p.Hi})
-		if p.Group == b.set.group {
-			s.parts = append(s.parts, p)
-		}
+	if slices.ContainsFunc(b.manifest.Sources, (*pb.Source).GetLive) {
+		splits = b.opt.Lanes // more splits may be discovered
 	}
-	s.ranges = laneRanges(s.parts, b.opt.Lanes)
-	s.n = len(s.ranges)
-	producers := make([]int, len(st.Inputs))
-	first := 0
-	for i, e := range st.Inputs {
-		producers[i] = 1 // the exchangeReader
-		if !b.shared {
-			producers[i] = b.stages[e.From.Stage].n
-		}
-		s.first = append(s.first, first)
-		first += producers[i]
+	n := max(1, min(b.opt.Lanes, splits))
+	b.stages[st.ID] = &stageLanes{n: n}
+	b.limit, b.align = newLimiter(b.opt.Rate, b.opt.Clock), newAligner(n)
+	b.peers = map[string]*sourcePeers{}
+	for _, src := range st.Sources {
+		b.peers[src.Spec.Name] = newSourcePeers(n)
 	}
-	bytes := int64(inboxBytes)
-	if m := b.opt.Memory; m != nil { // all queues together get a quarter as much as the state
-		bytes = max(1, min(bytes, m.Limit()/int64(4*len(b.stages)*max(1, s.n*first))))
+}
+
+// planKeyed assigns the group's partitions of a stage to lanes and creates the stage's receiver.
+func (b *builder) planKeyed(ctx context.Context, st *planner.Stage) error {
+	set, wake := b.set, make(chan struct{}, 1)
+	cfg := exchange.Config{
+		Stage:      uint32(st.ID),
+		Group:      set.group,
+		QueueDepth: inboxDepth,
+		QueueBytes: b.queueBytes,
+		GetRange:   b.opt.Storage.GetRange,
+		Done:       ctx.Done(),
+		Requested:  set.snapshots.requested,
+		Paused:     set.backpressure.exhausted,
+		Wake:       wake,
+		Received:   set.progress.read,
 	}
-	for range s.n {
-		in := exchange.NewInbox(producers, inboxDepth, bytes)
-		s.inboxes = append(s.inboxes, in)
-		b.set.inboxes = append(b.set.inboxes, in)
+	for _, in := range st.Inputs {
+		cfg.Inputs = append(cfg.Inputs, b.exchangeInput(in))
 	}
-	return s
+	all := slices.Clone(checkpoint.StageOf(b.manifest, cfg.Stage).GetPartitions())
+	ranges := laneRanges(slices.DeleteFunc(all, func(p *pb.Partition) bool { return p.Group != set.group }), b.opt.Lanes)
+	for _, r := range ranges {
+		cfg.Lanes = append(cfg.Lanes, r[0].Lo)
+	}
+	receiver, err := exchange.NewReceiver(cfg, b.manifest)
+	b.stages[st.ID] = &stageLanes{len(ranges), receiver, ranges}
+	set.receivers, set.snapshots.wakes = append(set.receivers, receiver), append(set.snapshots.wakes, wake)
+	return err
+}
+
+func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
+	x := exchange.Input{
+		Schema:    in.From.Out.Columns,
+		Key:       in.From.Out.KeyFields(),
+		Timed:     in.From.Out.Timed,
+		Producers: b.stages[in.From.Stage].n,
+		Feed:      feedOf(b.opt.Graph, in),
+		Combine:   in.From.Enabled.Has(operator.PreAggregate),
+	}
+	if in.From.NewPreAggregator() != nil {
+		x.NewCombiner = func() exchange.Combiner { return in.From.NewPreAggregator() }
+	}
+	return x
+}
+
+// queueBytes sizes the inbox queues so that together they use at most a quarter of the state budget.
+func (b *builder) queueBytes(queuesInStage int) int64 {
+	if b.opt.Memory == nil {
+		return inboxBytes
+	}
+	return max(1, min(inboxBytes, b.opt.Memory.Limit()/int64(4*len(b.stages)*max(1, queuesInStage))))
 }
 
 // laneRanges divides partitions among about n lanes. Each lane gets neighbouring partitions with
@@ -173,59 +184,6 @@ func laneRanges(parts []*pb.Partition, n int) [][]rowkey.Range {
 		lanes[len(lanes)-1] = append(lanes[len(lanes)-1], rowkey.Range{Lo: p.Lo, Hi: p.Hi})
 	}
 	return lanes
-}
-
-// reader creates the exchangeReader of a stage if it needs one: always if the job has several
-// groups, and otherwise if rows for the stage are left in the bucket.
-func (b *builder) reader(ctx context.Context, st *planner.Stage) error {
-	s := b.stages[st.ID]
-	waiting := slices.ContainsFunc(b.manifest.Exchanges, func(e *pb.Exchange) bool { return int(e.Stage) == st.ID })
-	if !st.Keyed() || s.n == 0 || !b.shared && !waiting {
-		return nil
-	}
-	r := &exchangeReader{
-		stage:        st.ID,
-		inboxes:      s.inboxes,
-		storage:      b.opt.Storage,
-		progress:     b.set.progress,
-		snapshots:    b.set.snapshots,
-		wake:         make(chan struct{}, 1),
-		backpressure: &b.set.backpressure,
-		manifests:    make(chan *pb.Manifest, 1),
-		drain:        !b.shared,
-		done:         ctx.Done(),
-		read:         checkpoint.NewExchangeCursor(b.manifest, uint32(st.ID), b.set.group),
-	}
-	r.manifests <- b.manifest
-	lane, used := 0, 0
-	var bounds []uint32 // where the next lanes begin; no rows arrive for gaps between the group's partitions
-	for _, p := range s.parts {
-		if used == len(s.ranges[lane]) {
-			lane, used = lane+1, 0
-			bounds = append(bounds, uint32(p.Lo))
-		}
-		used++
-	}
-	for i, e := range st.Inputs {
-		k, err := newKeyer(e.From)
-		if err != nil {
-			return err
-		}
-		in := readerInput{
-			rows:     e.From.Out.Columns,
-			keys:     k,
-			scatter:  batch.NewScatter(bounds),
-			producer: s.first[i],
-			sent:     base.NoTime,
-		}
-		if p := e.From.NewPreAggregator(); p != nil {
-			in.sums = p.Schema()
-		}
-		in.feed = feedOf(b.opt.Graph, e)
-		r.inputs = append(r.inputs, in)
-	}
-	b.set.readers = append(b.set.readers, r)
-	return nil
 }
 
 // FlowOf returns the inputs of the keyed stages of a job.
@@ -303,7 +261,8 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	s := b.stages[st.ID]
 	l := &keyedLane{
 		lane:         base,
-		inbox:        s.inboxes[i],
+		inbox:        s.receiver.Inboxes()[i],
+		receiver:     s.receiver,
 		clock:        b.opt.Clock,
 		progress:     b.set.progress,
 		snapshots:    b.set.snapshots,
@@ -348,7 +307,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			sharedClient: b.set.clients.Of(src.Spec.Name),
 			schema:       src.Out.Columns,
 			where:        src.Where,
-			dictionaries: src.Enabled.Has(operator.EmitDictionaries) && !(b.shared && src.ShufflesDictionaries),
+			dictionaries: src.Enabled.Has(operator.EmitDictionaries),
 			flow:         b.opt.Flows[src.Spec.Name],
 			to:           heads[src.Spec.ID],
 			sent:         base.NoTime,

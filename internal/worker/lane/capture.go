@@ -9,9 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/exchange"
 )
 
 // A barrier waits this long for the end of a source transaction, or less if the job is stopping. After
@@ -102,7 +100,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 			continue
 		}
 		l.dirty.Store(true)
-		if more, err := s.in.to[0].(*localShuffle).truncateSome(); more || err != nil {
+		if more, err := s.in.to[0].(shuffleNode).Truncate(); more || err != nil {
 			return err
 		}
 		rows.Release()
@@ -117,28 +115,6 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		s.publishStatus()
 	}
 	return nil
-}
-
-// truncateSome has each lane of the normalize operator retract some of its rows, and reports whether
-// any may be left.
-func (e *localShuffle) truncateSome() (more bool, err error) {
-	replies := make(chan bool, len(e.to))
-	for _, in := range e.to {
-		b := batch.New(nil, nil, 0, nil)
-		b.Truncate = replies
-		if err := e.put(in, exchange.Message{Batch: b, Watermark: e.watermark}); err != nil {
-			return false, err
-		}
-	}
-	for range e.to {
-		select {
-		case some := <-replies:
-			more = more || some
-		case <-e.done:
-			return false, exchange.ErrStopped
-		}
-	}
-	return more, nil
 }
 
 // openTransaction returns a change log that is inside a transaction, or nil.

@@ -10,8 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-func isText(f arrow.Field) bool { return f.Type.ID() == arrow.STRING || f.Type.ID() == arrow.BINARY }
-
 // sameTypes reports whether two batches of a stream have dictionaries in the same columns.
 func sameTypes(a, b *batch.Batch) bool {
 	for i, c := range a.Cols {

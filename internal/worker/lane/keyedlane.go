@@ -16,7 +16,8 @@ import (
 type keyedLane struct {
 	lane
 	inbox        *exchange.Inbox
-	entry        [][]target // by input of the stage: the targets of its rows
+	receiver     exchange.Receiver // fills the inbox
+	entry        [][]target        // by input of the stage: the targets of its rows
 	clock        clock.Clock
 	progress     *progress
 	snapshots    *snapshotter
@@ -92,10 +93,13 @@ func (l *keyedLane) propagate(input int) error {
 // take processes one event.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
-		var err error
-		l.copying, err = l.freeze(ev.Barrier)
-		l.prepares = 0
-		return err
+		p, err := l.freeze(ev.Barrier)
+		if err != nil {
+			return err
+		}
+		p.positions = l.receiver.Positions()
+		l.copying, l.prepares = p, 0
+		return nil
 	}
 	if ev.Batch != nil {
 		if err := send(l.entry[ev.Input], ev.Batch); err != nil {

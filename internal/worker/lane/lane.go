@@ -19,8 +19,7 @@ type lane struct {
 	times     []operatorTime
 	tickers   []*node
 	sinks     []*sinkNode
-	shuffles  []*localShuffle
-	remotes   []*remoteShuffle
+	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
 	ranges    []rowkey.Range   // of the lane's partitions
 	held      *backlog         // shared by the lanes of the group
@@ -80,8 +79,8 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	l.takeRows(p)
 	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
 	p.stall = l.meter.clock.Now().Sub(began)
-	for _, e := range l.shuffles {
-		if err := e.barrier(n); err != nil {
+	for _, e := range l.senders {
+		if err := e.Barrier(n); err != nil {
 			return nil, err
 		}
 	}
@@ -98,10 +97,10 @@ func (l *lane) takeRows(p *part) {
 	}
 	p.dead, p.deadRows, p.causes = l.dead.take()
 	p.bytes += int64(len(p.dead))
-	for _, e := range l.remotes {
-		r := e.take()
-		p.remote = append(p.remote, r)
-		p.bytes += r.bytes
+	for _, s := range l.senders {
+		p.bytes += s.Buffered()
+		l.held.unsent.Add(-s.Buffered())
+		p.shuffled = append(p.shuffled, s.Take()...)
 	}
 	l.held.snapshot(p.bytes)
 }

@@ -53,6 +53,13 @@ func (m *meter) end() {
 	m.from = now
 }
 
+// blocked runs wait and counts its duration as backpressure.
+func (m *meter) blocked(wait func() error) error {
+	m.begin(forBackpressure)
+	defer m.end()
+	return wait()
+}
+
 // work says which operator runs from now on, by the counter for its time; nil: none.
 func (m *meter) work(operator *atomic.Int64) {
 	now := m.clock.Now().UnixNano()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -191,3 +192,9 @@ func (t mergeInput) advance(w base.Time) error {
 	}
 	return nil
 }
+
+// shuffleNode is the target that ends a stage. It hands rows to the exchange.
+type shuffleNode struct{ exchange.Sender }
+
+func (s shuffleNode) batch(b *batch.Batch) error { return s.Send(b) }
+func (s shuffleNode) advance(w base.Time) error  { return s.Watermark(w) }

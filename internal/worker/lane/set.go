@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -56,15 +57,12 @@ type Storage interface {
 // fail together. Any goroutine may call its methods.
 type Set struct {
 	group         uint32
-	stages        int
 	manifest      atomic.Pointer[pb.Manifest] // the latest committed manifest
 	sources       []*sourceLane
 	clients       connectors.SharedClients // clients and the like, by source
 	splitAssigner *splitAssigner           // nil if the job has read all input
 	keyed         []*keyedLane
-	inboxes       []*exchange.Inbox
-	readers       []*exchangeReader
-	unsent        atomic.Int64 // bytes for other groups that wait for a snapshot
+	receivers     []exchange.Receiver // of the keyed stages, upstream first
 	snapshots     *snapshotter
 	backpressure  backpressure
 	progress      *progress
@@ -90,33 +88,18 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 	}
 	s.snapshots.lanes = len(s.sources) + len(s.keyed)
 	s.progress.lanes = int64(s.snapshots.lanes)
-	var left []*exchangeReader
-	for _, r := range s.readers {
-		if r.drain {
-			left = append(left, r)
-			continue
-		}
-		s.snapshots.lanes++
-		s.snapshots.wakes = append(s.snapshots.wakes, r.wake)
-		s.run(ctx, r.run)
-	}
 	s.goroutines.Go(func() {
-		for stage := s.stages - 1; stage > 0; stage-- {
+		for _, r := range slices.Backward(s.receivers) {
 			for _, l := range s.keyed {
-				if l.stage == stage {
+				if l.receiver == r {
 					s.run(ctx, l.run)
 				}
 			}
-			for _, r := range left {
-				if r.stage != stage {
-					continue
-				}
-				if err := r.run(ctx); err != nil || ctx.Err() != nil {
-					s.failed(err)
-					return
-				}
-				s.snapshots.addToAll(&part{reader: true, inputs: r.positions()})
+			if err := r.Recover(ctx); err != nil || ctx.Err() != nil {
+				s.failed(err)
+				return
 			}
+			s.run(ctx, r.Run)
 		}
 		for _, l := range s.sources {
 			s.run(ctx, l.run)
@@ -141,10 +124,8 @@ func (s *Set) failed(err error) {
 func (s *Set) Close() (stats []objstate.Stats, err error) {
 	s.goroutines.Wait()
 	err = s.clients.Close()
-	for _, in := range s.inboxes {
-		in.Drain()
-	}
 	for _, l := range s.keyed {
+		l.inbox.Drain()
 		for _, state := range l.states {
 			stats = append(stats, state.Stats())
 			state.Close()
@@ -198,10 +179,8 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	if s.splitAssigner != nil {
 		s.splitAssigner.committed(manifest)
 	}
-	for _, r := range s.readers {
-		if !r.drain {
-			r.update(manifest)
-		}
+	for _, r := range s.receivers {
+		r.Committed(manifest)
 	}
 	if s.backpressure.updateUnread(manifest, s.group) {
 		s.snapshots.wake()
@@ -261,7 +240,7 @@ func (s *Set) Rows() int64 { return s.progress.rows.Load() }
 func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
 // Unsent returns the bytes of rows for other groups that wait for a snapshot.
-func (s *Set) Unsent() int64 { return s.unsent.Load() }
+func (s *Set) Unsent() int64 { return s.backpressure.held.unsent.Load() }
 
 // Ended reports whether every lane has reached the end of input.
 func (s *Set) Ended() bool { return s.progress.ended() }

@@ -164,3 +164,10 @@ func TestProjectionIsSmall(t *testing.T) {
 		t.Errorf("the shares of 16 workers have %d bytes in total, and the root has %d", all, size)
 	}
 }
+
+func rowsOf(e *pb.Exchange) (n int64) {
+	for _, b := range e.Blocks {
+		n += b.Rows
+	}
+	return n
+}

@@ -1,20 +1,22 @@
 package lane
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
@@ -58,8 +60,9 @@ func signSteps() []signStep {
 	}
 	for _, lanes := range []int{1, 2, 5} {
 		steps = append(steps,
-			signStep{fmt.Sprint("exchange in memory to ", lanes), throughMemory(lanes), unchanged},
-			signStep{fmt.Sprint("exchange through the bucket in ", lanes), throughBucket(lanes), unchanged})
+			signStep{fmt.Sprint("exchange in memory to ", lanes), throughExchange(lanes, false, false), unchanged},
+			signStep{fmt.Sprint("exchange through the bucket in ", lanes), throughExchange(lanes, true, true), unchanged},
+			signStep{fmt.Sprint("exchange left in the bucket in ", lanes), throughExchange(lanes, true, false), unchanged})
 	}
 	return steps
 }
@@ -161,9 +164,13 @@ func signedRows(t *testing.T, b *batch.Batch) (rows []signedRow) {
 	t.Helper()
 	b.Retain()
 	b = batch.Compact(b)
-	b.Retain()
-	keyed := testKeyer(t).keyed(b)
-	defer keyed.Release()
+	encoder, err := rowkey.NewEncoder(signedSchema.Fields()[1:])
+	if err != nil {
+		t.Fatal(err)
+	}
+	var keys rowkey.Column
+	encoder.Encode(b.Cols[1:], b.N, &keys)
+	hashes := rowkey.Hash(keys, nil)
 	defer b.Release()
 	for i := range b.N {
 		r := signedRow{sign: 1, n: b.Cols[0].(*array.Int64).Value(i), s: b.Cols[1].(*array.String).Value(i)}
@@ -173,21 +180,12 @@ func signedRows(t *testing.T, b *batch.Batch) (rows []signedRow) {
 		if b.Signs != nil {
 			r.sign = b.Signs[i]
 		}
-		if b.Hashes != nil && (string(b.Keys.At(i)) != string(keyed.Keys.At(i)) || b.Hashes[i] != keyed.Hashes[i]) {
+		if b.Hashes != nil && (string(b.Keys.At(i)) != string(keys.At(i)) || b.Hashes[i] != hashes[i]) {
 			t.Fatalf("row %v has the key %q", r, b.Keys.At(i))
 		}
 		rows = append(rows, r)
 	}
 	return rows
-}
-
-func testKeyer(t *testing.T) *keyer {
-	t.Helper()
-	e, err := rowkey.NewEncoder(signedSchema.Fields()[1:])
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &keyer{encoder: e, columns: []int{1}}
 }
 
 // collected is a Collector that keeps the batches of an operator.
@@ -212,72 +210,81 @@ func throughFilter(t *testing.T, in []*batch.Batch) []*batch.Batch {
 	return c.out
 }
 
-func laneBounds(lanes int) (bounds []uint32) {
-	for _, r := range rowkey.Even(lanes)[1:] {
-		bounds = append(bounds, uint32(r.Lo))
-	}
-	return bounds
-}
-
-// throughMemory passes batches through the exchange between lanes of one process.
-func throughMemory(lanes int) func(*testing.T, []*batch.Batch) []*batch.Batch {
-	return func(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
-		e := &localShuffle{keys: testKeyer(t), scatter: batch.NewScatter(laneBounds(lanes)), watermark: base.NoTime}
-		for range lanes {
-			e.to = append(e.to, exchange.NewInbox([]int{1}, 1000, 1<<30))
-		}
-		for _, b := range in {
-			if err := e.batch(b); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for _, to := range e.to {
-			for ev, ok := to.Take(); ok; ev, ok = to.Take() {
-				out = append(out, ev.Batch)
-			}
-		}
-		return out
-	}
-}
-
-// throughBucket passes batches through the exchange between groups, as bytes.
-func throughBucket(blocks int) func(*testing.T, []*batch.Batch) []*batch.Batch {
+// throughExchange passes batches through an exchange. The flags say whether the job has several
+// groups when the rows are sent, and when they are received.
+func throughExchange(lanes int, atSend, atReceive bool) func(*testing.T, []*batch.Batch) []*batch.Batch {
 	return func(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
 		if len(in) == 0 {
 			return nil
 		}
-		e := &remoteShuffle{
-			keys:    testKeyer(t),
-			schema:  remoteSchema(signedSchema, in[0].Times != nil),
-			scatter: batch.NewScatter(laneBounds(blocks)),
-			blocks:  make([][]*batch.Batch, blocks),
-			pending: new(atomic.Int64),
-			held:    &backlog{},
+		check := func(err error) {
+			if t.Helper(); err != nil {
+				t.Fatal(err)
+			}
 		}
-		for _, r := range rowkey.Even(blocks) {
-			e.bounds = append(e.bounds, r.Lo)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var stored []byte
+		var exchanges []*pb.Exchange
+		cfg := exchange.Config{
+			Stage: 1,
+			Inputs: []exchange.Input{
+				{Schema: signedSchema, Key: signedSchema.Fields()[1:], Timed: in[0].Times != nil, Producers: 1},
+			},
+			QueueDepth: 1000,
+			QueueBytes: func(int) int64 { return 1 << 30 },
+			GetRange:   func(_ context.Context, _ string, off, n int64) ([]byte, error) { return stored[off:][:n], nil },
+			Done:       ctx.Done(),
+			Requested:  func() exchange.Snapshot { return 0 },
+			Paused:     func() bool { return false },
+			Received:   func(int64) { cancel() }, // there is only one exchange
 		}
-		e.bounds = append(e.bounds, checkpoint.HashSpace)
-		signs := false
-		for _, b := range in {
+		stage := checkpoint.NewStage(1, lanes, lanes)
+		for _, p := range stage.Partitions {
+			cfg.Lanes = append(cfg.Lanes, p.Lo)
+		}
+		start := func(distributed bool) exchange.Receiver {
+			m := &pb.Manifest{Stages: []*pb.Stage{stage}, Groups: []*pb.Group{{}, {Id: 1}}}
+			m.Objects, m.Exchanges = []*pb.Object{{Key: "pack"}}, exchanges
+			if distributed {
+				m.Sources = []*pb.Source{{Splits: []*pb.Split{{Group: 1}}}}
+			}
+			r, err := exchange.NewReceiver(cfg, m)
+			check(err)
+			return r
+		}
+
+		receiver, signs := start(atSend), false
+		sender, err := receiver.NewSender(0, exchange.Producer{Charge: func(int64) {}})
+		check(err)
+		for i, b := range in {
 			signs = signs || slices.ContainsFunc(signedRows(t, b), signedRow.retracts)
-			if err := e.batch(b); err != nil {
-				t.Fatal(err)
+			if atSend && i%2 == 1 { // the bucket transport must decode dictionaries
+				dictionary := array.NewDictionaryBuilder(memory.DefaultAllocator,
+					&arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String})
+				check(dictionary.AppendArray(b.Cols[1]))
+				setColumn(signedSchema, &b, 1, dictionary.NewArray())
 			}
+			check(sender.Send(b))
 		}
-		x, body, err := encodeRemote([]*remoteRows{e.take()}, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if x.GetSigns() != signs {
-			t.Fatalf("the exchange says that it has signs: %t, want %t", x.GetSigns(), signs)
-		}
-		for _, b := range x.GetBlocks() {
-			got, err := decodeBlock(body[:b.Length], signedSchema, testKeyer(t))
-			if err != nil {
-				t.Fatal(err)
+		check(exchange.Encode(sender.Take(), func(e *pb.Exchange, body []byte) {
+			if e.Signs != signs {
+				t.Fatalf("the exchange says that it has signs: %t, want %t", e.Signs, signs)
 			}
-			out, body = append(out, got...), body[b.Length:]
+			e.Snapshot, exchanges, stored = 1, append(exchanges, e), body
+		}))
+		if len(exchanges) > 0 {
+			receiver = start(atReceive)
+			// No lane takes the recovered rows, so Recover must still be waiting when it is stopped.
+			if err := receiver.Recover(ctx); errors.Is(err, exchange.ErrStopped) == atReceive {
+				t.Fatalf("Recover returned %v", err)
+			}
+			check(receiver.Run(ctx))
+		}
+		for _, inbox := range receiver.Inboxes() {
+			for ev, ok := inbox.Take(); ok; ev, ok = inbox.Take() {
+				out = append(out, ev.Batch)
+			}
 		}
 		return out
 	}
@@ -309,8 +316,10 @@ func throughOutput(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
 			t.Fatal(err)
 		}
 		for _, rec := range recs {
-			b := batch.New(signedSchema, rec.Columns()[:2], int(rec.NumRows()), nil)
-			b.Rows = rowsOfColumns(rec, 2)
+			b, err := pack.ToBatch(rec, signedSchema)
+			if err != nil {
+				t.Fatal(err)
+			}
 			out = append(out, b)
 		}
 	}

@@ -28,10 +28,9 @@ type Snapshot struct {
 	parts  []*part
 }
 
-// part is the contribution of one lane, or of an exchangeReader, to a snapshot.
+// part is the contribution of one lane to a snapshot.
 type part struct {
 	stage, index int
-	reader       bool           // the part has nothing but inputs
 	ranges       []rowkey.Range // of the lane's partitions
 	places       []OutputSlot
 	watermark    base.Time
@@ -49,9 +48,9 @@ type part struct {
 	dropped      int64
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
-	remote       []*remoteRows
+	shuffled     []exchange.Buffer
 	spilled      spilled
-	inputs       []position // read positions, for a reader
+	positions    map[uint64][]*pb.Input // see exchange.Receiver
 }
 
 // copy copies up to about n changed rows of each operator, and reports whether all are copied.
@@ -80,13 +79,6 @@ type splitState struct {
 	interrupted bool   // as in pb.Split
 }
 
-// position lists the snapshots of each group that a partition has read.
-type position struct {
-	stage  int
-	lo     uint64
-	inputs []*pb.Input
-}
-
 // Pause returns the longest time for which a lane stood still to freeze its data.
 func (c *Snapshot) Pause() (longest time.Duration) {
 	for _, p := range c.parts {
@@ -109,7 +101,6 @@ type Encoded struct {
 	Outputs   []OutputRows // in the order of the lanes
 	lanes     []*encoded   // by stage and number
 	exchanges []encodedExchange
-	inputs    map[partitionAt][]*pb.Input
 }
 
 // encoded is the part of one lane.
@@ -147,23 +138,18 @@ func (o OutputRows) Section(p *pack.Writer) *pb.Section {
 	return p.Section(o.Data, o.Rows)
 }
 
-// partitionAt identifies a partition by its stage and the start of its hash range.
-type partitionAt struct {
-	stage int
-	lo    uint64
+// encodedExchange holds the rows that a snapshot sends to one input of a stage.
+type encodedExchange struct {
+	*pb.Exchange
+	data    []byte
+	spilled *pack.Extent // replaces data
 }
 
 // Encode sorts and encodes the data of the lanes, in parallel.
 func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
-	e := &Encoded{inputs: map[partitionAt][]*pb.Input{}}
+	e := &Encoded{}
 	eg, _ := errgroup.WithContext(ctx)
 	for _, p := range c.parts {
-		for _, x := range p.inputs {
-			e.inputs[partitionAt{x.stage, x.lo}] = x.inputs
-		}
-		if p.reader {
-			continue
-		}
 		x := &encoded{part: p, segments: p.spilled.segments, outputs: p.spilled.outputs}
 		e.lanes = append(e.lanes, x)
 		eg.Go(x.encode)
@@ -175,16 +161,16 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	slices.SortFunc(e.lanes, func(a, b *encoded) int {
 		return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(a.index, b.index))
 	})
-	var remote []*remoteRows
+	var shuffled []exchange.Buffer
 	for _, x := range e.lanes {
 		e.Slots = append(e.Slots, x.places...)
 		e.Outputs = append(e.Outputs, x.outputs...)
-		remote = append(remote, x.remote...)
+		shuffled = append(shuffled, x.shuffled...)
 		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
 	}
-	rest, err := encodeExchanges(remote)
-	e.exchanges = append(e.exchanges, rest...)
-	return e, err
+	return e, exchange.Encode(shuffled, func(x *pb.Exchange, body []byte) {
+		e.exchanges = append(e.exchanges, encodedExchange{Exchange: x, data: body})
+	})
 }
 
 // encode encodes the state and output rows of a lane.
@@ -205,7 +191,7 @@ func (e *encoded) encode() error {
 			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
 				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
 			}
-			schema, signs := withRowColumns(r.schema, r.batches[:n])
+			schema, signs := pack.WithMetadata(r.schema, r.batches[:n])
 			data, recs, err := pack.EncodePieces(schema, r.batches[:n], keep)
 			if err != nil {
 				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
@@ -252,7 +238,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	r.Ended = len(e.lanes) > 0
 	ops, why := map[string]counts{}, causes{}
 	for _, x := range e.lanes {
-		x.addTo(r, p, e.inputs)
+		x.addTo(r, p)
 		for name, n := range x.counts {
 			ops[name] = ops[name].plus(n)
 		}
@@ -268,7 +254,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 }
 
 // addTo adds the splits, partitions, state and dead letters of a lane to a report.
-func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*pb.Input) {
+func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 	for _, s := range e.splits {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       s.source,
@@ -311,7 +297,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer, inputs map[partitionAt][]*
 			HasWatermark: e.watermark != base.NoTime,
 			Expired:      expired,
 			Refs:         refs[rng],
-			Inputs:       inputs[partitionAt{e.stage, rng.Lo}],
+			Inputs:       e.positions[rng.Lo],
 
 			InputWatermarksUs: checkpoint.StoredInputWatermarks(e.watermarks),
 		})

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
 )
 
@@ -27,7 +28,6 @@ type snapshotter struct {
 	held  bool          // value of hold from the coming barrier on
 	next  chan struct{} // closed when coming changes
 	parts []*part
-	every []*part // added to every snapshot
 }
 
 // newSnapshotter returns a cutter. With hold, the sources wait until a snapshot releases them. The caller
@@ -54,7 +54,7 @@ func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	if len(c.buffering) == 0 {
 		c.request()
 	}
-	wakeAll(c.buffering)
+	base.Signal(c.buffering...)
 }
 
 // latest returns the number of the last requested snapshot, and a channel that the next request closes.
@@ -94,16 +94,7 @@ func (c *snapshotter) setDetached(detached bool) {
 }
 
 // wake wakes the source lanes to look at the cutter again.
-func (c *snapshotter) wake() { wakeAll(c.wakes) }
-
-func wakeAll(wakes []chan struct{}) {
-	for _, w := range wakes {
-		select {
-		case w <- struct{}{}:
-		default:
-		}
-	}
-}
+func (c *snapshotter) wake() { base.Signal(c.wakes...) }
 
 // requested returns the number of the last requested barrier.
 func (c *snapshotter) requested() exchange.Snapshot { return exchange.Snapshot(c.want.Load()) }
@@ -113,14 +104,7 @@ func (c *snapshotter) add(n exchange.Snapshot, p *part) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.parts = append(c.parts, p); len(c.parts) == c.lanes {
-		c.complete <- &Snapshot{n, append(c.parts, c.every...)}
+		c.complete <- &Snapshot{n, c.parts}
 		c.parts = nil
 	}
-}
-
-// addToAll adds a part to every snapshot that is still incomplete.
-func (c *snapshotter) addToAll(p *part) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.every = append(c.every, p)
 }

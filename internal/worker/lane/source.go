@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -188,7 +189,8 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int
 	if err != nil {
 		return fmt.Errorf("rows of source %q: %w", s.in.name, err)
 	}
-	if !norm.Schema().Equal(s.in.schema) && !sameColumns(batch.NormalizeSchema(norm.Schema()), s.in.schema) {
+	if !norm.Schema().Equal(s.in.schema) &&
+		!slices.EqualFunc(batch.NormalizeSchema(norm.Schema()).Fields(), s.in.schema.Fields(), pack.SameField) {
 		norm.Release()
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"source %q returned columns %v, want %v", s.in.name, norm.Schema(), s.in.schema))

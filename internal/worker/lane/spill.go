@@ -64,8 +64,8 @@ func (l *lane) throttle() error {
 	for _, s := range l.sinks {
 		bytes += s.bytes
 	}
-	for _, e := range l.remotes {
-		bytes += e.bytes
+	for _, s := range l.senders {
+		bytes += s.Buffered()
 	}
 	if bytes < max(minSpill, l.held.limit/int64(2*l.spiller.snapshots.lanes)) {
 		return nil
@@ -84,17 +84,15 @@ func (l *lane) spillRows(n exchange.Snapshot) error {
 	if err := e.encode(); err != nil {
 		return err
 	}
-	exchanges, err := encodeExchanges(e.remote)
+	err := exchange.Encode(e.shuffled, func(x *pb.Exchange, body []byte) {
+		l.spilled.exchanges = append(l.spilled.exchanges, encodedExchange{Exchange: x, spilled: p.Add(body)})
+	})
 	if err != nil {
 		return err
 	}
 	for _, o := range e.outputs {
 		o.spilled, o.Data = p.Add(o.Data...), nil
 		l.spilled.outputs = append(l.spilled.outputs, o)
-	}
-	for _, x := range exchanges {
-		x.spilled, x.data = p.Add(x.data), nil
-		l.spilled.exchanges = append(l.spilled.exchanges, x)
 	}
 	if len(e.dead) > 0 {
 		l.spilled.dead = append(l.spilled.dead, spilledLetters{p.Add(e.dead), e.deadRows})

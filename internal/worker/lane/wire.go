@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -18,17 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
 )
-
-// newKeyer returns the keyer for a KeyBy.
-func newKeyer(n *planner.Node) (*keyer, error) {
-	k := &keyer{fields: n.Out.KeyFields()}
-	for _, name := range n.Out.Key {
-		k.columns = append(k.columns, n.Out.Columns.FieldIndices(name)[0])
-	}
-	var err error
-	k.encoder, err = rowkey.NewEncoder(k.fields)
-	return k, err
-}
 
 // wire creates the operators of a lane and connects them. It returns the targets of each node by
 // its id. The caller needs those of sources and of nodes in other stages.
@@ -88,7 +75,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		l.times = append(l.times, operatorTime{s.name, &s.time})
 		return s, nil
 	case n.Shuffles():
-		t, err := b.shuffle(ctx, n, l)
+		t, err := b.shuffle(n, l)
 		if err != nil {
 			return fail(err)
 		}
@@ -150,70 +137,20 @@ func (b *builder) splitLate(all []target) (to, late []target) {
 	return to, late
 }
 
-// shuffle creates the target behind a KeyBy, which sends the lane's rows to the next stage.
-func (b *builder) shuffle(ctx context.Context, n *planner.Node, l *lane) (target, error) {
-	k, err := newKeyer(n)
-	if err != nil {
-		return nil, err
-	}
+// shuffle connects a KeyBy to the stage that reads it. It returns nil if there is none.
+func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 	for _, st := range b.opt.Graph.Stages {
-		for i, in := range st.Inputs {
-			if in.From != n {
-				continue
-			}
-			to := b.stages[st.ID]
-			if b.shared {
-				return b.remote(l, st.ID, i, n, k, to), nil
-			}
-			e := &localShuffle{
-				done:      ctx.Done(),
-				watermark: base.NoTime,
-				producer:  to.first[i] + l.index,
-				to:        to.inboxes,
-				keys:      k,
-				meter:     l.meter,
-				copyState: l.copyState,
-			}
-			var bounds []uint32
-			for _, r := range to.ranges[1:] {
-				bounds = append(bounds, uint32(r[0].Lo))
-			}
-			e.scatter = batch.NewScatter(bounds)
-			l.shuffles = append(l.shuffles, e)
-			return e, nil
+		i := slices.IndexFunc(st.Inputs, func(in *planner.Input) bool { return in.From == n })
+		if i < 0 {
+			continue
 		}
+		to := b.stages[st.ID]
+		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Charge: l.held.addUnsent}
+		sender, err := to.receiver.NewSender(i, producer)
+		l.senders = append(l.senders, sender)
+		return shuffleNode{sender}, err
 	}
-	return nil, nil // no stage reads this stream
-}
-
-// maxBlocks bounds the number of blocks in an exchange.
-const maxBlocks = 256
-
-// remote creates the lane's end of an exchange through the bucket. Its blocks are the partitions of
-// the reading stage, or several neighbours each if there are more than maxBlocks.
-func (b *builder) remote(l *lane, stage, input int, n *planner.Node, k *keyer, to *stageLanes) *remoteShuffle {
-	e := &remoteShuffle{
-		stage:   stage,
-		input:   input,
-		keys:    k,
-		schema:  remoteSchema(n.Out.Columns, n.Out.Timed),
-		sums:    preAggregator(n),
-		pending: &b.set.unsent,
-		held:    l.held,
-	}
-	step := (len(to.all) + maxBlocks - 1) / maxBlocks
-	var bounds []uint32
-	for i := 0; i < len(to.all); i += step {
-		e.bounds = append(e.bounds, to.all[i].Lo)
-		if i > 0 {
-			bounds = append(bounds, uint32(to.all[i].Lo))
-		}
-	}
-	e.blocks = make([][]*batch.Batch, len(e.bounds))
-	e.bounds = append(e.bounds, checkpoint.HashSpace)
-	e.scatter = batch.NewScatter(bounds)
-	l.remotes = append(l.remotes, e)
-	return e
+	return nil, nil
 }
 
 func (b *builder) spiller(ctx context.Context) spiller {
