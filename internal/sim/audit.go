@@ -41,8 +41,8 @@ func (j *job) checkMonotonic(old, manifest *pb.Manifest) {
 		return
 	}
 	if manifest.Term < old.Term || manifest.Epoch < old.Epoch || manifest.Floor < old.Floor {
-		j.fail("the manifest went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch, manifest.Floor,
-			old.Term, old.Epoch, old.Floor)
+		j.fail("the manifest went back: term %d, epoch %d, floor %d after %d, %d, %d", manifest.Term, manifest.Epoch,
+			manifest.Floor, old.Term, old.Epoch, old.Floor)
 	}
 	for _, g := range old.Groups {
 		if now := checkpoint.GroupOf(manifest, g.Id); now != nil && now.Generation < g.Generation {

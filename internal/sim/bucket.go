@@ -26,7 +26,8 @@ func (b faultyBucket) Limits() objstore.Limits {
 }
 
 // PutIf may lose the request or the response, or delay the write.
-func (b faultyBucket) PutIf(_ context.Context, key string, body []byte, expected objstore.Version) (objstore.Version, error) {
+func (b faultyBucket) PutIf(_ context.Context, key string, body []byte,
+	expected objstore.Version) (objstore.Version, error) {
 	j := b.j
 	j.runOthers(1)
 	f := j.commitDelivery(body)
@@ -145,8 +146,8 @@ func (j *job) apply(key string, body []byte, expected objstore.Version) (objstor
 	}
 	j.stats["commits"]++
 	j.tracef("committed %s: term %d, epoch %d, floor %d, run %s; %d exchanges, %d outputs, %d pins, ended %v, "+
-		"finished %v", j.id, manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run, len(manifest.Exchanges), len(manifest.Outputs),
-		len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
+		"finished %v", j.id, manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run, len(manifest.Exchanges),
+		len(manifest.Outputs), len(manifest.Pins), manifest.Ended, manifest.FinishedUs != 0)
 	j.history(old, manifest)
 	j.audit(old, manifest)
 	return v, nil

@@ -143,8 +143,8 @@ func (j *job) startInvocation(c *coordinator) {
 	j.workers = append(j.workers, &worker{j: j, name: j.name(), home: c})
 }
 
-// maySweep reports whether the coordinator may delete objects. Until it has committed, another one may
-// lead the job.
+// maySweep reports whether the coordinator may delete objects. Until it has committed, another one
+// may lead the job.
 func (c *coordinator) maySweep() bool { return c.claimed || c.j.rules[EarlySweep] }
 
 // coalesces reports whether adjacent partitions share a manifest entry until more workers join.
@@ -394,7 +394,7 @@ func (c *coordinator) doCommit() {
 	c.act()
 	if err == nil {
 		if k := c.garbage.leaked(body); k != "" {
-			c.j.fail("garbage is kept: %s was not released, although no open snapshot or compaction can name it again", k)
+			c.j.fail("garbage is kept: %s was not released, although no open snapshot or compaction needs it", k)
 		}
 	}
 }

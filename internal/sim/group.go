@@ -34,7 +34,7 @@ type group struct {
 	lastReport       *pb.Report             // report of the last snapshot
 	raw              [2][]row               // rows of each source lane that go to the sink in the source stage
 	open             map[destination]uint64 // numbers of the open outputs
-	written          map[section][]row      // output rows that this group wrote, kept in memory until they are published
+	written          map[section][]row      // cache of unpublished output rows
 	done             map[string]bool        // publications and removals already done
 	published        []*pb.OutputKey        // publications to report with the next snapshot
 	swept, sweptLast bool
@@ -157,7 +157,8 @@ func (g *group) owns(manifest *pb.Manifest) bool {
 		for _, p := range stageParts(manifest, stage) {
 			if p.Group == g.id {
 				n++
-				if !slices.ContainsFunc(g.parts[stage], func(x *partition) bool { return x.lo == p.Lo && x.hi == p.Hi }) {
+				if !slices.ContainsFunc(g.parts[stage],
+					func(x *partition) bool { return x.lo == p.Lo && x.hi == p.Hi }) {
 					return false
 				}
 			}
@@ -341,7 +342,8 @@ func (g *group) ended() bool {
 		}
 	}
 	for stage, parts := range g.parts {
-		if slices.ContainsFunc(parts, func(p *partition) bool { return p.watermark < forever }) || len(g.sent[stage]) > 0 {
+		if slices.ContainsFunc(parts, func(p *partition) bool { return p.watermark < forever }) ||
+			len(g.sent[stage]) > 0 {
 			return false
 		}
 	}

@@ -82,7 +82,8 @@ func (c *coordinator) apply(manifest *pb.Manifest, r *pb.Report) checkpoint.Appl
 	return out
 }
 
-// applyNumbers is checkpoint.Apply for outputs that are opened under the number of another snapshot.
+// applyNumbers is checkpoint.Apply for outputs that are opened under the number of another
+// snapshot.
 func applyNumbers(manifest *pb.Manifest, x *pb.Report) checkpoint.ApplyOutcome {
 	numbers := map[destination]uint64{}
 	for _, o := range x.Outputs {
@@ -93,7 +94,8 @@ func applyNumbers(manifest *pb.Manifest, x *pb.Report) checkpoint.ApplyOutcome {
 	}
 	out := checkpoint.Apply(manifest, x)
 	for _, o := range manifest.Outputs {
-		if n, ok := numbers[destination{o.Sink, o.Range}]; ok && o.Number == x.Snapshot && out.Reason == checkpoint.Applied {
+		if n, ok := numbers[destination{o.Sink, o.Range}]; ok && o.Number == x.Snapshot &&
+			out.Reason == checkpoint.Applied {
 			o.Number = n
 		}
 	}
@@ -161,7 +163,8 @@ func (c *coordinator) dropOutputs(manifest *pb.Manifest) {
 	})
 }
 
-// finishEarly marks a manifest as finished when its input has ended, although outputs may still wait.
+// finishEarly marks a manifest as finished when its input has ended, although outputs may still
+// wait.
 func (c *coordinator) finishEarly(body *pb.Manifest) {
 	if c.j.rules[FinishEarly] && body.Ended && body.FinishedUs == 0 {
 		body.FinishedUs = max(1, c.j.now.UnixMicro())

@@ -95,8 +95,8 @@ func (g *group) renumber(r *pb.Report) {
 	}
 }
 
-// publish publishes the closed outputs that the committed manifest lists for this group, and removes
-// the outputs of earlier runs when that is due.
+// publish publishes the closed outputs that the committed manifest lists for this group, and
+// removes the outputs of earlier runs when that is due.
 func (g *group) publish() {
 	if g.j.overrides.publish != nil && !g.j.overrides.publish(g.k) {
 		return
@@ -126,8 +126,8 @@ func (g *group) publish() {
 	}
 	last := g.manifest.Ended && !g.j.rules[SweepOnce]
 	sweep := fmt.Sprint("sweep/", last)
-	if owners := checkpoint.Owners(g.manifest); checkpoint.SweepDue(g.manifest) && len(owners) > 0 && owners[0] == g.id &&
-		!g.done[sweep] {
+	if owners := checkpoint.Owners(g.manifest); checkpoint.SweepDue(g.manifest) && len(owners) > 0 &&
+		owners[0] == g.id && !g.done[sweep] {
 		g.done[sweep] = true
 		g.j.removeRuns(g.manifest.OldRuns)
 		g.j.stats["sweeps"]++

@@ -48,8 +48,8 @@ func (j *job) voided(run string, number uint64, name string) bool {
 	})
 }
 
-// history records the manifests that create pins. If manifest restores one of them, it also records which
-// published outputs will be repeated.
+// history records the manifests that create pins. If manifest restores one of them, it also records
+// which published outputs will be repeated.
 func (j *job) history(old, manifest *pb.Manifest) {
 	// A restore starts all groups again in the next term, above the old epoch.
 	restores := old != nil && isRestart(manifest) && manifest.Epoch > old.Epoch && manifest.Term == old.Term+1
@@ -126,7 +126,8 @@ func sameStage(ra, rb *pb.Manifest, a, b *pb.Stage) bool {
 
 // recordRestore records the outputs that a restore has announced as repeated.
 func (j *job) recordRestore(old *pb.Manifest, rep checkpoint.Repeated) {
-	v := voided{run: rep.Run, above: rep.Above, snapshots: rep.Snapshots, upTo: old.Epoch + 1, listed: map[string]bool{}}
+	v := voided{run: rep.Run, above: rep.Above, snapshots: rep.Snapshots, upTo: old.Epoch + 1,
+		listed: map[string]bool{}}
 	for _, o := range rep.Open {
 		v.listed[j.outputName(rep.Run, o)] = true
 	}
@@ -155,8 +156,8 @@ func (j *job) describe() string {
 		}
 		if k.g != nil {
 			_, generation := k.g.ledger.Fence()
-			s += fmt.Sprintf(" group %d gen %d %v snapshotting %v hold %v", k.g.id, generation, k.g.pos, k.g.snapshotting(),
-				k.g.hold)
+			s += fmt.Sprintf(" group %d gen %d %v snapshotting %v hold %v", k.g.id, generation, k.g.pos,
+				k.g.snapshotting(), k.g.hold)
 		}
 	}
 	for _, c := range j.coords {

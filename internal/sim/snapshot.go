@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// pendingSnapshot is a snapshot that has not been reported yet. Its objects are written one by one, and then
-// the report is sent.
+// pendingSnapshot is a snapshot that has not been reported yet. Its objects are written one by one,
+// and then the report is sent.
 type pendingSnapshot struct {
 	report *pb.Report
 	bodies map[string]objstore.Pieces

@@ -45,7 +45,8 @@ func (w *world) newSplitSchedule() {
 
 // vanished reports whether a split has disappeared, whether or not it has been read.
 func (w *world) vanished(split int) bool {
-	return w.splitSchedule != nil && split == ephemeral && !w.splitSchedule.until.IsZero() && !w.now.Before(w.splitSchedule.until)
+	return w.splitSchedule != nil && split == ephemeral && !w.splitSchedule.until.IsZero() &&
+		!w.now.Before(w.splitSchedule.until)
 }
 
 // departures records the splits that have left the committed manifest.
@@ -83,7 +84,8 @@ func (j *job) list(manifest *pb.Manifest) (now []*pb.Split) {
 			continue
 		case sp == nil && manifest != nil && left && !j.rules[ListsAgain]:
 			continue
-		case sp == nil && !j.healed && j.now.Before(j.splitSchedule.from[s]) && !(continues(s) && j.past(known, predecessor(s))):
+		case sp == nil && !j.healed && j.now.Before(j.splitSchedule.from[s]) &&
+			!(continues(s) && j.past(known, predecessor(s))):
 			continue
 		}
 		x := &pb.Split{Id: splitName(s), Bounded: s%splits >= firstLate}
@@ -151,7 +153,8 @@ func (c *coordinator) acceptLoss(end *coord.End) bool {
 		return false
 	}
 	if c.j.covered(c.j.current)[rowOf(ephemeral, splitRows-1)] {
-		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end", c.manifest.Term)
+		c.j.fail("the coordinator of term %d reports the loss of a split that has been read to its end",
+			c.manifest.Term)
 	}
 	c.j.stats["jobs that end because rows are lost"]++
 	c.j.gone.accepts = true
@@ -211,8 +214,8 @@ func (j *job) depart(old, manifest *pb.Manifest) {
 		total += n
 	}
 	if int(src.PastRows) != total || int(src.PastSplits) != len(j.gone.rows) {
-		j.fail("the manifest counts %d rows of %d splits that have left it, want %d of %d", src.PastRows, src.PastSplits,
-			total, len(j.gone.rows))
+		j.fail("the manifest counts %d rows of %d splits that have left it, want %d of %d", src.PastRows,
+			src.PastSplits, total, len(j.gone.rows))
 	}
 }
 

@@ -134,7 +134,8 @@ func (j *job) mutateRestore(body, copied *pb.Manifest) {
 	if j.rules[KeepGeneration] {
 		for _, g := range body.Groups {
 			if was := checkpoint.GroupOf(copied, g.Id); was != nil {
-				g.Generation, g.Snapshot, g.SnapshotId, g.Since = was.Generation, was.Snapshot, was.SnapshotId, was.Since
+				g.Generation, g.Since = was.Generation, was.Since
+				g.Snapshot, g.SnapshotId = was.Snapshot, was.SnapshotId
 			}
 		}
 		body.Term--

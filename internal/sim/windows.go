@@ -94,8 +94,8 @@ func (g *group) currentSource() *pb.Source {
 	return now
 }
 
-// sourceWatermark returns the watermark of the source. Known is false if all splits that have not ended
-// are idle.
+// sourceWatermark returns the watermark of the source. Known is false if all splits that have not
+// ended are idle.
 func (g *group) sourceWatermark(src *pb.Source) (watermark int64, known bool) {
 	mark, idle := checkpoint.SourceWatermark(src)
 	return min(int64(mark), forever), !idle

@@ -205,7 +205,8 @@ func (k *worker) begin(manifest *pb.Manifest, id uint32) {
 		k.j.fail("the coordinator assigned a group that the manifest does not list")
 		return
 	}
-	if k.g != nil && len(k.g.tasks)+len(k.g.results) > 0 && len(stageParts(manifest, 1)) != len(stageParts(k.g.manifest, 1)) {
+	if k.g != nil && len(k.g.tasks)+len(k.g.results) > 0 &&
+		len(stageParts(manifest, 1)) != len(stageParts(k.g.manifest, 1)) {
 		k.j.stats["compactions over a change of partitions"]++
 	}
 	k.g = newGroup(k, manifest, id)

@@ -221,7 +221,8 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 	}
 	g.emit(gauge, "exchange_unread_bytes", "Bytes of rows sent between workers that some receiver has not read yet.",
 		float64(unread))
-	if watermark, _ := checkpoint.SourceWatermark(manifest.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
+	if watermark, _ := checkpoint.SourceWatermark(manifest.Sources...); watermark != base.NoTime &&
+		watermark != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
 			g.now.Sub(watermark.UTC()).Seconds())
 	}

@@ -112,8 +112,8 @@ func (p *Process) Handler(withPprof bool, more map[string]http.Handler) http.Han
 	return mux
 }
 
-// requireToken requires the token, if one is set, for all paths except the health probes. Kubernetes
-// sends no token with its probes, and they reveal nothing else about the job.
+// requireToken requires the token, if one is set, for all paths except the health probes.
+// Kubernetes sends no token with its probes, and they reveal nothing else about the job.
 func requireToken(token secret.Token, h http.Handler) http.Handler {
 	if !token.Set() {
 		return h
@@ -137,8 +137,8 @@ type Endpoints struct {
 	Page  http.Handler            // gets all other requests, and checks tokens itself
 }
 
-// Serve starts an HTTP server at addr and returns its actual address. The caller must call stop, which closes
-// the server and waits for it.
+// Serve starts an HTTP server at addr and returns its actual address. The caller must call stop,
+// which closes the server and waits for it.
 func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at string, stop func(), err error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {

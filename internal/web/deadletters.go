@@ -99,7 +99,9 @@ func (d *DeadLetters) add(lines []byte, at string) {
 			l = letter{Reason: "the dead letter itself is not valid JSON", Raw: string(line)}
 		}
 		d.Read++
-		i := slices.IndexFunc(d.Groups, func(g DeadGroup) bool { return g.Operator == l.Operator && g.Reason == l.Reason })
+		i := slices.IndexFunc(d.Groups, func(g DeadGroup) bool {
+			return g.Operator == l.Operator && g.Reason == l.Reason
+		})
 		if i < 0 {
 			i = len(d.Groups)
 			d.Groups = append(d.Groups, DeadGroup{Operator: l.Operator, Reason: l.Reason})

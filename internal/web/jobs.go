@@ -105,7 +105,8 @@ func (s *Server) read(ctx context.Context, job, at string) (*jobSnapshot, error)
 	if err != nil {
 		return nil, err
 	}
-	return &jobSnapshot{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()), past: at != ""}, nil
+	return &jobSnapshot{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()),
+		past: at != ""}, nil
 }
 
 // statusTimeout limits the wait for the coordinator before read falls back to the bucket.

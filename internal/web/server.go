@@ -35,8 +35,8 @@ type Options struct {
 	Bucket objstore.Bucket
 	URL    string // the bucket's URL, for display
 	Job    string // the only job to show; empty: all jobs of the bucket
-	// Control returns the coordinator of a job, or nil if this process cannot reach it. It is called for each
-	// request, from any goroutine. May be nil.
+	// Control returns the coordinator of a job, or nil if this process cannot reach it. It is
+	// called for each request, from any goroutine. May be nil.
 	Control func(job string) Control
 	// ReadToken authorizes reads. If it is unset, only loopback clients may read.
 	ReadToken secret.Token

@@ -153,7 +153,8 @@ func intParam(r *http.Request, name string, otherwise, least, most int64) (int64
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < least || n > most {
-		return 0, base.WithKind(base.Invalid, fmt.Errorf("%s=%s: it must be a number from %d to %d", name, text, least, most))
+		return 0, base.WithKind(base.Invalid,
+			fmt.Errorf("%s=%s: must be a number from %d to %d", name, text, least, most))
 	}
 	return n, nil
 }

@@ -7,8 +7,8 @@
 //	Offline.Restore         lets a stopped job resume from a pin
 //
 // A pin is committed before anything relies on the objects that it keeps: before the copy of a
-// savepoint's manifest is written, and before a clone's manifest is committed. Otherwise garbage collection
-// might delete them in between.
+// savepoint's manifest is written, and before a clone's manifest is committed. Otherwise garbage
+// collection might delete them in between.
 //
 // The rules for pins are in package checkpoint; this package does their I/O.
 package savepoint

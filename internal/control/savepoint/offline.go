@@ -131,7 +131,8 @@ func (o Offline) Clone(ctx context.Context, of, id, job string) error {
 
 // Restore lets the job resume from a pin, given a savepoint's name or any pin's id. It returns the
 // new manifest and the outputs that the job will publish again.
-func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Manifest, rep checkpoint.Repeated, err error) {
+func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Manifest, rep checkpoint.Repeated,
+	err error) {
 	err = o.lead(ctx, func(t *term) error {
 		pin, err := checkpoint.FindPin(t.manifest, nameOrID)
 		if err != nil {

@@ -114,8 +114,8 @@ func Clone(ctx context.Context, k PinEditor, s checkpoint.Store, nameOrID, job s
 	return body, nil
 }
 
-// readPinned returns the manifest that a pin has kept. It returns an error if the pin is a clone's, or if
-// its copy has not been written yet.
+// readPinned returns the manifest that a pin has kept. It returns an error if the pin is a clone's,
+// or if its copy has not been written yet.
 func readPinned(ctx context.Context, s checkpoint.Store, pin *pb.Pin) (*pb.Manifest, error) {
 	switch {
 	case pin.Kind == pb.PinKind_CLONE:

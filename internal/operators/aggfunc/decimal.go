@@ -55,7 +55,7 @@ func (a *decimalSum) inRange() bool { return !a.over }
 func (a *decimalSum) revert(acc []objstate.Column, rows []int32, slots []uint32) {
 	for k, s := range slots {
 		if !a.IsNull(int(rows[k])) {
-			operator.SetDecimal(acc, s, operator.DecimalAt(acc, s).Sub(a.signed(rows[k]))) // wraps around, as the addition did
+			operator.SetDecimal(acc, s, operator.DecimalAt(acc, s).Sub(a.signed(rows[k]))) // wraps around
 			acc[2].Ints[s] -= operator.SignAt(a.signs, rows[k])
 		}
 	}

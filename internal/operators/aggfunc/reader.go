@@ -69,8 +69,9 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 	if len(args) > 0 {
 		field.Type = ResultType(spec.Func, args[len(args)-1].Type)
 	}
-	// The manifest does not record whether the input was a changelog or had event times, so try each
-	// context until the accumulators match. Changelogs go first, as their accumulators can be a superset.
+	// The manifest does not record whether the input was a changelog or had event times, so try
+	// each context until the accumulators match. Changelogs go first, as their accumulators can be
+	// a superset.
 	contexts := []Context{InWindows, {InWindow: true}}
 	if t.Kind == GroupsTable {
 		contexts = []Context{{Changelog: true, Timed: true}, {Changelog: true}, {Timed: true}, {}}

@@ -26,8 +26,8 @@ func (g *List) Sortable(name string) bool {
 	return k >= 0 && implement[sortable](g.aggs[k])
 }
 
-// SortKeys returns a normalized key for the named aggregate's result in each slot. Smaller keys sort
-// first, and nulls last. It reuses dst.
+// SortKeys returns a normalized key for the named aggregate's result in each slot. Smaller keys
+// sort first, and nulls last. It reuses dst.
 func (g *List) SortKeys(name string, descending bool, cols []objstate.Column, slots []uint32, dst []int64) []int64 {
 	i := g.index(name)
 	a, acc := g.aggs[i].(sortable), g.acc(i, cols)

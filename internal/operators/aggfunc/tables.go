@@ -4,14 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // The table kinds of a group aggregation, as stored in the manifest.
@@ -23,15 +20,6 @@ const (
 
 // RowsColumn names the state column that counts a group's rows.
 const RowsColumn = "rows"
-
-// AccumulatorColumns returns the manifest description of the accumulators of aggs.
-func AccumulatorColumns(aggs []plan.Agg, in *arrow.Schema, of Context) ([]*pb.Column, error) {
-	g, err := NewList(aggs, in, of)
-	if err != nil {
-		return nil, err
-	}
-	return g.Columns(), nil
-}
 
 // Columns returns the manifest description of Schema.
 func (g *List) Columns() []*pb.Column {

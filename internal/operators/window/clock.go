@@ -32,7 +32,7 @@ func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) 
 }
 
 // endOf returns the end of the window that contains t.
-func (w *clockWindows) endOf(t int64) int64 { return t - (t%w.size+w.size)%w.size + w.size }
+func (w *clockWindows) endOf(t int64) int64 { return floorTo(t, w.size) + w.size }
 
 // Batch implements Operator.
 func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) error {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -26,8 +25,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		return operator.RowType{}, errors.New("windows need an event time: " + operator.EventTimeHint)
 	}
 	if err := rows.AppendOnly(); err != nil {
-		return operator.RowType{}, fmt.Errorf("%w. To group changing rows by time, remove the window and add a column such as "+
-			"date_trunc('hour', COLUMN) to the key", err)
+		return operator.RowType{}, fmt.Errorf(
+			"%w. To group changing rows by time, remove the window and add a column such as "+
+				"date_trunc('hour', COLUMN) to the key", err)
 	}
 	results, reads, err := aggfunc.ResultFields(n.Window.Aggs, rows)
 	for _, a := range n.Window.Aggs {
@@ -36,10 +36,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		}
 	}
 	err = errors.Join(err, rows.Firings.CountedOnce(append(reads, rows.Key...)))
-	fields := append(rows.KeyFields(),
-		arrow.Field{Name: "window_start", Type: types.Timestamp},
-		arrow.Field{Name: "window_end", Type: types.Timestamp})
-	fields = append(fields, results...)
+	fields := slices.Concat(rows.KeyFields(), boundsFields(), results)
 	if n.Window.Lateness > 0 {
 		fields = append(fields, arrow.Field{Name: "pane", Type: arrow.PrimitiveTypes.Int64})
 	}
@@ -79,20 +76,32 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 // Tables implements operator.Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t := operator.TableOf(n, "window", "", "windows")
+	var extra []arrow.Field
+	if w.Lateness > 0 {
+		extra = append(extra, firingColumn)
+	}
+	t, err := windowTable(n, "window", "windows", extra)
 	t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}, {Name: "slide", Value: w.Slide.String()}}
 	if w.Kind == plan.CumulatingWindow {
 		t.Terms = append(t.Terms, &pb.Term{Name: "kind", Value: string(w.Kind)})
 	}
-	t.Evolution = pb.Evolution_TRUNCATED
-	var err error
-	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.InWindows); err != nil {
-		return nil, err
+	return []*pb.Table{t}, err
+}
+
+// windowTable describes a table of accumulators followed by extra columns. It is never nil.
+func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, error) {
+	t, in := operator.TableOf(n, kind, "", label), n.In[0]
+	aggs, err := aggfunc.NewList(n.Spec.Window.Aggs, in.Columns, aggfunc.Context{InWindow: true, Timed: in.Timed})
+	if err != nil {
+		return t, err
 	}
-	if w.Lateness > 0 {
-		t.Columns = append(t.Columns, &pb.Column{Name: "pane", Type: types.Int64.String(), Nullable: true, Role: pb.Role_FIRING})
+	t.Evolution, t.Columns = pb.Evolution_TRUNCATED, append(aggs.Columns(), operator.ColumnsOf(extra)...)
+	for _, c := range t.Columns {
+		if c.Name == firingColumn.Name {
+			c.Role = pb.Role_FIRING
+		}
 	}
-	return []*pb.Table{t}, nil
+	return t, nil
 }
 
 // Open implements operator.Kind.

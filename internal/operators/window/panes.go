@@ -38,7 +38,8 @@ const maxPaneMerges = 1 << 18
 // maxPaneRows limits the total size of pane.row to 16 MB.
 const maxPaneRows = 4 << 20
 
-// canSlice reports whether windows overlap, and their aggregates allow rows to be combined in any order.
+// canSlice reports whether windows overlap, and their aggregates allow rows to be combined in any
+// order.
 func canSlice(w plan.WindowSpec, aggs *aggfunc.List) bool {
 	return w.Slide.Microseconds() > 1 && w.Slide < w.Size && aggs.Commutative()
 }

@@ -136,7 +136,7 @@ func (p *PreAggregator) assign(b *batch.Batch) {
 	var s *partialPane
 	for i, t := range b.Times {
 		if s == nil || t < s.from || t-s.from >= p.slide {
-			s = p.pane(t - (t%p.slide+p.slide)%p.slide)
+			s = p.pane(floorTo(t, p.slide))
 		}
 		s.rows = append(s.rows, int32(i))
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -54,7 +55,8 @@ func (r *resultBuilder) add(key []byte, hash uint64, w windowBounds, at base.Tim
 }
 
 // addAll is like add for many keys of one window. It works in chunks to bound the batch size.
-func (r *resultBuilder) addAll(t *objstate.Table, w windowBounds, slots []uint32, firings []int64, out operator.Collector) error {
+func (r *resultBuilder) addAll(t *objstate.Table, w windowBounds, slots []uint32, firings []int64,
+	out operator.Collector) error {
 	for len(slots) > 0 {
 		n, most, before := 0, min(len(slots), r.chunks.Next(), operator.EmitRows-len(r.rows.Times)), r.out.StringBytes()
 		for n < most && (n == 0 || !operator.BatchFull(0, r.out.StringBytes())) {
@@ -114,4 +116,8 @@ func (r *resultBuilder) flush(out operator.Collector) error {
 	r.rows = r.rows.Preallocate()
 	r.rows.Signs = nil // all results are inserts
 	return out.Emit(b)
+}
+
+func boundsFields() []arrow.Field {
+	return []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
 }

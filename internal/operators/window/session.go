@@ -152,7 +152,8 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 // session. Only a row that starts a session, or moves its start back, can do so.
 func (s *sessions) mayMissSession(slot uint32, t int64) bool {
 	at := base.Time(t)
-	if t > s.maxTime() || at <= s.closed || at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap) {
+	if t > s.maxTime() || at <= s.closed ||
+		at+s.lateness >= s.watermark && at > operator.AddSaturating(s.closed, s.gap) {
 		return false
 	}
 	near, n := s.overlapping(slot, t)
@@ -302,7 +303,8 @@ func (s *sessions) insert(b *batch.Batch, row int32, slot uint32, out operator.C
 	near, n := s.overlapping(slot, t)
 	merged := extent{first: t, last: t}
 	for _, x := range near[:n] {
-		merged.first, merged.last = min(merged.first, s.open.Cols[s.first].Ints[x]), max(merged.last, s.open.Cols[s.last].Ints[x])
+		merged.first = min(merged.first, s.open.Cols[s.first].Ints[x])
+		merged.last = max(merged.last, s.open.Cols[s.last].Ints[x])
 	}
 	if t > s.maxTime() || base.Time(t) <= s.closed || base.Time(merged.last)+s.gap+s.lateness < s.watermark {
 		s.late = append(s.late, row)

@@ -1,10 +1,7 @@
 package window
 
 import (
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -19,18 +16,9 @@ type SessionKind struct{ Kind }
 // Tables implements operator.Kind.
 func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t := operator.TableOf(n, "session", "", "sessions")
+	t, err := windowTable(n, "session", "sessions", sessionColumns(w.Lateness > 0))
 	t.Terms = []*pb.Term{{Name: "gap", Value: w.Gap.String()}}
-	t.Evolution = pb.Evolution_TRUNCATED
-	var err error
-	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.InWindows); err != nil {
-		return nil, err
-	}
-	t.Columns = append(t.Columns, operator.ColumnsOf(sessionColumns(w.Lateness > 0))...)
-	if w.Lateness > 0 {
-		t.Columns[len(t.Columns)-1].Role = pb.Role_FIRING
-	}
-	return []*pb.Table{t}, nil
+	return []*pb.Table{t}, err
 }
 
 // Open implements operator.Kind.
@@ -52,10 +40,7 @@ func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, err
 	}
 	// A session's end changes with every row, so it cannot serve as a subkey.
-	v.Subkey, v.Values = nil, append([]arrow.Field{
-		{Name: "window_start", Type: types.Timestamp},
-		{Name: "window_end", Type: types.Timestamp},
-	}, v.Values[1:]...)
+	v.Subkey, v.Values = nil, append(boundsFields(), v.Values[1:]...)
 	v.Rows = sessionRows{
 		windowRows: v.Rows.(windowRows),
 		gap:        base.Time(n.Window.Gap.Microseconds()),

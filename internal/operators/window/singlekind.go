@@ -3,10 +3,7 @@ package window
 import (
 	"fmt"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -25,23 +22,17 @@ type SingleKind struct {
 // Tables implements operator.Kind.
 func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t := operator.TableOf(n, "key window", "", "windows")
+	t, err := windowTable(n, "key window", "windows", singleWindowColumns())
 	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
 	part, label := operator.EventTimers, "ends of windows"
 	if k.Clock {
 		t.Terms = []*pb.Term{{Name: "size", Value: w.Size.String()}}
 		part = operator.ClockTimers
 	}
-	t.Evolution = pb.Evolution_TRUNCATED
-	var err error
-	if t.Columns, err = aggfunc.AccumulatorColumns(w.Aggs, n.In[0].Columns, aggfunc.Context{InWindow: true, Timed: n.In[0].Timed}); err != nil {
-		return nil, err
-	}
-	t.Columns = append(t.Columns, operator.ColumnsOf(singleWindowColumns())...)
 	ends := operator.TableOf(n, operator.TimersTable, part, label)
 	ends.Timers = []*pb.Timer{{Name: "end", ProcessingTime: k.Clock}}
 	ends.Needs = t.Name
-	return []*pb.Table{t, ends}, nil
+	return []*pb.Table{t, ends}, err
 }
 
 // Open implements operator.Kind.
@@ -67,8 +58,7 @@ func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		if k.aggs, err = aggfunc.NewReader(s, n.Window.Aggs); err != nil {
 			return nil, err
 		}
-		bounds := []arrow.Field{{Name: "window_start", Type: types.Timestamp}, {Name: "window_end", Type: types.Timestamp}}
-		return &operator.View{Values: append(bounds, k.aggs.Fields...), Rows: k}, nil
+		return &operator.View{Values: append(boundsFields(), k.aggs.Fields...), Rows: k}, nil
 	}
 	return nil, operator.UnknownTable(n, t)
 }
@@ -89,7 +79,8 @@ func (k singleWindowRows) Live([]byte, *segment.Rows, int, operator.Instant) boo
 func (k singleWindowRows) Suffix(any) []byte { return nil }
 
 // Show implements RowView.
-func (k singleWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
+func (k singleWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int,
+	_ operator.Instant) error {
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, rows.Cols[k.last].Ints[i])
 	k.aggs.Show(b, col+2, rows, i)

@@ -57,12 +57,13 @@ func (k windowRows) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Inst
 
 func (k windowRows) Suffix(more any) []byte { return objstate.TimeSuffix(base.Time(more.(int64))) }
 
-func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, at operator.Instant) error {
+func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int,
+	at operator.Instant) error {
 	end := objstate.SuffixTime(suffix)
 	b.AppendInt(col, int64(end))
 	start := end - k.size
 	if k.cumulating {
-		start = end - 1 - ((end-1)%k.size+k.size)%k.size
+		start = floorTo(end-1, k.size)
 	}
 	b.AppendInt(col+1, int64(start))
 	k.aggs.Show(b, col+2, rows, i)

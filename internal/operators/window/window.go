@@ -126,16 +126,10 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 }
 
 // sliceStart rounds t down to a multiple of the slide.
-func (w *window) sliceStart(t int64) int64 {
-	m := t % w.slide
-	if m < 0 {
-		m += w.slide
-	}
-	return t - m
-}
+func (w *window) sliceStart(t int64) int64 { return floorTo(t, w.slide) }
 
 // start returns the start of the cumulating windows that contain t.
-func (w *window) start(t int64) int64 { return t - (t%w.size+w.size)%w.size }
+func (w *window) start(t int64) int64 { return floorTo(t, w.size) }
 
 // Latest implements Closer.
 func (w *window) Latest() base.Time { return w.latest }

@@ -88,7 +88,8 @@ func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes,
 		encoded := uploaded.Add(-us(c.UploadUs))
 		aligned := encoded.Add(-us(c.EncodeUs))
 		began := aligned.Add(-us(c.AlignUs))
-		ctx, whole := t.tracer.Start(withRootSpan(context.Background(), t.paths, c.Snapshot), "checkpoint", trace.WithTimestamp(began),
+		ctx, whole := t.tracer.Start(withRootSpan(context.Background(), t.paths, c.Snapshot), "checkpoint",
+			trace.WithTimestamp(began),
 			trace.WithAttributes(
 				attribute.Int64("sabot.checkpoint", int64(c.Snapshot)),
 				attribute.Int64("sabot.root", int64(manifest.Epoch)),
@@ -99,7 +100,8 @@ func (t *Tracer) Committed(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes,
 		for _, phase := range []struct {
 			name     string
 			from, to time.Time
-		}{{"align", began, aligned}, {"encode", aligned, encoded}, {"upload", encoded, uploaded}, {"commit", uploaded, at}} {
+		}{{"align", began, aligned}, {"encode", aligned, encoded}, {"upload", encoded, uploaded},
+			{"commit", uploaded, at}} {
 			_, span := t.tracer.Start(ctx, phase.name, trace.WithTimestamp(phase.from))
 			span.End(trace.WithTimestamp(later(phase.from, phase.to)))
 		}

@@ -47,7 +47,8 @@ func EveryAgg(in *arrow.Schema) (aggs []sabot.Agg) {
 			add(plan.CollectAgg, c.Name)
 		}
 		by := in.Field(1 + i*7%(in.NumFields()-1)).Name
-		aggs = append(aggs, sabot.ArgMin(c.Name, by).As("arg_min_"+c.Name), sabot.ArgMax(c.Name, by).As("arg_max_"+c.Name),
+		aggs = append(aggs, sabot.ArgMin(c.Name, by).As("arg_min_"+c.Name),
+			sabot.ArgMax(c.Name, by).As("arg_max_"+c.Name),
 			sabot.CountDistinct(c.Name).As("distinct_"+c.Name))
 		for _, f := range []plan.AggFunc{plan.MinAgg, plan.MaxAgg, plan.FirstAgg, plan.LastAgg} {
 			add(f, c.Name)
@@ -67,7 +68,8 @@ func WindowInput(key arrow.DataType) *arrow.Schema {
 		return arrow.Field{Name: name, Type: t, Nullable: true}
 	}
 	return arrow.NewSchema([]arrow.Field{f("key", key),
-		f("i", types.Int64), f("j", types.Int64), f("d", arrow.PrimitiveTypes.Int32), f("u", arrow.PrimitiveTypes.Uint64),
+		f("i", types.Int64), f("j", types.Int64), f("d", arrow.PrimitiveTypes.Int32),
+		f("u", arrow.PrimitiveTypes.Uint64),
 		f("f", types.Float64), f("s", arrow.BinaryTypes.String), f("b", arrow.FixedWidthTypes.Boolean),
 		f("t", TimestampType), f("m", moneyType)}, nil)
 }

@@ -106,8 +106,8 @@ func (d *Disk) write(seg []byte) string {
 	return name
 }
 
-// Freeze freezes the store at a barrier. The returned function encodes and commits the snapshot; it may
-// be called later.
+// Freeze freezes the store at a barrier. The returned function encodes and commits the snapshot; it
+// may be called later.
 func (d *Disk) Freeze(watermark base.Time) (commit func()) {
 	d.snapshot++
 	snapshot, f := d.snapshot, d.Store.Freeze(watermark, d.snapshot)
@@ -238,7 +238,8 @@ func (d *Disk) repartition(n int) {
 // reference overlaps r.
 func appendRef(refs []objstate.Ref, r objstate.Ref) []objstate.Ref {
 	for i, l := range refs {
-		if l.Object == r.Object && l.Offset == r.Offset && l.Bounds.Hi == r.Bounds.Lo && !overlaps(refs[i+1:], r, r.Bounds) {
+		if l.Object == r.Object && l.Offset == r.Offset && l.Bounds.Hi == r.Bounds.Lo &&
+			!overlaps(refs[i+1:], r, r.Bounds) {
 			refs[i].Bounds.Hi = r.Bounds.Hi
 			return refs
 		}
@@ -261,7 +262,7 @@ func (d *Disk) save() (restore func()) {
 	}
 	parts, refs, watermark := d.parts, clone(d.Refs), d.Watermark
 	return func() {
-		d.parts, d.Refs, d.Watermark, d.done = parts, clone(refs), watermark, d.snapshot // snapshot numbers never go back
+		d.parts, d.Refs, d.Watermark, d.done = parts, clone(refs), watermark, d.snapshot // numbers are never reused
 		d.version++
 	}
 }

@@ -280,7 +280,8 @@ func filtered(a sabot.Agg, rows []Row) []Row {
 	panic("unknown condition")
 }
 
-// jsonList returns the values of a column in order of time and value, as JSON, or nil if there are none.
+// jsonList returns the values of a column in order of time and value, as JSON, or nil if there are
+// none.
 func jsonList(rows []Row, col int) any {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.Vals[col] == nil })
 	if len(rows) == 0 {
