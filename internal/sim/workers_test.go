@@ -103,7 +103,7 @@ func workerScenarios() []scenario {
 			})
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.delayed = append(c.delayed, again)
-			s.sees("refused: another base snapshot")
+			s.sees("refused: " + checkpoint.WrongBase.String())
 		}},
 		{"half of an in-memory shuffle refused", 2, func(s *script) {
 			s.slow()
