@@ -110,25 +110,24 @@ func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 	}
 }
 
-// CopySplits returns copies of a source's splits.
+// CopySplits returns a deep copy of a source's splits.
 func CopySplits(src *pb.Source) []*pb.Split { return proto.Clone(src).(*pb.Source).Splits }
 
-// GroupOf returns the group of manifest with an id, or nil if there is none.
+// GroupOf returns the group with the given id, or nil.
 func GroupOf(manifest *pb.Manifest, id uint32) *pb.Group {
 	return find(manifest.GetGroups(), func(g *pb.Group) bool { return g.Id == id })
 }
 
-// SourceOf returns the source of manifest with a name, or nil if there is none.
+// SourceOf returns the source with the given name, or nil.
 func SourceOf(manifest *pb.Manifest, name string) *pb.Source {
 	return find(manifest.GetSources(), func(s *pb.Source) bool { return s.Name == name })
 }
 
-// StageOf returns the keyed stage of manifest with an id, or nil if there is none.
+// StageOf returns the keyed stage with the given id, or nil.
 func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
 	return find(manifest.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
 }
 
-// find returns the first element for which match returns true, or nil if there is none.
 func find[T any](all []*T, match func(*T) bool) *T {
 	if i := slices.IndexFunc(all, match); i >= 0 {
 		return all[i]
@@ -170,7 +169,7 @@ func RowsOf(manifest *pb.Manifest) map[uint32]int64 {
 	return m
 }
 
-// BytesOf returns the size of an exchange in its object.
+// BytesOf returns the total size of an exchange's blocks.
 func BytesOf(e *pb.Exchange) (n int64) {
 	for _, b := range e.Blocks {
 		n += b.Length

@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Reason is the result of folding a report: Folded, or the first check that failed.
+// Reason is the result of applying a report: Applied, or the first check that failed.
 type Reason uint8
 
 // The reasons, in the order in which Apply checks them.
@@ -18,10 +18,10 @@ const (
 	WrongRun                       // from another run of the job
 	WrongGeneration                // the group has been restarted or reassigned since
 	WrongBase                      // not built on the group's committed snapshot
-	BeforeGeneration               // the snapshot is not above the epoch at which the generation began
+	BeforeGeneration               // the snapshot predates the group's generation
 	BelowFloor                     // the snapshot was open for too long
-	BadName                        // the name of a new object has another term, or a snapshot below the floor
-	BadLayout                      // the report does not cover exactly the group's splits and partitions
+	BadName                        // a new object is named for another term or below the floor
+	BadLayout                      // the report covers the wrong splits or partitions
 	BadContent                     // the report contradicts the manifest or itself
 )
 
@@ -46,8 +46,8 @@ func (r Reason) String() string { return reasons[r] }
 type ApplyOutcome struct {
 	Reason Reason
 	Detail string // explains a refusal, for logs and error messages
-	// Dropped lists objects that the report brought but the manifest does not name, such as the outputs
-	// of a compaction that was rejected. They may be deleted once Collectable allows it.
+	// Dropped lists new objects that the manifest does not reference, such as the outputs of a
+	// rejected compaction. They may be deleted once Collectable allows it.
 	Dropped []string
 }
 
@@ -58,12 +58,11 @@ func (o ApplyOutcome) String() string {
 	return o.Reason.String() + ": " + o.Detail
 }
 
-// Apply applies a report to manifest, or leaves manifest unchanged and returns the reason. A report is
-// applied as a whole or not at all: with half a report, positions could advance without their
-// state.
+// Apply validates a worker's report and merges it into the next manifest, much as an LSM tree
+// applies a version edit. It is atomic: a refused report leaves the manifest unchanged, so
+// positions never advance without their state.
 //
-// manifest must be valid, and is modified in place, so the caller passes a copy of the committed manifest.
-// Apply does not modify the report, nor does manifest share memory with it afterwards.
+// The manifest must be a valid copy of the committed one. Apply does not modify the report.
 func Apply(manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
 	f := &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
 	if why := f.checkFence(); why != Applied {
@@ -102,8 +101,7 @@ type partitionID struct {
 	lo, hi uint64
 }
 
-// refuse returns the outcome of a report that is not folded. A refusal by checkFence is explained
-// by the numbers that it compared.
+// refuse builds a refusal. Without a detail, it lists the numbers that checkFence compared.
 func (f *applier) refuse(why Reason, detail string) ApplyOutcome {
 	if g := f.group; g != nil && detail == "" && why != Duplicate {
 		detail = fmt.Sprintf(
@@ -114,8 +112,8 @@ func (f *applier) refuse(why Reason, detail string) ApplyOutcome {
 	return ApplyOutcome{Reason: why, Detail: detail}
 }
 
-// checkFence checks everything that does not depend on the content of the report: who sent it, and
-// which cut it builds on.
+// checkFence rejects reports from zombies, duplicates, and snapshots that do not directly follow
+// the group's committed one. Snapshots are incremental, so a gap would lose state changes.
 func (f *applier) checkFence() Reason {
 	r, g := f.r, f.group
 	switch {
@@ -139,10 +137,9 @@ func (f *applier) checkFence() Reason {
 	return Applied
 }
 
-// checkNames checks that garbage collection cannot have deleted any object that the report adds:
-// each must be named with the current term, and a snapshot that is not below the floor. Objects that
-// only compactions use are checked in compacted, because a late compaction is dropped without
-// refusing the report.
+// checkNames verifies that garbage collection cannot have deleted a new object: its key must have
+// the current term and a number at or above the floor. Compaction outputs are checked in compacted,
+// because a stale compaction does not invalidate the report.
 func (f *applier) checkNames() error {
 	for i := range newObjects(f.r) {
 		if uint64(i) >= uint64(len(f.r.Objects)) {
@@ -156,8 +153,7 @@ func (f *applier) checkNames() error {
 	return nil
 }
 
-// newObjects returns the indexes of the objects that the report's references, sections and
-// exchanges name.
+// newObjects returns the indexes of the objects written by the snapshot itself.
 func newObjects(r *pb.Report) map[uint32]bool {
 	set := map[uint32]bool{}
 	for _, p := range r.Partitions {
@@ -181,12 +177,7 @@ func newObjects(r *pb.Report) map[uint32]bool {
 	return set
 }
 
-// checkLayout checks that the report covers each split and partition of the group exactly once, and
-// no others. If it left one out, positions would advance without that partition's state.
-//
-// Splits that a discovery has added or removed are an exception, because the worker may have taken
-// the snapshot before it learned of them. A split that no report has covered yet can be left out: its
-// rows are in no state. One that the manifest no longer lists can still be there, as it has ended.
+// checkLayout verifies that the report covers each split and partition of the group exactly once.
 func (f *applier) checkLayout() error {
 	f.splits, f.parts = map[splitID]*pb.Split{}, map[partitionID]*pb.Partition{}
 	for src, s := range SplitsOf(f.manifest, f.group.Id) {
@@ -195,6 +186,7 @@ func (f *applier) checkLayout() error {
 	for st, p := range PartitionsOf(f.manifest, f.group.Id) {
 		f.parts[partitionID{st.Id, p.Lo, p.Hi}] = p
 	}
+	// A snapshot can race with a discovery, so it may include ended splits that have been removed.
 	splits := map[splitID]bool{}
 	f.past = map[*pb.ReportSplit]bool{}
 	for _, s := range f.r.Splits {
@@ -208,6 +200,8 @@ func (f *applier) checkLayout() error {
 		}
 		splits[id] = true
 	}
+	// It may also omit a new split, but only until a report has put that split's rows into the
+	// state.
 	for id, sp := range f.splits {
 		if sp.Added != 0 && !sp.Joined && !splits[id] {
 			delete(f.splits, id)

@@ -11,19 +11,18 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A manifest lists every split that a source still has, or the source would take it for a new one. A
-// folder may hold a hundred thousand files that have been read. They therefore move from the
-// manifest to an archive: an object with a sorted list, which a discovery merges with the sorted list of
-// the files that exist.
+// Finished splits must be remembered for as long as they exist, or they would be read again. To
+// keep the manifest small, they move to an archive: a sorted run in the bucket, which each
+// discovery merge-joins with the sorted list of files.
 
-// archiveAfter is the number of changes that gather in the manifest before a new archive is written.
+// archiveAfter is the number of changes buffered in the manifest before the archive is rewritten.
 const archiveAfter = 500
 
-// NewArchive is an archive that no manifest names yet.
+// NewArchive is an archive that has been written but not committed.
 type NewArchive struct {
 	object *pb.Object
 	ids    *pb.Section            // its object is not set
-	splits map[archivedSplit]bool // those that move from the manifest to the archive
+	splits map[archivedSplit]bool // splits that move out of the manifest
 }
 
 // Key returns the key of the archive in the bucket.
@@ -42,9 +41,8 @@ func archiveKey(manifest *pb.Manifest, src *pb.Source) string {
 	return manifest.Objects[src.Archive.Ids.Object].Key
 }
 
-// Archived iterates over the archive of a source in ascending order of the ids, without the splits
-// that have been forgotten. Only Id, Version, Position, Bounded and Ended are set.
-// An error ends the iteration.
+// Archived iterates over a source's archived splits in id order, skipping deleted entries. Only Id,
+// Version, Position, Bounded and Ended are set. An error ends the iteration.
 func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Source) iter.Seq2[*pb.Split, error] {
 	return func(yield func(*pb.Split, error) bool) {
 		if src.GetArchive() == nil {
@@ -71,8 +69,7 @@ func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Sour
 	}
 }
 
-// ArchiveDue reports whether a new archive should be written for the source of a listing, which was
-// made from manifest.
+// ArchiveDue reports whether a source's archive should be rewritten. l must be based on manifest.
 func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	if !l.Archives {
 		return false
@@ -88,7 +85,7 @@ func ArchiveDue(manifest *pb.Manifest, l Listing) bool {
 	return key != "" && !own
 }
 
-// forgotten returns the ids that leave the archive, ascending: those in Gone and those replaced.
+// forgotten returns the sorted ids of archived splits that were deleted or replaced.
 func (l Listing) forgotten() []string {
 	ids, known := slices.Clone(l.Gone), byID(l.Known)
 	for id := range Successors(l.Now) {
@@ -119,8 +116,8 @@ func archivable(src *pb.Source, l Listing) (splits []*pb.Split) {
 	return splits
 }
 
-// WriteArchive writes the next archive of the source of a listing, which was made from manifest. n is the
-// number of the pack; it must hold back the floor until a manifest names the archive.
+// WriteArchive merges a listing into its source's archive and uploads the result as a pack with
+// number n. The caller must keep the floor at or below n until the archive is committed.
 func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listing, n uint64) (*NewArchive, error) {
 	src := SourceOf(manifest, l.Source)
 	add := archivable(src, l)
@@ -132,6 +129,7 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 	if err != nil {
 		return nil, err
 	}
+	// Merge three sorted lists: the old archive, the deletions and the additions.
 	gone := l.forgotten()
 	for split, err := range s.Archived(ctx, manifest, src) {
 		if err != nil {
@@ -167,8 +165,8 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 	return a, nil
 }
 
-// applyArchive applies the part of a listing that concerns the archive of its source to manifest, which is
-// being prepared. It reports whether that changes manifest.
+// applyArchive installs the listing's new archive, or adds tombstones to the existing one. It
+// reports whether the manifest changed.
 func (l Listing) applyArchive(manifest *pb.Manifest, src *pb.Source) bool {
 	if l.Archive == nil {
 		if src.Archive == nil {

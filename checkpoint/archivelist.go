@@ -17,9 +17,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// An archive is a zstd stream with three strings for each split: its id, version and final position.
-// Without pb.Archive.Versions it has only the id. Each string is prefix-compressed against the same
-// field of the previous split: the varint length of the shared prefix, that of the rest, and the rest.
+// An archive is a zstd stream of (id, version, final position) triples, or of ids alone without
+// pb.Archive.Versions. Each string is front-coded against the same field of the previous split:
+// varint prefix length, varint suffix length, suffix.
 
 const (
 	// archiveWindow limits the memory for reading an archive.
@@ -97,7 +97,7 @@ func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
 	}
 }
 
-// nextField returns the string that follows last, in the memory of last, or io.EOF at the end.
+// nextField decodes a front-coded string, overwriting last. It returns io.EOF at the end.
 func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	shared, err := binary.ReadUvarint(r)
 	if err != nil {
@@ -117,7 +117,7 @@ func nextField(r *bufio.Reader, last []byte) ([]byte, error) {
 	return last, err
 }
 
-// rangeReader reads a section of an object, part by part.
+// rangeReader streams a section with one range request per archivePart.
 type rangeReader struct {
 	ctx    context.Context
 	bucket objstore.Bucket
@@ -127,7 +127,6 @@ type rangeReader struct {
 	part   []byte
 }
 
-// Read implements io.Reader.
 func (r *rangeReader) Read(p []byte) (int, error) {
 	if len(r.part) == 0 {
 		n := min(archivePart, r.left.Length-r.at)

@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Change holds the parts of a manifest that a changed plan replaces. Its references name objects, and
-// its splits groups, of the manifest that is being changed.
+// Change holds the manifest fields that a new plan replaces. Object indexes and group ids refer to
+// the old manifest.
 type Change struct {
 	Plan        []byte // JSON
 	Fingerprint string
@@ -18,9 +18,8 @@ type Change struct {
 	Outputs     []*pb.Output
 }
 
-// Changed returns the manifest with which a job continues from old under a changed plan. It takes the
-// next term and restarts every group. All exchanges of old must have been read. Objects that only
-// the replaced parts of old named become garbage.
+// Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
+// every group. The old manifest must have no unread exchanges.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest := proto.Clone(old).(*pb.Manifest)
 	manifest.Term++

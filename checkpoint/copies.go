@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// WriteCopy writes the copy of a committed manifest for a pin that this manifest introduced. It retries
-// failed requests for as long as Commit does.
+// WriteCopy stores a copy of the committed manifest that added pin. It retries like Commit.
 func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin) error {
 	key := s.Paths.Copy(pin)
 	b, err := EncodeManifest(manifest)
@@ -30,8 +29,7 @@ func (s Store) WriteCopy(ctx context.Context, manifest *pb.Manifest, pin *pb.Pin
 	}
 }
 
-// ReadCopy returns the earlier manifest that a pin of the committed manifest keeps. If the copy is missing
-// or holds another manifest, the error is Corrupt.
+// ReadCopy returns a pinned manifest. A missing or mismatched copy is a Corrupt error.
 func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) {
 	key := s.Paths.Copy(pin)
 	b, _, err := s.Bucket.Get(ctx, key)
@@ -52,12 +50,10 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) 
 	return manifest, nil
 }
 
-// SweepCopies deletes the copies that crashed processes left behind: those without a pin, of terms
-// up to the committed one. It returns how many it deleted.
+// SweepCopies deletes orphaned manifest copies and returns their number.
 //
-// committed returns the newest manifest. It is called after the listing: a copy is written only after
-// its pin is committed, so the pin of every listed copy is either in that manifest or has been removed
-// for good.
+// It calls committed for the latest manifest only after listing. A pin is committed before its copy
+// is written, so a listed copy without a pin is garbage.
 func (s Store) SweepCopies(ctx context.Context, committed func() *pb.Manifest) (int, error) {
 	var keys []string
 	for o, err := range s.Bucket.List(ctx, s.Paths.Copies()) {

@@ -9,34 +9,33 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Listing holds the splits that a source has at present.
+// Listing is the result of enumerating a source's splits.
 type Listing struct {
 	Source string
-	// Now has id, version, size, After and, as Position, where reading begins.
+	// Now lists the existing splits with id, version, size, After and start position.
 	Now []*pb.Split
-	// Known are the splits of the manifest that the source was shown.
+	// Known lists the manifest's splits as they were passed to the source.
 	Known []*pb.Split
-	// Archives means that the source leaves out the splits in its archive, so that it may have one.
+	// Archives is set if the source supports an archive and omits archived splits from Now.
 	Archives bool
-	// Gone has the ids in the source's archive whose splits no longer exist, ascending.
+	// Gone lists the sorted ids of archived splits that no longer exist.
 	Gone []string
 	// Pinned has the ids of splits that must not move to the archive.
 	Pinned map[string]bool
-	// More means that further new splits exist. They are listed when most of these have been read.
+	// More is set if the listing was truncated. The rest follows when half of it has been read.
 	More      bool
-	At        time.Time     // when the source was asked
+	At        time.Time     // time of the listing
 	IdleAfter time.Duration // the source's idle timeout; 0: never
-	// Archive takes the place of the source's archive; nil: the archive stays.
+	// Archive replaces the source's archive if it is not nil.
 	Archive *NewArchive
-	// Starting means that the job is starting, so that splits may be replaced before they have ended.
+	// Starting is set during job startup, when unfinished splits may be replaced too.
 	Starting bool
 
-	archive string       // key of the archive that the source was shown; empty: none
-	shown   *splitCounts // of the source as it was shown; nil: unknown
+	archive string       // key of the archive at the time of the listing; empty: none
+	shown   *splitCounts // at the time of the listing; nil: unknown
 }
 
-// ListingOf returns the part of a listing that manifest determines: the splits and the archive that the
-// source is shown.
+// ListingOf starts a listing from a source's committed splits and archive.
 func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
 	return Listing{Source: src.Name, Known: src.Splits, archive: archiveKey(manifest, src), shown: countsOf(src)}
 }
@@ -45,19 +44,14 @@ func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
 type Found struct {
 	Changed bool        // the manifest differs from before
 	Added   []*pb.Split // new splits, as they are in the manifest
-	// Missing are splits that no longer exist although they have not been read to their end. They
-	// stay in the manifest until the caller abandons them: their reader may have reached the end in a
-	// snapshot that is not committed yet.
+	// Missing lists unfinished splits that no longer exist. They stay until the caller abandons
+	// them, because an uncommitted snapshot may have finished them.
 	Missing  []*pb.Split
 	Warnings []string // of the new splits
 }
 
-// Discovered brings the splits of a source up to date in manifest, which is being prepared. It calls
-// owner for the group of each new split.
-//
-// No group has to restart. The worker of a group finds a new split in the committed manifest; until
-// then its reports may leave the split out. Its reports may also still contain a split that has
-// left the manifest, because an ended split does not change any more.
+// Discovered applies a listing to the next manifest, calling owner to choose the group of each new
+// split. Workers pick up new splits from the committed manifest without a restart.
 func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found) {
 	i := slices.IndexFunc(manifest.Sources, func(s *pb.Source) bool { return s.Name == l.Source })
 	if i < 0 {
@@ -71,6 +65,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	maps.DeleteFunc(ended, func(_ string, s *pb.Split) bool { return !s.Ended })
 	// An ended split that could still have successors is dropped only if they are listed by now.
 	past := func(s *pb.Split) bool { return s.Ended && (!hasSuccessors(s) || ended[s.Id] != nil) }
+	// Classify the known splits as replaced, unchanged, finished and deleted, or missing.
 	gone := l.retire(manifest, src)
 	for _, s := range src.Splits {
 		n := now[s.Id]
@@ -90,6 +85,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 		group := sequentialOwner(src, owner)
 		owner = func() uint32 { return group }
 	}
+	// Add new splits. A new version of a split waits until the old version is gone.
 	for _, n := range l.Now {
 		if was[n.Id] != nil && !gone[n.Id] {
 			continue
@@ -110,7 +106,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	for _, s := range f.Added {
 		inheritWatermark(s, was) // before its predecessors leave the manifest
 	}
-	// The splits that held event time back may have been settled just now, with no snapshot to follow.
+	// Settling a split can unblock the watermark, and no snapshot may follow to record that.
 	recordWatermark(src, f.Added...)
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		if gone[s.Id] {
@@ -151,8 +147,7 @@ func admit(src *pb.Source, n *pb.Split, owner func() uint32) *pb.Split {
 	return s
 }
 
-// noteFinished records since when a source has had no open split, and whether it counts as idle. It reports whether
-// that has changed.
+// noteFinished runs the idle timeout of a source without open splits. It reports any change.
 func (l Listing) noteFinished(src *pb.Source) bool {
 	since, idle := src.FinishedUs, false
 	switch {
@@ -184,7 +179,7 @@ func byID(splits []*pb.Split) map[string]*pb.Split {
 	return m
 }
 
-// retireCounts adds the counts of a split that leaves manifest to those of its source and group.
+// retireCounts moves the counters of a removed split to its source and group.
 func retireCounts(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
 	src.PastSplits++
 	src.PastRows += s.Rows
@@ -194,8 +189,8 @@ func retireCounts(manifest *pb.Manifest, src *pb.Source, s *pb.Split) {
 	}
 }
 
-// Abandon removes a split whose remaining rows no longer exist from manifest, which is being prepared.
-// It returns the group of the split, which must restart. ok is false if there is no such split.
+// Abandon removes a lost split from the next manifest and returns its group, which must restart. ok
+// is false if there is no such split.
 func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
 	for _, src := range manifest.Sources {
 		if src.Name != source {
@@ -216,7 +211,6 @@ func Abandon(manifest *pb.Manifest, source, id string) (group uint32, ok bool) {
 	return group, ok
 }
 
-// inheritWatermarks updates all splits of a source that wait for others.
 func inheritWatermarks(src *pb.Source) {
 	var all map[string]*pb.Split
 	for _, s := range src.Splits {
@@ -229,10 +223,9 @@ func inheritWatermarks(src *pb.Source) {
 	}
 }
 
-// inheritWatermark updates a split that waits for its predecessors. It adopts their lowest watermark, so that
-// it holds event time back no longer than they do, and begins where they end. A predecessor that has
-// ended without rows, such as an empty file, has no watermark and does not count. Predecessors that
-// have ended, or do not exist, are then removed from After.
+// inheritWatermark raises a waiting split's watermark to the minimum of its predecessors, so that
+// it does not stall event time, and removes finished predecessors from After. A predecessor that
+// ended without a watermark, such as an empty file, is ignored.
 func inheritWatermark(s *pb.Split, all map[string]*pb.Split) {
 	watermark := base.EndOfTime
 	s.After = slices.DeleteFunc(s.After, func(id string) bool {

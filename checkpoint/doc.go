@@ -1,72 +1,56 @@
 // Package checkpoint defines the committed state of a job and the rules by which it changes.
 //
-// A job has a single commit point, the object CURRENT. Its body, the manifest, names the input
-// positions, keyed state, watermarks and outputs of the job as of one epoch. A commit replaces it by
-// compare-and-swap, so all of them advance together or not at all. Every other object is immutable,
-// and no key is ever used twice:
+// A job has one commit point, the object CURRENT. It holds the manifest: input positions, state
+// segments, watermarks and pending outputs. A commit replaces it by compare-and-swap, so they all
+// advance atomically, as the tables of Apache Iceberg do. Other objects are immutable:
 //
-//	<job>/CURRENT                                  the root
-//	<job>/packs/<term>-<n>-<random>                segments of state and sections of rows, written
-//	                                               for cut n under a term
-//	<job>/copies/<term>-<epoch>-<pin>              copies of earlier roots, one for each pin
-//	<job>/dead/<run>/<cut>-<index>.jsonl           dead letters, written after their cut is committed
-//	<job>/LEASE, <job>/STANDBY                     leader election, on buckets without locks
+//	<job>/CURRENT                              the manifest
+//	<job>/packs/<term>-<n>-<random>            state segments and rows written for snapshot n
+//	<job>/copies/<term>-<epoch>-<pin>          pinned manifests
+//	<job>/dead/<run>/<snapshot>-<index>.jsonl  dead letters, written after their commit
 //
-// # Layout of CURRENT
+// # Committing a snapshot
 //
-// Integers are little-endian. The header is the same in every format, so that an old reader can
-// tell a manifest of a newer format from a damaged one.
+// A worker uploads the packs of a snapshot and describes them in a pb.Report. The coordinator
+// (internal/coord) then does the following. Functions that change "the next manifest" modify such
+// an uncommitted copy in place.
 //
-//	offset  size
-//	0       8     magic "SabotRt\n"
-//	8       4     format
-//	12      8     length of the body
-//	20      4     CRC32C of bytes 0-19 and the body
-//	24            body: pb.Root, marshalled deterministically
+//	next := proto.CloneOf(committed)
+//	if outcome := checkpoint.Apply(next, report); outcome.Reason != checkpoint.Applied {
+//		return refuse(outcome)
+//	}
+//	next.Nonce = "" // Commit generates a new one
+//	version, err = store.Commit(ctx, next, version)
+//	...
+//	unused := checkpoint.Garbage(committed, next)
 //
 // # Invariants
 //
-// Apply and the functions that prepare a manifest (FreshManifest, TakeOver, Changed, Restored) preserve these
-// invariants:
+//   - The term fences off old coordinators, as in Raft, and a group's generation fences off old
+//     workers. The epoch is the highest applied snapshot number, and the floor is the lowest number
+//     that may still be applied. None of them decreases, not even at a fresh start.
+//   - A report is applied atomically, and only on top of its base snapshot.
+//   - A new object has the current term and a number at or above the floor. An unreferenced object
+//     with an older term or a lower number is therefore safe to delete.
+//   - The partition entries of a stage cover the hash space without gaps (see TargetEntries).
+//   - A reference's hash bounds lie within its partition, and never widen to expose other rows of
+//     its segment.
+//   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
-//   - The term, the epoch, the floor and the generation of each group never decrease, not even when
-//     a job is started afresh.
-//   - A report is folded as a whole or not at all, and only onto the snapshot that it was built on.
-//   - When an object first enters a manifest, the snapshot in its name is not below the floor. An object that
-//     no manifest names can therefore be deleted once its term is over or its snapshot is below the floor:
-//     no later manifest can name it.
-//   - The partitions of a keyed stage cover the hash space without gaps. An entry stands for one
-//     partition, or for several neighbours with common state and positions, so the size of a manifest
-//     depends on the number of lanes and not on the number of partitions (see Listed).
-//   - The clip of a reference lies within its partition. Only a compaction may widen a clip: its
-//     outputs together cover the range of its inputs.
-//   - A pin lists the objects of the manifest that it keeps. It is committed before the copy of that manifest
-//     is written, and removed before the copy is deleted.
+// # Layout of CURRENT
 //
-// # Example
+// Integers are little-endian. All formats share the header, so that an old reader can tell a newer
+// format from corruption.
 //
-// A coordinator commits a report like this:
-//
-//	root, version, err := store.Read(ctx)
-//	...
-//	next := proto.Clone(root).(*pb.Root)
-//	if outcome := checkpoint.Apply(next, report); outcome.Reason != checkpoint.Folded {
-//		return refuse(outcome)
-//	}
-//	next.Nonce = "" // Commit draws a new one
-//	version, err = store.Commit(ctx, next, version)
-//	...
-//	unused := checkpoint.Garbage(root, next)
-//
-// # Reading a manifest
-//
-// Splits, Partitions and References iterate over a manifest; SplitsOf and PartitionsOf are limited to
-// one group. Watermark, SourceWatermark, StageWatermark and InputWatermark are the only places that
-// combine watermarks.
+//	offset  size
+//	0       8     magic "SabotRt" and a newline
+//	8       4     format
+//	12      8     length of the body
+//	20      4     CRC32C of bytes 0-19 and the body
+//	24            body: pb.Manifest, marshaled deterministically
 //
 // # Scope
 //
-// The rules are pure functions, which the simulation in internal/sim runs as they are. Store, Sweep,
-// Fsck, Inspect and ListJobs do the I/O. The package does not know the format of segments and does
-// not talk to workers. When to cut, compact or retain a manifest is decided in internal/coord.
+// The rules do no I/O, so internal/sim can run them unchanged. Store, Sweep, Fsck, Inspect and
+// ListJobs access the bucket. The package does not parse segments or decide when to checkpoint.
 package checkpoint

@@ -8,8 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Owners returns the ids of the groups that own at least one split or partition, in ascending
-// order.
+// Owners returns the sorted ids of the groups that own a split or partition.
 func Owners(manifest *pb.Manifest) []uint32 {
 	owns := map[uint32]bool{}
 	for _, s := range Splits(manifest) {
@@ -28,8 +27,7 @@ func Owners(manifest *pb.Manifest) []uint32 {
 	return ids
 }
 
-// Distributed reports whether several groups share the job. If so, rows pass between stages through the
-// bucket, otherwise in memory.
+// Distributed reports whether several groups own parts of the job, and so shuffle via the bucket.
 func Distributed(manifest *pb.Manifest) bool { return len(Owners(manifest)) > 1 }
 
 // SoleOwner reports whether no other group owns a split or partition. It is false for a standby
@@ -64,8 +62,6 @@ func dropRead(manifest *pb.Manifest) {
 	}
 }
 
-// applyExchanges adds the report's exchanges to the manifest, and then drops every exchange that has
-// been read.
 func (f *applier) applyExchanges() {
 	for _, e := range f.r.Exchanges {
 		c := shallow(e)
@@ -75,9 +71,8 @@ func (f *applier) applyExchanges() {
 	dropRead(f.manifest)
 }
 
-// allEnded reports whether the input of the whole job has ended: every group that owns anything has
-// reported so, and every exchange is read. That of a live source never ends, even if the manifest lists
-// none of its splits at the moment.
+// allEnded reports whether all groups have finished their input and all exchanges have been read. A
+// live source never ends, even while it has no splits.
 func allEnded(manifest *pb.Manifest) bool {
 	if slices.ContainsFunc(manifest.Sources, func(s *pb.Source) bool { return s.Live }) {
 		return false
@@ -90,8 +85,7 @@ func allEnded(manifest *pb.Manifest) bool {
 	return len(manifest.Exchanges) == 0
 }
 
-// checkExchanges checks that the report sends at most one exchange of rows, and one of sums, to each
-// input of a stage in each pack.
+// checkExchanges allows one exchange of rows and one of partial aggregates per input and pack.
 func (f *applier) checkExchanges() error {
 	type place struct {
 		stage, input, object uint32

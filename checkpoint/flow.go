@@ -5,15 +5,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Feed is an input of a keyed stage: another keyed stage or, if Stage is 0, the sources whose rows come together.
+// Feed identifies the origin of a stage's input: a keyed stage or, if Stage is 0, some sources.
 type Feed struct {
 	Stage   uint32
 	Inputs  []uint32 // the inputs of Stage from which the rows derive; empty: all
 	Sources []string
 }
 
-// Watermark returns the watermark that the input has as of a manifest, and false if the manifest does not raise it, because all
-// splits are idle.
+// Watermark returns the feed's committed watermark, or false if its sources are idle without one.
 func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
 	if f.Stage != 0 {
 		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...), true
@@ -26,7 +25,7 @@ func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
 	return watermark, !idle
 }
 
-// Flow has the inputs of each keyed stage of a job by the id of the stage.
+// Flow is the stage graph of a job. It maps the id of each keyed stage to its inputs.
 type Flow map[uint32][]Feed
 
 // Settled reports whether every input of every stage has reached the watermark of its feed.

@@ -36,8 +36,7 @@ func (f *applier) apply() {
 	dropUnreferenced(f.manifest)
 }
 
-// intern returns the index in the manifest of an object of the report, and adds the object if
-// necessary.
+// intern maps a report's object index to the manifest's, adding the object if necessary.
 func (f *applier) intern(object uint32) uint32 {
 	o := f.r.Objects[object]
 	i, ok := f.index[o.Key]
@@ -63,7 +62,7 @@ func (f *applier) reference(r *pb.Reference) *pb.Reference {
 	return c
 }
 
-// CopyReference returns a copy of a reference, whose object can be set to another index.
+// CopyReference is a fast proto.Clone for references.
 func CopyReference(r *pb.Reference) *pb.Reference {
 	return &pb.Reference{
 		Table:    r.Table,
@@ -90,7 +89,7 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
-		// The watermark of an unread split may have risen since the worker saw it, see follow.
+		// An unread split may have inherited a higher watermark since the worker saw it.
 		if s.HasWatermark && (!sp.HasWatermark || s.WatermarkUs > sp.WatermarkUs) {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true
 		}
@@ -167,7 +166,7 @@ func (f *applier) applyDead() {
 			Snapshot: d.Snapshot,
 			Index:    d.Index,
 			Group:    f.group.Id,
-			// A group whose id was given up and used again has another epoch here.
+			// Since distinguishes successive groups with the same id.
 			Range: fmt.Sprintf("%d.%d.%d", f.group.Id, f.group.Since, d.Index),
 		})
 	}
@@ -201,9 +200,8 @@ func (f *applier) applyCounts() {
 // maxUnknown is the maximum number of unknown fields that a source lists by name.
 const maxUnknown = 50
 
-// CountUnknown adds the number of records in which a field appeared that is not a column of their
-// source. Once maxUnknown fields are listed, all further ones are counted together under an empty
-// name.
+// CountUnknown adds to the count of records with a field that is not in the source's schema. Fields
+// beyond maxUnknown are counted together under an empty name.
 func CountUnknown(fields []*pb.UnknownField, name string, records int64) []*pb.UnknownField {
 	named := func(name string) int {
 		return slices.IndexFunc(fields, func(u *pb.UnknownField) bool { return u.Name == name })
@@ -220,8 +218,7 @@ func CountUnknown(fields []*pb.UnknownField, name string, records int64) []*pb.U
 	return fields
 }
 
-// dropped returns the keys of the objects that the report wrote and the manifest does not name. The
-// inputs of compactions are listed in the report as well, but were written earlier.
+// dropped returns the keys of unreferenced objects in the report, except for compaction inputs.
 func (f *applier) dropped() []string {
 	read := map[uint32]bool{}
 	for _, k := range f.r.Compactions {
@@ -239,7 +236,7 @@ func (f *applier) dropped() []string {
 	return keys
 }
 
-// dropUnreferenced removes the objects that nothing in the manifest refers to, and renumbers the rest.
+// dropUnreferenced is a mark-and-compact pass over the manifest's object list.
 func dropUnreferenced(manifest *pb.Manifest) {
 	to := make([]uint32, len(manifest.Objects)) // old index to new index + 1; 0: unused
 	eachObject(manifest, func(i *uint32) { to[*i] = 1 })
@@ -264,7 +261,7 @@ func eachObject(manifest *pb.Manifest, f func(*uint32)) {
 	}
 }
 
-// eachLive calls f with a pointer to every index into manifest.Objects, except for those in pins.
+// eachLive is like eachObject, but skips pins.
 func eachLive(manifest *pb.Manifest, f func(*uint32)) {
 	for r := range segments(manifest) {
 		f(&r.Object)

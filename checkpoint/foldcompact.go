@@ -6,15 +6,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// LargeCompactionBytes is the size of a compaction's inputs, in bytes, from which it counts as long.
-// Coordinators limit long compactions separately, and workers run them in a goroutine of their own,
-// so that short ones do not wait for them.
+// LargeCompactionBytes is the input size from which a compaction is large. Large compactions have
+// their own budget and queue, to avoid head-of-line blocking.
 const LargeCompactionBytes = 4 << 20
 
-// applyCompaction replaces the inputs of a compaction by its outputs. It does nothing if the
-// compaction is late (another term, a snapshot below the floor, inputs that the manifest no longer has) or
-// if its outputs are not equivalent to its inputs. The rest of the report is folded in any case: a
-// rejected compaction costs work, but never data.
+// applyCompaction replaces a compaction's inputs with its outputs. Compactions run optimistically,
+// so a stale or invalid result is dropped without refusing the report.
 func (f *applier) applyCompaction(k *pb.Compaction) {
 	p := f.parts[partitionID{k.Stage, k.Lo, k.Hi}]
 	if p == nil || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
@@ -46,9 +43,8 @@ func (f *applier) applyCompaction(k *pb.Compaction) {
 	p.Refs = refs
 }
 
-// compacted returns the outputs of a compaction as references of the manifest, or nil if they are
-// invalid. Together they must cover the hash range of like, in order and without gaps, and they
-// take its table and period.
+// compacted converts the outputs of a compaction to manifest references with the table and period
+// of like. It returns nil unless they exactly tile the hash range of like.
 func (f *applier) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Reference) []*pb.Reference {
 	at := like.Lo
 	var outs []*pb.Reference
@@ -74,9 +70,8 @@ func (f *applier) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Referenc
 	return outs
 }
 
-// locate returns the positions of the inputs in p.Refs, in order. It returns nil unless the manifest
-// still has every input with the same bytes and the same clip: a compaction that ran while
-// partitions were split, or beside another compaction, would otherwise bring rows back.
+// locate returns the positions of the inputs in p.Refs, or nil if an input is gone or has other
+// bounds. Applying a compaction that raced with a rescale or another compaction would revive rows.
 func (f *applier) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 	at := make([]int, 0, len(inputs))
 	for i, r := range p.Refs {
@@ -90,21 +85,18 @@ func (f *applier) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 	return at
 }
 
-// sameReference reports whether r, a reference of the manifest, and in, one of the report, show the
-// same bytes with the same clip.
+// sameReference compares r from the manifest with in from the report.
 func (f *applier) sameReference(r, in *pb.Reference) bool {
 	return uint64(in.Object) < uint64(len(f.r.Objects)) && f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
 		samePeriod(r, in) && r.Offset == in.Offset && r.Length == in.Length && r.Lo == in.Lo && r.Hi == in.Hi
 }
 
-// samePeriod reports whether two references have the same table and the same period.
 func samePeriod(a, b *pb.Reference) bool {
 	return a.Table == b.Table && a.PeriodLo == b.PeriodLo && a.PeriodHi == b.PeriodHi
 }
 
-// hull returns a reference with the table, the widest period and the combined hash range of
-// the references at the given positions of refs. Its table is empty if they belong to several
-// tables, or if none of their periods contains all others.
+// hull returns the smallest reference that covers the given positions of refs. Its table is empty
+// if they span several tables, or if no period contains all others.
 func hull(refs []*pb.Reference, run []int) *pb.Reference {
 	first := refs[run[0]]
 	h := &pb.Reference{
@@ -129,18 +121,15 @@ func hull(refs []*pb.Reference, run []int) *pb.Reference {
 	return h
 }
 
-// AtBottom reports whether no reference older than those at the given positions of refs may hold
-// rows with the same keys. A compaction of such references may drop deletes, because there is
-// nothing left for them to hide. The references must be mergeable.
+// AtBottom reports whether the references at the given positions form a bottommost compaction,
+// which may drop tombstones because no older segment overlaps it. They must be mergeable.
 func AtBottom(refs []*pb.Reference, run []int) bool {
 	like := hull(refs, run)
 	return !OlderOverlaps(refs[:run[0]], like, like.Lo, like.Hi)
 }
 
-// OlderOverlaps reports whether one of the older references may hold rows with the same keys as
-// like in the hash range [lo,hi): it has the same table, and overlaps both that range and the
-// period of like. Periods of a table may overlap after partitions were united, and then a key
-// can have rows in several of them.
+// OlderOverlaps reports whether any of older overlaps the table and period of like within the hash
+// range [lo,hi). After partitions are merged, a key can appear in several overlapping periods.
 func OlderOverlaps(older []*pb.Reference, like *pb.Reference, lo, hi uint64) bool {
 	return slices.ContainsFunc(older, func(r *pb.Reference) bool { return overlap(r, like) && r.Lo < hi && r.Hi > lo })
 }
@@ -150,10 +139,9 @@ func overlap(a, b *pb.Reference) bool {
 	return samePeriod(a, b) || a.Table == b.Table && a.PeriodLo < b.PeriodHi && b.PeriodLo < a.PeriodHi
 }
 
-// Mergeable reports whether the references at the given ascending positions of refs may be merged
-// into the place of the first one. They must have one table, and one of their periods must
-// contain the others. None of them may move past an older reference, outside of the merge, that may
-// hold the same keys: an old value would then hide a newer one.
+// Mergeable reports whether the references at the given ascending positions may be compacted into
+// the first position. They must belong to one table, and one period must contain the others. No
+// input may skip over an overlapping reference, whose older values would then shadow newer ones.
 func Mergeable(refs []*pb.Reference, run []int) bool {
 	for n := range run {
 		if reorders(refs, run[:n+1]) {
@@ -163,13 +151,12 @@ func Mergeable(refs []*pb.Reference, run []int) bool {
 	return hull(refs, run).Table != ""
 }
 
-// Extends reports whether references that may be merged still may with the last one of run, which is new.
+// Extends reports whether run is Mergeable, given that it is without its last element.
 func Extends(refs []*pb.Reference, run []int) bool {
 	return !reorders(refs, run) && hull(refs, run).Table != ""
 }
 
-// reorders reports whether a merge would move the last reference of run past an older one, outside of
-// the merge, that may hold the same keys.
+// reorders reports whether the last reference of run would skip over an overlapping reference.
 func reorders(refs []*pb.Reference, run []int) bool {
 	last := run[len(run)-1]
 	r, next := refs[last], 0

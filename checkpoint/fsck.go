@@ -20,12 +20,11 @@ const fsckChunk = 4 << 20
 type FsckReport struct {
 	Job     string `json:"job"`
 	Epoch   uint64 `json:"epoch"`
-	Objects int    `json:"objects"` // named by the manifest
-	Ranges  int    `json:"ranges"`  // byte ranges that the manifest names in them
-	Pins    int    `json:"pins"`    // savepoints and retained checkpoints whose copies were checked as well
-	// LiveBytes are named by the manifest, RetainedBytes only by savepoints, clones and retained
-	// checkpoints. GarbageBytes are the remaining bytes of the packs. They are freed when their
-	// object is deleted, or when the rest of it has been compacted.
+	Objects int    `json:"objects"` // referenced by the manifest
+	Ranges  int    `json:"ranges"`  // referenced byte ranges
+	Pins    int    `json:"pins"`    // pinned manifests that were also checked
+	// LiveBytes are referenced by the manifest, and RetainedBytes only by pins. GarbageBytes are
+	// the rest of the packs, which compaction and garbage collection reclaim.
 	LiveBytes     int64       `json:"live_bytes"`
 	RetainedBytes int64       `json:"retained_bytes"`
 	GarbageBytes  int64       `json:"garbage_bytes"`
@@ -38,13 +37,11 @@ type BadObject struct {
 	Reason string `json:"reason"`
 }
 
-// OK reports whether everything that the manifest names exists and is intact.
+// OK reports whether all referenced data is intact.
 func (r *FsckReport) OK() bool { return len(r.Bad) == 0 }
 
-// Fsck reads every byte range that the job's manifest names and verifies its checksum. It changes
-// nothing and may run beside the job: objects that the job drops meanwhile are not reported. It
-// returns an error only if the check itself fails, because the manifest cannot be read or the bucket
-// fails.
+// Fsck verifies the checksum of every byte range that a job references. It is read-only and safe
+// while the job runs. Damage goes into the report; an error means that the check itself failed.
 func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport, error) {
 	store := Store{Bucket: bucket, Paths: NewPaths(job), Clock: clock.Real()}
 	manifest, _, err := store.Read(ctx)
@@ -73,8 +70,7 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 	for key, size := range f.sizes {
 		f.rep.GarbageBytes += max(0, size-f.named[key])
 	}
-	// The job may have committed meanwhile, and deleted objects of the manifest that was read first. An
-	// object counts as damaged only if the newest manifest still names it.
+	// A running job may have collected an object since the first read. That is not damage.
 	if len(f.rep.Bad) > 0 {
 		now, _, err := store.Read(ctx)
 		if err != nil {
@@ -93,7 +89,7 @@ type fsck struct {
 	rep      *FsckReport
 	sizes    map[string]int64 // all packs of the job
 	bad      map[string]bool  // keys of damaged objects
-	named    map[string]int64 // by key: how many bytes of the object are named
+	named    map[string]int64 // referenced bytes, by key
 	seen     map[span]bool    // byte ranges checked so far
 }
 
@@ -151,14 +147,12 @@ func (f *fsck) check(ctx context.Context, manifest *pb.Manifest) (bytes int64, e
 	return bytes, nil
 }
 
-// markBad records that an object is missing or damaged, and why.
 func (f *fsck) markBad(key, format string, args ...any) {
 	f.bad[key] = true
 	f.rep.Bad = append(f.rep.Bad, BadObject{key, fmt.Sprintf(format, args...)})
 }
 
-// pins checks the byte ranges that only the copies of earlier manifests name. For a clone there is no
-// copy in this job, so all of its objects count as retained.
+// pins checks the pinned manifests. A clone has no copy, so its objects are only accounted for.
 func (f *fsck) pins(ctx context.Context) error {
 	for _, p := range f.manifest.Pins {
 		if p.Kind == pb.PinKind_CLONE {
@@ -199,7 +193,7 @@ func (f *fsck) keep(p *pb.Pin) {
 	}
 }
 
-// referencedKeys returns the keys of all objects that must exist as long as root is the committed one.
+// referencedKeys returns the keys of all objects that must exist while manifest is current.
 func referencedKeys(manifest *pb.Manifest) map[string]bool {
 	named := objectSet(manifest)
 	for _, p := range manifest.Pins {
@@ -225,8 +219,7 @@ func (f *fsck) checksum(ctx context.Context, s span) (uint32, error) {
 	return crc, nil
 }
 
-// spansOf returns the byte ranges that manifest names, each once, ordered by object and offset. Byte
-// ranges that only pins keep are left out.
+// spansOf returns the manifest's distinct byte ranges by object and offset, excluding pins.
 func spansOf(manifest *pb.Manifest) []span {
 	var all []span
 	add := func(object uint32, off, length int64, crc uint32) {

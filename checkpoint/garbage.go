@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Garbage returns the keys of the objects that old names and next does not, in the order of old,
-// and of the copies whose pins next has dropped.
+// Garbage returns the keys of the packs and manifest copies that old references and next does not.
 func Garbage(old, next *pb.Manifest) []string {
 	named := objectSet(next)
 	var keys []string
@@ -28,15 +27,13 @@ func Garbage(old, next *pb.Manifest) []string {
 	return keys
 }
 
-// Collectable returns the keys that may be deleted, given the committed manifest or an earlier one.
+// Collectable returns the keys that are safe to delete, given any committed manifest.
 //
-// A pack may be deleted if manifest does not name it and no later manifest can. That is so if its term is
-// older than the manifest's, if its snapshot is below the floor, or if the run is finished, because only a
-// new term can follow a finished run.
+// An unreferenced pack is safe if no future manifest can reference it: its term is over, its number
+// is below the floor, or the run has finished.
 //
-// A copy may be deleted if its term is not above the manifest's and manifest does not have its pin. The pin
-// of such a copy was removed, or dropped before the copy was noted as written. The caller must make
-// sure that no pin has been added since manifest was committed.
+// A copy without a pin is safe unless it is from a later term. The caller must ensure that no pin
+// has been added since the manifest was committed.
 func Collectable(manifest *pb.Manifest, keys []string) []string {
 	named := objectSet(manifest)
 	paths := NewPaths(manifest.Job)
@@ -67,9 +64,8 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	return set
 }
 
-// Sweep lists the packs of a job and deletes the ones that Collectable allows, given a committed
-// manifest: they were left behind by crashed processes. It continues after failures, and returns the
-// deleted keys along with the errors.
+// Sweep lists a job's packs and deletes the collectable ones, which crashed processes have
+// orphaned. It continues after a failed delete, and returns the deleted keys along with all errors.
 func Sweep(ctx context.Context, bucket objstore.Bucket, manifest *pb.Manifest) ([]string, error) {
 	var keys []string
 	for o, err := range bucket.List(ctx, NewPaths(manifest.Job).Packs()) {

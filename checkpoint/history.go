@@ -13,25 +13,24 @@ import (
 const (
 	// historySpan is the time that a History covers.
 	historySpan = time.Hour
-	// maxSamples bounds the size of a History. A young job has a sample for each second. Whenever there
-	// are too many, neighbours are merged, until an hour fits.
+	// maxSamples bounds a History. The step doubles whenever it is full, until an hour fits.
 	maxSamples = 120
 	firstStep  = time.Second
 	lastStep   = 32 * time.Second
 )
 
-// Observed holds a coordinator's measurements of a job, which manifests do not contain. -1 stands for unknown.
+// Observed holds the coordinator's measurements for a history sample. -1 means unknown.
 type Observed struct {
 	LagRows int64         // rows that are available and have not been read
 	Lag     time.Duration // how long the oldest of them has waited
-	Busy    float64       // share of its time for which the busiest lane worked
+	Busy    float64       // utilization of the busiest lane
 	Workers int
 	Slowest *pb.SnapshotTimes // of the snapshots in the new manifest; nil: unknown
-	Commit  time.Duration     // duration of the commit before
+	Commit  time.Duration     // duration of the previous commit
 }
 
-// Record adds the changes from the manifest before to its successor next, which is being prepared, to the
-// history of next. since is the time of the commit before, or of the start of the coordinator.
+// Record adds the difference between two consecutive manifests to the history of next. since is the
+// time of the previous commit, or of the coordinator's start.
 func Record(next, before *pb.Manifest, o Observed, since, now time.Time) {
 	h := next.History
 	if h == nil {
@@ -40,7 +39,7 @@ func Record(next, before *pb.Manifest, o Observed, since, now time.Time) {
 	}
 	s := sampleOf(next, before, o, since, now)
 	if last := len(h.Samples) - 1; last >= 0 && s.ToUs-h.Samples[last].FromUs <= h.StepUs && follows(h.Samples[last], s) {
-		s.StateBytes = h.Samples[last].StateBytes // adding it up for each commit would cost too much
+		s.StateBytes = h.Samples[last].StateBytes // too expensive to recompute at every commit
 		h.Samples[last] = merged(h.Samples[last], s)
 		return
 	}
@@ -76,6 +75,7 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	if watermark, _ := SourceWatermark(next.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
 		s.DelayUs = max(0, now.UnixMicro()-int64(watermark))
 	}
+	// The manifest's counters are cumulative, but a sample stores deltas.
 	was := map[string]*pb.OperatorCounts{}
 	for _, c := range before.Operators {
 		was[c.Name] = c
@@ -94,7 +94,7 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	return s
 }
 
-// downsample drops samples that are too old, and merges neighbours if there are too many.
+// downsample drops expired samples and halves the resolution if too many remain.
 func downsample(h *pb.History) {
 	oldest := h.Samples[len(h.Samples)-1].ToUs - historySpan.Microseconds()
 	h.Samples = slices.DeleteFunc(h.Samples, func(s *pb.Sample) bool { return s.ToUs < oldest })
@@ -137,7 +137,7 @@ func merged(a, b *pb.Sample) *pb.Sample {
 	return s
 }
 
-// addTo adds the numbers of an earlier sample, which has none for operators that got their first rows later.
+// addTo adds element-wise. The earlier sample may have fewer operators.
 func addTo(sum, earlier []int64) {
 	for i := range min(len(sum), len(earlier)) {
 		sum[i] += earlier[i]
@@ -146,7 +146,7 @@ func addTo(sum, earlier []int64) {
 
 func duration(c *pb.SnapshotTimes) int64 { return c.GetAlignUs() + c.GetEncodeUs() + c.GetUploadUs() }
 
-// forgetOperators removes the rows of each operator, because the next manifests list others.
+// forgetOperators drops the per-operator series, whose indexes a plan change invalidates.
 func forgetOperators(h *pb.History) {
 	for _, s := range h.GetSamples() {
 		s.OperatorsIn, s.OperatorsOut = nil, nil

@@ -36,8 +36,7 @@ func InputWatermarks(p *pb.Partition, n int) []base.Time {
 	return all
 }
 
-// StoredInputWatermarks returns the watermarks of a stage's inputs as a partition stores them. The
-// result is nil if they are all equal.
+// StoredInputWatermarks encodes per-input watermarks for a partition, as nil if all are equal.
 func StoredInputWatermarks(inputs []base.Time) (us []int64) {
 	if len(inputs) == 0 || slices.Min(inputs) == slices.Max(inputs) {
 		return nil

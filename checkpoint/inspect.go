@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Summary summarizes a manifest for people and scripts. Times are RFC 3339 in UTC.
+// Summary is the JSON view of a manifest. Times are RFC 3339 in UTC.
 type Summary struct {
 	Job      string `json:"job"`
 	Run      string `json:"run"`
@@ -20,9 +20,8 @@ type Summary struct {
 	RowsRead int64  `json:"rows_read"`
 	RowsLate int64  `json:"rows_late"`
 	RowsDead int64  `json:"rows_dead"`
-	RowsLost int64  `json:"rows_lost,omitempty"` // they no longer existed when they were to be read
-	// Watermark is the lowest watermark of the keyed partitions or, if there are none, of the
-	// splits.
+	RowsLost int64  `json:"rows_lost,omitempty"` // deleted before they were read
+	// Watermark is the result of the function Watermark.
 	Watermark      *string `json:"watermark"` // null: none yet
 	Ended          bool    `json:"ended"`     // all input has been read
 	Finished       bool    `json:"finished"`  // and all output is published
@@ -32,7 +31,7 @@ type Summary struct {
 	Partitions     int     `json:"partitions"` // of all keyed stages
 	References     int     `json:"references"`
 	Objects        int     `json:"objects"`
-	Bytes          int64   `json:"bytes"` // named by references and sections, each byte range once
+	Bytes          int64   `json:"bytes"` // referenced bytes
 	OutputsOpen    int     `json:"outputs_open"`
 	OutputsWaiting int     `json:"outputs_waiting"` // closed, but not published yet
 	// Sections of dead letters that have not been written out yet.
@@ -42,11 +41,10 @@ type Summary struct {
 	Warnings      []string       `json:"warnings,omitempty"` // see InputWarnings
 }
 
-// UnknownField is a field that appears in the records of a source but is not one of its columns, so
-// it is not read.
+// UnknownField is a record field that was ignored because it is not in the source's schema.
 type UnknownField struct {
 	Source  string `json:"source"`
-	Field   string `json:"field"` // empty: all fields beyond those listed by name
+	Field   string `json:"field"` // empty: all remaining fields
 	Records int64  `json:"records"`
 }
 
@@ -63,8 +61,7 @@ type SplitSummary struct {
 	Problem   string  `json:"problem,omitempty"` // why it is set aside
 }
 
-// EndOfInput is the watermark of input that has ended, as shown in a Snapshot: the last instant
-// that RFC 3339 can express.
+// EndOfInput is the text form of the final watermark: the last instant that RFC 3339 can express.
 const EndOfInput = "9999-12-31T23:59:59.999999Z"
 
 // Inspect summarizes the committed manifest of a job.
@@ -76,7 +73,7 @@ func Inspect(ctx context.Context, bucket objstore.Bucket, job string) (*Summary,
 	return Summarize(manifest), nil
 }
 
-// Summarize summarizes a manifest.
+// Summarize returns the JSON view of a manifest.
 func Summarize(manifest *pb.Manifest) *Summary {
 	s := &Summary{
 		Job:         manifest.Job,
@@ -135,7 +132,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 // TableSize is the size of a table in all segments. Rows counts puts and deletes.
 type TableSize struct{ Bytes, Rows int64 }
 
-// TableSizes returns the size of each table of keyed state. Partitions may share a segment, which counts once.
+// TableSizes returns the size of each state table, counting shared segments once.
 func TableSizes(manifest *pb.Manifest) map[string]TableSize {
 	type segment struct {
 		object uint32
@@ -171,8 +168,7 @@ func WatermarkText(watermark base.Time) *string {
 // maxInstant is EndOfInput in microseconds.
 const maxInstant = 253402300799_999999
 
-// Instant formats microseconds since the Unix epoch as RFC 3339 in UTC. Later times than EndOfInput
-// are shown as EndOfInput.
+// Instant formats Unix microseconds as RFC 3339 in UTC, clamped to EndOfInput.
 func Instant(us int64) string {
 	if us > maxInstant {
 		return EndOfInput

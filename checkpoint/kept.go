@@ -11,8 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// NewestKept returns the newest pin with a readable copy for which match returns true, or nil if
-// there is none.
+// NewestKept returns the newest matching pin that has a readable copy, or nil.
 func NewestKept(manifest *pb.Manifest, match func(*pb.Pin) bool) *pb.Pin {
 	for i := len(manifest.Pins) - 1; i >= 0; i-- {
 		if p := manifest.Pins[i]; p.Written && p.Kind != pb.PinKind_CLONE && match(p) {
@@ -22,9 +21,8 @@ func NewestKept(manifest *pb.Manifest, match func(*pb.Pin) bool) *pb.Pin {
 	return nil
 }
 
-// ReadKept returns a kept checkpoint by its name, id or number, as people write it, with its pin. The newest
-// checkpoint has a number, but no pin. Without a match, the error is of kind Invalid and lists the checkpoints that
-// the job keeps.
+// ReadKept looks up a checkpoint by savepoint name, pin id or epoch. The pin is nil for an unpinned
+// current checkpoint. If nothing matches, the Invalid error lists the available checkpoints.
 func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Manifest, *pb.Pin, error) {
 	manifest, _, err := s.Read(ctx)
 	if err != nil {

@@ -10,10 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Ledger is a worker's record of the snapshots of its group. It knows which cut the next one builds on.
-// It also keeps the last snapshot until it is committed. If the coordinator changes before that, the snapshot
-// is filed again, under a new number and new object names, and the group does not have to restart.
-// A Ledger is safe for concurrent use.
+// Ledger is the worker's side of the commit protocol. It chains each snapshot to its base and
+// buffers the last snapshot until it is committed. After a coordinator failover, the group
+// resubmits that snapshot instead of restarting. A Ledger is safe for concurrent use.
 type Ledger struct {
 	paths Paths
 	run   string
@@ -21,10 +20,10 @@ type Ledger struct {
 
 	mu               sync.Mutex
 	term, generation uint64
-	requested        uint64       // the highest snapshot number that was asked for
+	requested        uint64       // highest snapshot number requested
 	base             snapshotName // the last snapshot known to be committed
-	last             snapshotName // the last snapshot filed; equal to base once it is committed
-	uncommitted      *Submission  // the report of last; nil if it is committed or too large to keep
+	last             snapshotName // the last snapshot submitted; equals base once committed
+	uncommitted      *Submission  // data of last; nil if it is committed or cannot be resubmitted
 }
 
 // snapshotName identifies a snapshot of a group.
@@ -39,8 +38,7 @@ type Submission struct {
 	Bodies map[string]objstore.Pieces // by key
 }
 
-// maxKept is the size up to which a ledger keeps the objects of an uncommitted snapshot. If they are
-// larger and the coordinator changes, the group restarts from the manifest and reads its input again.
+// maxKept limits the bytes buffered for resubmission. Above it, a failover restarts the group.
 const maxKept = 256 << 20
 
 // NewLedger returns the ledger of a group that starts from manifest.
@@ -65,9 +63,8 @@ func (l *Ledger) Fence() (term, generation uint64) {
 	return l.term, l.generation
 }
 
-// Request records a request for a snapshot. take reports whether the group must take it: the request is
-// for its current term and generation, and has a new number. again reports whether the previous,
-// uncommitted snapshot must be filed under this number instead, see Again.
+// Request handles a snapshot request. take is false if the request is stale or a duplicate. If
+// again is true, the group must answer with Resubmit instead of taking a new snapshot.
 func (l *Ledger) Request(c *pb.Snapshot) (take, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +75,7 @@ func (l *Ledger) Request(c *pb.Snapshot) (take, again bool) {
 	return true, l.needsResubmit()
 }
 
-// NeedsResubmit reports whether a snapshot from an earlier term must be filed again.
+// NeedsResubmit reports whether a snapshot from an earlier term is still uncommitted.
 func (l *Ledger) NeedsResubmit() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,7 +92,7 @@ func (l *Ledger) Pack(n uint64, random string) string {
 	return l.paths.Pack(term, n, random)
 }
 
-// Begin returns a report of snapshot n that has its identity and its base, but no content.
+// Begin returns an empty report for snapshot n, with its fencing tokens and base filled in.
 func (l *Ledger) Begin(n uint64, id string) *pb.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,9 +122,8 @@ func (l *Ledger) Submit(r *pb.Report, bodies map[string]objstore.Pieces) {
 	}
 }
 
-// spilled reports whether a report adds packs that were uploaded ahead of it. Such a report cannot
-// be filed again: the next term's garbage collection may delete the packs, and their bytes are no
-// longer in memory.
+// spilled reports whether a report references spilled packs. It then cannot be resubmitted: the
+// next term may collect those packs, and their bytes are no longer in memory.
 func spilled(r *pb.Report, bodies map[string]objstore.Pieces) bool {
 	for i := range newObjects(r) {
 		if _, ok := bodies[r.Objects[i].Key]; !ok {
@@ -137,14 +133,14 @@ func spilled(r *pb.Report, bodies map[string]objstore.Pieces) bool {
 	return false
 }
 
-// Last reports whether the snapshot with the given id is the last one filed.
+// Last reports whether id identifies the last submitted snapshot.
 func (l *Ledger) Last(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.last.id == id
 }
 
-// Committed records that manifest has been committed.
+// Committed releases the buffered snapshot if manifest contains it.
 func (l *Ledger) Committed(manifest *pb.Manifest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,9 +172,8 @@ func (l *Ledger) Claim(rows int64) *pb.Claim {
 	}
 }
 
-// CanResume reports whether the worker with this claim may continue its group from manifest without a
-// restart. That requires that no other worker has run the group since, and that the committed snapshot
-// is the worker's last one, or the one before it if the worker can file the last one again.
+// CanResume reports whether a claim lets its worker continue without a restart. No other worker may
+// have run the group since, and its last snapshot must be committed or resubmittable.
 func CanResume(manifest *pb.Manifest, c *pb.Claim) bool {
 	g := GroupOf(manifest, c.Group)
 	if g == nil || c.Run != manifest.Run || g.Previous < 0 || uint64(g.Previous) != c.Generation {
@@ -187,8 +182,8 @@ func CanResume(manifest *pb.Manifest, c *pb.Claim) bool {
 	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId || c.CanResubmit && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
 }
 
-// Resume adopts the term and generation of a manifest that lets the group continue. It returns false if
-// CanResume does not allow that; the group must then restart.
+// Resume adopts a new coordinator's term and generation. If it returns false, the group must
+// restart.
 func (l *Ledger) Resume(manifest *pb.Manifest, rows int64) bool {
 	if !CanResume(manifest, l.Claim(rows)) {
 		return false
@@ -200,16 +195,15 @@ func (l *Ledger) Resume(manifest *pb.Manifest, rows int64) bool {
 	return true
 }
 
-// Resubmit returns the uncommitted snapshot as snapshot n of the current term and generation, under new object
-// names. The caller must upload the objects again. The outputs that the snapshot opens take the number n
-// too: the new coordinator may have given the old number to another group, which then opened an
-// output of the same name. Compactions are left out, because they belong to an earlier term.
+// Resubmit renumbers the uncommitted snapshot as n in the current term. The caller must upload its
+// objects again, under their new keys.
 func (l *Ledger) Resubmit(n uint64, id string, random func() string) *Submission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.uncommitted
 	c := proto.Clone(was.Report).(*pb.Report)
 	c.Term, c.Generation, c.Snapshot, c.SnapshotId = l.term, l.generation, n, id
+	// Compactions are valid only in the term that scheduled them.
 	c.Compactions = nil
 	f := &Submission{c, map[string]objstore.Pieces{}}
 	for _, o := range c.Objects {
@@ -229,6 +223,8 @@ func (l *Ledger) Resubmit(n uint64, id string, random func() string) *Submission
 	for _, d := range c.DeadSections {
 		d.Snapshot = n
 	}
+	// Renumber new outputs too. The new coordinator may have given the old number to another group,
+	// which could open an output with the same id.
 	for _, o := range c.Outputs {
 		if len(o.Schema) > 0 {
 			o.Key.Number = n

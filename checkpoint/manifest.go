@@ -12,17 +12,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Format is the newest format of manifests that this package reads. A manifest is written in the lowest
-// format that suffices for it, so that earlier versions of Sabot can read it if they understand all
-// that it names:
+// Format is the newest manifest format that this package reads. A manifest is written in the lowest
+// format that covers its features, so older versions refuse it only if they would misread it:
 //
-//	1  packs hold state and rows
-//	2  some of the rows are retractions, which readers of format 1 would take for inserts
-//	3  a source has an archive, whose splits readers of format 2 would read again
-//	4  rows between groups have been added up, which readers of format 3 would take for rows
-//	5  the inputs of a stage have different watermarks, so readers of format 4 would repeat results;
-//	   or an archive has versions, or a split is set aside, which they would take for read;
-//	   or a sink has a result table or a truncate, which they would ignore
+//	1  state and rows in packs
+//	2  retractions
+//	3  split archives
+//	4  partial aggregates in exchanges
+//	5  per-input watermarks, versioned archives, set-aside splits, result tables, truncates
 const Format = 5
 
 // formatOf returns the lowest format that suffices for a manifest.
@@ -71,10 +68,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// EncodeManifest returns the body of CURRENT. Equal manifests give equal bytes. EncodeManifest sets the format of
-// manifest.
+// EncodeManifest validates a manifest, sets its format and encodes it deterministically.
 func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
-	if f := formatOf(manifest); manifest.Format != f { // a manifest that is encoded already may be in use elsewhere
+	if f := formatOf(manifest); manifest.Format != f { // avoid a racy write to a shared manifest
 		manifest.Format = f
 	}
 	if err := Validate(manifest); err != nil {

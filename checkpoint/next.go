@@ -21,10 +21,9 @@ type Start struct {
 	Now         time.Time
 }
 
-// FreshManifest returns the first manifest of a new run, which has a single group. old is the manifest that
-// CURRENT holds, or nil if there is none. If there is one, the new manifest takes the next term and
-// continues old's epoch and floor, so that no snapshot number is used twice. It lists old's run as one
-// whose outputs must be removed, and keeps old's savepoints and clones.
+// FreshManifest returns the first manifest of a new run, with a single group. If the job already
+// has a manifest, old, its term and snapshot numbers continue, its savepoints and clones are kept,
+// and its outputs are scheduled for removal.
 func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	manifest := &pb.Manifest{
 		Format:      Format,
@@ -49,8 +48,8 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	manifest.Term, manifest.Epoch, manifest.Floor = old.Term+1, old.Epoch, old.Floor
 	manifest.OldRuns = oldRuns(old)
 	g := manifest.Groups[0]
-	// No committed snapshot has this number with an empty id, so the first snapshot can build on this manifest
-	// only.
+	// No real snapshot has an empty id, so only a group started from this manifest matches the
+	// base.
 	g.Snapshot, g.Since = old.Epoch, old.Epoch
 	for _, o := range old.Groups {
 		g.Generation = max(g.Generation, o.Generation+1)
@@ -59,10 +58,8 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	return manifest
 }
 
-// TakeOver returns the manifest with which a new coordinator continues the job. It has the next term,
-// and every group has a new generation, so no report made under the previous coordinator can be
-// folded any more. Previous records the old generation: the worker that has run a group until now
-// may continue it, see CanResume.
+// TakeOver returns a new coordinator's first manifest. It increments the term and all generations
+// to fence off reports in flight. Running workers may still claim their groups; see CanResume.
 func TakeOver(old *pb.Manifest) *pb.Manifest {
 	manifest := proto.Clone(old).(*pb.Manifest)
 	manifest.Term++
@@ -77,9 +74,8 @@ func TakeOver(old *pb.Manifest) *pb.Manifest {
 	return manifest
 }
 
-// BumpGeneration gives a group of manifest, which is being prepared, the next generation. Its worker must
-// restart from this manifest, and only snapshots above the manifest's epoch can follow. Its splits are no longer
-// idle, because they are not asked for rows until the group has started.
+// BumpGeneration fences off a group in the next manifest, from which its worker must restart. The
+// group's splits stop being idle, because they are not polled during the restart.
 func BumpGeneration(manifest *pb.Manifest, group uint32) {
 	g := GroupOf(manifest, group)
 	if g == nil {
@@ -94,10 +90,8 @@ func BumpGeneration(manifest *pb.Manifest, group uint32) {
 	}
 }
 
-// Floor returns the lowest number of a snapshot or compaction that may still be folded after manifest: the
-// lowest of the open ones, or next, the lowest number that has not been assigned yet. It never
-// decreases. A group without an open snapshot does not hold it back, however old its last snapshot is,
-// because its next snapshot will get a number that is still to be assigned.
+// Floor returns the lowest number that may still be applied, given the next unassigned number and
+// the numbers of the open snapshots and compactions. It never decreases.
 func Floor(manifest *pb.Manifest, next uint64, open ...uint64) uint64 {
 	floor := next
 	for _, n := range open {
@@ -106,10 +100,8 @@ func Floor(manifest *pb.Manifest, next uint64, open ...uint64) uint64 {
 	return max(manifest.Floor, floor)
 }
 
-// Finish marks manifest, which is being prepared, as finished if nothing is left to do: the input has
-// ended, all outputs are published, all dead letters are written out and no outputs of earlier runs
-// remain. It then drops the retained checkpoints, since a finished run never goes back. It
-// reports whether manifest is finished.
+// Finish marks the next manifest as finished if the input has ended and no publishing or cleanup is
+// pending, and drops its retained checkpoints. It reports whether the run is finished.
 func Finish(manifest *pb.Manifest, now time.Time) bool {
 	if manifest.FinishedUs != 0 {
 		return true
@@ -123,8 +115,7 @@ func Finish(manifest *pb.Manifest, now time.Time) bool {
 	return true
 }
 
-// Begun reports whether the run of manifest has committed any snapshot or read any rows, or began as a
-// clone.
+// Begun reports whether the run has committed any progress or is a clone.
 func Begun(manifest *pb.Manifest) bool {
 	return manifest.Cloned || RowsRead(manifest) > 0 || slices.ContainsFunc(manifest.Groups, func(g *pb.Group) bool {
 		return g.SnapshotId != ""

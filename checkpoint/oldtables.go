@@ -7,8 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// upgradeTables gives the tables of a manifest that an earlier version wrote the description that this
-// version writes. Earlier versions described them in sentences.
+// upgradeTables converts the free-text table descriptions of old manifests to structured fields.
 func upgradeTables(manifest *pb.Manifest) {
 	for _, t := range manifest.Tables {
 		if t.Label != "" {
@@ -46,8 +45,7 @@ func upgradeTables(manifest *pb.Manifest) {
 	}
 }
 
-// describeWindows reads "windows of 1h0m0s each 10m0s", and of each accumulator "sum of price
-// int64" or "count".
+// describeWindows parses "windows of 1h0m0s each 10m0s" and columns like "sum of price int64".
 func describeWindows(t *pb.Table) {
 	t.Label, t.Evolution = "windows", pb.Evolution_TRUNCATED
 	var size, slide string
@@ -83,8 +81,7 @@ func describeLastUse(t *pb.Table, c *pb.Column) {
 	}
 }
 
-// describeEntries reads "map by int64 of struct 0a1b2c3d", in which the last part is missing if the
-// type of the column says it all.
+// describeEntries parses "map by int64 of struct 0a1b2c3d". The "of" part is optional.
 func describeEntries(t *pb.Table, part string) {
 	kind, rest, _ := strings.Cut(t.Meaning, " by ")
 	key, value, shaped := strings.Cut(rest, " of ")

@@ -6,18 +6,17 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Publishable returns the outputs of manifest that a group may publish now. done reports whether it has
-// published one already, which the manifest lists until the next snapshot.
+// Publishable returns the closed outputs that a group may publish now. done identifies outputs that
+// are published but still listed.
 //
-// If a sink is ordered, the next one of a range has to wait until the one before is
-// published, and also for all outputs of earlier layouts: before the keys were divided anew, the
-// rows of a key may have been in another range.
+// An output of an ordered sink waits for its predecessors in the same range. It also waits for all
+// outputs of earlier layouts, in which its keys may have belonged to another range.
 func Publishable(manifest *pb.Manifest, group uint32, ordered map[string]bool, done func(*pb.Output) bool) []*pb.Output {
 	type rangeOf struct {
 		sink, rng string
 		layout    uint64
 	}
-	layout := map[string]uint64{} // by ordered sink: the earliest one with an unpublished output
+	layout := map[string]uint64{} // earliest layout with an unpublished output, by ordered sink
 	first := map[rangeOf]uint64{} // number of the first unpublished output
 	left := map[*pb.Output]bool{} // unpublished
 	for _, o := range manifest.Outputs {

@@ -9,20 +9,17 @@ import (
 // MaxPartitions is the maximum number of partitions of a stage.
 const MaxPartitions = 1 << 16
 
-// A stage has several entries for each lane, so that shares of work can be moved between workers,
-// and a minimum number of entries in any case.
+// Several entries per lane let the coordinator rebalance without splitting entries.
 const (
 	entriesPerLane = 4
 	minEntries     = 16
 )
 
-// TargetEntries returns how many entries a stage should have if its workers have the given number of lanes
-// in total. A stage with more partitions stores neighbours as one entry, so the size of a manifest and
-// the cost of a commit depend on the workers and not on the number of partitions.
+// TargetEntries returns the desired number of partition entries for a stage with this many lanes in
+// total. One entry can cover adjacent partitions, so the manifest's size depends on the lanes only.
 func TargetEntries(lanes int) int { return max(minEntries, entriesPerLane*lanes) }
 
-// NewStage returns a keyed stage without state, owned by group 0. It has count partitions, stored
-// in at most listed entries.
+// NewStage returns an empty stage of group 0, with count partitions in at most listed entries.
 func NewStage(id uint32, count, listed int) *pb.Stage {
 	st := &pb.Stage{Id: id}
 	bounds := boundsOf(count, listed)
@@ -40,16 +37,14 @@ func EvenPartitions(n int) []*pb.Partition { return NewStage(0, n, n).Partitions
 // CountOf returns the number of partitions of a stage.
 func CountOf(st *pb.Stage) int { return max(int(st.Count), len(st.Partitions)) }
 
-// setCount sets the number of partitions of a stage after its entries have been filled in. It is
-// stored only if it differs from the number of entries.
+// setCount stores the partition count if it exceeds the number of entries.
 func setCount(st *pb.Stage, n int) {
 	if st.Count = 0; n > len(st.Partitions) {
 		st.Count = uint32(n)
 	}
 }
 
-// IndexOf returns the index of the first partition that entry p of a stage stands for, and the
-// number of partitions that it stands for.
+// IndexOf returns the index of the first partition that entry p covers, and how many it covers.
 func IndexOf(st *pb.Stage, p *pb.Partition) (first, n int) {
 	if st.Count == 0 {
 		return slices.Index(st.Partitions, p), 1
@@ -59,8 +54,7 @@ func IndexOf(st *pb.Stage, p *pb.Partition) (first, n int) {
 	return first, at(p.Hi) - first
 }
 
-// boundsOf returns the hashes at which the entries begin, followed by the end of the hash space, if
-// count partitions are stored in at most listed entries.
+// boundsOf returns the hash boundaries that group count partitions into at most listed entries.
 func boundsOf(count, listed int) []uint64 {
 	n := min(count, listed)
 	bounds := make([]uint64, n+1)

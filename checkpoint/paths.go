@@ -66,8 +66,7 @@ func (p Paths) Pack(term, n uint64, random string) string {
 	return fmt.Sprintf("%s/packs/%016x-%016x-%s", p.job, term, n, random)
 }
 
-// ParsePack returns the term and the snapshot in the key of a pack of this job. ok is false for any
-// other key.
+// ParsePack extracts the term and snapshot number from a key, if it is a pack of this job.
 func (p Paths) ParsePack(key string) (term, n uint64, ok bool) {
 	rest, ok := strings.CutPrefix(key, p.Packs())
 	if !ok {
@@ -109,7 +108,7 @@ func parseHex(s string) (uint64, bool) {
 // Copies returns the common prefix of the keys of all copies of manifests.
 func (p Paths) Copies() string { return p.job + "/copies/" }
 
-// Copy returns the key of the copy of a manifest that belongs to a pin.
+// Copy returns the key of a pinned manifest.
 func (p Paths) Copy(pin *pb.Pin) string {
 	return fmt.Sprintf("%s%016x-%016x-%s", p.Copies(), pin.Term, pin.Epoch, pin.Id)
 }
@@ -132,8 +131,7 @@ func (p Paths) Dead(run string, snapshot uint64, index uint32) string {
 	return fmt.Sprintf("%s%010d-%04d.jsonl", p.DeadOf(run), snapshot, index)
 }
 
-// ListJobs returns the sorted names of the jobs that have a manifest in the bucket. It lists every
-// object of the bucket.
+// ListJobs returns the sorted names of the jobs in a bucket. It lists the whole bucket.
 func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 	var jobs []string
 	for o, err := range bucket.List(ctx, "") {
@@ -147,8 +145,7 @@ func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 	return jobs, nil
 }
 
-// Refused returns the key of the dead letters with the rows of an output that its sink refuses. Each
-// section of the output has its own.
+// Refused returns the key of the dead letters that a sink rejected from one section of an output.
 func (p Paths) Refused(run, sink, rng string, number uint64, section int) string {
 	return fmt.Sprintf("%s%s-%s-%010d-%04d.jsonl", p.DeadOf(run), sink, rng, number, section)
 }

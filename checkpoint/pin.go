@@ -9,12 +9,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// maxPins is the maximum number of pins of a manifest. Each one lists its objects, so they make every
-// commit larger.
+// maxPins limits the pins of a manifest. Each lists its objects and so enlarges every commit.
 const maxPins = 200
 
-// CheckPinName returns an Invalid error unless name is a valid name of a savepoint. The rules are
-// those of CheckName.
+// CheckPinName validates a savepoint name by the rules of CheckName.
 func CheckPinName(name string) error {
 	if err := CheckName(name); err != nil {
 		return base.WithKind(base.Invalid, fmt.Errorf("savepoint name: %w", err))
@@ -22,7 +20,6 @@ func CheckPinName(name string) error {
 	return nil
 }
 
-// maxPinID is the maximum length of a pin's id.
 const maxPinID = 64
 
 // CheckPinID returns an Invalid error unless id is a valid id of a pin: at most 64 lower-case
@@ -39,7 +36,7 @@ func CheckPinID(id string) error {
 	return nil
 }
 
-// PinOf returns the pin of manifest with an id, or nil if there is none.
+// PinOf returns the pin with the given id, or nil.
 func PinOf(manifest *pb.Manifest, id string) *pb.Pin {
 	for _, p := range manifest.Pins {
 		if p.Id == id {
@@ -49,8 +46,7 @@ func PinOf(manifest *pb.Manifest, id string) *pb.Pin {
 	return nil
 }
 
-// FindPin returns the savepoint with a name, or the pin of any kind with an id. If there is none,
-// the error is Invalid.
+// FindPin looks up a pin by savepoint name or by id. It returns an Invalid error if there is none.
 func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 	for _, p := range manifest.Pins {
 		if p.Kind == pb.PinKind_SAVEPOINT && p.Name == nameOrID || p.Id == nameOrID {
@@ -61,9 +57,9 @@ func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 		"job %s has no savepoint %q; sabot savepoint ls lists what there is", manifest.Job, nameOrID))
 }
 
-// AddPin adds a pin to manifest, which is being prepared, that keeps every object that manifest names. id
-// must be new. Savepoints must have distinct names, and so must clones. Once manifest is committed, the
-// caller writes its copy, and then commits a manifest with MarkWritten.
+// AddPin protects all objects of the next manifest from garbage collection. The id must be new, and
+// names must be unique among savepoints and among clones. After the commit, the caller must call
+// Store.WriteCopy and then MarkWritten.
 func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
 	if len(manifest.Pins) >= maxPins {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
@@ -89,9 +85,8 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 	return p, nil
 }
 
-// AddClone adds a pin that keeps for another job, a clone, the objects that the pin of keeps. The
-// clone's first manifest may be written only after this one is committed: otherwise this job could
-// delete the clone's state.
+// AddClone duplicates the pin with id of on behalf of another job. It must be committed before the
+// clone is created, or this job could delete the clone's state.
 func AddClone(manifest *pb.Manifest, of, id, job string, now time.Time) (*pb.Pin, error) {
 	from := PinOf(manifest, of)
 	if from == nil {
@@ -119,8 +114,7 @@ func KindName(k pb.PinKind) string {
 	return k.String()
 }
 
-// MarkWritten records in manifest, which is being prepared, that the copy of a pin exists. It reports
-// whether that changes manifest.
+// MarkWritten records in the next manifest that a pin's copy exists. It reports any change.
 func MarkWritten(manifest *pb.Manifest, id string) bool {
 	p := PinOf(manifest, id)
 	if p == nil || p.Written {
@@ -130,8 +124,7 @@ func MarkWritten(manifest *pb.Manifest, id string) bool {
 	return true
 }
 
-// DropPins removes pins from manifest, which is being prepared, and with them the objects that nothing
-// else names. It reports whether it removed any.
+// DropPins removes matching pins and unreferenced objects. It reports whether any pin matched.
 func DropPins(manifest *pb.Manifest, drop func(*pb.Pin) bool) bool {
 	n := len(manifest.Pins)
 	manifest.Pins = slices.DeleteFunc(manifest.Pins, drop)
@@ -142,9 +135,8 @@ func DropPins(manifest *pb.Manifest, drop func(*pb.Pin) bool) bool {
 	return true
 }
 
-// Retain removes the oldest retained checkpoints from manifest, which is being prepared, so that n
-// remain. Those whose copies are still being written are kept and do not count. It reports whether
-// it removed any.
+// Retain drops all but the newest n retained checkpoints, ignoring pins whose copy is still being
+// written. It reports whether it dropped any.
 func Retain(manifest *pb.Manifest, n int) bool {
 	written := 0
 	for _, p := range manifest.Pins {
@@ -161,7 +153,7 @@ func Retain(manifest *pb.Manifest, n int) bool {
 	})
 }
 
-// takePins copies the pins of old that keep selects, and their objects, to manifest, which has no pins.
+// takePins copies the selected pins and their objects from old to a manifest without pins.
 func takePins(manifest, old *pb.Manifest, keep func(*pb.Pin) bool) {
 	at := map[string]uint32{}
 	for i, o := range manifest.Objects {

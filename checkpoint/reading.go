@@ -7,14 +7,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// ExchangeCursor tracks which exchanges a group's partitions of one stage have read. It is not safe for
-// concurrent use.
+// ExchangeCursor holds a group's read positions in one stage. It is not safe for concurrent use.
 type ExchangeCursor struct {
 	Stage uint32
 	Parts []*PartitionCursor // ascending by hash
 }
 
-// PartitionCursor is a partition, and the last snapshot that it has read from each group.
+// PartitionCursor holds the last snapshot that a partition has read from each sending group.
 type PartitionCursor struct {
 	Lo, Hi uint64
 	Read   map[uint32]uint64
@@ -36,8 +35,7 @@ func NewExchangeCursor(manifest *pb.Manifest, stage, group uint32) *ExchangeCurs
 	return r
 }
 
-// Next returns the exchange with the lowest snapshot that some partition has not read, or nil if there
-// is none.
+// Next returns the oldest exchange that some partition has not read, or nil.
 func (r *ExchangeCursor) Next(manifest *pb.Manifest) *pb.Exchange {
 	var least *pb.Exchange
 	for _, e := range manifest.Exchanges {
@@ -65,9 +63,8 @@ func (r *ExchangeCursor) Wants(e *pb.Exchange, b *pb.Block) bool {
 	})
 }
 
-// Span returns the range of blocks [from,to) that has to be read, from the first to the last wanted
-// block, and its offset and length in bytes. A single request reads it, including any blocks in
-// between that are not wanted.
+// Span returns the smallest range of blocks [from,to) that includes all wanted blocks, and its byte
+// range in the object.
 func (r *ExchangeCursor) Span(e *pb.Exchange) (from, to int, off, n int64) {
 	at := e.Offset
 	for i, b := range e.Blocks {
@@ -83,9 +80,7 @@ func (r *ExchangeCursor) Span(e *pb.Exchange) (from, to int, off, n int64) {
 	return from, to, off, n
 }
 
-// Takes reports whether to take a row of an exchange: its hash lies in one of the partitions, and
-// that partition has not read the exchange yet. Partitions that came from different workers may
-// have read different amounts, so this must be decided for each row.
+// Takes reports whether a row's hash belongs to a partition that has not read the exchange.
 func (r *ExchangeCursor) Takes(e *pb.Exchange, hash uint32) bool {
 	i, found := slices.BinarySearchFunc(r.Parts, uint64(hash), func(p *PartitionCursor, h uint64) int {
 		return cmp.Compare(p.Lo, h)

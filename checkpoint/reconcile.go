@@ -6,8 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// ResultKind is the kind of the table in which a sink with a key keeps the current rows of a
-// changing result. The table has the name of the sink.
+// ResultKind is the kind of table that materializes a keyed sink's rows, under the sink's name.
 const ResultKind = "result"
 
 // ResultOf returns the result table of a sink, or nil if it has none.
@@ -30,15 +29,14 @@ func RowsInto(manifest *pb.Manifest, name string) int64 {
 	return 0
 }
 
-// Reconciles reports whether Reconcile has added an output.
+// Reconciles reports whether an output was created by Reconcile.
 func Reconciles(o *pb.Output) bool { return o.Truncate || len(o.Result) > 0 }
 
-// Reconcile adds an output to manifest, which is being prepared, that writes all rows of a sink's result
-// table again, if it has one. With truncate, the output first deletes all rows in the destination,
-// and supersedes the sink's unpublished outputs. Schema describes the sink's rows.
+// Reconcile adds an output to the next manifest that republishes a sink's result table, if it has
+// one. With truncate, the output first empties the destination and supersedes unpublished outputs.
 //
-// The output has a layout of its own. An ordered sink therefore gets it after all existing outputs
-// and before all future ones, whichever groups publish them.
+// The output gets its own layout, which orders it after all existing outputs and before all future
+// outputs of any group.
 func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool) {
 	group := manifest.Groups[0].Id
 	if owners := Owners(manifest); len(owners) > 0 {

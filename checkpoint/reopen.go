@@ -9,11 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Reopened returns the manifest of a finished job in a form in which its input can go on.
+// Reopened returns a copy of a finished manifest that accepts more input.
 //
-// Event time continues where the sources had left it. The end of the input had emitted all windows,
-// and they stay closed: rows that belong to them are late. For a manifest of an earlier version, which does
-// not record the latest row of its windows, this is assumed to be latest.
+// Watermarks return to where the sources left off. Windows that fired at the end of input stay
+// closed, so new rows for them are late. latest is the assumed time of their last row if an old
+// manifest did not record it.
 func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 	manifest := proto.Clone(old).(*pb.Manifest)
 	manifest.Ended, manifest.FinishedUs = false, 0
@@ -40,7 +40,7 @@ func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 	return manifest
 }
 
-// LastTime returns the watermark that the sources had reached at the end of the input, or have reached so far.
+// LastTime returns the highest finite watermark that all sources have reached.
 func LastTime(manifest *pb.Manifest) base.Time {
 	watermark := base.EndOfTime
 	for _, src := range manifest.Sources {
@@ -49,9 +49,8 @@ func LastTime(manifest *pb.Manifest) base.Time {
 	return watermark
 }
 
-// Reopen is Reopened for an unfinished job in which only some sources had ended. It lowers the
-// watermark of each input that had reached the end of time but can have rows again. Manifest is the
-// first manifest of a term and is modified in place.
+// Reopen is Reopened for an unfinished job in which only some sources had ended. It rewinds inputs
+// that are at the end of time but can receive rows again. It modifies the first manifest of a term.
 func (f Flow) Reopen(manifest *pb.Manifest) {
 	for _, st := range manifest.Stages { // upstream stages come first
 		feeds := make([]base.Time, len(f[st.Id]))
@@ -119,8 +118,8 @@ func Closing(manifest *pb.Manifest) bool {
 	return false
 }
 
-// ClosedOf returns the time up to which earlier input had ended for an operator, as operators.Lane
-// describes it, or nil if its input has never ended.
+// ClosedOf returns the event time up to which an earlier end of input closed an operator's windows,
+// or nil if its input has never ended.
 func ClosedOf(manifest *pb.Manifest, operator string) *base.Time {
 	i := slices.IndexFunc(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == operator })
 	if i < 0 || manifest.Operators[i].ClosedUs == nil {

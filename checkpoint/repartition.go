@@ -8,8 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Quiescent reports whether no rows are on their way between the stages of manifest: every exchange is
-// read, and all partitions of a stage have the same watermark.
+// Quiescent reports whether no rows or watermarks are in flight between stages.
 func Quiescent(manifest *pb.Manifest) bool {
 	if len(manifest.Exchanges) > 0 {
 		return false
@@ -22,9 +21,8 @@ func Quiescent(manifest *pb.Manifest) bool {
 	return true
 }
 
-// Repartition divides the hash space of every keyed stage of manifest into n partitions, stored in at
-// most listed entries. manifest is being prepared and must be quiet. No state is copied, see redivide.
-// Every group must restart from this manifest.
+// Repartition divides every keyed stage of the next manifest into n partitions in at most listed
+// entries. It changes only metadata. The manifest must be quiescent, and all groups must restart.
 func Repartition(manifest *pb.Manifest, n, listed int) error {
 	if n < 1 || n > MaxPartitions {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
@@ -40,8 +38,7 @@ func Repartition(manifest *pb.Manifest, n, listed int) error {
 	return nil
 }
 
-// Fits reports whether the number of entries of every stage is close enough to listed. A stage with
-// fewer partitions than that can only have one entry for each.
+// Fits reports whether Fit would leave every stage alone.
 func Fits(manifest *pb.Manifest, listed int) bool {
 	return !slices.ContainsFunc(manifest.Stages, func(st *pb.Stage) bool { return !fits(st, listed) })
 }
@@ -51,9 +48,8 @@ func fits(st *pb.Stage, listed int) bool {
 	return 2*have >= min(CountOf(st), listed) && have <= 4*listed
 }
 
-// Fit changes the number of entries of those stages of manifest, which is being prepared, that have far
-// fewer or far more than listed. If it returns true, every group must restart from this manifest. The
-// number of partitions stays the same, and rows may be on their way between stages.
+// Fit splits or merges the entries of stages that have far fewer or far more than listed. Unlike
+// Repartition, it allows rows in flight. If it returns true, all groups must restart.
 func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 	for _, st := range manifest.Stages {
 		if fits(st, listed) {
@@ -67,13 +63,13 @@ func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 	return changed
 }
 
-// redivide gives a stage one entry for each range between two bounds. An old entry that crosses a
-// bound is split: each part gets its positions and its references, with clips narrowed to the part.
-// Old entries within one range are united, unless their watermarks or read positions differ.
+// redivide aligns the entries of a stage with bounds. An entry that crosses a boundary is split by
+// narrowing its references. Entries in one range are merged if their progress is equal.
 func redivide(st *pb.Stage, bounds []uint64) {
 	var parts []*pb.Partition
-	var refs [][][]*pb.Reference // for each part: the references of the old entries that it consists of
+	var refs [][][]*pb.Reference // by new entry: the references of each old entry in it
 	old := st.Partitions
+	// Both lists are sorted by hash, so one merge pass intersects them.
 	for i, lo := range bounds[:len(bounds)-1] {
 		hi, begins := bounds[i+1], true
 		for len(old) > 0 && old[0].Lo < hi {
@@ -105,8 +101,7 @@ func redivide(st *pb.Stage, bounds []uint64) {
 	st.Partitions = parts
 }
 
-// sameProgress reports whether two partitions have the same watermark and have read the same
-// exchanges.
+// sameProgress reports whether two partitions have equal watermarks and read positions.
 func sameProgress(a, b *pb.Partition) bool {
 	if !SameWatermarks(a, b) || len(a.Inputs) != len(b.Inputs) {
 		return false
@@ -126,7 +121,7 @@ func copyInputs(inputs []*pb.Input) (out []*pb.Input) {
 	return out
 }
 
-// narrowed returns copies of the references that overlap [lo,hi), with their clips narrowed to it.
+// narrowed returns copies of the references that overlap [lo,hi), with their bounds clamped to it.
 func narrowed(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
 	for _, r := range refs {
 		if r.Hi <= lo || hi <= r.Lo {
@@ -139,7 +134,7 @@ func narrowed(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
 	return out
 }
 
-// mergeReferences merges the reference lists of neighbouring ranges, in ascending order, into one list.
+// mergeReferences merges the reference lists of consecutive hash ranges pairwise.
 func mergeReferences(lists [][]*pb.Reference) []*pb.Reference {
 	switch n := len(lists); n {
 	case 0:
@@ -151,7 +146,7 @@ func mergeReferences(lists [][]*pb.Reference) []*pb.Reference {
 	}
 }
 
-// referenceEdge identifies a reference by its segment, its period and one end of its clip.
+// referenceEdge identifies a reference by its segment, its period and one of its hash bounds.
 type referenceEdge struct {
 	table              string
 	object             uint32
@@ -160,10 +155,8 @@ type referenceEdge struct {
 	hash               uint64
 }
 
-// mergeAdjacent merges the references of two neighbouring ranges. Each list keeps its order. The order
-// between them does not matter, since they have no keys in common. Where both show the same segment
-// with adjacent clips, a single reference remains, as long as neither list has to be reordered for
-// that.
+// mergeAdjacent interleaves the references of two adjacent ranges, preserving the order of each.
+// Two halves of the same segment are coalesced unless that would reorder a list.
 func mergeAdjacent(below, above []*pb.Reference) []*pb.Reference {
 	at := make(map[referenceEdge]int, len(below))
 	for i, r := range below {

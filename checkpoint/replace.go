@@ -79,8 +79,8 @@ func (l Listing) relink(src *pb.Source) {
 	}
 }
 
-// SetSequential records whether a source is read one split at a time in manifest, which is being
-// prepared. If it is, all of its open splits move to one group.
+// SetSequential sets whether a source is read one split at a time, and if so moves all of its open
+// splits to one group.
 func SetSequential(manifest *pb.Manifest, src *pb.Source, sequential bool) {
 	if src.Sequential = sequential; !sequential {
 		return
@@ -112,8 +112,8 @@ func addWarnings(src *pb.Source, warnings []string) {
 	src.Warnings = src.Warnings[max(0, len(src.Warnings)-maxWarnings):]
 }
 
-// InputWarnings describes the splits that are set aside, and the accidents that may have lost or
-// duplicated rows during the run. Each entry is a sentence for the user.
+// InputWarnings returns user-facing messages about set-aside splits, and about input changes that
+// may have lost or duplicated rows.
 func InputWarnings(manifest *pb.Manifest) (all []string) {
 	for _, src := range manifest.GetSources() {
 		if n := src.WarningCount - int64(len(src.Warnings)); n > 0 {

@@ -13,30 +13,21 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Repeated lists the published outputs whose rows a job publishes again after it has gone back to
-// an earlier manifest.
+// Repeated identifies the outputs whose rows will be published again after a restore.
 type Repeated struct {
 	Run   string
 	Above uint64 // every output of the run with a higher number
-	// Snapshots are lower numbers to which this applies as well: groups commit independently, so a snapshot
-	// with a lower number may have been committed later.
+	// Snapshots lists lower numbers that were committed after the pin, out of order.
 	Snapshots []uint64
-	// Open lists the outputs that were open in the earlier manifest. Their rows are repeated if they
-	// have been published since.
+	// Open lists the outputs that were open at the pin and may have been published since.
 	Open []*pb.OutputKey
 }
 
-// Restored returns the manifest with which a job goes back to an earlier one. copied is the copy that
-// belongs to pin, a pin of current, the committed manifest.
+// Restored returns the manifest that rolls a job back from current to copied, the copy for pin.
+// Terms, generations and snapshot numbers keep rising, so that reports in flight are fenced off.
+// Later retained checkpoints are dropped, and later savepoints are marked as abandoned.
 //
-// The new manifest takes the next term, and gives every group a generation above all existing ones, so
-// that no earlier report can be folded. Snapshot numbers continue to rise. Open outputs get new numbers,
-// because outputs with their old names may have been published since, with other rows. Pins stay,
-// except for retained checkpoints later than pin. Later savepoints are marked as abandoned: the job
-// cannot go back to them any more.
-//
-// If copied belongs to an earlier run, the error is Invalid, because the outputs that this run had
-// published are gone.
+// It returns an Invalid error for an abandoned pin or a pin from an earlier run.
 func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated, error) {
 	if copied.Run != current.Run {
 		return nil, Repeated{}, base.WithKind(base.Invalid, fmt.Errorf(
@@ -65,16 +56,15 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 		if o.Closed {
 			continue
 		}
-		// Each open output gets a number of its own that no snapshot has: two groups may have an
-		// output open in the same range of the same sink.
+		// The old id may have been published since, with other rows. Each output needs a distinct
+		// new number, because two groups can have open outputs for the same sink and range.
 		if len(rep.Open) > 0 {
 			manifest.Epoch++
 		}
 		rep.Open = append(rep.Open, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})
 		o.Number = manifest.Epoch
 	}
-	// Workers may still report under the generations of either manifest, so the new one is above all of
-	// them.
+	// Zombies may report under the generations of either manifest.
 	generation := uint64(0)
 	for _, g := range append(slices.Clone(current.Groups), copied.Groups...) {
 		generation = max(generation, g.Generation+1)
@@ -85,8 +75,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 		}
 	}
 	startGroups(manifest, generation)
-	// Pins are in the order in which they were added: those after pin belong to the branch that the
-	// job leaves.
+	// Pins are in creation order, so the pins after this one are on the abandoned branch.
 	later := map[string]bool{}
 	for i := len(current.Pins) - 1; i >= 0 && current.Pins[i].Id != pin.Id; i-- {
 		later[current.Pins[i].Id] = true
@@ -100,8 +89,8 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	return manifest, rep, nil
 }
 
-// Cloned returns the first manifest of a new job that starts from copied. It names the objects of the
-// other job, whose pin keeps them until compaction has rewritten them all.
+// Cloned returns the first manifest of a copy-on-write clone. It references the original job's
+// objects until compaction has rewritten them; see AddClone.
 func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, error) {
 	var plan plan.Plan
 	if err := json.Unmarshal(copied.Plan, &plan); err != nil {
@@ -120,8 +109,7 @@ func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, 
 	return manifest, nil
 }
 
-// Moved returns the manifest of a clone under a plan, as JSON, in which only the destinations of the
-// outputs differ.
+// Moved returns a clone's manifest with a JSON plan that differs only in its sink destinations.
 func Moved(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest {
 	c := proto.Clone(manifest).(*pb.Manifest)
 	c.Plan, c.Fingerprint, c.Cloned = plan, fingerprint, false
@@ -137,8 +125,7 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 	return c
 }
 
-// startGroups makes every group restart from manifest. No committed snapshot has this number with an empty
-// id, so the next snapshots can build on this manifest only.
+// startGroups forces all groups to restart: no running group has a base with this number and no id.
 func startGroups(manifest *pb.Manifest, generation uint64) {
 	for _, g := range manifest.Groups {
 		g.Generation, g.Previous = generation, -1
@@ -146,8 +133,7 @@ func startGroups(manifest *pb.Manifest, generation uint64) {
 	}
 }
 
-// Foreign returns the keys of the objects in manifest that belong to other jobs. A clone has such
-// objects until compaction has rewritten them.
+// Foreign returns the keys of the objects that a clone still borrows from other jobs.
 func Foreign(manifest *pb.Manifest) []string {
 	paths := NewPaths(manifest.Job)
 	var keys []string

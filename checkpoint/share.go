@@ -9,11 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Project returns the part of a committed manifest that the worker of a group needs, as a manifest. The
-// group's own splits, partitions, outputs and dead letters are complete. Of the rest, only the
-// owners of hash ranges, the watermarks and the exchanges that the group has not read yet remain,
-// so the more workers there are, the less each of them receives. The share may alias parts of manifest;
-// neither must be modified.
+// Project returns the part of a committed manifest that one group's worker needs, which keeps the
+// broadcast after each commit small. Other groups are reduced to hash ranges, watermarks and unread
+// exchanges. The result aliases the manifest, so neither may be modified.
 func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s := &projection{manifest: manifest, group: group, out: shallow(manifest), index: map[uint32]uint32{}}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
@@ -25,8 +23,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	return s.out
 }
 
-// shallow returns a shallow copy of a message. A field that is added to the message later is thus
-// part of a share, unless it is removed explicitly.
+// shallow returns a shallow copy of a message, including any fields added in the future.
 func shallow[M proto.Message](m M) M {
 	from := m.ProtoReflect()
 	to := from.New()
@@ -37,7 +34,7 @@ func shallow[M proto.Message](m M) M {
 	return to.Interface().(M)
 }
 
-// projection builds the share of one group.
+// projection holds the state of one call of Project.
 type projection struct {
 	manifest *pb.Manifest
 	group    uint32
@@ -45,7 +42,7 @@ type projection struct {
 	index    map[uint32]uint32 // from an object's index in manifest to its index in out
 }
 
-// object returns the index in the share of an object of the manifest, and adds the object if necessary.
+// object maps an object index to the projected manifest, adding the object if necessary.
 func (s *projection) object(i uint32) uint32 {
 	at, ok := s.index[i]
 	if !ok {
@@ -56,8 +53,8 @@ func (s *projection) object(i uint32) uint32 {
 	return at
 }
 
-// sources keeps the group's splits. The splits of each other group are summed up: those in the same
-// state become one, with the lowest watermark and the total number of rows.
+// sources keeps the group's splits. Other splits collapse into one summary per group and state,
+// which yields the same source watermark and row count.
 func (s *projection) sources() {
 	type state struct {
 		group                uint32
@@ -94,7 +91,7 @@ func (s *projection) sources() {
 	}
 }
 
-// add adds a split to a sum of splits. A split of unknown size counts as one byte.
+// add merges a split into a summary. A split of unknown size counts as one byte.
 func add(sum, sp *pb.Split) {
 	size := max(1, sp.Bytes)
 	sum.Done = (sum.Done*float64(sum.Bytes) + sp.Done*float64(size)) / float64(sum.Bytes+size)
@@ -135,8 +132,7 @@ func (s *projection) stages() {
 	}
 }
 
-// exchanges keeps the exchanges that the group's partitions still have to read, and all that the
-// group has written: its sources wait if too many of those bytes are unread.
+// exchanges keeps the group's unread exchanges, and its own exchanges, which drive backpressure.
 func (s *projection) exchanges() {
 	own := map[uint32][]*pb.Partition{}
 	for st, p := range PartitionsOf(s.manifest, s.group) {
@@ -153,9 +149,7 @@ func (s *projection) exchanges() {
 	}
 }
 
-// blocksFor returns the blocks of an exchange for the owner of some partitions, in ascending order.
-// Neighbouring blocks for other groups are merged into one, so that the offsets of its own blocks
-// stay correct.
+// blocksFor collapses each run of other groups' blocks into one, preserving byte offsets.
 func blocksFor(blocks []*pb.Block, own []*pb.Partition) (out []*pb.Block) {
 	foreign := false // the last block of out is for other groups
 	for _, b := range blocks {
@@ -180,8 +174,8 @@ func overlaps(parts []*pb.Partition, lo, hi uint64) bool {
 	return i < len(parts) && parts[i].Lo < hi
 }
 
-// sections keeps the outputs and dead letters that the group publishes. Of the outputs of other
-// groups, only the keys of those remain for which the group may have to wait, see Publishable.
+// sections keeps the group's outputs and dead letters, and stubs of the outputs that they may have
+// to wait for; see Publishable.
 func (s *projection) sections() {
 	section := func(x *pb.Section) *pb.Section {
 		x = shallow(x)

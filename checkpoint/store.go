@@ -13,21 +13,20 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Waiting times between the requests of Commit.
+// Retry parameters of Commit.
 const (
 	minBackoff     = 50 * time.Millisecond
 	maxBackoff     = 5 * time.Second
 	defaultTimeout = 5 * time.Minute
 )
 
-// Store reads and replaces the manifest of one job. It has no state: any number of stores may be used
-// for one job at the same time.
+// Store reads and commits the manifest of one job. It is stateless and safe for concurrent use.
 type Store struct {
 	Bucket  objstore.Bucket
 	Paths   Paths
 	Clock   clock.Clock
 	Log     *slog.Logger  // logs repeated requests; may be nil
-	Timeout time.Duration // how long Commit retries; 0: five minutes; negative: until its context is done
+	Timeout time.Duration // for retries; 0: five minutes; negative: until the context ends
 }
 
 // Read returns the committed manifest and its version. If the job has none, the error wraps
@@ -49,16 +48,15 @@ func (s Store) Read(ctx context.Context) (*pb.Manifest, objstore.Version, error)
 	return manifest, v, nil
 }
 
-// Commit replaces the committed manifest by body and returns the new version. expected is the version
-// of the manifest that body is based on, or Absent if the job has none yet. Commit sets the commit time
-// of body, and a nonce if it has none. The caller must not modify body afterwards.
+// Commit is the job's commit point. It swaps CURRENT to body if its version is still expected
+// (Absent for a new job), and returns the new version. It sets the commit time and a missing nonce;
+// the caller must not modify body afterwards.
 //
-// If the effect of a request is unknown, Commit reads CURRENT. If it holds body's nonce, the commit
-// has succeeded. If its version is still the expected one, Commit sends the same bytes again.
-// Otherwise another process leads the job, and the error is Fenced.
+// Commit resolves an ambiguous write by reading CURRENT back. Its own nonce means success, the
+// expected version means retry, and anything else is a Fenced error.
 //
-// After any error the caller must not commit a different manifest on the same version, because an
-// earlier request may still take effect. It must start over from Read.
+// After any error, a delayed request may still take effect. The caller must start over from Read
+// instead of committing a different manifest on the same version.
 func (s Store) Commit(ctx context.Context, body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
 	if body.Nonce == "" {
 		body.Nonce = s.Clock.Random(16)
@@ -109,8 +107,8 @@ func (c *commit) run(ctx context.Context) (objstore.Version, error) {
 	}
 }
 
-// readBack determines whether a request has taken effect. If done is false and err is nil, it has
-// not, so far.
+// readBack resolves an ambiguous write. It returns false and no error if the write should be
+// retried.
 func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version, done bool, err error) {
 	for {
 		cur, at, err := c.Read(ctx)
@@ -136,8 +134,7 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 	}
 }
 
-// wait sleeps before the next request, with exponential backoff. It returns an error once the
-// patience is exhausted or ctx is done.
+// wait backs off exponentially. It returns an error after the timeout or when ctx ends.
 func (c *commit) wait(ctx context.Context, cause error) error {
 	timeout := c.Timeout
 	if timeout == 0 {

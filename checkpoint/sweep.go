@@ -6,13 +6,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A run that was started afresh removes the outputs of earlier runs twice: when it starts, and
-// again when its input has ended. The second time is needed because a publisher of an earlier run
-// may have been frozen at the start, and publish one more output afterwards. The run is finished
-// only after that.
+// A fresh run removes the outputs of earlier runs when it starts, and again before it finishes. The
+// second pass catches outputs from zombie publishers.
 
-// maxOldRuns bounds the list of earlier runs whose outputs have been removed once. Without it, a
-// job that is started afresh again and again, and never ends, would list all of them.
+// maxOldRuns limits the runs that await a second pass, which an unbounded job never makes.
 const maxOldRuns = 8
 
 // oldRuns returns the earlier runs whose outputs must be removed by the run that follows old.

@@ -10,9 +10,8 @@ import (
 // HashSpace is the number of 32-bit key hashes, and so the end of the last partition of a stage.
 const HashSpace = 1 << 32
 
-// Validate returns an error if the structure of a manifest is invalid, for example if an index is out
-// of range, partitions leave a gap, or a clip reaches beyond its partition. The indexes of a valid
-// manifest can be followed without further checks.
+// Validate checks the structural invariants of a manifest, such as object indexes, partition
+// coverage and reference bounds. The indexes of a valid manifest need no further checks.
 func Validate(manifest *pb.Manifest) error {
 	switch {
 	case manifest.Format == 0 || manifest.Format > Format:
@@ -209,7 +208,6 @@ func checkReference(objects []*pb.Object, lo, hi uint64, r *pb.Reference) error 
 // hasPeriod reports whether the table of a reference is divided into periods.
 func hasPeriod(r *pb.Reference) bool { return r.PeriodLo != 0 || r.PeriodHi != 0 }
 
-// checkSection checks a section that indexes objects.
 func checkSection(objects []*pb.Object, s *pb.Section) error {
 	switch {
 	case s == nil:

@@ -12,8 +12,7 @@ type watermarked interface {
 	GetWatermarkUs() int64
 }
 
-// WatermarkOf returns the watermark of a split, partition or lane, or base.NoTime if it has none
-// yet.
+// WatermarkOf returns the watermark of a split, partition or lane, or base.NoTime if it has none.
 func WatermarkOf(x watermarked) base.Time {
 	if !x.GetHasWatermark() {
 		return base.NoTime
@@ -29,9 +28,9 @@ func StoredWatermark(watermark base.Time) (us int64, has bool) {
 	return int64(watermark), true
 }
 
-// SourceWatermark returns the lowest watermark of some sources, or base.EndOfTime if all have ended.
-// It ignores idle sources that have never had a watermark. If only such sources remain, low is
-// base.NoTime and idle is true.
+// SourceWatermark returns the minimum watermark of the sources, or base.EndOfTime if all have
+// ended. It skips idle sources without a watermark. If only such sources remain, it returns NoTime
+// and true.
 func SourceWatermark(sources ...*pb.Source) (watermark base.Time, idle bool) {
 	watermark = base.EndOfTime
 	for _, src := range sources {
@@ -47,7 +46,7 @@ func SourceWatermark(sources ...*pb.Source) (watermark base.Time, idle bool) {
 	return watermark, false
 }
 
-// summarize returns the summary from which the watermark of a source is derived.
+// summarize adapts a committed source to timers.Source, whose watermark rules the lanes use too.
 func summarize(src *pb.Source) timers.Source {
 	sum := timers.NewSource(src.GetLive(), WatermarkOf(src))
 	for _, s := range src.GetSplits() {
@@ -64,21 +63,17 @@ func splitTime(s *pb.Split) timers.Split {
 // remains reports whether a source can still have rows. A live one always can.
 func remains(src *pb.Source) bool { return summarize(src).Watermark() != base.EndOfTime }
 
-// HoldsWatermark reports whether a split counts for the watermark of its source, see timers.Split.Open.
+// HoldsWatermark reports whether a split bounds its source's watermark; see timers.Split.Open.
 func HoldsWatermark(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open(src.Live) }
 
-// recordWatermark raises the recorded watermark of a source. A split may be read to its end, or become
-// idle, between two snapshots, and no manifest then lists it with rows to come. If no other split has rows, it
-// was the last one to determine the watermark. Partitions of a topic often become idle together, so
-// without this rule it would depend on their order whether the last windows fire. The source may be
-// about to get further splits.
+// recordWatermark stores a source's watermark so that it survives the removal of splits. added
+// lists splits that are about to join the source.
 func recordWatermark(src *pb.Source, added ...*pb.Split) {
 	src.WatermarkUs, src.HasWatermark = StoredWatermark(highest(src, added...))
 }
 
-// raiseIdle raises the recorded watermarks of idle sources to the lowest one of the sources that they meet and that have
-// rows. Otherwise a join or union would wait for them. If none has rows, all continue at the highest watermark, as
-// the splits of one source do.
+// raiseIdle advances each idle source to the minimum watermark of the active sources in its
+// component, so that joins and unions do not wait for it. If all are idle, the maximum applies.
 func raiseIdle(manifest *pb.Manifest) {
 	for _, src := range manifest.Sources {
 		if src.Component == "" || !remains(src) || !isIdle(src) {
@@ -102,15 +97,13 @@ func raiseIdle(manifest *pb.Manifest) {
 	}
 }
 
-// isIdle reports whether a source is idle as a whole: all of its open splits are or, if it has none, no new one has come
-// for its idle timeout.
+// isIdle reports whether all open splits are idle, or none has been open for the idle timeout.
 func isIdle(src *pb.Source) bool {
 	sum := summarize(src)
 	return !sum.Active() && (sum.Open() || src.Idle)
 }
 
-// highest returns the watermark that recordWatermark records. It is never base.EndOfTime, because a
-// later run may find more input.
+// highest returns a source's watermark, but never base.EndOfTime: a later run may find more input.
 func highest(src *pb.Source, added ...*pb.Split) base.Time {
 	sum := summarize(src)
 	for _, s := range added {
@@ -129,8 +122,7 @@ func StageWatermark(st *pb.Stage, inputs ...uint32) base.Time {
 	return watermark
 }
 
-// Watermark returns the watermark of a job: the lowest one of its keyed stages, or that of its
-// sources if it has none.
+// Watermark returns the minimum watermark of a job's keyed stages or, without any, of its sources.
 func Watermark(manifest *pb.Manifest) base.Time {
 	if len(manifest.Stages) == 0 {
 		watermark, _ := SourceWatermark(manifest.Sources...)

@@ -11,7 +11,7 @@ const (
 	Retry                // transient: the same call may succeed later
 	Fenced               // another process has taken over: stop, and read the current state again
 	Invalid              // the user's input, configuration or code is wrong: change it
-	Corrupt              // stored bytes differ from those that were written
+	Corrupt              // stored data is damaged or missing
 )
 
 func (k Kind) String() string {
@@ -34,8 +34,7 @@ func WithKind(k Kind, err error) error {
 	return &kindError{k, err}
 }
 
-// KindOf returns the outermost kind that WithKind gave to err or to an error it wraps, and
-// Internal if there is none.
+// KindOf returns the outermost kind in err's chain, or Internal if there is none.
 func KindOf(err error) Kind {
 	var e *kindError
 	if errors.As(err, &e) {

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// DidYouMean returns ` (did you mean "x"?)` with the most similar of names, or "" if none is
-// similar.
+// DidYouMean returns ` (did you mean "x"?)` for the closest name, or "" if none is close.
 func DidYouMean(wanted string, names []string) string {
 	best, at := 1+len(wanted)/3, ""
 	for _, n := range names {

@@ -1,4 +1,4 @@
-// Package clock is the only door to time and randomness. Production code takes a Clock; tests and simulations give it a virtual one.
+// Package clock abstracts time and randomness, so that tests and simulations are deterministic.
 package clock
 
 import (
@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Clock tells and waits for time.
+// Clock is a source of time, timers and random ids.
 type Clock interface {
 	Now() time.Time
-	// Sleep waits for d or until ctx ends, and returns ctx's error then.
+	// Sleep waits for d. It returns the context's error if the context ends first.
 	Sleep(ctx context.Context, d time.Duration) error
 	// NewTimer returns a timer that fires once.
 	NewTimer(d time.Duration) Timer
@@ -25,7 +25,7 @@ type Timer interface {
 	Stop() bool
 }
 
-// Real is the wall clock and the system's randomness.
+// Real returns the system clock, with cryptographic randomness.
 func Real() Clock { return real{} }
 
 type real struct{}

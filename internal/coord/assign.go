@@ -9,18 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// assign distributes the splits and partitions of manifest, which is being prepared, among the groups
-// in live, and returns the groups that must restart. live must not be empty, and manifest must list its
-// groups. If one group must have the whole job, the others are left without a share, and stand by.
-//
-// A group keeps its splits and partitions up to its fair share. The rest is distributed by load if
-// the load of all partitions of a stage is known. Otherwise the numbers of open splits, of splits
-// that wait for others, and of partitions of each stage differ by at most one between groups. Outputs and dead letters of lost
-// groups move to a remaining one.
-//
-// A group whose share changes gets a new generation. If the job changes between one group and
-// several, all groups do, because rows then pass between stages in another way: in memory with one
-// group, through the bucket with several.
+// assign is a sticky assignor: it balances the splits and partitions of the next manifest over the
+// live groups while moving as few as possible. It balances by load if that is known, and otherwise
+// by count. It returns the groups that must restart. live must not be empty.
 func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32) {
 	before, distributed := assignments(manifest), checkpoint.Distributed(manifest)
 	slices.Sort(live)
@@ -28,8 +19,9 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 		live = singleOwner(live, checkpoint.Owners(manifest))
 	}
 	for _, src := range manifest.Sources {
-		// Splits that wait for others are divided among all groups, too. Otherwise some groups would get
-		// the files and others the partitions that follow them, and each would be idle half of the time.
+		// Balance waiting splits separately. Otherwise one group could get all the files and
+		// another all the topic partitions that follow them, and each would be idle half of the
+		// time.
 		var open, waiting []owned
 		for _, sp := range src.Splits {
 			switch {
@@ -72,6 +64,8 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 			d.Group = live[0]
 		}
 	}
+	// Restart the groups whose assignment changed. A change between one owner and several switches
+	// the exchange transport, so then all owners restart.
 	after := assignments(manifest)
 	all := checkpoint.Distributed(manifest) != distributed
 	for _, g := range manifest.Groups {
@@ -86,7 +80,7 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 	return changed
 }
 
-// singleOwner returns the group to which all of a job goes: one that has a share already, if it is live.
+// singleOwner picks one live group, preferring a current owner.
 func singleOwner(live, owners []uint32) []uint32 {
 	for _, g := range owners {
 		if slices.Contains(live, g) {
@@ -99,9 +93,8 @@ func singleOwner(live, owners []uint32) []uint32 {
 // owned points to the owner of a split or partition.
 type owned = *uint32
 
-// divide assigns items to the groups in live so that their numbers differ by at most one.
-// Neighbouring items stay together where possible: a group can then read the exchanges for its
-// partitions with one range request.
+// divide balances items over the live groups by count. It keeps adjacent items together where
+// possible, so that a group can fetch its exchange blocks with a short range request.
 func divide(items []owned, live []uint32) {
 	n := len(items)
 	quota := map[uint32]int{}
@@ -109,7 +102,7 @@ func divide(items []owned, live []uint32) {
 	for _, g := range items {
 		have[*g]++
 	}
-	// If the items cannot be divided evenly, the groups that have most keep one more.
+	// The remainder goes to the groups that have the most items, which minimizes moves.
 	order := slices.Clone(live)
 	slices.SortStableFunc(order, func(a, b uint32) int { return cmp.Compare(have[b], have[a]) })
 	for i, g := range order {
@@ -154,8 +147,7 @@ func assignments(manifest *pb.Manifest) map[uint32][]workUnit {
 	return m
 }
 
-// newGroup adds a group that owns nothing and returns its id. No committed snapshot has the number of
-// its base with an empty id, so the group's first snapshot can build on this manifest only.
+// newGroup adds an empty group. Its base has no id, so no running group can match it.
 func newGroup(manifest *pb.Manifest) uint32 {
 	id := uint32(0)
 	for checkpoint.GroupOf(manifest, id) != nil {

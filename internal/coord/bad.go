@@ -10,19 +10,19 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// minRecords is the number of records that a source or operator must have seen before its share of
-// bad ones counts. A source that has ended without a single good record counts in any case.
+// minRecords is the sample size from which the bad record limit applies, unless a source has ended
+// without a single good record.
 const minRecords = 1000
 
-// tooManyBad returns an error if a report raises the share of bad records of a source or operator
-// above the limit. manifest contains the counts of the whole run, including those of the report.
+// tooManyBad returns an error if a report takes a source or operator over the bad record limit. The
+// report must already be applied to manifest.
 func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 	if m.set.MaxBad <= 0 {
 		return nil
 	}
 	for _, o := range r.Operators {
 		if ends := ended(manifest, o.Name) && !ended(m.manifest, o.Name); o.Dead == 0 && !ends {
-			continue // the report changes nothing about the share
+			continue // the report cannot have raised the fraction
 		}
 		// The rows that a sink refuses are already committed, so every restart would stop here again.
 		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == o.Name }) {
@@ -54,8 +54,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 	return nil
 }
 
-// badOf returns the number of bad records of a source, or of bad rows of an operator, since the run
-// began, and their total number.
+// badOf returns the run's bad and total record counts for a source or operator.
 func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
 	if src := checkpoint.SourceOf(manifest, name); src != nil {
 		for _, s := range src.Splits {

@@ -8,9 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// cluster is a set of overlapping periods of one table in a partition. Usually it has a single
-// one. Periods overlap only after partitions were united, because each partition divides time
-// on its own.
+// cluster is a set of overlapping periods of one table in a partition. It has more than one period
+// only after a merge of partitions that divided time differently.
 type cluster struct {
 	keySpace
 	periods []periodRefs
@@ -43,6 +42,7 @@ func clusters(stage uint32, part *pb.Partition) (out []cluster) {
 		}
 		all[k].at = append(all[k].at, i)
 	}
+	// Sort the periods by start, then merge overlapping intervals in one sweep.
 	order := make([]int, len(all))
 	for k := range order {
 		order[k] = k
@@ -69,8 +69,8 @@ func clusters(stage uint32, part *pb.Partition) (out []cluster) {
 	return out
 }
 
-// exclude removes the references that running compactions merge, and all older ones: a merge must
-// not move anything past them.
+// exclude removes the inputs of running compactions and all older references, since a new
+// compaction must not skip over them.
 func (c *cluster) exclude(refs []*pb.Reference, objects []*pb.Object, busy []task) {
 	last := -1
 	for _, t := range busy {
@@ -91,8 +91,7 @@ func (c *cluster) exclude(refs []*pb.Reference, objects []*pb.Object, busy []tas
 	c.at = slices.DeleteFunc(c.at, func(i int) bool { return i <= last })
 }
 
-// depth returns how many references a lookup in a period reads, including those of the wider
-// periods that contain it.
+// depth returns the read amplification of a period, including the periods that contain it.
 func (c cluster) depth(refs []*pb.Reference, in periodRefs, u usage) (n int) {
 	for _, b := range c.periods {
 		if b.lo <= in.lo && in.hi <= b.hi {
@@ -122,8 +121,8 @@ func mergeable(refs []*pb.Reference, all []int) (runs [][]int) {
 // one compaction. A lookup reads only one of them.
 type sortedRun struct {
 	at     []int
-	size   int64 // sum of the references' shares of their segments
-	sparse bool  // one of them lies in an object that should be rewritten
+	size   int64 // see usage.apportioned
+	sparse bool  // a reference lies in an object that should be rewritten
 }
 
 // sortedRuns divides the references at the given positions into sorted runs.

@@ -11,16 +11,14 @@ import (
 )
 
 const (
-	// confirmTimeout is how long a coordinator that ends with an error waits for the bucket to confirm
-	// that it still leads the job.
+	// confirmTimeout limits the leadership check before a fatal error.
 	confirmTimeout = 10 * time.Second
 	confirmPause   = 200 * time.Millisecond
 )
 
-// confirm replaces the error with which the machine ends if another process leads the job by now. A process
-// that was frozen does not know that, and may draw false conclusions: that rows are lost, for example,
-// because the other process has read and deleted the input. Only errors that end the job for good are
-// checked, so this costs one request at most.
+// confirm turns a fatal error into a Fenced error if another process has taken over. A zombie can
+// draw false conclusions, for example that rows are lost when its successor has read and deleted
+// them.
 func (l *loop) confirm(ctx context.Context, r *Ready) {
 	if r.End == nil || r.End.Err == nil {
 		return
@@ -40,8 +38,8 @@ func (l *loop) confirm(ctx context.Context, r *Ready) {
 	}
 }
 
-// leads returns an error of kind Fenced if another process leads the job. If the bucket does not answer, or
-// has no usable manifest, leads returns nil: that must not hide the error with which the job ends.
+// leads returns a Fenced error if another process leads the job. If it cannot tell, it returns nil
+// so as not to mask the original error.
 func (l *loop) leads(ctx context.Context) error {
 	for began := l.opt.Clock.Now(); ; {
 		manifest, _, err := l.store.Read(ctx)

@@ -17,12 +17,13 @@ import (
 // maxRefusals is the number of consecutive refused snapshots of a worker after which the job stops.
 const maxRefusals = 5
 
-// advance takes the next step that is due: a commit, the end of the job, or new snapshots. Everything
-// waits while a commit is in flight.
+// advance runs after every input and takes the next step: it ends the job, starts a commit, or
+// requests snapshots.
 func (m *Machine) advance(now time.Time) {
 	if m.end != nil {
 		return
 	}
+	// Stop deadlines apply even while a commit is in flight.
 	if m.draining && !m.extended && !now.Before(m.stopBy) {
 		m.stopBy, m.extended = m.stopBy.Add(publishTime(m.manifest)), true
 	}
@@ -39,6 +40,7 @@ func (m *Machine) advance(now time.Time) {
 	if m.commit == nil {
 		m.dismiss(now)
 	}
+	// Commit before requesting snapshots, so that each snapshot builds on a committed base.
 	if m.commit != nil || !m.commitDue(now) {
 		return
 	}
@@ -86,8 +88,8 @@ func (m *Machine) stopTimedOut() {
 	}
 }
 
-// commitDue reports whether the next manifest may be built now. Reports wait a little for those of
-// other groups, so that one commit serves all of them.
+// commitDue implements group commit: a report lingers briefly for the reports of other groups. It
+// also enforces the bucket's minimum interval between commits.
 func (m *Machine) commitDue(now time.Time) bool {
 	if len(m.reports) == 0 && len(m.restarts) == 0 && len(m.listings) == 0 && !m.reassignDue(now) && !m.pinsDue() {
 		return true
@@ -116,8 +118,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 			body.Nonce = ""
 		}
 	}
-	// Reports come first. The steps below raise generations, after which the reports of these
-	// groups could not be folded any more.
+	// Apply reports first. The later steps bump generations, which would fence the reports off.
 	for len(m.reports) > 0 && m.end == nil {
 		r := m.reports[0]
 		m.reports = m.reports[1:]
@@ -132,8 +133,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 			}
 		}
 	}
-	// Groups that must restart get a new generation, so that later reports from before the restart
-	// are refused.
+	// Fence off the groups that must restart.
 	for id := range m.restarts {
 		begun()
 		checkpoint.BumpGeneration(body, id)
@@ -146,9 +146,8 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 		begun()
 		listed = m.discover(body, c.assign, now)
 	}
-	// A reassignment starts from the folded state. A change of the number of partitions waits for
-	// another manifest if a report was folded: it may have brought rows that are still on their way
-	// between stages.
+	// A rescale waits for the next manifest if a report was applied, since it may have added
+	// exchanges.
 	if m.end == nil && m.reassignDue(now) && !(c.applied && m.rescale != 0) {
 		begun()
 		for id := range m.redistribute(body) {
@@ -158,7 +157,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	if body != nil {
 		m.record(body, &c, now)
 	}
-	// Pins come after all other changes, because they list the objects that the manifest finally names.
+	// Pins come last, because they capture the final list of objects.
 	pinned := false
 	if m.end == nil && (body != nil || m.pinsDue()) {
 		begun()
@@ -201,7 +200,8 @@ func (m *Machine) openNumbers() (ns []uint64) {
 	return ns
 }
 
-// applyReport folds a report into body and reports whether it did. Otherwise it answers the worker.
+// applyReport applies a report to the next manifest. If that fails, it answers the worker and
+// returns false. Success is acknowledged only after the commit, in CommitDone.
 func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
 	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this cut was not requested"}
 	if r.Snapshot < m.next {
@@ -234,10 +234,9 @@ func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
 		return false
 	}
 	m.log(true, "report refused", "group", r.Group, "cut", r.Snapshot, "reason", out.String())
-	// The objects of a refused report become garbage. Collectable still protects those that the
-	// manifest names or that may be folded later.
+	// The objects of a refused report are garbage candidates; Collectable has the last word.
 	for _, o := range r.Objects {
-		m.garbage[o.Key] = true // once collectable, which no object is that the manifest names or that may still be folded
+		m.garbage[o.Key] = true
 	}
 	if w == nil {
 		return false
@@ -271,8 +270,8 @@ func (m *Machine) holder(r *pb.Report) *member {
 	return nil
 }
 
-// tasksDone removes the compactions whose results a report contains. Failed ones stay until they time out, so that
-// they are not scheduled again at once, but nothing waits for them.
+// tasksDone removes the compactions that a report completes. Failed tasks stay until they time out,
+// which serves as their backoff.
 func (m *Machine) tasksDone(r *pb.Report) {
 	for _, k := range r.Compactions {
 		if len(k.Inputs) == 0 || k.Inputs[0].Object >= uint32(len(r.Objects)) {
@@ -296,8 +295,7 @@ func (m *Machine) compacting() bool {
 	return slices.ContainsFunc(m.tasks, func(t task) bool { return !t.failed })
 }
 
-// manifestFor returns the part of the committed manifest that a worker needs. A worker in this process gets
-// the manifest itself, which costs nothing.
+// manifestFor projects the committed manifest for a remote worker. A local worker shares it.
 func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	if m.set.Settle == 0 {
 		return m.manifest
@@ -305,7 +303,8 @@ func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	return checkpoint.Project(m.manifest, w.group)
 }
 
-// CommitDone must be called when the manifest from Ready has been committed.
+// CommitDone records that the manifest from Ready is durable. It sends the manifest to the workers,
+// which may now publish its outputs, and starts garbage collection and compactions.
 func (m *Machine) CommitDone(now time.Time) {
 	c := m.commit
 	if c == nil || m.end != nil {
@@ -335,23 +334,20 @@ func (m *Machine) CommitDone(now time.Time) {
 	m.advance(now)
 }
 
-// CommitFailed must be called when the commit of the manifest from Ready has failed or its effect is
-// unknown. It ends the term: committing another manifest could conflict with a request that still takes
-// effect.
+// CommitFailed ends the term after a failed commit. The write may still take effect, so no other
+// manifest may be committed on the same version.
 func (m *Machine) CommitFailed(err error) {
 	if m.end == nil {
 		m.finish(&End{Err: err}, "the coordinator cannot commit")
 	}
 }
 
-// collect adds the objects that the new manifest no longer names to the garbage, and requests the
-// deletion of everything that is collectable by now.
+// collect tracks newly unreferenced objects and requests the deletion of all collectable garbage.
 func (m *Machine) collect(old *pb.Manifest) {
 	for _, k := range checkpoint.Garbage(old, m.manifest) {
 		m.garbage[k] = true
 	}
 	keys := make([]string, 0, len(m.garbage))
-	// A refused report may have been folded when it arrived again. Its objects are in use then.
 	for k := range m.garbage {
 		keys = append(keys, k)
 	}
@@ -365,6 +361,7 @@ func (m *Machine) release(keys []string) []string {
 	for _, k := range keys {
 		delete(m.garbage, k)
 	}
+	// A refused report may have been applied on redelivery, which makes its objects live.
 	named := map[string]bool{}
 	for _, o := range m.manifest.Objects {
 		named[o.Key] = true
@@ -377,8 +374,8 @@ func (m *Machine) release(keys []string) []string {
 	return keys
 }
 
-// scheduleCompactions starts compactions. They carry the number of the next snapshot, so the floor cannot rise
-// above it, and their objects are not deleted, until they are done.
+// scheduleCompactions sends new tasks to the workers. Each task takes the next snapshot number, and
+// holds the floor there to protect its outputs from garbage collection.
 func (m *Machine) scheduleCompactions(now time.Time) {
 	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off {
 		return

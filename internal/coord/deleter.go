@@ -18,9 +18,7 @@ import (
 const (
 	// maxDeletes is the maximum number of concurrent delete requests.
 	maxDeletes = 4
-	// maxPause is how long the process may have been paused, according to its clock, before it must
-	// check again that it still leads the job. After a longer pause, another process may have taken
-	// over.
+	// maxPause is the clock gap after which the process must recheck its leadership.
 	maxPause = 10 * time.Second
 	// drainTimeout is how long a clean stop waits for the remaining deletes.
 	drainTimeout = 10 * time.Second
@@ -29,8 +27,8 @@ const (
 // errDeposed ends deleting, because a newer term has been committed.
 var errDeposed = errors.New("another process leads the job")
 
-// deleter deletes garbage in the background. It retries failed deletes with the next batch. The
-// sweep of the next coordinator finds the objects that are left when the process ends.
+// deleter deletes garbage in the background and retries failures with the next batch. The next
+// coordinator's sweep finds anything left at exit.
 type deleter struct {
 	store    *checkpoint.Store
 	clock    clock.Clock
@@ -136,7 +134,7 @@ func (d *deleter) waiting() bool {
 type batch struct {
 	*deleter
 	keys  []string
-	alive time.Time // when this process last knew that it leads the job, or that it was not paused since
+	alive time.Time // last time at which the process was known not to be a zombie
 }
 
 // work deletes the batch and returns the keys that it could not delete.
@@ -157,6 +155,7 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(maxDeletes)
+	// Check before each delete, since the process can be suspended at any point.
 	for i, k := range b.keys {
 		if err = b.leads(ctx); err != nil {
 			mu.Lock()

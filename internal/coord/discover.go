@@ -22,25 +22,23 @@ type Discovery struct {
 	Every  time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
-	// List returns the splits that exist now. It is given the committed manifest, which it must not
-	// change.
+	// List enumerates the existing splits. It must not modify the committed manifest.
 	List func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error)
 }
 
 const (
 	// defaultEvery is the interval between discoveries if the source sets none.
 	defaultEvery = 30 * time.Second
-	// missingTimeout is how long a split that has not been read to its end may be missing before
-	// its rows count as lost. Its reader may have reached the end in a snapshot that is still to be
-	// committed.
+	// missingTimeout is the grace period before an unfinished, missing split counts as lost. An
+	// uncommitted snapshot may have finished it.
 	missingTimeout = 5 * time.Second
-	// firstRelist and lastRelist are the shortest and longest pause after a failed discovery.
+	// Backoff range after a failed discovery.
 	firstRelist = time.Second
 	lastRelist  = 30 * time.Second
 )
 
-// discover lists the splits of a source until ctx ends, and passes them on. The manifest with which
-// the driver begins is up to date.
+// discover polls a source for splits until ctx ends. It waits first, because startup has just
+// listed them.
 func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
 	wait, failing, more := x.Every, time.Duration(0), 0
@@ -73,7 +71,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 		}
 		if checkpoint.ArchiveDue(manifest, l) {
 			if l.Archive = d.archive(ctx, manifest, l); l.Archive == nil {
-				l.Gone = nil // they may be too many for the manifest, and the next look finds them again
+				l.Gone = nil // may be too many for the manifest; the next poll finds them again
 			}
 		}
 		select {
@@ -105,9 +103,9 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 	return false
 }
 
-// untilListing waits for the next discovery of a source: for d or, if a split has ended that may
-// have successors, for firstRelist at most. If there are more splits than the source has listed, more
-// is the number of unread ones at which it lists the next. It returns false if ctx ends first.
+// untilListing waits for the next poll, and returns false if ctx ends. It returns early if an ended
+// split holds the watermark until its successors are found, or if fewer than more splits are
+// unread.
 func (d *Driver) untilListing(ctx context.Context, source string, wait time.Duration, more int) bool {
 	for due := d.opt.Clock.Now().Add(wait); ; {
 		left := due.Sub(d.opt.Clock.Now())
@@ -131,9 +129,8 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 	}
 }
 
-// archive writes a new archive for a listing that was made from manifest. It returns nil if that fails, or
-// if the previous one is not committed yet. The manifest then goes on listing the splits that have been
-// read, until the next look.
+// archive writes a new archive for a listing. It returns nil on failure or while the previous
+// archive is uncommitted; the finished splits then stay in the manifest until the next poll.
 func (d *Driver) archive(ctx context.Context, manifest *pb.Manifest, l checkpoint.Listing) *checkpoint.NewArchive {
 	var n uint64
 	if d.Do(ctx, func(m *Machine, _ time.Time) { n = m.reserve(l.Source) }) != nil || n == 0 {
@@ -148,9 +145,8 @@ func (d *Driver) archive(ctx context.Context, manifest *pb.Manifest, l checkpoin
 	return a
 }
 
-// reserve returns a number for the archive of a source, or 0 if the manifest does not name the previous
-// one yet. Until a manifest names the archive, the number holds the floor back, so that the archive is not
-// deleted.
+// reserve returns a pack number for a source's archive and holds the floor there. It returns 0 if
+// the previous archive is uncommitted.
 func (m *Machine) reserve(source string) uint64 {
 	if _, writing := m.archives[source]; writing {
 		return 0
@@ -176,6 +172,7 @@ func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
 		return
 	}
 	m.releaseArchive(m.listings[l.Source])
+	// A dry run on a copy avoids a commit if nothing has changed.
 	trial := &pb.Manifest{Sources: []*pb.Source{proto.Clone(src).(*pb.Source)}, Objects: slices.Clip(m.manifest.Objects)}
 	f := checkpoint.Discovered(trial, l, func() uint32 { return 0 })
 	if m.handleMissing(src, f.Missing, now); m.end != nil {
@@ -189,8 +186,8 @@ func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
 	m.advance(now)
 }
 
-// releaseArchive is called when a listing is part of the next manifest, or will never be. Its archive is garbage
-// then, unless the manifest names it.
+// releaseArchive ends the reservation of a listing that was applied or discarded. The archive is
+// collected unless the manifest references it.
 func (m *Machine) releaseArchive(l checkpoint.Listing) {
 	if l.Archive != nil {
 		m.garbage[l.Archive.Key()] = true
@@ -198,8 +195,8 @@ func (m *Machine) releaseArchive(l checkpoint.Listing) {
 	}
 }
 
-// handleMissing decides on splits that no longer exist although they have not been read to their end. After
-// a while it ends the job, or abandons them if the user has accepted the loss.
+// handleMissing tracks unfinished splits that no longer exist. After missingTimeout it fails the
+// job, or abandons them if the source may lose rows.
 func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Time) {
 	since := map[splitKey]time.Time{}
 	for k, at := range m.missing {
@@ -231,8 +228,7 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 	m.missing = since
 }
 
-// discover brings the splits of body up to date. It reports whether that changes anything, and adds
-// the groups that must restart to restart.
+// discover applies the pending listings and reports any change. It adds affected groups to restart.
 func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.Time) (changed bool) {
 	for _, k := range m.abandoned {
 		if group, ok := checkpoint.Abandon(body, k.source, k.id); ok {
@@ -256,9 +252,8 @@ func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.
 	return changed
 }
 
-// groupForSplit returns the group for a new split: of the groups that have a worker, the one with the fewest
-// open splits. If there are keyed stages, a group that owns nothing yet gets its share by a
-// reassignment, because rows may then have to pass between the stages in another way.
+// groupForSplit returns the running group with the fewest open splits. In a keyed job, an empty
+// group gets work only through a reassignment, because the exchange transport may change.
 func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
 	owners := checkpoint.Owners(body)
 	open := map[uint32]int{}

@@ -18,24 +18,22 @@ import (
 
 // Options configures a coordinator. For a duration of 0, the default in brackets applies.
 type Options struct {
-	// Committed is called after a commit with the snapshots that it contains. It must not block. May be nil.
+	// Committed observes each commit and its snapshots. It must not block, and may be nil.
 	Committed func(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time)
-	// Between the starts of checkpoints [1 s]; at least the minimum that the bucket allows.
+	// Interval is the time between checkpoints [1 s], raised to the bucket's minimum if necessary.
 	Interval          time.Duration
 	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted [5 min]
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up [5 min]
 	StopTimeout       time.Duration // maximum time from RequestStop to the end of Run [2 min]
-	// Settle is how long the coordinator of a cluster waits, after a worker has joined or asked to
-	// leave, for others to do the same, before it reassigns splits and partitions. If it is 0,
-	// there is a single worker in this process, and Run ends with it. Silence is the time after
-	// which a worker that sends nothing is considered dead. If it is 0, only the end of its
-	// connection counts.
-	Settle      time.Duration
+	// Settle debounces membership changes before a rebalance. 0 means a single in-process worker,
+	// whose exit ends Run.
+	Settle time.Duration
+	// Silence is the heartbeat timeout. If it is 0, only a closed connection removes a worker.
 	Silence     time.Duration
 	Compaction  Policy
 	Retain      int           // number of retained checkpoints [3]; negative: none
 	RetainEvery time.Duration // time between retained checkpoints [5 min]
-	// Maximum share of bad records of a source or operator; the job stops above it; 0: no limit.
+	// MaxBad is the fraction of bad records above which the job stops; 0: no limit.
 	MaxBad float64
 	// UntilIdle ends the job once it has caught up with its input and published all outputs.
 	UntilIdle bool
@@ -45,8 +43,7 @@ type Options struct {
 	Invocation bool
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
-	// Trouble returns a problem with the bucket and how long it has lasted, for Status. It may be
-	// nil.
+	// Trouble returns the current bucket error and its duration, for Status. It may be nil.
 	Trouble func(now time.Time) (trouble string, lasts time.Duration)
 	Clock   clock.Clock  // nil: the system clock
 	Log     *slog.Logger // may be nil
@@ -140,8 +137,8 @@ func (d *Driver) Do(ctx context.Context, f func(m *Machine, now time.Time)) erro
 	}
 }
 
-// Manifest returns the committed manifest, or nil before the first commit. The manifest must not be modified.
-// Manifest is safe for concurrent use.
+// Manifest returns the read-only committed manifest, or nil at first. It is safe for concurrent
+// use.
 func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
 
 // StopTimeout returns the maximum duration of a stop.
@@ -151,8 +148,7 @@ func (d *Driver) StopTimeout() time.Duration { return d.opt.StopTimeout }
 // called repeatedly, from any goroutine, and before Run.
 func (d *Driver) RequestStop() { d.once.Do(func() { close(d.stop) }) }
 
-// RequestDrain is like RequestStop, but Run also publishes all outputs and writes out all dead
-// letters first.
+// RequestDrain is like RequestStop, but first publishes all outputs and dead letters.
 func (d *Driver) RequestDrain() {
 	d.drain.Store(true)
 	d.RequestStop()
@@ -181,8 +177,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	if d.claimed {
 		d.sweepOnce()
 	}
-	// Each kind of I/O runs in goroutines of its own, so that a slow bucket or worker does not hold
-	// up the machine.
+	// All I/O runs in other goroutines, so that a slow bucket or worker cannot stall the machine.
 	l := loop{
 		Driver:  d,
 		m:       m,
@@ -261,7 +256,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	}, d.opt.Clock.Now()), nil
 }
 
-// listEvery is how often invocations list the bucket for the garbage of earlier ones.
+// listEvery is how often short invocations sweep for orphaned objects.
 const listEvery = time.Hour
 
 // commit commits body on top of the previous commit.
@@ -281,8 +276,7 @@ func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 	return nil
 }
 
-// sweepOnce lists the bucket for garbage, if that is due. Only a process that has committed its term may
-// delete anything.
+// sweepOnce starts a due sweep. A process must commit its term before it deletes anything.
 func (d *Driver) sweepOnce() {
 	if d.list {
 		d.list = false
@@ -341,6 +335,7 @@ func (l *loop) run(ctx context.Context) error {
 		if end := l.act(ctx, l.m.Ready()); end != nil {
 			return end.Err
 		}
+		// Any input can move the machine's next deadline, so the timer is rearmed each time.
 		now := l.opt.Clock.Now()
 		var due <-chan time.Time
 		disarm := func() bool { return false }

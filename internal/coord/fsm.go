@@ -15,29 +15,21 @@ type Settings struct {
 	CommitGap         time.Duration // minimum time between commits
 	SnapshotTimeout   time.Duration // a group whose snapshot is open for longer is restarted
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up
-	// How long to wait for further workers to join or leave before reassigning splits and
-	// partitions; 0: there is a single worker, in this process.
-	Settle time.Duration
-	// A worker that sends nothing for so long is considered dead; 0: only the end of its connection
-	// counts.
-	Silence     time.Duration
-	Policy      Policy
-	Retain      int           // number of retained checkpoints
-	RetainEvery time.Duration // time between retained checkpoints
-	// Maximum share of bad records of a source or operator; the job stops above it; 0: no limit.
-	MaxBad   float64
-	SkipLost map[string]bool // sources that go on without rows that no longer exist
-	// If not 0, the job drains and stops once it has caught up with its input. This is the longest time
-	// that may take.
+	Settle            time.Duration
+	Silence           time.Duration
+	Policy            Policy
+	Retain            int           // number of retained checkpoints
+	RetainEvery       time.Duration // time between retained checkpoints
+	MaxBad            float64
+	SkipLost          map[string]bool // sources that may lose rows
+	// If UntilIdle is not 0, the job drains once it has caught up, with this timeout.
 	UntilIdle time.Duration
 	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
-	// TargetEntries returns how many entries a stage should have if its workers have the given number of
-	// lanes in total [checkpoint.Listed].
+	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
 }
 
-// maxLinger bounds how long a report waits for the snapshots of other groups, to be committed together
-// with them.
+// maxLinger limits how long a report waits for a group commit.
 const maxLinger = 250 * time.Millisecond
 
 // Machine makes the coordinator's decisions for one term of a job. It does no I/O, has no clock,
@@ -52,34 +44,34 @@ type Machine struct {
 
 	manifest     *pb.Manifest      // the committed manifest
 	cachedStats  manifestStats     // derived from manifest
-	next         uint64            // the lowest number that no snapshot has yet
-	unapplied    map[uint64]uint32 // by number: the groups of the requested snapshots that no manifest contains yet
+	next         uint64            // next snapshot number
+	unapplied    map[uint64]uint32 // groups of the requested but unapplied snapshots, by number
 	lastSnapshot time.Time
 	lastCommit   time.Time
 	commitTook   time.Duration // duration of the last commit
 
-	claimBy       time.Time       // until then, workers may claim the groups that they ran under the previous coordinator
+	claimBy       time.Time       // deadline for workers to claim their groups after a failover
 	members       []*member       // connected workers, in the order in which they joined
-	reassign      *reassignment   // a pending reassignment of splits and partitions; nil: none
-	rescale       int             // the number of partitions that the next reassignment introduces; 0: no change
-	restarts      map[uint32]bool // groups that must restart from the next manifest, under a new generation
-	layoutChanged bool            // a refused group has restarted, so its outputs belong to a new layout
+	reassign      *reassignment   // pending rebalance; may be nil
+	rescale       int             // requested partition count; 0: no change
+	restarts      map[uint32]bool // groups to restart from the next manifest
+	layoutChanged bool            // a refused group has restarted; its outputs need a new layout
 
-	listings map[string]checkpoint.Listing // by source: splits that the next manifest brings up to date
-	archives map[string]uint64             // by source: number of an archive that no manifest names yet
-	// Splits that no longer exist, but have not ended, and since when.
+	listings map[string]checkpoint.Listing // pending discoveries, by source
+	archives map[string]uint64             // numbers of uncommitted archives, by source
+	// missing records when each unfinished split disappeared.
 	missing   map[splitKey]time.Time
-	abandoned []splitKey // of these, the ones whose rows the next manifest gives up
+	abandoned []splitKey // missing splits that the next manifest drops
 
-	reports       []*pb.Report // received, but not folded yet
-	firstReportAt time.Time    // when the first of reports arrived
+	reports       []*pb.Report // received but not yet applied
+	firstReportAt time.Time    // arrival of the oldest queued report
 	tasks         []task
-	garbage       map[string]bool // objects that the manifest does not name, but that cannot be deleted yet
+	garbage       map[string]bool // unreferenced objects that are not yet collectable
 	pins          pinning
 	commit        *commitInFlight
 
 	stopping bool
-	draining bool // stop only when all outputs are published, so that a job with another plan can follow
+	draining bool // publish all outputs before stopping
 	stopBy   time.Time
 	extended bool   // stopBy includes publishTime
 	stopFrom uint64 // number of the first snapshot after the request to stop
@@ -88,15 +80,13 @@ type Machine struct {
 	end   *End
 }
 
-// manifestStats holds sums over a manifest. They are cached because messages are far more frequent than
-// commits, and a manifest may have thousands of splits.
+// manifestStats caches totals, which are needed for every message but change only at commits.
 type manifestStats struct {
 	manifest *pb.Manifest
 	owners   []uint32         // groups that own a split or partition
 	rows     map[uint32]int64 // by group: rows read from its splits
 }
 
-// stats returns the sums over the committed manifest.
 func (m *Machine) stats() *manifestStats {
 	if m.cachedStats.manifest != m.manifest {
 		m.cachedStats = manifestStats{m.manifest, checkpoint.Owners(m.manifest), checkpoint.RowsOf(m.manifest)}
@@ -128,7 +118,7 @@ type commitInFlight struct {
 	applied   bool            // body contains new reports
 	since     time.Time
 	pins      []string            // new pins, whose copies must then be written
-	snapshots []*pb.SnapshotTimes // the snapshots that body contains, as far as their times are known
+	snapshots []*pb.SnapshotTimes // timings of the snapshots in body
 }
 
 // Ready lists the actions to carry out after an input.
@@ -235,8 +225,8 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 	}
 }
 
-// updateProgress records the progress of a worker. Only some of these messages carry a load. It is
-// stored separately, because it affects no decision about snapshots.
+// updateProgress records a heartbeat. Its optional load is kept apart, so that it outlives the
+// heartbeat.
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	// A snapshot that keeps spilling is slow, not stuck. A restart would only repeat the same work.
 	if w.open != nil && p.Spills > w.progress.GetSpills() {
@@ -265,9 +255,9 @@ func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 		m.firstReportAt = now
 	}
 	m.reports = append(m.reports, r)
-	// This progress may be older than the report, which then contains everything that was pending.
-	// It may also describe changes after the barrier, such as the end of a split. A short run must commit
-	// those: it waits for the worker's next progress or, if it is already stopping, takes its last snapshot.
+	// The report probably covers the pending work, so avoid a redundant snapshot. If the work came
+	// after the barrier, the next heartbeat says so. A short run that is already stopping cannot
+	// wait for that heartbeat, and takes its last snapshot regardless.
 	if w != nil && w.progress != nil && w.progress.Pending {
 		p := w.progress
 		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
@@ -275,7 +265,7 @@ func (m *Machine) receiveReport(r *pb.Report, w *member, now time.Time) {
 	}
 }
 
-// Tick handles the passing of time: silent workers, and snapshots and compactions that take too long.
+// Tick enforces the heartbeat, snapshot and compaction timeouts, and starts any work that is due.
 func (m *Machine) Tick(now time.Time) {
 	if m.end != nil {
 		return
@@ -313,9 +303,8 @@ func (m *Machine) RequestDrain(now, deadline time.Time) {
 	m.RequestStop(now, deadline)
 }
 
-// RequestStop ends the job after one last snapshot, if there is anything new. Further snapshots follow until
-// all exchanges between the groups have been read. After the first one the sources produce no more
-// rows. At the deadline the machine ends in any case.
+// RequestStop stops the job gracefully. The sources pause after one last snapshot, and further
+// snapshots follow until all exchanges have been read or the deadline passes.
 func (m *Machine) RequestStop(now, deadline time.Time) {
 	if m.end != nil || m.stopping {
 		return
@@ -383,7 +372,6 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// linger returns how long a report waits for those of other groups.
 func (m *Machine) linger() time.Duration { return min(m.set.Interval/4, maxLinger) }
 
 func (m *Machine) group(id uint32) *pb.Group { return checkpoint.GroupOf(m.manifest, id) }
@@ -415,7 +403,7 @@ func (m *Machine) log(warn bool, text string, args ...any) {
 	m.ready.Logs = append(m.ready.Logs, Log{warn, text, args})
 }
 
-// kindNamed returns the kind of error with a name.
+// kindNamed is the inverse of base.Kind.String.
 func kindNamed(name string) base.Kind {
 	for _, k := range []base.Kind{base.Retry, base.Fenced, base.Invalid, base.Corrupt} {
 		if k.String() == name {

@@ -9,9 +9,8 @@ type SourceLag struct {
 	Since time.Duration // how long the oldest row has waited; -1: unknown
 }
 
-// LagOf sums up the backlog of each source. If a split reports bytes but no rows, the rows are
-// estimated from the average size of the rows read from the source so far. Splits without any
-// information count as zero, so the result is a lower bound.
+// LagOf returns a lower bound for the backlog of each source. If a split reports only bytes, its
+// rows are estimated from the source's average row size.
 func LagOf(splits []SplitStatus) map[string]SourceLag {
 	type read struct{ rows, bytes int64 }
 	given := map[string]read{}

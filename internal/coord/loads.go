@@ -8,23 +8,20 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// loads is the share of a lane's time that each partition takes. It is nil if that is unknown, or
-// if no lane is busy enough to justify moving partitions.
+// loads holds the utilization caused by each partition. It is nil if no lane is known to be busy.
 type loads map[laneKey]float64
 
 const (
 	// minBusy is how busy at least one lane must be for partitions to be assigned by load.
 	minBusy = 0.5
-	// slack is how far a group may exceed its fair share before it loses partitions. It prevents
-	// moves because of small differences.
+	// slack is the hysteresis: how far a group may exceed its quota before it loses partitions.
 	slack = 0.25
-	// minLoad is the load assumed for an idle partition, as a share of the average. Without it, all
-	// idle partitions would end up with one worker.
+	// minLoad is a partition's minimum weight relative to the average, which spreads idle
+	// partitions.
 	minLoad = 0.1
 )
 
-// loads returns the loads that the workers last reported. A lane's load is divided evenly among its
-// partitions, because nothing more precise is known.
+// loads estimates partition loads by dividing each lane's utilization evenly.
 func (m *Machine) loads() loads {
 	out, worth := loads{}, false
 	for _, w := range m.members {
@@ -50,7 +47,7 @@ func (m *Machine) loads() loads {
 	return out
 }
 
-// of returns the load of each partition of a stage, or nil if that of any partition is unknown.
+// of returns the load of each partition of a stage, or nil if any is unknown.
 func (l loads) of(st *pb.Stage) []float64 {
 	out, sum := make([]float64, len(st.Partitions)), 0.0
 	for i, p := range st.Partitions {
@@ -69,9 +66,8 @@ func (l loads) of(st *pb.Stage) []float64 {
 	return out
 }
 
-// divideByLoad assigns items to the groups in live according to their load. A group keeps its
-// items, in order, up to its fair share plus slack. The remaining items go to the group with the
-// lowest load, the heaviest first.
+// divideByLoad lets each group keep items up to its quota plus slack, and places the rest by greedy
+// longest-processing-time scheduling: the heaviest item goes to the least loaded group.
 func divideByLoad(items []owned, load []float64, live []uint32) {
 	quota := 0.0
 	for _, x := range load {

@@ -20,26 +20,26 @@ type member struct {
 	name     string // for logs and status
 	lanes    int    // lanes for each stage
 	group    uint32
-	hasGroup bool // it has a group
-	assigned bool // it has received the manifest from which the current generation of its group starts
+	hasGroup bool
+	assigned bool // it has been sent the manifest that starts its group
 	leaving  bool // it takes a last snapshot and then leaves
 	seen     time.Time
 
 	progress       *pb.Progress
 	observed       observation
 	base           int64 // rows of its splits in the manifest from which it started
-	snapshotRows   int64 // rows read when the last snapshot was requested; -1: that snapshot contains fewer rows
-	resubmits      bool  // the next snapshot repeats its last one and contains nothing that was read since
+	snapshotRows   int64 // rows read at the last snapshot request; -1 for a resubmission
+	resubmits      bool  // its next snapshot is a resubmission
 	finalSnapshots int   // snapshots requested since it reported the end of its input
 	open           *openSnapshot
 	lastSnapshot   uint64 // number of the last snapshot requested
-	refusals       int    // requested snapshots that were refused since the last one that was folded
+	refusals       int    // consecutive refused snapshots
 }
 
 // reassignment is a pending change of the owners of splits and partitions.
 type reassignment struct {
 	at      time.Time // not before this time
-	planned bool      // no worker was lost: all groups take a last snapshot first, so that little input is read twice
+	planned bool      // no worker was lost, so groups snapshot first to minimize replay
 	from    uint64    // number of the first of these snapshots; 0: not requested yet
 	until   time.Time // when to stop waiting for them
 }
@@ -55,7 +55,6 @@ func (d *reassignment) due(now time.Time) time.Time {
 	return d.until
 }
 
-// member returns the connected worker with an id, or nil if there is none.
 func (m *Machine) member(id WorkerID) *member {
 	for _, w := range m.members {
 		if w.id == id {
@@ -90,19 +89,17 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 	}
 }
 
-// mayContinue reports whether a worker may keep the group that it ran under the previous
-// coordinator.
+// mayContinue reports whether a worker may keep its group after a coordinator failover.
 func (m *Machine) mayContinue(c *pb.Claim) bool {
 	taken := slices.ContainsFunc(m.members, func(w *member) bool { return w.hasGroup && w.group == c.Group })
 	return !taken && !m.restarts[c.Group] && checkpoint.CanResume(m.manifest, c) && c.Requested < m.next+maxAhead
 }
 
-// maxAhead bounds how far the snapshots of an earlier coordinator can be above the committed ones. A
-// higher number in a claim cannot be genuine, and would use up the numbers.
+// maxAhead rejects claims with implausible snapshot numbers, which would exhaust the sequence.
 const maxAhead = 1 << 32
 
-// continueGroup lets a worker keep its group. The next snapshots have higher numbers than any that it
-// was asked for, because a worker ignores numbers that it has seen before.
+// continueGroup accepts a claim. It skips the snapshot numbers that the worker has already seen,
+// because the worker would ignore them as duplicates.
 func (m *Machine) continueGroup(w *member, c *pb.Claim) {
 	m.log(false, "worker continues with its group", "worker", w.name, "group", c.Group)
 	w.hasGroup, w.group, w.assigned = true, c.Group, true
@@ -128,12 +125,10 @@ func (m *Machine) allClaimed() bool {
 	return true
 }
 
-// claimWindow is how long after a takeover workers may claim the groups that they ran before. Then
-// the groups without a worker are reassigned.
+// claimWindow is how long after a failover unclaimed groups wait before they are reassigned.
 const claimWindow = 2 * time.Second
 
-// refuse sends away a worker that cannot take part. In a local run, where it is the only one, that
-// ends the run.
+// refuse rejects a worker. In a local run, that ends the job.
 func (m *Machine) refuse(id WorkerID, err error, now time.Time) {
 	if len(m.members) == 0 && m.set.Settle == 0 {
 		m.finish(&End{Err: err}, "the worker runs another plan")
@@ -176,8 +171,7 @@ func (m *Machine) failed(id WorkerID, w *member, f *pb.Failed, now time.Time) {
 	m.finish(&End{Err: base.WithKind(kind, fmt.Errorf("worker: %s", f.Error))}, "the worker failed")
 }
 
-// scheduleReassignment schedules a reassignment. It is planned unless a worker has been lost: then it must not
-// wait, because part of the job stands still.
+// scheduleReassignment schedules a rebalance, without delay if a worker was lost unexpectedly.
 func (m *Machine) scheduleReassignment(now time.Time, planned bool) {
 	at := now.Add(m.set.Settle)
 	if m.reassign != nil {
@@ -202,9 +196,8 @@ func (m *Machine) reassignDue(now time.Time) bool {
 	return m.settled() && (m.rescale == 0 || m.drained(now))
 }
 
-// drained reports whether no rows are on their way between stages, as a change of the number of
-// partitions requires. Otherwise it has the groups take further snapshots: they read the remaining
-// exchanges while the sources are held.
+// drained reports whether the job is quiescent, as a rescale requires. If not, it schedules another
+// round of snapshots to flush the exchanges.
 func (m *Machine) drained(now time.Time) bool {
 	if len(m.reports) > 0 {
 		return false // these reports may contain exchanges
@@ -261,10 +254,9 @@ func (m *Machine) targetEntries() int {
 	return m.set.TargetEntries(lanes)
 }
 
-// repartition changes the number of partitions in body if Rescale has requested it and the job is
-// quiet. Otherwise it adapts the number of entries to the lanes of the workers. If it changes
-// anything, it returns all groups that owned something, which must restart from body. They also
-// restart if a rescale is given up, because their sources are held.
+// repartition performs a requested rescale, or else fits the partition entries to the lane count.
+// It returns the groups that must restart. A failed rescale restarts them too, to unpause the
+// sources.
 func (m *Machine) repartition(body *pb.Manifest) (starts []uint32) {
 	n, before := m.rescale, checkpoint.Owners(body)
 	m.rescale = 0
@@ -284,8 +276,7 @@ func (m *Machine) repartition(body *pb.Manifest) (starts []uint32) {
 	return before
 }
 
-// settled reports whether the last snapshots before a planned reassignment have been folded, or are
-// about to be folded into the next manifest.
+// settled reports whether all final snapshots before a planned reassignment have been reported.
 func (m *Machine) settled() bool {
 	d := m.reassign
 	if d.from == 0 {
@@ -302,14 +293,12 @@ func (m *Machine) settled() bool {
 	return true
 }
 
-// wantsLastSnapshot reports whether a worker still has to take its last snapshot before a planned
-// reassignment.
+// wantsLastSnapshot reports whether a worker still owes a snapshot before the reassignment.
 func (m *Machine) wantsLastSnapshot(w *member) bool {
 	return w.assigned && w.open == nil && w.lastSnapshot < m.reassign.from && m.hasChanges(w)
 }
 
-// dismiss stops the workers that want to leave, as soon as their splits and partitions have moved
-// to others, or if there is no other worker to take them.
+// dismiss stops each leaving worker once its work has moved, or if no other worker can take it.
 func (m *Machine) dismiss(now time.Time) {
 	if !slices.ContainsFunc(m.members, func(w *member) bool { return w.leaving }) {
 		return
@@ -326,9 +315,8 @@ func (m *Machine) dismiss(now time.Time) {
 	}
 }
 
-// startSingle starts a single worker, as in a local run, from the committed manifest, if one group owns
-// everything. That saves a commit, because nothing has to be reassigned. It does not apply if the
-// manifest has too few entries for the worker's lanes.
+// startSingle is the fast path for a lone worker. If the committed assignment already suits it, the
+// worker starts without a rebalancing commit.
 func (m *Machine) startSingle(now time.Time) {
 	if m.reassign == nil || m.commit != nil || now.Before(m.reassign.at) || now.Before(m.claimBy) {
 		return
@@ -353,13 +341,12 @@ func (m *Machine) startSingle(now time.Time) {
 	w.hasGroup, w.group = true, group
 	m.reassign = nil
 	m.start(w)
-	if m.set.UntilIdle > 0 { // it may end after its first commit, and compactions would never begin
+	if m.set.UntilIdle > 0 { // a short run may end at its first commit and never compact
 		m.scheduleCompactions(now)
 	}
 }
 
-// redistribute gives each worker a group and its share of the splits and partitions in body. It
-// returns the groups whose workers must start from body.
+// redistribute rebalances the next manifest and returns the groups that must start from it.
 func (m *Machine) redistribute(body *pb.Manifest) map[uint32]bool {
 	held := map[uint32]bool{}
 	var live []uint32
@@ -368,6 +355,7 @@ func (m *Machine) redistribute(body *pb.Manifest) map[uint32]bool {
 			held[w.group] = true
 		}
 	}
+	// New workers first inherit orphaned groups, which avoids restarting the others.
 	owners := checkpoint.Owners(body)
 	for _, w := range m.members {
 		if w.hasGroup || w.leaving {
@@ -406,8 +394,7 @@ func (m *Machine) redistribute(body *pb.Manifest) map[uint32]bool {
 	return starts
 }
 
-// freeGroup returns a group without a worker. It prefers groups that own something, and creates one
-// if there is none.
+// freeGroup returns a group without a worker, preferring an owner, or creates one.
 func (m *Machine) freeGroup(body *pb.Manifest, held map[uint32]bool, owners []uint32) uint32 {
 	for _, id := range owners {
 		if !held[id] {
@@ -422,8 +409,7 @@ func (m *Machine) freeGroup(body *pb.Manifest, held map[uint32]bool, owners []ui
 	return newGroup(body)
 }
 
-// restart makes the next manifest raise the generation of a worker's group, from which the worker then
-// starts again.
+// restart schedules a restart of a worker's group under a new generation.
 func (m *Machine) restart(w *member) {
 	m.restarts[w.group] = true
 	w.open, w.progress, w.observed = nil, nil, observation{}

@@ -7,8 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// observation is the last load that a worker has reported, and since when its splits and lanes have
-// stood still.
+// observation holds a worker's last load report, and when each split and lane last made progress.
 type observation struct {
 	load   *pb.Load // nil: none yet
 	at     time.Time
@@ -24,15 +23,14 @@ type laneKey struct {
 	lo    uint64
 }
 
-// mark is the progress of a split or lane, and since when it has not changed.
+// mark is the progress of a split or lane, with the time of its last change.
 type mark struct {
 	rows, watermark int64
 	started         bool // it has a watermark
 	since           time.Time
 }
 
-// next returns the observation after a group has reported a load. Splits that the load leaves out
-// are taken from the manifest.
+// next incorporates a load report. Splits that it omits are taken from the manifest.
 func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now time.Time) observation {
 	n := observation{load: l, at: now, splits: map[splitKey]*pb.SplitLoad{}, marks: map[any]mark{}}
 	for _, s := range l.Splits {
@@ -64,7 +62,7 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 	return n
 }
 
-// SplitStatus describes a split: by its worker's last load if there is one, otherwise as committed.
+// SplitStatus describes a split as of its worker's last load report, or else the last commit.
 type SplitStatus struct {
 	Source, ID  string
 	Group       uint32

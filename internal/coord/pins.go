@@ -118,8 +118,8 @@ func (m *Machine) CopyDone(id string, err error, now time.Time) {
 	m.advance(now)
 }
 
-// pinsDue reports whether changes to pins require a commit. That the copy of a retained checkpoint
-// has been written can wait for the next snapshot.
+// pinsDue reports whether pin changes need their own commit. Retained checkpoints piggyback on the
+// next regular commit instead.
 func (m *Machine) pinsDue() bool {
 	if len(m.pins.unwanted) > 0 || slices.ContainsFunc(m.pins.wanted, func(r pinRequest) bool { return !r.last }) {
 		return true
@@ -164,8 +164,8 @@ func (m *Machine) pin(body *pb.Manifest, c *commitInFlight, now time.Time) (chan
 	return changed
 }
 
-// addPin adds a pin to body. It records which snapshots were requested, but are not part of body: their
-// outputs may be published later under lower numbers than the epoch.
+// addPin adds a pin to body. It records the unapplied snapshots below the epoch, so that a restore
+// can tell which outputs were committed after the pin.
 func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pin, error) {
 	if r.kind == pb.PinKind_CLONE {
 		return checkpoint.AddClone(body, r.of, r.id, r.name, now)
@@ -186,9 +186,8 @@ func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pi
 	return p, nil
 }
 
-// retain adds a pin for body if enough time has passed, and removes the oldest retained checkpoint.
-// Each epoch is retained only once: a snapshot with a lower number may be folded later and leave the
-// epoch unchanged, and the copy would then need the same name.
+// retain periodically pins body and drops the oldest retained checkpoint. An epoch can span several
+// commits, but is pinned only once, because it determines the pin's id.
 func (m *Machine) retain(body *pb.Manifest, c *commitInFlight, now time.Time) (changed bool) {
 	if m.set.Retain <= 0 || now.Sub(m.pins.retained) < m.set.RetainEvery || body.Epoch == m.pins.epoch {
 		return false
@@ -207,7 +206,7 @@ func (m *Machine) retain(body *pb.Manifest, c *commitInFlight, now time.Time) (c
 	return true
 }
 
-// lastRetained returns when manifest says that a checkpoint was last retained, or now if there is none.
+// lastRetained returns the time of the newest retained checkpoint, or now if there is none.
 func lastRetained(manifest *pb.Manifest, now time.Time) time.Time {
 	at := time.Time{}
 	for _, p := range manifest.Pins {
@@ -221,8 +220,7 @@ func lastRetained(manifest *pb.Manifest, now time.Time) time.Time {
 	return at
 }
 
-// pinsOpen reports whether a requested savepoint is missing from body or not marked as written. The
-// job cannot finish before that.
+// pinsOpen reports whether an incomplete savepoint keeps the job from finishing.
 func (m *Machine) pinsOpen(body *pb.Manifest) bool {
 	return len(m.pins.wanted) > 0 || slices.ContainsFunc(body.Pins, func(p *pb.Pin) bool {
 		return p.Kind == pb.PinKind_SAVEPOINT && !p.Written

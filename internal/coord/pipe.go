@@ -19,17 +19,14 @@ type Conn interface {
 // WorkerConn is the worker's end of a connection to the coordinator. Messages must not be modified
 // after they have been sent.
 type WorkerConn interface {
-	// Send sends a message. It is safe for concurrent use. Messages from one goroutine arrive in
-	// order.
+	// Send is safe for concurrent use. Messages from one goroutine arrive in order.
 	Send(context.Context, *pb.FromWorker) error
 	// Recv waits for the next message from the coordinator. Only one goroutine may call it.
 	Recv(context.Context) (*pb.ToWorker, error)
 }
 
-// NewPipe returns the two ends of a connection within one process. It is reliable and keeps the
-// order of messages. Of several consecutive progress messages, or committed manifests, that have not
-// been received yet, it keeps only the last one, so a slow receiver does not fill the memory. It
-// need not be closed.
+// NewPipe returns both ends of an ordered in-process connection, which need not be closed. It
+// coalesces consecutive heartbeats and manifests, so a slow receiver does not build a backlog.
 func NewPipe() (Conn, WorkerConn) {
 	p := &pipe{toWorker: newQueue[*pb.ToWorker](), fromWorker: newQueue[*pb.FromWorker]()}
 	return (*coordinatorEnd)(p), (*workerEnd)(p)

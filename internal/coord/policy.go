@@ -8,20 +8,20 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Policy determines which references are compacted. A field that is 0 has the default in brackets.
+// Policy configures size-tiered compaction, similar to RocksDB's universal compaction. It applies
+// to each period of each table and partition. Zero fields take the default in brackets.
 type Policy struct {
 	Off    bool  // disable compaction
 	Level0 int   // number of adjacent small references that are merged [8]
-	Ratio  int64 // ratio between the sizes of tiers, and number of references of one tier that are merged [4]
-	// A period is merged as a whole once the newer references reach 1/Bottom of the oldest one's
-	// size [3].
+	Ratio  int64 // size ratio between tiers, and runs per tier that trigger a merge [4]
+	// A full compaction starts when the newer runs reach 1/Bottom of the oldest run's size [3].
 	Bottom        int64
 	SmallBytes    int64 // references below this size are small [256 KiB]
 	FanIn         int   // maximum number of references of a period [18]
 	MaxBytes      int64 // maximum size of the inputs of a compaction [2 GiB]
 	Slack         int64 // dead bytes in objects may take up to 1/Slack of the size of the state [10]
 	Tasks         int   // maximum number of concurrent compactions of a group [64]
-	BudgetDivisor int64 // see tasks [8]
+	BudgetDivisor int64 // concurrent compactions read at most 1/BudgetDivisor of the state [8]
 }
 
 func (p Policy) withDefaults() Policy {
@@ -37,8 +37,7 @@ func (p Policy) withDefaults() Policy {
 	return p
 }
 
-// keySpace is the part of the state that a compaction works on: a table of a partition, within a time
-// interval.
+// keySpace is the scope of a compaction: one table of one partition, within a time interval.
 type keySpace struct {
 	stage              uint32
 	lo, hi             uint64
@@ -65,7 +64,8 @@ func inputsOf(k *pb.Compaction, objects []*pb.Object) []refID {
 	return ids
 }
 
-// overlaps reports whether two places overlap. For a table without periods, both bounds are 0.
+// overlaps reports whether two key spaces intersect. Tables without periods have the interval
+// [0,0).
 func (a keySpace) overlaps(b keySpace) bool {
 	return a.stage == b.stage && a.lo == b.lo && a.hi == b.hi && a.table == b.table &&
 		(a.periodLo == b.periodLo && a.periodHi == b.periodHi || a.periodLo < b.periodHi && b.periodLo < a.periodHi)
@@ -78,14 +78,11 @@ func (p Policy) usage(manifest *pb.Manifest) usage {
 	return u
 }
 
-// tasks returns the next compactions for a group, the most urgent first. n becomes their number,
-// and u is the usage of manifest.
+// tasks returns a group's next compactions, most urgent first and numbered n. busy lists its
+// running compactions.
 //
-// busy lists the running compactions of the group. Where one of them works, only newer references
-// than its inputs may be merged. Until a compaction has been committed, both its inputs and its
-// outputs are stored. Concurrent compactions may therefore merge at most 1/Share of the state,
-// unless a single one is larger. Short and long ones have a budget each, and workers run one of
-// each kind at a time, so that small references do not wait for large ones.
+// Inputs and outputs coexist until the commit, so a byte budget limits space amplification. Small
+// and large compactions have separate budgets, and a lone task may exceed its budget.
 func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, busy []task) []planned {
 	slots := p.Tasks - len(busy)
 	if p.Off || slots <= 0 {
@@ -121,8 +118,7 @@ func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, bu
 // quick reports whether a compaction with inputs of this size is short.
 func quick(bytes int64) bool { return bytes < checkpoint.LargeCompactionBytes }
 
-// candidates returns possible compactions, the most urgent first. There is at most one for each
-// place, or a short one in addition to a long one.
+// candidates returns at most one small and one large compaction per key space, most urgent first.
 func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []task) (found []candidate) {
 	for st, part := range checkpoint.PartitionsOf(manifest, group) {
 		for _, cl := range clusters(st.Id, part) {
@@ -131,8 +127,7 @@ func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []
 			if ok {
 				found = append(found, c)
 			}
-			// A long compaction may have to wait for its budget. Until then, the newest references
-			// can be merged.
+			// While a large compaction waits for budget, the newest runs can still be merged.
 			if ok && !cl.busy && !quick(c.bytes) {
 				cl.busy = true
 				if c, ok := p.best(part, cl, u); ok && quick(c.bytes) {
@@ -150,9 +145,8 @@ func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []
 	return found
 }
 
-// best returns the most urgent compaction in a cluster. Usually it stays within one period. If
-// periods overlap so much that a lookup reads too many references, it merges the whole
-// cluster.
+// best returns the most urgent compaction within one period of a cluster, or a compaction of the
+// whole cluster if overlapping periods cause too much read amplification.
 func (p Policy) best(part *pb.Partition, cl cluster, u usage) (best candidate, ok bool) {
 	deep := 0
 	for _, b := range cl.periods {
@@ -174,7 +168,6 @@ func (p Policy) best(part *pb.Partition, cl cluster, u usage) (best candidate, o
 	return best, ok
 }
 
-// newCandidate returns the compaction of some sorted runs.
 func newCandidate(part *pb.Partition, cl cluster, runs []sortedRun, urgency int) candidate {
 	c := candidate{at: cl.keySpace, refs: part.Refs, urgency: urgency}
 	for _, r := range runs {

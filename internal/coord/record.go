@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// record adds the reports that body contains to its history. Nothing depends on the history: it shows
-// people the job's past, even if no process runs any more.
+// record adds a history sample to the next manifest. The history is for display only.
 func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 	if !c.applied {
 		return

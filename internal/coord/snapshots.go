@@ -20,9 +20,8 @@ func (m *Machine) hasChanges(w *member) bool {
 	return p.Pending || p.Rows != w.snapshotRows && p.Rows != committed || p.Ended && !m.group(w.group).Ended
 }
 
-// wantsSnapshot reports whether a worker may be asked for a snapshot and has something to commit. When the
-// job stops, each worker takes one last snapshot, and further ones as long as there is unfinished work.
-// When it drains, the last snapshot is also taken to close open outputs.
+// wantsSnapshot reports whether a worker has something to commit and no open snapshot. During a
+// stop, it gets one last snapshot, and more only while work is unfinished.
 func (m *Machine) wantsSnapshot(w *member) bool {
 	if w.open != nil || w.progress == nil {
 		return false
@@ -36,8 +35,7 @@ func (m *Machine) wantsSnapshot(w *member) bool {
 // follows from them. A lane may have taken its barrier just before another lane read its last row.
 func (m *Machine) watermarksLag() bool { return m.set.UntilIdle > 0 && !m.set.Flow.Settled(m.manifest) }
 
-// caughtUp reports whether every split has been read up to the rows that existed, at least once. Splits
-// may have been found that no manifest contains yet.
+// caughtUp reports whether every discovered split has reached the end of its available rows once.
 func (m *Machine) caughtUp() bool {
 	if len(m.listings) > 0 || len(m.missing) > 0 || m.reassign != nil {
 		return false
@@ -50,20 +48,18 @@ func (m *Machine) caughtUp() bool {
 	})
 }
 
-// inOneSnapshot reports whether one more snapshot brings everything that follows from the rows that have been read.
-// That is so if a single group passes rows and watermarks on in memory.
+// inOneSnapshot reports whether the next snapshot will contain all effects of the rows read so far.
 func (m *Machine) inOneSnapshot() bool {
 	return !m.watermarksNeedCommit() && len(m.manifest.Exchanges) == 0 && !m.compacting()
 }
 
-// watermarksNeedCommit reports whether some lanes learn their watermarks only from committed manifests: if several groups share the job,
-// or if an idle source may follow others.
+// watermarksNeedCommit reports whether some watermarks propagate only through the manifest: between
+// groups, or from active sources to idle ones.
 func (m *Machine) watermarksNeedCommit() bool {
 	return checkpoint.Distributed(m.manifest) || slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
 }
 
-// quiescent reports whether nothing is left to commit, and each stage has the watermark of its inputs. Some lanes learn of
-// it only from a committed manifest, and may then have results to emit.
+// quiescent reports whether nothing is left to commit and all watermarks have propagated.
 func (m *Machine) quiescent() bool {
 	if m.commit != nil || m.anyOpen() || len(m.reports) > 0 || len(m.manifest.Exchanges) > 0 || m.compacting() ||
 		slices.ContainsFunc(m.members, m.wantsSnapshot) {
@@ -72,8 +68,7 @@ func (m *Machine) quiescent() bool {
 	return m.set.Flow.Settled(m.manifest)
 }
 
-// unfinished reports whether a job that stops still has rows on their way between stages or, if it
-// drains, unpublished outputs or dead letters.
+// unfinished reports whether exchanges are unread or, during a drain, outputs are unpublished.
 func (m *Machine) unfinished() bool {
 	r := m.manifest
 	return len(r.Exchanges) > 0 ||
@@ -90,9 +85,8 @@ func (m *Machine) hasOpenOutput(group uint32) bool {
 	return slices.ContainsFunc(m.manifest.Outputs, func(o *pb.Output) bool { return o.Group == group && !o.Closed })
 }
 
-// snapshotDue returns when the next snapshot of a worker is due: usually after the interval. It is due at
-// once at the end of the input, at a stop, before a reassignment, and if the worker's memory is
-// full of uncommitted changes.
+// snapshotDue returns the time of a worker's next snapshot. The interval is skipped at the end of
+// input, during a stop, before a reassignment and under memory pressure.
 func (m *Machine) snapshotDue(w *member, now time.Time) time.Time {
 	if m.stopping || w.progress.Urgent || m.blocksIdleStop(w) ||
 		m.reassign != nil && m.reassign.from != 0 && w.lastSnapshot < m.reassign.from ||
@@ -102,8 +96,8 @@ func (m *Machine) snapshotDue(w *member, now time.Time) time.Time {
 	return m.lastSnapshot.Add(m.set.Interval)
 }
 
-// blocksIdleStop reports whether only another snapshot keeps a job from ending that has read its present input. The results of
-// its compactions share a snapshot, which therefore waits for the last of them.
+// blocksIdleStop reports whether a caught-up job is waiting only for this worker's next snapshot.
+// That snapshot is delayed until it can carry the results of all running compactions.
 func (m *Machine) blocksIdleStop(w *member) bool {
 	if m.set.UntilIdle == 0 || !m.caughtUp() {
 		return false
@@ -117,8 +111,8 @@ func (m *Machine) blocksIdleStop(w *member) bool {
 	return m.watermarksNeedCommit() || int(w.progress.Compacted) >= running
 }
 
-// requestSnapshots requests snapshots. When the snapshot of one worker is due, all workers with changes are asked, so
-// that one commit serves them all. If a stop has nothing left to wait for, snapshots ends the job.
+// requestSnapshots starts a checkpoint. When one worker is due, it triggers all workers with
+// changes, so that they share a commit. It also completes a stop that has nothing left to wait for.
 func (m *Machine) requestSnapshots(now time.Time) {
 	due, fresh := false, false
 	if d := m.reassign; d != nil && d.planned && d.from == 0 && !now.Before(d.at) {
@@ -146,7 +140,6 @@ func (m *Machine) requestSnapshots(now time.Time) {
 	}
 }
 
-// requestSnapshot requests a snapshot from a worker.
 func (m *Machine) requestSnapshot(w *member, now time.Time) {
 	p := w.progress
 	w.open, w.lastSnapshot = &openSnapshot{m.next, now}, m.next
@@ -169,9 +162,8 @@ func (m *Machine) requestSnapshot(w *member, now time.Time) {
 	}}})
 }
 
-// stop ends the job after a requested stop. Everything new has been committed. If there is garbage
-// at or above the floor, one more commit raises the floor, so that a clean stop leaves no garbage
-// behind.
+// stop finishes a graceful stop. It takes any final savepoint, and makes one more commit if raising
+// the floor would release garbage.
 func (m *Machine) stop(now time.Time) {
 	for i := range m.pins.wanted {
 		m.pins.wanted[i].last = false

@@ -10,20 +10,18 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Status describes the state of a coordinator for people. It must not be modified.
+// Status is a read-only view of the coordinator, for display.
 type Status struct {
 	Manifest  *pb.Manifest // the committed manifest
 	Workers   []WorkerStatus
 	Splits    []SplitStatus
 	CommitFor time.Duration // duration of the commit in flight; 0: none
-	// Moving is set while splits and partitions are being reassigned or have no worker. Reassign
-	// describes the change that causes it, if any. ReassignFor is the time since it could have
-	// happened, and ReassignIn the time until it happens at the latest.
+	// Moving is set while work is being reassigned or has no worker. Reassign describes the cause,
+	// ReassignFor is how long it has been due, and ReassignIn is the time until its deadline.
 	Moving                  bool
 	Reassign                string
 	ReassignFor, ReassignIn time.Duration
-	// Trouble describes a problem with the coordinator's own requests to the bucket, and TroubleFor
-	// how long it has lasted. It is empty if there is none.
+	// Trouble is the coordinator's current bucket error, if any, and TroubleFor its duration.
 	Trouble    string
 	TroubleFor time.Duration
 }
@@ -106,8 +104,8 @@ func (d *Driver) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Drain makes a worker leave after a last snapshot. The worker is given by its id or name. Drain returns
-// the number of workers that match; if there are several, none of them leaves.
+// Drain gracefully removes the worker with the given id or name. It returns the number of matches,
+// and does nothing unless there is exactly one.
 func (m *Machine) Drain(worker string, now time.Time) int {
 	var found []*member
 	for _, w := range m.members {

@@ -2,16 +2,15 @@ package coord
 
 import "math"
 
-// Urgencies of compactions. The length of the run is added, so that longer runs of a kind come
-// first.
+// Base priorities of compactions. The number of inputs is added to them.
 const (
 	urgencyTier   = 0    // enough references of similar size
 	urgencySparse = 4    // an object with many dead bytes should be rewritten
 	urgencyFanIn  = 2000 // lookups read too many references
 )
 
-// choose returns the next sorted runs of one period to merge, runs[from:to], or from == to if
-// none are due. whole is set if they are all of the period's references.
+// choose picks runs[from:to] of one period to merge, or an empty range. It checks size tiers, read
+// amplification and space amplification, in that order. whole is set if no runs were excluded.
 func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
 	if from, to = p.chooseTier(sizesOf(runs), whole); to > from {
 		urgency = urgencyTier + to - from
@@ -57,9 +56,8 @@ func sizesOf(runs []sortedRun) []int64 {
 	return sizes
 }
 
-// chooseTier chooses by sizes, which are ordered from the oldest to the newest. It prefers to merge
-// everything, once the newer runs have reached 1/Bottom of the oldest one's size. Otherwise it
-// merges a sequence of small runs, or of runs of one tier.
+// chooseTier picks a full compaction if one is due, and otherwise the runs of the lowest full tier.
+// sizes is ordered from oldest to newest.
 func (p Policy) chooseTier(sizes []int64, whole bool) (from, to int) {
 	if len(sizes) < 2 {
 		return 0, 0
@@ -81,8 +79,7 @@ func (p Policy) chooseTier(sizes []int64, whole bool) (from, to int) {
 	return 0, 0
 }
 
-// level returns the tier of a size: 0 for small ones, and one more for each factor of Ratio. Sizes
-// of which Ratio would exceed MaxBytes are above all tiers, so only chooseFanIn merges them.
+// level returns the tier of a run. Runs too large to merge within MaxBytes are above all tiers.
 func (p Policy) level(size int64) int {
 	if size > p.MaxBytes/p.Ratio {
 		return math.MaxInt
@@ -94,8 +91,7 @@ func (p Policy) level(size int64) int {
 	return l
 }
 
-// longestRun returns the longest sequence of sizes up to a level of which at least need are of that
-// very level.
+// longestRun returns the longest sequence at or below level that has need runs at exactly level.
 func (p Policy) longestRun(sizes []int64, level, need int) (from, to int) {
 	for start := 0; start < len(sizes); {
 		end, own := start, 0

@@ -56,14 +56,14 @@ func measure(manifest *pb.Manifest) usage {
 	return u
 }
 
-// apportioned returns the part of a segment's size that is attributed to one of its references.
+// apportioned divides a segment's size evenly among its references.
 func (u usage) apportioned(r *pb.Reference) int64 {
 	return max(1, r.Length/u.refCount[segmentAt{r.Object, r.Offset}])
 }
 
-// markSparse chooses objects to be rewritten. It does so only if the dead bytes exceed both 1/slack
-// of the state and least. It then takes the objects with the smallest live share, until half of
-// that limit would remain. Rewriting an object copies its live bytes and frees all of it.
+// markSparse selects objects to rewrite, like the greedy cleaner of a log-structured file system.
+// Once dead bytes exceed max(state/slack, least), it takes the emptiest objects until half of that
+// limit remains.
 func (u usage) markSparse(manifest *pb.Manifest, slack, least int64) {
 	var dead int64
 	var order []int

@@ -18,7 +18,7 @@ const (
 	slowAnswer   = 3 * time.Second
 	stuckAfter   = 10 * time.Second // a watermark that does not rise
 	fullQueue    = 0.9
-	mostly       = 0.5 // share of the time
+	mostly       = 0.5 // fraction of the time
 	// maxSimilar is the number of similar findings that are listed; the others are only counted.
 	maxSimilar = 3
 )
@@ -29,7 +29,7 @@ type Why struct {
 	Slow  []string // the job makes progress, and this limits its speed
 }
 
-// Why explains a status. The result depends on nothing else.
+// Why diagnoses a job from its status.
 func (s Status) Why() Why {
 	if s.Manifest.FinishedUs != 0 {
 		return Why{}
@@ -46,7 +46,7 @@ func (s Status) Why() Why {
 	e.snapshots()
 	if !s.Manifest.Ended {
 		e.splits()
-		if len(e.why.Stuck) == 0 { // otherwise the watermarks of partitions wait for that
+		if len(e.why.Stuck) == 0 { // otherwise a stalled watermark is only a symptom
 			e.partitions()
 		}
 		e.flow()
@@ -93,7 +93,7 @@ type explanation struct {
 	why   Why
 }
 
-// addFindings adds the first few of some similar findings, and the number of the others.
+// addFindings appends up to maxSimilar findings and a count of the rest.
 func addFindings(to *[]string, found []string) {
 	*to = append(*to, found[:min(len(found), maxSimilar)]...)
 	if more := len(found) - maxSimilar; more > 0 {
@@ -182,8 +182,7 @@ var snapshotWaits = map[string]string{
 	"":       "the worker has not started it, or waits for its commit",
 }
 
-// snapshots finds checkpoints that are open for too long. If one is being uploaded while the worker's
-// bucket fails, bucket has already reported the cause.
+// snapshots finds slow snapshots, unless a reported bucket error explains them.
 func (e *explanation) snapshots() {
 	var found []string
 	for _, w := range e.Workers {
@@ -207,8 +206,8 @@ func (e *explanation) snapshots() {
 // reading reports whether the watermark waits for a split.
 func (s SplitStatus) reading() bool { return !s.Ended && !s.Idle }
 
-// splits finds the split that holds back the watermark. If a source cannot be reached, connectors has
-// already reported the cause.
+// splits finds the split that stalls the watermark, ignoring sources already reported as
+// unreachable.
 func (e *explanation) splits() {
 	var unstarted []SplitStatus
 	var lowest *SplitStatus
@@ -241,8 +240,7 @@ func (e *explanation) splits() {
 		e.why.Stuck = append(e.why.Stuck, text)
 		return
 	}
-	// Otherwise the lowest split is to blame if it stands still while another one that is ahead of
-	// it advances.
+	// Otherwise blame the lowest split if it is stalled while another split advances.
 	if lowest == nil || lowest.Still < stuckAfter || !slices.ContainsFunc(e.Splits, func(s SplitStatus) bool {
 		return s.reading() && s.Started && s.WatermarkUs > lowest.WatermarkUs && s.Still < lowest.Still
 	}) {
@@ -268,8 +266,7 @@ func (e *explanation) at(group uint32) string {
 	return ""
 }
 
-// partitions finds partitions whose watermark stands still although that of the sources has
-// advanced.
+// partitions finds partitions whose watermark is stalled behind the sources.
 func (e *explanation) partitions() {
 	lowest := int64(math.MaxInt64)
 	for _, s := range e.Splits {
@@ -280,7 +277,7 @@ func (e *explanation) partitions() {
 			lowest = min(lowest, s.WatermarkUs)
 		}
 	}
-	if lowest == math.MaxInt64 { // no split has rows at present, so the watermark has stopped where the manifest says
+	if lowest == math.MaxInt64 { // no split is active, so use the committed watermark
 		now, idle := checkpoint.SourceWatermark(e.Manifest.Sources...)
 		if idle {
 			return
@@ -320,7 +317,7 @@ func (e *explanation) partitionsOf(l *pb.LaneLoad) string {
 func (e *explanation) flow() {
 	var full, blocked, throttled []string
 	for _, w := range e.Workers {
-		var behind *pb.LaneLoad // the lane with a full queue in the last stage is the one that all others wait for
+		var behind *pb.LaneLoad // the bottleneck is the last stage with a full queue
 		var blockedFraction, throttledFraction float64
 		for _, l := range w.Load.GetLanes() {
 			if l.Full >= fullQueue &&

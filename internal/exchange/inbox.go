@@ -17,7 +17,7 @@ type Snapshot uint64
 
 // Message is sent by a producer. It carries rows, a watermark, or both; or a barrier.
 type Message struct {
-	Batch     *batch.Batch // may be nil; the receiver takes over one reference
+	Batch     *batch.Batch // may be nil; the receiver takes ownership of one reference
 	Watermark base.Time    // the producer's watermark after the rows; never falls
 	Barrier   Snapshot     // if not 0, the snapshot that ends here; Batch is then nil
 }
@@ -25,14 +25,14 @@ type Message struct {
 // Event is received by the consumer. If it has both rows and a watermark, the rows come first.
 type Event struct {
 	Input     int          // the input of the stage that it belongs to; not set for a barrier
-	Batch     *batch.Batch // may be nil; the consumer takes over one reference
-	Watermark base.Time    // the minimum over all producers of the input; valid if Rose
+	Batch     *batch.Batch // may be nil; the consumer takes ownership of one reference
+	Watermark base.Time    // minimum over the input's producers; valid if Advanced
 	Advanced  bool
 	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
 }
 
-// Inbox is the input of one lane, with a bounded queue for each producer. Each producer and the
-// single consumer may run in goroutines of their own.
+// Inbox is a lane's input gate: it merges one bounded queue per producer, combines watermarks and
+// aligns barriers. Producers and the single consumer may run concurrently.
 type Inbox struct {
 	capacity int
 	bytes    int64 // bound on the batches in one queue; the last one may exceed it
@@ -40,17 +40,17 @@ type Inbox struct {
 	mu      sync.Mutex
 	queues  []queue
 	inputs  []input
-	next    int // the queue to look at first, so that all producers get their turn
-	blocked int // queues behind a barrier
+	next    int // round-robin cursor
+	blocked int // queues that are aligning
 	ready   chan struct{}
 }
 
 // queue holds the messages of one producer.
 type queue struct {
 	input, producer int
-	items           []Message     // at most capacity items, so that a ring buffer would save little
+	items           []Message     // too short to need a ring buffer
 	bytes           int64         // size of their batches
-	aligning        bool          // its barrier has been taken, and others are missing
+	aligning        bool          // blocked until the other queues deliver their barriers
 	space           chan struct{} // signalled when a message is taken
 }
 
@@ -89,9 +89,8 @@ func (in *Inbox) Put(done <-chan struct{}, producer int, m Message) error {
 	return nil
 }
 
-// Offer is Put without waiting. It reports whether the message was accepted; if not, it still
-// belongs to the caller. A watermark without rows never needs room of its own if it can be merged
-// into the last message of the queue.
+// Offer is a non-blocking Put. If it returns false, the caller still owns the message. A bare
+// watermark is coalesced with the last queued message, so it fits even into a full queue.
 func (in *Inbox) Offer(producer int, m Message) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -160,8 +159,8 @@ func (in *Inbox) Take() (Event, bool) {
 	return Event{}, false
 }
 
-// event turns a message into the consumer's event. It returns false if the consumer has nothing to
-// do: a barrier before the last one, or a watermark that does not raise that of the input.
+// event converts a message to an event. It returns false for a barrier that is not yet aligned, and
+// for a bare watermark that does not advance the input.
 func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 	if m.Barrier != 0 {
 		q.aligning = true

@@ -1,5 +1,5 @@
-// Package memlimit finds out how much memory a process may use, and stops its work before the kernel
-// would kill it. It does not divide the memory; see objstate.Memory and the backlog of package lane.
+// Package memlimit detects the memory limit of a process and stops the job cleanly before the OOM
+// killer would. It does not divide the budget; see objstate.Memory and package lane.
 package memlimit
 
 import (
@@ -11,9 +11,7 @@ import (
 	"strings"
 )
 
-// Available returns the bytes at which the kernel kills the process: the lowest limit of its cgroup
-// and that cgroup's ancestors, or the machine's memory if that is less. It returns 0 if neither is
-// known.
+// Available returns the lower of the cgroup limit and physical memory in bytes, or 0 if unknown.
 func Available() int64 { return lowest(cgroupLimit(os.DirFS("/")), machine()) }
 
 // lowest returns the lower of two limits, where 0 means no limit.
@@ -84,5 +82,5 @@ func read(root fs.FS, name string) string {
 	return string(b)
 }
 
-// Default returns the memory limit of a program that was given none, in bytes.
+// Default returns the memory budget in bytes if the user sets none.
 func Default() int64 { return Available() / 3 * 2 }

@@ -16,11 +16,11 @@ import (
 // MinEnforced is the lowest limit that a Guard enforces. The program alone needs about half of it.
 const MinEnforced = 64 << 20
 
-// The thresholds leave room for the allocations between two measurements.
+// The thresholds leave headroom for allocations between two measurements.
 const (
 	overLimit   = 1.25 // of the limit, for resident memory
 	ofAvailable = 0.92 // of the available memory, for memory that the kernel cannot reclaim
-	afterGC     = 0.96 // of a threshold; a process that stays above would do little but collect garbage
+	afterGC     = 0.96 // of a threshold; above this, the garbage collector would thrash
 	hardLimit   = 1.08 // of a threshold
 
 	drainTimeout = 3 * time.Second
@@ -101,7 +101,7 @@ func (g *Guard) drain(reserve int64) *ExceededError {
 	}
 }
 
-// interval returns the time between measurements. A larger limit leaves more room for error.
+// interval returns the sampling interval, which grows with the headroom of a larger limit.
 func (g *Guard) interval() time.Duration {
 	return min(watchEvery, sampleEvery*time.Duration(1+g.limit>>28))
 }
@@ -112,7 +112,7 @@ func (g *Guard) due() bool { return int64(g.clock.Now().Sub(g.start)) >= g.next.
 func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous := g.measure()
 	resident, anonymous = resident+reserve, anonymous+reserve
-	// How much of the program's file is resident is up to the kernel, and must not use up a small limit.
+	// The kernel decides how much of the binary is resident, so cap its contribution.
 	counted := min(resident, anonymous+g.limit/2)
 	if g.limit >= MinEnforced && float64(counted) > fraction*overLimit*float64(g.limit) ||
 		g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available) {

@@ -16,10 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// compactor runs the merges that the coordinator schedules, and keeps the results for the next
-// report. Tasks that arrive together run together: they read each object once, and share the
-// objects that they write. Long tasks have a goroutine of their own, so that short ones need not
-// wait for them.
+// compactor runs the compactions that the coordinator schedules and holds their results for the
+// next report. It batches tasks to share requests, and runs large tasks on a separate goroutine.
 type compactor struct {
 	ledger      *checkpoint.Ledger
 	manifest    func() *pb.Manifest // the latest committed one
@@ -35,14 +33,13 @@ type compactor struct {
 	done []*compaction.Result
 }
 
-// gatherFor is how long the compactor waits for more tasks after the first one of a batch.
+// gatherFor is the batching delay after the first task arrives.
 const gatherFor = 10 * time.Millisecond
 
 // maxTasks bounds each queue of tasks.
 const maxTasks = 128
 
-// offer queues a task. If the queue is full, the task fails. The inputs of failed tasks stay as they are, and the
-// coordinator schedules another merge later.
+// offer queues a task, or fails it if the queue is full. The coordinator will reschedule it.
 func (c *compactor) offer(t *pb.CompactionTask) {
 	tasks := c.quick
 	if compaction.IsLong(t) {
@@ -76,8 +73,7 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 	}
 }
 
-// gather returns first and the tasks in the queue, in batches with the same term and snapshot. Both are
-// part of the names of the objects that a batch writes.
+// gather drains the queue into batches by term and snapshot number, which determine object keys.
 func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.CompactionTask {
 	batches := [][]*pb.CompactionTask{{first}}
 	for {
@@ -95,8 +91,6 @@ func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.C
 	}
 }
 
-// run runs a batch of tasks. Tasks whose inputs the current manifest no longer names are dropped before
-// they read anything.
 func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 	x := compaction.Runner{
 		Paths:  c.storage.paths,
@@ -117,8 +111,7 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 	c.add(x.Run(ctx, c.manifest(), batch)...)
 }
 
-// failed logs why a task has failed. A missing input is normal if the latest manifest does not name it either: it has
-// expired or been replaced while the task was running.
+// failed logs a task's error, unless an input merely expired or was replaced during the task.
 func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error) {
 	c.storage.forget(err, compaction.Inputs(t))
 	var gone *missingError
@@ -140,8 +133,7 @@ func (c *compactor) add(done ...*compaction.Result) {
 	c.done = append(c.done, done...)
 }
 
-// outputBytes returns the size at which an output is full, or 0 for the default. Outputs are
-// written from memory, so they are smaller if memory is bounded.
+// outputBytes scales the target output size to the memory budget. It returns 0 for the default.
 func (c *compactor) outputBytes() int64 {
 	if c.memory == nil {
 		return 0
@@ -149,7 +141,7 @@ func (c *compactor) outputBytes() int64 {
 	return min(max(c.memory.Limit()/16, 4<<20), 64<<20)
 }
 
-// report moves the finished tasks into r. Their objects follow those of p.
+// report moves the results into r. Their object indexes start after the objects in p.
 func (c *compactor) report(r *pb.Report, p *pack.Writer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

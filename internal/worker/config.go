@@ -18,8 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// Config holds the dependencies and settings of a worker. Fields are required unless their comment
-// allows a zero value.
+// Config configures a worker. Fields are required unless their comment allows a zero value.
 type Config struct {
 	Name  string // of the worker, in logs and status
 	Graph *planner.Graph
@@ -38,25 +37,22 @@ type Config struct {
 	Memory int64
 	// Guard stops the job before the process runs out of memory. May be nil.
 	Guard *memlimit.Guard
-	// Unread bounds the bytes of exchanges that other groups have not read yet. Beyond it the
-	// sources wait. 0: 256 MiB.
+	// Unread limits the group's unread exchange bytes before its sources pause. 0: 256 MiB.
 	Unread int64
 
 	// OnState receives the statistics of each store when a group stops. May be nil.
 	OnState func(StateStats)
 	// Hold makes the sources wait until a snapshot releases them.
 	Hold bool
-	// Observe receives the duration of each phase of a snapshot. It is called from any goroutine. May be
-	// nil.
+	// Observe receives the duration of each snapshot phase, on any goroutine. May be nil.
 	Observe func(SnapshotPhase, time.Duration)
 	// Trouble returns the current problem with the bucket and its duration, or "". May be nil.
 	Trouble func(now time.Time) (what string, lasts time.Duration)
-	// Drain is closed to make the worker take a last snapshot, hand back its splits and partitions, and
-	// stop. May be nil.
+	// Drain is closed to make the worker leave gracefully, after a last snapshot. May be nil.
 	Drain <-chan struct{}
 }
 
-// resources outlive the groups that a worker runs one after the other.
+// resources holds the parts of a worker that survive group restarts.
 type resources struct {
 	cfg      Config
 	memory   *objstate.Memory // nil: unbounded
@@ -64,7 +60,7 @@ type resources struct {
 	sinks    map[string]connectors.Sink // committed sinks, by node name
 	in, out  map[string]*lane.Counter   // by source and by committed sink
 	troubles retryTracker
-	// notify makes the worker send its progress soon, because there is something new to cut.
+	// notify triggers an early heartbeat, because there is something new to commit.
 	notify func()
 	// send sends a report to the coordinator, if there is one.
 	send func(context.Context, *pb.Report)
@@ -129,8 +125,7 @@ func (r *resources) lanes(ledger *checkpoint.Ledger) lane.Options {
 	}
 }
 
-// trouble returns the problem with the bucket that has lasted longest, and its duration in
-// microseconds.
+// trouble returns the longest-lasting bucket error and its duration in microseconds.
 func (r *resources) trouble(now time.Time) (text string, us int64) {
 	text, us = r.troubles.bucket(now)
 	if r.cfg.Trouble != nil {

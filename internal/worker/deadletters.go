@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// deadSink stands for the sink in the output ids of dead letters.
+// deadSink is the sink name in the output ids of dead letters.
 const deadSink = "dead-letters"
 
 // deadKey identifies a section of dead letters within a run.
@@ -22,9 +22,8 @@ type deadKey struct {
 	index    uint32
 }
 
-// nextDead starts to write the dead letters that may be written now. An ordered sink remembers only
-// the number of the last output, so those of a range follow one another. The manifest lists them in the
-// order of their snapshots. The caller holds the lock.
+// nextDead starts writing committed dead letters. An ordered sink deduplicates by the last number
+// of each range, so it gets one section per range at a time. The caller holds the lock.
 func (p *publisher) nextDead(ctx context.Context) {
 	manifest := p.manifest
 	_, ordered := p.dead.(connectors.Ordered)
@@ -73,8 +72,8 @@ func (p *publisher) writeDead(ctx context.Context, manifest *pb.Manifest, d *pb.
 	return p.writeLetters(ctx, id, p.storage.paths.Dead(p.run, d.Snapshot, d.Index), lines)
 }
 
-// writeLetters writes dead letters to their sink or, if there is none, to a file in the bucket. The
-// file also gets the letters that the sink refuses.
+// writeLetters publishes dead letters to their sink. The bucket is the fallback if there is no such
+// sink, and for letters that the sink refuses.
 func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, key string, lines []byte) error {
 	if p.dead == nil {
 		return p.storage.put(ctx, key, lines)

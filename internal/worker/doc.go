@@ -1,23 +1,24 @@
-// Package worker is a worker's side of the protocol between workers and their coordinator. It starts
-// the lanes of a group from a manifest, uploads and reports their snapshots, and publishes committed outputs.
+// Package worker implements the worker's side of the checkpoint protocol. A Worker talks to the
+// coordinator and runs one group: a set of splits and partitions that is restored from one manifest
+// and fails as a unit. Package lane processes the rows.
 //
-//	Worker     talks to the coordinator; starts a group from a root, and restarts it
-//	group      the lanes (see package lane) and everything below, under one generation
-//	reporter   turns cuts into packs and reports
-//	outputs    decides which outputs are open, and when they close
-//	publisher  publishes closed outputs and writes dead letters, once they are committed
-//	compactor  runs the merges of segments that the coordinator schedules
-//	storage    reads and writes objects
+// # From a barrier to published output
+//
+// Sinks are exactly-once through two-phase commit, as in Flink. The packs are the prepared
+// transaction, and the manifest is the commit record.
+//
+//   - group.snapshot receives the coordinator's request and triggers a barrier in the lanes.
+//   - reporter.write encodes the resulting lane.Snapshot into packs, uploads them and sends a
+//     pb.Report. outputs.report assigns the sink rows to outputs and decides which outputs close.
+//   - The coordinator applies the report and commits a manifest; see package coord.
+//   - group.committed passes the manifest to the lanes and to the publisher, which delivers closed
+//     outputs to their sinks under deterministic ids.
+//   - The next report acknowledges the published outputs, and the manifest drops them.
 //
 // # Invariants
 //
-//   - A report covers the parts of all lanes, or is never sent. Its packs are stored before.
-//   - At most one snapshot is in flight.
+//   - At most one snapshot is in flight. Its report covers all lanes and follows its uploads.
+//   - Only committed outputs and dead letters are published.
 //   - After any failure, the whole group restarts from the committed manifest.
-//   - Only outputs and dead letters that a committed manifest lists are published.
-//   - A worker that loses its coordinator keeps its group, and its sources wait. The next
-//     coordinator either resumes the group or has it restarted from the manifest.
-//
-// The package decides neither which snapshots are committed nor which worker owns which splits and
-// partitions; see checkpoint and internal/coord. Package run has the processes, signals and flags.
+//   - Without a coordinator, the group pauses until the next one resumes or restarts it.
 package worker

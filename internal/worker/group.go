@@ -22,7 +22,7 @@ const sectionBudget = 128 << 20
 type group struct {
 	id        uint32
 	ledger    *checkpoint.Ledger
-	finished  bool  // the job had read all input before this group started: only publishing is left
+	finished  bool  // the input had ended at startup, so only publishing is left
 	startRows int64 // rows that the job had read in the manifest that the group started from
 	ownRows   int64 // rows of the group's splits in that manifest
 
@@ -36,9 +36,9 @@ type group struct {
 	publisher    *publisher
 	compactor    *compactor
 	closing      atomic.Bool       // whether the requested snapshot closes all outputs
-	snapshotting atomic.Bool       // whether a snapshot is requested whose report has not been filed
+	snapshotting atomic.Bool       // a requested snapshot has not been submitted yet
 	manifests    chan *pb.Manifest // the latest committed manifest, for the publisher and user code; capacity 1
-	resubmits    chan uint64       // number of a snapshot that files the uncommitted one again; capacity 1
+	resubmits    chan uint64       // number under which to resubmit the last snapshot; capacity 1
 	failed       chan error        // the first failure; capacity 1
 	cancel       context.CancelFunc
 	goroutines   sync.WaitGroup
@@ -80,11 +80,12 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.long) })
 	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
+	// Resume publishing the outputs that were committed before the restart.
 	g.committed(manifest)
 	return g, nil
 }
 
-// initReporting creates everything that contributes to the group's reports.
+// initReporting creates the components that contribute to the group's reports.
 func (g *group) initReporting(manifest *pb.Manifest) {
 	cfg, storage, memory := &g.res.cfg, g.res.storage, g.res.memory
 	kept, largest := int64(sectionBudget), int64(0)
@@ -170,7 +171,8 @@ func (g *group) fail(err error) {
 	}
 }
 
-// serveSnapshots writes one snapshot after the other until the context ends or a snapshot fails.
+// serveSnapshots is the asynchronous phase of checkpointing. It uploads while the lanes keep
+// running.
 func (g *group) serveSnapshots(ctx context.Context) {
 	for {
 		var err error
@@ -195,8 +197,7 @@ func (g *group) serveSnapshots(ctx context.Context) {
 	}
 }
 
-// snapshot handles a request for a snapshot. After a takeover, the first snapshot may instead file again the one
-// that the previous coordinator did not commit.
+// snapshot handles a snapshot request. After a failover, it may resubmit the previous snapshot.
 func (g *group) snapshot(c *pb.Snapshot) {
 	take, again := g.ledger.Request(c)
 	if !take {
@@ -212,8 +213,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	g.lanes.Trigger(exchange.Snapshot(c.Snapshot), c.Hold)
 }
 
-// serveManifests passes committed manifests to user code, beside the worker's loop, which must not wait for
-// it.
+// serveManifests notifies connectors of commits. It has its own goroutine because they may block.
 func (g *group) serveManifests(ctx context.Context) {
 	for {
 		select {
@@ -239,8 +239,7 @@ func (g *group) committed(manifest *pb.Manifest) {
 	g.lanes.Adopt(manifest)
 }
 
-// resume continues the group under a new coordinator, with the term and generation of manifest. It
-// reports whether that is possible.
+// resume continues the group under a new coordinator, and returns false if it must restart.
 func (g *group) resume(manifest *pb.Manifest) bool {
 	if !g.ledger.Resume(manifest, g.ownRows) {
 		return false
@@ -250,8 +249,7 @@ func (g *group) resume(manifest *pb.Manifest) bool {
 	return true
 }
 
-// claim returns the claim to the group for a new coordinator. It returns nil if the group has
-// failed, or if the snapshot requested last has not been filed.
+// claim returns the group's claim after a failover, or nil if it has failed or is mid-snapshot.
 func (g *group) claim() *pb.Claim {
 	if g.snapshotting.Load() || len(g.failed) > 0 {
 		return nil
@@ -259,10 +257,10 @@ func (g *group) claim() *pb.Claim {
 	return g.ledger.Claim(g.ownRows)
 }
 
-// progress returns the progress of the group.
+// progress returns the group's heartbeat.
 func (g *group) progress(now time.Time) *pb.Progress {
 	_, generation := g.ledger.Fence()
-	caughtUp := g.lanes.CaughtUp() // before the changes: a run may end once it has caught up and has none
+	caughtUp := g.lanes.CaughtUp() // read first, or a run could end with uncommitted changes
 	urgent := g.lanes.WantsSnapshot()
 	return &pb.Progress{
 		Generation: generation,

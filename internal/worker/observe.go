@@ -18,8 +18,7 @@ func (w *Worker) Stats() (st Stats, ok bool) {
 	return st, true
 }
 
-// Flow counts the rows and bytes that have passed a source or sink of this worker since it started.
-// Rows that were read again after a restart count again.
+// Flow counts the rows and bytes through a source or sink of this worker, including replays.
 type Flow struct{ Rows, Bytes int64 }
 
 // Flows returns the flow of each source and committed sink by name. Any goroutine may call it.
@@ -39,6 +38,5 @@ func (w *Worker) Flows() (in, out map[string]Flow) {
 // must not change it. Any goroutine may call it.
 func (w *Worker) Load() *pb.Load { return w.lastLoad.Load() }
 
-// Retries returns the number of times that the worker has retried to write to the bucket or to
-// publish.
+// Retries returns the number of retried uploads and publications.
 func (w *Worker) Retries() int64 { return w.troubles.retries.Load() }

@@ -11,8 +11,8 @@ import (
 // caller releases the records.
 type readPart func() (recs []arrow.RecordBatch, more bool, err error)
 
-// outputRows reads an output section by section, so that a sink needs memory for one section and
-// not for the whole output. It implements array.RecordReader for the duration of one publication.
+// outputRows is an array.RecordReader that streams an output one section at a time. It is valid for
+// one publication, and is not reference counted.
 type outputRows struct {
 	read readPart
 	done bool                // the last part has been read
@@ -31,7 +31,6 @@ func (r *outputRows) fill() bool {
 	return r.err == nil && len(r.recs) > 0
 }
 
-// Next implements array.RecordReader.
 func (r *outputRows) Next() bool {
 	r.drop()
 	if !r.fill() {
@@ -48,7 +47,7 @@ func (r *outputRows) drop() {
 	}
 }
 
-// Schema implements array.RecordReader. There must be a current record, or another one to return.
+// Schema requires a current or buffered record.
 func (r *outputRows) Schema() *arrow.Schema {
 	if r.cur != nil {
 		return r.cur.Schema()
@@ -56,19 +55,14 @@ func (r *outputRows) Schema() *arrow.Schema {
 	return r.recs[0].Schema()
 }
 
-// RecordBatch implements array.RecordReader.
 func (r *outputRows) RecordBatch() arrow.RecordBatch { return r.cur }
 
-// Record implements array.RecordReader.
 func (r *outputRows) Record() arrow.RecordBatch { return r.cur }
 
-// Err implements array.RecordReader.
 func (r *outputRows) Err() error { return r.err }
 
-// Retain implements array.RecordReader. It has no effect: the reader ends with the publication.
 func (r *outputRows) Retain() {}
 
-// Release implements array.RecordReader.
 func (r *outputRows) Release() {}
 
 // close releases the records that the sink has not read.
@@ -80,7 +74,7 @@ func (r *outputRows) close() {
 	r.recs, r.done = nil, true
 }
 
-// partsOf divides the sections of an output into the parts in which a sink gets them.
+// partsOf splits an output's sections into parts if the sink is a connectors.PartSink.
 func partsOf(sink connectors.Sink, sections []*pb.Section) (parts [][]*pb.Section) {
 	_, divides := sink.(connectors.PartSink)
 	from := 0

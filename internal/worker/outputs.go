@@ -12,17 +12,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// An output closes at this size or age, unless its sink sets others.
+// The default rolling policy closes an output at this size or age.
 const (
 	rollBytes = 128 << 20
 	rollAge   = time.Minute
 )
 
-// minPart is the least size of a part of an output; see connectors.PartSink.
+// minPart is the minimum size of an output part; see connectors.PartSink.
 const minPart = 1 << 20
 
-// outputs tracks the open outputs of a group. Only the goroutine that writes snapshots uses it, except
-// for anyDue.
+// outputs tracks a group's open outputs. Except for its atomics, only serveSnapshots uses it.
 type outputs struct {
 	open  map[lane.OutputSlot]*openOutput
 	rolls map[string]roll // by sink
@@ -31,11 +30,10 @@ type outputs struct {
 	part  int64 // size at which an output starts another part; 0: never
 
 	nextDue atomic.Int64 // time in microseconds at which the next output closes; 0: none is open
-	// The outputs of an ordered sink also close when the committed manifest has a new layout, because
-	// those of the new layout wait for them.
+	// Outputs of ordered sinks also close on a layout change, because newer outputs wait for them.
 	ordered map[string]bool
 	layout  atomic.Uint64 // of the latest committed manifest
-	oldest  atomic.Uint64 // 1 + the earliest layout of an open output of an ordered sink; 0: none is open
+	oldest  atomic.Uint64 // 1 + the oldest layout among open ordered outputs; 0: none
 }
 
 type openOutput struct {
@@ -52,8 +50,7 @@ type roll struct {
 	age   time.Duration
 }
 
-// newOutputs returns the open outputs of a group, as of manifest. Unless most is 0, outputs close at
-// that size at the latest, even if their sink allows more.
+// newOutputs restores a group's open outputs. If most is not 0, it caps every sink's roll size.
 func newOutputs(
 	manifest *pb.Manifest, group uint32, sinks map[string]connectors.Sink, cache *sectionCache, most int64,
 ) *outputs {
@@ -90,9 +87,8 @@ func newOutputs(
 	return o
 }
 
-// report adds the output rows of a snapshot to the report and its packs, and decides which outputs
-// close: by size or age, at the end of input, if no lane of the group writes to their place any
-// more, or all of them if closing is set.
+// report appends a snapshot's sink rows to the open outputs, and closes the outputs that are due.
+// With closing, or at the end of input, all of them are due.
 func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time.Time, closing bool) {
 	reported := map[lane.OutputSlot]*pb.ReportOutput{}
 	for _, s := range c.Outputs {
@@ -119,7 +115,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 		}
 		x.bytes += sec.Length
 	}
-	// An output may close without new rows, so all of them are checked.
+	// Outputs without new rows can be due too, by age or because no lane writes to their slot.
 	for at, x := range o.open {
 		if !closing && !o.due(at, x, now) && !r.Ended && slices.Contains(c.Slots, at) {
 			continue
@@ -145,8 +141,7 @@ func (o *outputs) report(r *pb.Report, p *pack.Writer, c *lane.Encoded, now time
 	})
 }
 
-// renumber adopts the numbers that a report gives to open outputs. They have changed if the snapshot
-// that opens the outputs was filed again.
+// renumber adopts the output numbers of a resubmitted report.
 func (o *outputs) renumber(r *pb.Report) {
 	for _, ro := range r.Outputs {
 		if x := o.open[lane.OutputSlot{Sink: ro.Key.Sink, Range: ro.Key.Range}]; x != nil {
@@ -161,8 +156,7 @@ func (o *outputs) due(at lane.OutputSlot, x *openOutput, now time.Time) bool {
 	return o.ordered[at.Sink] && x.layout != o.layout.Load() || x.bytes >= r.bytes || now.Sub(x.opened) >= r.age
 }
 
-// anyDue reports whether an output has reached the age or layout at which it closes. Any goroutine
-// may call it.
+// anyDue reports whether an output needs a snapshot to close. It is safe for concurrent use.
 func (o *outputs) anyDue(now time.Time) bool {
 	if n := o.oldest.Load(); n != 0 && n-1 < o.layout.Load() {
 		return true

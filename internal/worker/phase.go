@@ -26,7 +26,7 @@ type phases struct {
 	since   atomic.Int64
 }
 
-// next ends the current phase, records and returns its duration, and begins phase p, or none if p is empty.
+// next starts phase p, or none if p is empty, and returns the duration of the previous phase.
 func (c *phases) next(p SnapshotPhase) (took time.Duration) {
 	now := c.clock.Now()
 	var begun *SnapshotPhase

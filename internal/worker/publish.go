@@ -24,8 +24,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// publisher publishes the closed outputs of committed manifests and writes committed dead letters. The
-// next report lists its finished work, and the manifest then drops it.
+// publisher is the second phase of the sinks' two-phase commit. It delivers committed outputs and
+// dead letters until they succeed, and acknowledges them in the next report.
 type publisher struct {
 	run     string
 	group   uint32
@@ -36,7 +36,7 @@ type publisher struct {
 	clock   clock.Clock
 	log     *slog.Logger
 	cache   *sectionCache
-	slots   chan struct{}   // one for each publication at a time
+	slots   chan struct{}   // semaphore for concurrent publications
 	ordered map[string]bool // sinks whose outputs are published one after another
 	fail    func(error)     // ends the job
 	failBad bool            // a refused row ends the job
@@ -45,7 +45,7 @@ type publisher struct {
 	mu       sync.Mutex
 	wg       sync.WaitGroup
 	manifest *pb.Manifest       // the latest committed manifest
-	begun    map[string]bool    // work that has been started, so that later manifests do not start it again
+	begun    map[string]bool    // one-time actions that have started
 	known    map[outputKey]bool // outputs of the manifest that have been started; true: published
 	letters  map[deadKey]bool   // likewise for dead letters
 	done     []*pb.OutputKey
@@ -72,8 +72,7 @@ func orderedOf(sinks map[string]connectors.Sink) map[string]bool {
 	return ordered
 }
 
-// publications returns how many outputs are published at a time. A sink may need memory for the
-// whole file of each.
+// publications returns the publishing concurrency. A sink may buffer a whole file for each output.
 func publications(lanes int, memory *objstate.Memory) int {
 	const each = 64 << 20
 	if memory == nil {
@@ -82,7 +81,7 @@ func publications(lanes int, memory *objstate.Memory) int {
 	return int(max(1, min(int64(lanes), memory.Limit()/each)))
 }
 
-// start starts all work that manifest lists and that has not been started yet. It does not wait for it.
+// start launches the manifest's new publishing work in the background.
 func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,16 +93,14 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	maps.DeleteFunc(p.known, func(k outputKey, _ bool) bool { return !listed[k] })
 	p.next(ctx)
 	p.nextDead(ctx)
-	// The outputs are removed again at the end of input, because a frozen publisher of an old run
-	// may have written some after the first removal.
+	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
 	if checkpoint.SweepDue(manifest) && firstOwner(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
 		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() { p.swept, p.last = true, p.last || last })
 	}
 }
 
-// next starts the outputs that may be published now. The publication of an ordered output makes way
-// for the one that follows it. The caller holds the lock.
+// next launches the outputs that are publishable now. The caller holds the lock.
 func (p *publisher) next(ctx context.Context) {
 	manifest := p.manifest
 	for _, o := range checkpoint.Publishable(manifest, p.group, p.ordered, func(o *pb.Output) bool { return p.known[keyOf(o)] }) {
@@ -126,7 +123,7 @@ func (p *publisher) next(ctx context.Context) {
 	}
 }
 
-// firstOwner returns the group that does the work which only one group must do.
+// firstOwner elects the group that does job-wide cleanup.
 func firstOwner(manifest *pb.Manifest) uint32 {
 	if owners := checkpoint.Owners(manifest); len(owners) > 0 {
 		return owners[0]
@@ -134,7 +131,7 @@ func firstOwner(manifest *pb.Manifest) uint32 {
 	return 0
 }
 
-// begin reports whether some work is new, and records it.
+// begin returns true the first time it is called for an action.
 func (p *publisher) begin(what string) bool {
 	if p.begun[what] {
 		return false
@@ -143,8 +140,8 @@ func (p *publisher) begin(what string) bool {
 	return true
 }
 
-// work runs do until it succeeds, and then note, which records the result for the next report. An
-// error that no retry can repair ends the job.
+// work retries do in the background and then calls note under the lock. Permanent errors end the
+// job.
 func (p *publisher) work(ctx context.Context, yield bool, do func() error, note func()) {
 	p.wg.Go(func() {
 		select {
@@ -166,9 +163,9 @@ func (p *publisher) work(ctx context.Context, yield bool, do func() error, note 
 	})
 }
 
-// retry calls do until it succeeds, the context ends, or the error is one that no retry can repair.
-// With yield, it gives up its slot between attempts: a table may be waiting for the rows of another
-// sink. Only ordered outputs yield, since few of them can be in progress.
+// retry calls do with exponential backoff. With yield, it frees its slot between attempts, because
+// the destination may be waiting for another sink's rows. Only ordered outputs yield, since their
+// number is bounded.
 func (p *publisher) retry(ctx context.Context, yield bool, do func() error) error {
 	t := retryState{of: p.storage.troubles}
 	defer t.over()
@@ -195,8 +192,7 @@ func (p *publisher) retry(ctx context.Context, yield bool, do func() error) erro
 	}
 }
 
-// guarded turns a panic of user code into an error that stops the job, because a retry would panic
-// again.
+// guarded converts a panic in user code to a permanent error.
 func guarded(do func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -207,8 +203,7 @@ func guarded(do func() error) (err error) {
 	return do()
 }
 
-// publish publishes one output. It returns the rows that the sink refuses, which are in the dead
-// letters.
+// publish makes one attempt to publish an output, and returns the number of dead-lettered rows.
 func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Output) (refused refusals, err error) {
 	id := connectors.OutputID{
 		Job:    manifest.Job,
@@ -227,7 +222,8 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		return refused, err
 	}
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
-		// Binding refuses a sink whose rows are retracted, except for rows that were final.
+		// The planner rejects retractions for such a sink, but reopening a finished job can cause
+		// them.
 		err := fmt.Errorf("publish %s: the input had ended and has gone on, and rows that were final have changed, but "+
 			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)", id)
 		return refused, base.WithKind(base.Invalid, err)
@@ -253,11 +249,11 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	return refused, nil
 }
 
-// deliver passes the rows of next to a sink in one call. sift may be nil.
+// deliver streams one output part to a sink. filter may be nil.
 func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, filter *rejectFilter) (err error) {
 	read := func() ([]arrow.RecordBatch, bool, error) {
 		recs, more, err := next()
-		if err == nil && !connectors.TakesDictionaries(sink) { // it may have replaced one that does
+		if err == nil && !connectors.TakesDictionaries(sink) { // the sink may have changed since the snapshot
 			recs, err = pack.WithoutDictionaries(recs)
 		}
 		if err == nil && filter != nil {
@@ -277,19 +273,17 @@ func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, 
 			return &sinkError{id.Sink, fmt.Errorf("publish %s: %w", id, err)}
 		}
 	}
-	// A sink reads no rows of an output that it has published before, but the refused rows have not
-	// been counted yet.
+	// A sink skips an output that it already has, but its refused rows must still be counted.
 	for filter != nil && rows.Next() {
 	}
-	// A section that could not be read may be readable at the next attempt, so its error takes
-	// precedence over the sink's.
+	// Prefer a read error to the sink's error, since it is the cause and may be transient.
 	if rows.err != nil {
 		return fmt.Errorf("publish %s: %w", id, rows.err)
 	}
 	return nil
 }
 
-// parts returns the reader of some sections of an output. With start, the output begins there.
+// parts returns a reader of sections. With start, any reconciliation rows come first.
 func (p *publisher) parts(
 	ctx context.Context, manifest *pb.Manifest, o *pb.Output, left []*pb.Section, start bool,
 ) (readPart, error) {
@@ -313,8 +307,7 @@ func (p *publisher) parts(
 	}, nil
 }
 
-// publishTo passes the rows of an output to its sink: one by one to a StreamSink, and to others as
-// a single record.
+// publishTo streams rows to a StreamSink, and concatenates them for any other sink.
 func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID, rows array.RecordReader) error {
 	if s, ok := sink.(connectors.StreamSink); ok {
 		return s.PublishAll(ctx, id, rows)
@@ -367,8 +360,7 @@ func concatenate(recs []arrow.RecordBatch) (arrow.RecordBatch, error) {
 	return array.NewRecordBatch(schema, cols, rows), nil
 }
 
-// section returns the records of a section. They are still in memory if this process wrote the
-// section recently.
+// section returns the records of a section, from the cache if possible.
 func (p *publisher) section(ctx context.Context, manifest *pb.Manifest, s *pb.Section) ([]arrow.RecordBatch, error) {
 	if recs := p.cache.get(manifest.Objects[s.Object].Key, s.Offset); recs != nil {
 		return recs, nil
@@ -405,7 +397,7 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 	}
 	s, ok := sink.(connectors.Sweeper)
 	if connectors.CanTruncate(sink) && !ok {
-		return nil // the start of the run has decided about its rows
+		return nil // handled at startup by checkpoint.Reconcile
 	}
 	if !ok {
 		p.log.Info("sink cannot remove the outputs of earlier runs; remove them by hand",
@@ -420,9 +412,8 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 	return nil
 }
 
-// removeRuns removes everything that the given runs of a job have published to a sink's
-// destination, also through sinks that the job no longer has. The user was shown the same list
-// before the start.
+// removeRuns deletes all outputs of the given runs from a destination, even outputs of removed
+// sinks.
 func removeRuns(ctx context.Context, s connectors.OwnedSink, job string, runs []string) error {
 	owners := make([]connectors.Owner, len(runs))
 	for i, run := range runs {

@@ -13,23 +13,20 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
-// rejectFilter keeps the rows of one output that its sink refuses as dead letters.
+// rejectFilter diverts the rows of one output that its sink refuses to the dead letters.
 //
-// The letters of a section are written before the sink sees any of its rows, and so before it can
-// make the output visible. Their name follows from that of the output. An attempt that is repeated
-// after a crash therefore writes the same letters again in place of the first ones, and no row is
-// lost between the two.
+// A section's dead letters are written before the sink sees its rows, so a crash cannot lose them.
+// Their key derives from the output id, which makes retries idempotent.
 type rejectFilter struct {
 	*publisher
 	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes
 	id       connectors.OutputID
-	sections int // that have been read
-	rows     int // before the present batch
+	sections int // sections read so far
+	rows     int // rows before the current batch
 	refused  refusals
 }
 
-// newRejectFilter returns the sieve for one attempt to publish an output, or nil if the sink takes every
-// row.
+// newRejectFilter returns a filter for one publishing attempt, or nil if the sink accepts all rows.
 func newRejectFilter(p *publisher, sink connectors.Sink, id connectors.OutputID) *rejectFilter {
 	_, rejects := sink.(connectors.RejectingSink)
 	if r, ok := sink.(connectors.Refuser); ok || rejects {
@@ -38,8 +35,7 @@ func newRejectFilter(p *publisher, sink connectors.Sink, id connectors.OutputID)
 	return nil
 }
 
-// section returns the rows of the next section that the sink accepts. It takes over the references
-// to the records.
+// section returns the accepted rows of the next section. It takes ownership of the records.
 func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
 	if s.sink == nil {
 		return recs, nil
@@ -144,8 +140,7 @@ func (s *rejectFilter) warn(r connectors.Refusal) {
 // refusals counts the refused rows of a sink.
 type refusals int64
 
-// report adds the rows to the dead letters in a report. The same report says that their outputs are
-// published, so they are counted once.
+// report adds the count to the report that acknowledges the outputs, so that it is counted once.
 func (r refusals) report(to *pb.Report, sink string) {
 	if r == 0 {
 		return

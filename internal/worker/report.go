@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// reporter turns cuts into packs and reports. Only the goroutine that writes snapshots uses it.
+// reporter turns snapshots into packs and reports. Only serveSnapshots uses it.
 type reporter struct {
 	clock     clock.Clock
 	ledger    *checkpoint.Ledger
@@ -23,8 +23,8 @@ type reporter struct {
 	send      func(context.Context, *pb.Report) // hands a report to the coordinator, if there is one
 }
 
-// write uploads the data of a snapshot and sends its report. finished is the manifest of a job that has read
-// all input, or nil. With closing, all outputs close.
+// write encodes a snapshot, uploads it and sends its report. finished is the manifest if the input
+// had ended before the group started, and nil otherwise. With closing, all outputs close.
 func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Manifest, closing bool) error {
 	align, began := x.phases.next(Encode), x.clock.Now()
 	x.phases.observe(Freeze, c.Pause())
@@ -41,7 +41,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 	}
 	x.outputs.report(r, p, e, x.clock.Now(), closing)
 	x.publisher.report(r)
-	// The objects of finished merges follow those of p, so everything that adds to p comes before.
+	// This must come last, because compaction objects are indexed after all objects in p.
 	x.compactor.report(r, p)
 	r.Objects = append(p.Objects(), r.Objects...)
 	r.Times = &pb.SnapshotTimes{
@@ -52,17 +52,17 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, finished *pb.Man
 	return x.submit(ctx, p.Submission(r))
 }
 
-// resubmit files the snapshot that the previous coordinator has not committed, under number n.
+// resubmit sends the snapshot that the previous coordinator did not commit, as number n.
 func (x *reporter) resubmit(ctx context.Context, n uint64) error {
 	random := func() string { return x.clock.Random(8) }
 	f := x.ledger.Resubmit(n, random(), random)
 	x.outputs.renumber(f.Report)
-	x.outputs.cache.clear() // it knows the rows of this snapshot by the old names of their objects
+	x.outputs.cache.clear() // keyed by the old object names
 	return x.submit(ctx, f)
 }
 
-// submit uploads the objects of a report and then sends the report. If the coordinator is gone, that
-// is not an error: the ledger keeps the report for the next one.
+// submit uploads a report's packs and then sends it, so that a manifest never references a missing
+// object. If the coordinator is gone, the ledger keeps the report for its successor.
 func (x *reporter) submit(ctx context.Context, f *checkpoint.Submission) error {
 	x.phases.next(Upload)
 	defer x.phases.next("")
@@ -73,7 +73,7 @@ func (x *reporter) submit(ctx context.Context, f *checkpoint.Submission) error {
 		}
 		bytes += f.Bodies[key].Len()
 	}
-	if t := f.Report.Times; t != nil { // nil: an earlier version wrote the snapshot that is filed again
+	if t := f.Report.Times; t != nil {
 		now := x.clock.Now()
 		t.UploadUs, t.UploadedUs, t.Bytes = now.Sub(began).Microseconds(), now.UnixMicro(), int64(bytes)
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// sectionCache keeps the records of sections that this process wrote until they are published. It
-// does not grow beyond its budget.
+// sectionCache is a bounded write-through cache that saves reading output rows back to publish
+// them.
 type sectionCache struct {
 	mu    sync.Mutex
 	free  int64 // bytes left of the budget
@@ -28,8 +28,7 @@ func newSectionCache(budget int64) *sectionCache {
 	return &sectionCache{free: budget, items: map[sectionAt]cached{}}
 }
 
-// put adds the records of a section, and takes over the references to them. Without room it drops
-// them.
+// put takes ownership of a section's records, and drops them if the cache is full.
 func (c *sectionCache) put(object string, offset int64, recs []arrow.RecordBatch, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,7 +69,6 @@ func (c *sectionCache) clear() {
 	clear(c.items)
 }
 
-// drop drops the records of one section.
 func (c *sectionCache) drop(object string, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

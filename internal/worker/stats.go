@@ -23,7 +23,7 @@ type Stats struct {
 	Waiting         int       // closed outputs that are not published yet
 	Restarts        int
 	ResumedAt       int64        // rows that had been read when this process started its group
-	RowsHere        int64        // read by this worker, from sources and other workers, since its group started
+	RowsHere        int64        // rows from sources and exchanges since this group started
 	Unsent          int64        // bytes of rows for other workers that wait for a checkpoint
 	Manifest        *pb.Manifest // latest committed manifest that the worker knows; must not be changed
 }

@@ -57,7 +57,7 @@ func (s *storage) putPieces(ctx context.Context, key string, body objstore.Piece
 	}
 }
 
-// GetRange reads a range of an object that a manifest names.
+// GetRange reads part of a committed object.
 func (s *storage) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
 	b, err := s.bucket.GetRange(ctx, key, off, n)
 	return b, readFailed(key, off, err)
@@ -97,8 +97,7 @@ func (s *storage) scan(ctx context.Context) objstate.Fetch {
 	return s.direct(ctx)
 }
 
-// Opener returns a function that opens objects for small reads, or nil if the bucket cannot do that
-// cheaply.
+// Opener implements lane.Storage.
 func (s *storage) Opener(ctx context.Context) func(object string) (objstore.ObjectReader, error) {
 	o := objstore.OpenerOf(s.bucket)
 	if o == nil {
@@ -149,8 +148,7 @@ func (s *storage) direct(ctx context.Context) objstate.Fetch {
 	}
 }
 
-// forget removes the pages of corrupt segments from the disk cache, so that the next attempt reads
-// the bucket. It does nothing if err is not about corruption.
+// forget evicts segments from the disk cache if err is Corrupt, so that a retry reads the bucket.
 func (s *storage) forget(err error, refs []objstate.Ref) {
 	if s.fetcher == nil || base.KindOf(err) != base.Corrupt {
 		return
@@ -163,7 +161,7 @@ func (s *storage) forget(err error, refs []objstate.Ref) {
 // forgetPages empties the disk cache, and reports whether there was anything in it.
 func (s *storage) forgetPages() bool { return s.fetcher != nil && s.fetcher.ForgetAll() }
 
-// missingError reports that the bucket lacks an object which a manifest names.
+// missingError reports that a referenced object does not exist.
 type missingError struct {
 	key string
 	err error
@@ -171,7 +169,6 @@ type missingError struct {
 
 func (e *missingError) Error() string { return e.err.Error() }
 
-// Unwrap returns the bucket's error.
 func (e *missingError) Unwrap() error { return e.err }
 
 // readFailed adds the object and offset to the error of a read. It returns nil if err is nil.
@@ -185,9 +182,8 @@ func readFailed(key string, off int64, err error) error {
 	return nil
 }
 
-// checkMissing finds out why an object is missing that manifest names. If another process leads the
-// job, the worker is fenced. If the latest manifest no longer names the object, the worker only has to
-// restart from that manifest. Otherwise the state is corrupt, and err is returned as it is.
+// checkMissing rereads CURRENT to classify a missing object. A newer term means Fenced, and an
+// object that is no longer referenced means Retry. Otherwise the data is lost, and it returns err.
 func (s *storage) checkMissing(ctx context.Context, manifest *pb.Manifest, gone *missingError, err error) error {
 	now, _, readErr := checkpoint.Store{Bucket: s.bucket, Paths: s.paths, Clock: s.clock}.Read(ctx)
 	switch {

@@ -11,8 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// retryTracker tracks operations that have failed and are being retried: requests to the bucket, and to
-// the destinations of sinks. Any goroutine may use it.
+// retryTracker tracks failing bucket and sink operations for status. It is safe for concurrent use.
 type retryTracker struct {
 	retries atomic.Int64
 
@@ -20,15 +19,15 @@ type retryTracker struct {
 	active map[*retryState]bool
 }
 
-// retryState is one such operation.
+// retryState is one operation that is being retried.
 type retryState struct {
 	of    *retryTracker
 	since time.Time // of its first failure
 	err   error
-	sink  string // whose destination fails; empty: the bucket does
+	sink  string // empty if the bucket is failing
 }
 
-// sinkError is an error of a sink, as opposed to one of the bucket.
+// sinkError attributes an error to a sink rather than to the bucket.
 type sinkError struct {
 	sink string
 	err  error
@@ -36,7 +35,6 @@ type sinkError struct {
 
 func (e *sinkError) Error() string { return e.err.Error() }
 
-// Unwrap returns the sink's own error.
 func (e *sinkError) Unwrap() error { return e.err }
 
 // failed records a failure that will be retried.
@@ -65,14 +63,13 @@ func (t *retryState) over() {
 	delete(t.of.active, t)
 }
 
-// bucket returns the last error of the request to the bucket that has failed for the longest time,
-// and that time in microseconds. It returns "" if there is none.
+// bucket returns the longest-lasting bucket error, or "", and its duration in microseconds.
 func (t *retryTracker) bucket(now time.Time) (text string, us int64) {
 	x := t.longest(now)[""]
 	return x.GetError(), x.GetUs()
 }
 
-// sinks returns the same for each sink whose destination fails.
+// sinks returns the longest-lasting error of each sink.
 func (t *retryTracker) sinks(now time.Time) (all []*pb.Trouble) {
 	found := t.longest(now)
 	delete(found, "")
@@ -82,7 +79,7 @@ func (t *retryTracker) sinks(now time.Time) (all []*pb.Trouble) {
 	return all
 }
 
-// longest returns the longest trouble by sink.
+// longest returns the longest-lasting error by sink name.
 func (t *retryTracker) longest(now time.Time) map[string]*pb.Trouble {
 	t.mu.Lock()
 	defer t.mu.Unlock()

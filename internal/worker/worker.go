@@ -25,8 +25,7 @@ type Coordinator interface {
 	Recv(context.Context) (*pb.ToWorker, error)
 }
 
-// Worker runs one group, as its coordinator directs. If it loses the coordinator, it keeps the
-// group for the next one.
+// Worker runs the group that its coordinator assigns, and keeps it across coordinator failovers.
 type Worker struct {
 	*resources
 	notifications chan struct{}
@@ -34,7 +33,7 @@ type Worker struct {
 
 	lastProgress *pb.Progress // sent last on this connection; nil: none
 	lastSent     time.Time
-	reported     atomic.Bool // a report was sent since, so progress is sent again even if it has not changed
+	reported     atomic.Bool // forces a heartbeat after a report
 
 	lastLoad atomic.Pointer[pb.Load] // nil: no group
 
@@ -137,8 +136,7 @@ func (w *Worker) send(ctx context.Context, m *pb.FromWorker) error {
 	return lost((*c).Send(ctx, m))
 }
 
-// lost wraps the error of a connection in ErrLost. An invalid message is not the connection's fault
-// and stays as it is.
+// lost wraps a connection error in ErrLost. It leaves Invalid errors unchanged.
 func lost(err error) error {
 	if err == nil || base.KindOf(err) == base.Invalid {
 		return err
@@ -150,12 +148,12 @@ func lost(err error) error {
 func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 	inbox, recvErr := receive(conns, conn)
 	w.lastProgress = nil
-	// The claim names the last snapshot, so a snapshot in flight has to be filed before the worker registers.
+	// The claim includes the last snapshot, so an in-flight snapshot must finish first.
 	if err := w.awaitSnapshot(ctx); err != nil {
 		return err
 	}
-	// The registration must be the first message. A report that is ready before it stays in the
-	// ledger, and is filed again when the coordinator asks for the next snapshot.
+	// Registration must be the first message. An earlier report waits in the ledger for
+	// resubmission.
 	if err := lost(conn.Send(ctx, w.registration())); err != nil {
 		return err
 	}
@@ -206,8 +204,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 	}
 }
 
-// The worker looks for new progress every progressEvery. Without any it still sends a message every
-// heartbeatInterval, so that the coordinator knows it to be alive.
+// The worker polls its progress, and sends it if it has changed or a heartbeat is due.
 const (
 	progressEvery     = 10 * time.Millisecond
 	heartbeatInterval = time.Second
@@ -243,11 +240,9 @@ func (w *Worker) registration() *pb.FromWorker {
 	}}}
 }
 
-// snapshotTimeout bounds how long a worker delays its registration to finish the snapshot that the previous
-// coordinator requested.
+// snapshotTimeout limits how long registration waits for an in-flight snapshot.
 const snapshotTimeout = 2 * time.Second
 
-// awaitSnapshot waits until the group's last snapshot is filed. Before that the group cannot be claimed.
 func (w *Worker) awaitSnapshot(ctx context.Context) error {
 	for until := w.cfg.Clock.Now().Add(snapshotTimeout); w.cfg.Clock.Now().Before(until); {
 		if g := w.current(); g == nil || !g.snapshotting.Load() {
@@ -278,7 +273,7 @@ func (w *Worker) resume(ctx context.Context, manifest *pb.Manifest, id uint32) e
 	return nil
 }
 
-// handle handles one message of the coordinator. It reports whether the worker must stop.
+// handle dispatches a coordinator message and reports whether the session is over.
 func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err error) {
 	g := w.current()
 	switch m := m.Message.(type) {
@@ -351,9 +346,8 @@ type backoff struct {
 	last time.Time
 }
 
-// failure decides how to proceed after a group has failed. After a transient fault, and after the
-// first panics of user code, the worker registers again, and the group restarts from the last
-// commit. Any other error ends the job.
+// failure is the restart strategy. Transient errors and the first few panics restart the group from
+// the last commit, with exponential backoff. Any other error ends the job.
 func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -396,8 +390,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	return w.send(ctx, w.registration())
 }
 
-// progress sends the group's progress to the coordinator if it has changed, and otherwise once
-// every heartbeatInterval. It adds the load if that is due.
+// progress sends a heartbeat if one is due or the progress has changed.
 func (w *Worker) progress(ctx context.Context) {
 	now, p := w.cfg.Clock.Now(), &pb.Progress{}
 	g := w.current()

@@ -1,5 +1,4 @@
-// Package secret reads the tokens that the processes of a job share, and checks the token of a request. It
-// never prints one.
+// Package secret loads and verifies the bearer tokens that the processes of a job share.
 package secret
 
 import (
@@ -12,13 +11,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// shortest is how many characters a token needs.
+// shortest is the minimum length of a token.
 const shortest = 16
 
-// Token is a secret that both sides of a connection have. The zero value is none.
+// Token is a shared secret that is redacted when printed. The zero value means no token.
 type Token struct{ text string }
 
-// Read returns the token in a file, none if path is empty. Spaces around it do not count.
+// Read loads a token from a file and trims white space. An empty path yields the zero Token.
 func Read(path string) (Token, error) {
 	if path == "" {
 		return Token{}, nil
@@ -30,8 +29,7 @@ func Read(path string) (Token, error) {
 	return parse(string(b), path)
 }
 
-// ReadOr returns the token in a file or, if path is empty, that in an environment variable, which is
-// how container services pass secrets. It returns none if neither is set.
+// ReadOr is like Read, but falls back to an environment variable if path is empty.
 func ReadOr(path, variable string) (Token, error) {
 	text := os.Getenv(variable)
 	if path != "" || text == "" {
@@ -40,7 +38,6 @@ func ReadOr(path, variable string) (Token, error) {
 	return parse(text, "$"+variable)
 }
 
-// parse returns the token in text. The error names the place that text comes from.
 func parse(text, place string) (Token, error) {
 	t := strings.TrimSpace(text)
 	if len(t) < shortest {
@@ -53,11 +50,11 @@ func parse(text, place string) (Token, error) {
 // Set reports whether there is a token.
 func (t Token) Set() bool { return t.text != "" }
 
-// Header returns the value of the header Authorization that carries the token.
+// Header returns the token as the value of an Authorization header.
 func (t Token) Header() string { return "Bearer " + t.text }
 
-// In reports whether one of the values of the header Authorization carries the token. How long it takes
-// does not depend on how much of a wrong token is right.
+// In reports whether any Authorization header value carries the token. It compares in constant
+// time.
 func (t Token) In(headers []string) bool {
 	want := sha256.Sum256([]byte(t.text))
 	for _, h := range headers {

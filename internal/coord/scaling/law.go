@@ -1,20 +1,16 @@
-// Package scaling computes how many workers a job needs. Decide is a pure function of measurements;
-// Tracker takes samples, about one a second, and keeps the measurements and earlier decisions that
-// Decide needs.
+// Package scaling computes how many workers a job needs. Like DS2 (Kalavri et al., OSDI 2018), it
+// measures a worker's true processing rate in rows per busy second:
 //
 //	required = (arrival/0.75 + lag/300s + arrival*restart/300s) / rate of one worker
 //
-// The formula keeps workers busy for three quarters of their time. It lets them catch up within
-// five minutes, both with the present lag and with the rows that arrive while a change of workers
-// stops the job. The result is then rounded up so that partitions divide evenly among the workers.
+// This targets 75% utilization and clears the backlog, including the rows that arrive during the
+// rescale, within five minutes. Snap then rounds up so that the partitions divide evenly.
 //
-// Several rules keep the number steady. It at most doubles in a minute. It falls only to the
-// maximum of the last ten minutes. Limits.Settle changes these times. While partitions move or
-// measurements are missing, the number does not change at all: no decision is based on one that was
-// not measured.
+// To avoid flapping, the result at most doubles each minute, and falls only to the maximum of a
+// ten-minute stabilization window (see Limits.Settle). It is frozen during a rebalance and while
+// measurements are missing.
 //
-// The package does no I/O and reads no clock. It neither starts nor stops workers; an autoscaler
-// reads the number and does that.
+// Decide is a pure function, and Tracker feeds it. An external autoscaler acts on the result.
 package scaling
 
 import (
@@ -25,10 +21,10 @@ import (
 
 // Parameters of the formula and of the limits on changes.
 const (
-	target        = 0.75 // share of a worker's rate for arriving rows
+	target        = 0.75 // utilization
 	upMost        = 2    // maximum factor of one increase
 	defaultSettle = 10 * time.Minute
-	// maxExcess limits how many workers are added only to make the shares equal.
+	// maxExcess limits the overprovisioning that Snap accepts for an even assignment.
 	maxExcess = 1.5
 )
 
@@ -36,8 +32,8 @@ const (
 type Limits struct {
 	Min int // minimum number of workers; at least 1
 	Max int // maximum number of workers; 0: one for each partition
-	// Settle is how long fewer workers must have sufficed before the number falls; 0: ten minutes. The
-	// lag is to be worked off in half of it, and a tenth lies between two increases.
+	// Settle is the scale-down stabilization window; 0: ten minutes. The catch-up time is half of
+	// it, and the scale-up cooldown a tenth.
 	Settle time.Duration
 }
 
@@ -129,8 +125,7 @@ func Decide(l Limits, f Facts, p Past) Decision {
 	return p.step(l, d, now, max(lo, upMost*max(1, f.Workers)), f.At)
 }
 
-// step moves from now workers towards the wanted number, as fast as the limits allow. An increase
-// may not exceed most workers.
+// step moves the worker count from now toward d.Wanted, within the rate limits and up to most.
 func (p Past) step(l Limits, d Decision, now, most int, at time.Time) Decision {
 	switch {
 	case d.Wanted > now:
@@ -161,10 +156,8 @@ func required(l Limits, f Facts) float64 {
 	return (f.Arrival/target + f.Lag/catchUp + f.Arrival*f.Restart.Seconds()/catchUp) / f.PerWorker
 }
 
-// Snap rounds a required number of workers up, given that partitions cannot be divided. It starts
-// with the smallest number whose busiest worker has no more partitions than an ideal worker would.
-// From there it takes the next number with equal shares for all, unless that is half as many again.
-// The result never exceeds the number of partitions.
+// Snap rounds a worker count up so that no worker is overloaded by whole partitions. It prefers a
+// divisor of the partition count within maxExcess, and never exceeds the partition count.
 func Snap(required float64, partitions int) int {
 	if !(required > 1) { // also true for NaN
 		return 1

@@ -10,9 +10,8 @@ const (
 	rateWindow   = time.Minute
 	leastWindow  = 15 * time.Second // rates over a shorter time are too inaccurate
 	StaleAfter   = 5 * time.Second  // age from which a measurement is not used
-	firstRestart = 10 * time.Second // assumed time of a change of workers until one has been measured
-	// leastBusy is the lowest sum of the workers' busy shares from which the rate of one worker is
-	// computed.
+	firstRestart = 10 * time.Second // assumed rescale downtime until one is measured
+	// leastBusy is the total utilization below which the processing rate is too noisy to use.
 	leastBusy = 0.05
 )
 
@@ -21,7 +20,7 @@ type Sample struct {
 	At         time.Time
 	Rows       int64   // rows read since the run started
 	Lag        int64   // rows that have arrived and are not read yet, as far as known
-	Busy       float64 // sum over all workers of the share of time, 0 to 1, for which each is busy
+	Busy       float64 // sum of the workers' utilizations, each from 0 to 1
 	Partitions int
 	Workers    int
 	Moving     bool
@@ -34,8 +33,7 @@ type Status struct {
 	Facts Facts
 }
 
-// Tracker turns samples, taken about once a second, into decisions. It is not safe for concurrent
-// use.
+// Tracker turns per-second samples into decisions. It is not safe for concurrent use.
 type Tracker struct {
 	limits  Limits
 	samples []Sample      // samples of the last minute, without a gap
@@ -74,8 +72,7 @@ func (t *Tracker) Observe(s Sample) Status {
 	p := Past{Workers: t.workers, Raised: t.raised}
 	p.Highest, p.Full = t.highest(s.At)
 	d := Decide(t.limits, f, p)
-	// Without an earlier decision there is none to keep. The next sample starts from the running
-	// workers again.
+	// Without a real decision to remember, the next sample starts from the running workers again.
 	if t.workers == 0 && d.Reason.Frozen() {
 		return Status{d, f}
 	}
@@ -99,11 +96,9 @@ func (t *Tracker) noteMove(s Sample) {
 	}
 }
 
-// measure returns the rate of arrivals and the rate of one worker. Enough is false if the samples
-// cover too little time. Arrivals are the rows read plus the growth of the lag.
-//
-// Samples taken while partitions move, or with measurements missing, are not used, because the
-// workers stand still. The rate of one worker then keeps its last value.
+// measure returns the arrival rate (rows read plus lag growth) and the per-worker rate over a
+// sliding window. enough is false if the window is too short. A rebalance or a gap resets the
+// window, but keeps the last per-worker rate.
 func (t *Tracker) measure(s Sample) (arrival, perWorker float64, enough bool) {
 	if s.Moving || s.Stale {
 		t.samples = t.samples[:0]
@@ -131,8 +126,7 @@ func (t *Tracker) measure(s Sample) (arrival, perWorker float64, enough bool) {
 	return max(0, read+float64(s.Lag-first.Lag)/d), t.rate, true
 }
 
-// highest returns the highest number wanted within the time that the limits set. Full is false if less than
-// that time is known.
+// highest returns the maximum over the stabilization window, and whether the window is full.
 func (t *Tracker) highest(now time.Time) (most int, full bool) {
 	if len(t.minutes) == 0 || now.Sub(t.minutes[len(t.minutes)-1].to) > time.Minute {
 		return 0, false
@@ -143,8 +137,7 @@ func (t *Tracker) highest(now time.Time) (most int, full bool) {
 	return most, now.Sub(t.minutes[0].from) >= t.limits.settle()
 }
 
-// note adds a wanted number to the maximum of its minute, or of a tenth of the time that the limits set. After a gap of more than a minute, all
-// earlier maxima are dropped.
+// note adds a worker count to the window, which has ten buckets. A gap of a minute resets it.
 func (t *Tracker) note(now time.Time, wanted int) {
 	n := len(t.minutes)
 	if n > 0 && now.Sub(t.minutes[n-1].to) > time.Minute {
@@ -156,7 +149,7 @@ func (t *Tracker) note(now time.Time, wanted int) {
 	}
 	m := &t.minutes[n-1]
 	m.to, m.wanted = now, max(m.wanted, wanted)
-	for len(t.minutes) > 1 && now.Sub(t.minutes[1].from) >= t.limits.settle() { // the others still cover the whole time
+	for len(t.minutes) > 1 && now.Sub(t.minutes[1].from) >= t.limits.settle() {
 		t.minutes = t.minutes[1:]
 	}
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Current reports whether a manifest still names all inputs of a task, with the same clips. If it does
-// not, for example because a period has expired, the result could not be folded, and the
-// inputs need not be read.
+// Current reports whether a manifest still has all inputs of a task, with the same bounds. If not,
+// the result would be rejected, so the task can be skipped.
 func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 	k := t.Compaction
 	for _, p := range checkpoint.StageOf(manifest, k.Stage).GetPartitions() {
@@ -29,8 +28,7 @@ func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 	return false
 }
 
-// Obsolete returns the report entry for a task that was skipped because it is not current. It has
-// no term, so it changes nothing. The coordinator learns from it that no result will follow.
+// Obsolete returns the result of a skipped task. It has no term, so it only completes the task.
 func Obsolete(t *pb.CompactionTask) *Result {
 	k := t.Compaction
 	return &Result{Task: &pb.Compaction{
@@ -42,7 +40,7 @@ func Obsolete(t *pb.CompactionTask) *Result {
 	}, Inputs: t.Objects}
 }
 
-// Failed returns the report entry for a task that has failed. Like that of an obsolete one, it changes nothing.
+// Failed is like Obsolete, but also tells the coordinator to back off.
 func Failed(t *pb.CompactionTask) *Result {
 	d := Obsolete(t)
 	d.Task.Failed = true

@@ -1,16 +1,10 @@
-// Package compaction runs the compaction tasks that a coordinator schedules. It merges segments,
-// writes the results to the bucket, and adds them to the worker's next report.
+// Package compaction executes LSM compactions (O'Neil et al., "The Log-Structured Merge-Tree",
+// 1996). Runner.Run merges sorted segments and uploads the outputs, and AddTo adds the results to
+// the worker's next report.
 //
-//	tasks of one term and cut ── Run ──> outputs in the bucket, Done ── AddTo ──> report
+// Tasks in one batch coalesce nearby reads and pack small outputs into one object (ADR 19). Large
+// results are split by hash range and uploaded as they fill, which bounds memory. A failed task
+// leaves its inputs in use and deletes its outputs.
 //
-// Tasks that are scheduled together share requests (ADR 19): inputs close to each other are read
-// with one GET, and small outputs share an object. Large results are split by hash range into
-// outputs of 64 MiB. Each is written as soon as it is full, so memory use does not grow with the
-// state.
-//
-// If a task fails, its inputs stay in use and the objects that it has written are deleted. No
-// report has named them.
-//
-// The package does not choose the tasks; that is done in internal/coord. Nor does it decide whether
-// a result is accepted, which checkpoint.Fold does.
+// Package coord chooses the tasks, and checkpoint.Apply decides whether to accept a result.
 package compaction

@@ -16,8 +16,7 @@ import (
 )
 
 const (
-	// sharedBytes is the size from which an output gets an object of its own. The object can then
-	// be deleted as soon as the output is compacted again.
+	// sharedBytes is the size from which an output gets its own object, so it can be deleted alone.
 	sharedBytes = 256 << 10
 	// outputBytes is the default of Runner.Output.
 	outputBytes = 64 << 20
@@ -27,18 +26,18 @@ const (
 type Runner struct {
 	Paths  checkpoint.Paths
 	Random func() string                                            // returns the unique part of an object's name
-	Fetch  objstate.Fetch                                           // reads segments; their bytes are not worth caching
+	Fetch  objstate.Fetch                                           // reads segments, bypassing the cache
 	Put    func(ctx context.Context, key string, body []byte) error // writes an object, with retries
-	Delete func(ctx context.Context, key string)                    // deletes an object that no manifest names; it may fail
-	// Failed is called when a task has failed; its inputs stay in use
+	Delete func(ctx context.Context, key string)                    // best effort
+	// Failed receives the error of each failed task.
 	Failed func(t *pb.CompactionTask, err error)
 	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
 	Now    func() base.Time                  // the worker's clock
-	Output int64                             // size at which an output ends and the next one starts [64 MiB]
+	Output int64                             // target output size [64 MiB]
 	Limit  int64                             // size of an output at which its task fails; 0: none
 }
 
-// Result is the result of a task.
+// Result is the outcome of a task.
 type Result struct {
 	Task    *pb.Compaction // references to inputs index Inputs, references to outputs index Written
 	Inputs  []*pb.Object
@@ -49,13 +48,13 @@ type Result struct {
 	sharedIn *sharedObject // nil: no output is in a shared object
 }
 
-// Run runs tasks of the same term and snapshot. Tasks that are not current as of manifest are skipped.
-// Ranges that several tasks read near each other are fetched together, and small outputs share an
-// object.
+// Run executes tasks of one term and snapshot number, skipping tasks that manifest has made
+// obsolete.
 func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.CompactionTask) []*Result {
 	var done, sharing []*Result
 	var current []*pb.CompactionTask
 	var reads []span
+	// Collect the reads of all tasks first, so that nearby ranges can share a request.
 	for _, t := range tasks {
 		if !Current(manifest, t) {
 			done = append(done, Obsolete(t))
@@ -135,6 +134,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 			Snapshot: d.Task.Snapshot,
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
+		// Small outputs are buffered in a shared object, which finish uploads.
 		if len(seg) < sharedBytes && d.sharedIn == nil {
 			d.small, d.sharedIn = len(d.Task.Outputs)-1, b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
 			ref.Offset = int64(len(d.sharedIn.body))
@@ -154,8 +154,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 // clocks of workers differ.
 const slack = base.Time(60e6)
 
-// widest returns the input whose period contains those of all others. The outputs belong to
-// that period.
+// widest returns the input whose period contains all others. The outputs inherit that period.
 func widest(inputs []*pb.Reference) *pb.Reference {
 	return slices.MaxFunc(inputs,
 		func(a, b *pb.Reference) int { return cmp.Compare(a.PeriodHi-a.PeriodLo, b.PeriodHi-b.PeriodLo) })
@@ -196,7 +195,7 @@ func (b *batch) write(k *pb.Compaction, body []byte) (*pb.Object, error) {
 	return o, nil
 }
 
-// abort deletes the objects that only the failed task has written to. It returns the entry for the report.
+// abort deletes the unshared outputs of a failed task and returns its result.
 func (b *batch) abort(d *Result, err error) *Result {
 	for _, o := range d.Written {
 		b.Delete(b.ctx, o.Key)
@@ -205,8 +204,7 @@ func (b *batch) abort(d *Result, err error) *Result {
 	return Failed(d.asked)
 }
 
-// AddTo adds the results of tasks to a report. Offset is the number of objects that will precede
-// those of the report.
+// AddTo adds results to a report. The caller will prepend offset objects to r.Objects.
 func AddTo(r *pb.Report, offset int, done []*Result) {
 	listed := map[*pb.Object]uint32{} // indexes of written objects, which tasks may share
 	for _, d := range done {

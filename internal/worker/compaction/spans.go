@@ -8,8 +8,7 @@ import (
 )
 
 const (
-	// nearBytes is the largest gap between two ranges that are read with one request. Reading a
-	// longer gap would take longer than a second request.
+	// nearBytes is the largest gap that is cheaper to read than to skip with a second request.
 	nearBytes = 512 << 10
 	// spanBytes limits the length of a request for several ranges.
 	spanBytes = 8 << 20
@@ -39,9 +38,8 @@ func spansOf(ranges []span) (out []span) {
 	return out
 }
 
-// spanReader reads ranges of objects that are known in advance, with one request for ranges near
-// each other. It keeps a span in memory until each of its ranges has been read. It is not safe for
-// concurrent use.
+// spanReader coalesces reads that are known in advance. It buffers each span until all of its
+// ranges have been read. It is not safe for concurrent use.
 type spanReader struct {
 	fetch objstate.Fetch
 	spans []*readSpan

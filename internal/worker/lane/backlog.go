@@ -6,10 +6,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// backlog counts the bytes of rows that a group holds in memory until a snapshot has written them:
-// output rows, rows for other groups, and dead letters. Without a bound, rows that arrive faster
-// than snapshots can write them would fill the memory within one checkpoint interval. Any goroutine may
-// use it.
+// backlog accounts for the output rows, shuffled rows and dead letters that await upload. Its
+// thresholds escalate: request an early snapshot, pause the sources, spill. It is safe for
+// concurrent use.
 type backlog struct {
 	limit   int64        // 0: unbounded
 	waiting atomic.Int64 // not part of a snapshot yet
@@ -20,8 +19,8 @@ type backlog struct {
 // maxHeld bounds a backlog if the process has no memory bound.
 const maxHeld = 128 << 20
 
-// backlogOf returns the bound of a backlog, given the memory for state. The rows of a snapshot take up
-// to four times their size: as batches, encoded, within their pack, and in the request.
+// backlogOf derives the backlog limit from the state budget. Rows can be in memory four times: as
+// batches, encoded, in their pack and in the request.
 func backlogOf(memory *objstate.Memory) int64 {
 	if memory == nil {
 		return maxHeld
@@ -29,7 +28,6 @@ func backlogOf(memory *objstate.Memory) int64 {
 	return max(1, min(maxHeld, memory.Limit()/4))
 }
 
-// add counts rows that a lane has begun to hold.
 func (b *backlog) add(bytes int64) {
 	b.waiting.Add(bytes)
 	b.held.Add(bytes)
@@ -43,14 +41,12 @@ func (b *backlog) addUnsent(bytes int64) {
 // snapshot records that a snapshot has taken rows of the given size.
 func (b *backlog) snapshot(bytes int64) { b.waiting.Add(-bytes) }
 
-// written records that rows of a snapshot are in the bucket. It reports whether sources that waited for
-// this may resume.
+// written releases uploaded bytes and reports whether that unblocks the sources.
 func (b *backlog) written(bytes int64) (resume bool) {
 	now := b.held.Add(-bytes)
 	return b.limit > 0 && now <= b.limit && now+bytes > b.limit
 }
 
-// wantsSnapshot reports whether so many rows wait that a snapshot should be taken before the interval ends.
 func (b *backlog) wantsSnapshot() bool { return b.limit > 0 && b.waiting.Load() > b.limit/2 }
 
 // full reports whether sources must wait until a snapshot has been written.

@@ -25,8 +25,8 @@ const (
 	inboxBytes = 2 * batch.MaxBytes
 )
 
-// New returns the lanes of a group as of manifest. They must run under ctx, or be closed. If the job has
-// read all input, there are none.
+// New restores a group's lanes from a manifest. They must be started under ctx, or closed. If the
+// job's input has ended, the Set has no lanes.
 func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) (*Set, error) {
 	s := &Set{
 		group:     group,
@@ -77,8 +77,8 @@ type builder struct {
 	peers     map[string]*sourcePeers // by source
 }
 
-// latest implements operators.Lane.Latest. Of several sources, it goes by the one that ends first, because an operator may
-// read only that one.
+// latest implements operator.Lane.Latest. It takes the minimum over the sources, because an
+// operator may read only one of them.
 func (b *builder) latest() base.Time {
 	if !b.allSplits {
 		return base.NoTime
@@ -86,7 +86,7 @@ func (b *builder) latest() base.Time {
 	first := base.EndOfTime
 	for _, src := range b.opt.Graph.Stages[0].Sources {
 		top := b.peers[src.Spec.Name].highest()
-		if top != base.NoTime { // a watermark, which is behind the latest row
+		if top != base.NoTime { // convert the watermark back to an event time
 			top += base.Time(src.Spec.Source.MaxDelay.Microseconds())
 		}
 		first = min(first, top)
@@ -171,9 +171,8 @@ func (b *builder) queueBytes(queuesInStage int) int64 {
 	return max(1, min(inboxBytes, b.opt.Memory.Limit()/int64(4*len(b.stages)*max(1, queuesInStage))))
 }
 
-// laneRanges divides partitions among about n lanes. Each lane gets neighbouring partitions with
-// the same watermark. With the lowest watermark of a mixed lane, a partition would accept a row as
-// in time for a window that it has already fired.
+// laneRanges divides partitions among about n lanes. A lane never mixes committed watermarks, or a
+// partition that is ahead would accept late rows and fire its windows twice.
 func laneRanges(parts []*pb.Partition, n int) [][]rowkey.Range {
 	size := (len(parts) + n - 1) / max(1, n)
 	var lanes [][]rowkey.Range
@@ -215,7 +214,6 @@ func sourcesOf(g *planner.Graph, n *planner.Node) (names []string) {
 	return names
 }
 
-// env returns the environment of connectors.
 func (b *builder) env() connectors.Env {
 	env := connectors.Env{Job: b.manifest.Job, Run: b.manifest.Run, Log: b.opt.Log, Now: b.opt.Clock.Now}
 	if b.opt.Memory != nil {
@@ -258,6 +256,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		}
 		return b.splits(st, l, heads)
 	}
+	// A keyed lane resumes at the committed watermarks, which are equal for all of its partitions.
 	s := b.stages[st.ID]
 	l := &keyedLane{
 		lane:         base,
@@ -290,8 +289,8 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	return nil
 }
 
-// splits gives a source lane its share of the group's splits. Open splits are dealt out in turn.
-// Ended ones belong to a lane too, because every report must cover them.
+// splits creates a lane's source inputs and assigns the group's splits round-robin. Ended splits
+// need a lane too, because every report must cover them.
 func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]target) error {
 	k := 0
 	for _, src := range st.Sources {
@@ -344,9 +343,8 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 	return nil
 }
 
-// rangeName returns the range in the ids of the lane's outputs: the start of its hash range or, in
-// stage 0, its group and number. No two lanes of a job have the same one: a sink may remember only
-// the last number of each range.
+// rangeName returns the range component of the lane's output ids. It is unique within the job,
+// because sinks may deduplicate by the last number of each range.
 func (l *lane) rangeName(group uint32) string {
 	if len(l.ranges) == 0 {
 		return fmt.Sprintf("s%d.%03d", group, l.index)

@@ -125,8 +125,8 @@ func (l *sourceLane) openTransaction() *changeLog {
 	return nil
 }
 
-// finishTransactions reads on before a barrier until no change log is inside a transaction. It gives up
-// after a timeout, and under backpressure, which only a checkpoint relieves.
+// finishTransactions delays a barrier until all change logs are at a transaction boundary. It gives
+// up after a timeout, and under backpressure, which only a checkpoint relieves.
 func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	began, timeout := l.clock.Now(), transactionTimeout
 	if l.snapshots.hold.Load() {

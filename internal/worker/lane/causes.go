@@ -15,7 +15,7 @@ type causeKey struct{ operator, column string }
 
 type causeCount struct {
 	n               int64
-	example, remedy string // of the first one
+	example, remedy string // from the first dead letter
 }
 
 func (c causes) add(l *DeadLetter, column, remedy string) {

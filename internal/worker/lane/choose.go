@@ -8,11 +8,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// next returns the split to read, or nil if none is open. It also returns the watermark that
-// decides whether the lane must wait for others.
+// next returns the split to read, or nil, and the watermark to use for alignment with other lanes.
 func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
 	due := func(s *activeSplit) bool { return !s.ended && s.silence.Quiet() && !s.retry.After(now) }
-	if s := l.scheduler.current; s != nil && !slices.ContainsFunc(l.splits, due) { // a silent split is asked in any case
+	if s := l.scheduler.current; s != nil && !slices.ContainsFunc(l.splits, due) { // empty splits are still polled
 		return s, min(s.watermark, l.front)
 	}
 	s := l.choose(now)
@@ -22,16 +21,16 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
 	return s, s.watermark
 }
 
-// choose returns the split to read next, or nil if none is open. Among the splits that may have
-// rows it prefers the lowest watermark, and so the splits that have not been read yet. A split
-// without event time counts as the lowest. Equal splits take turns. If no split may have rows,
-// choose returns the one that is due to be asked first.
+// choose implements a k-way merge by event time: it picks the readable split with the lowest
+// watermark, and breaks ties round-robin. If none is readable, it picks the next one due for a
+// poll.
 func (l *sourceLane) choose(now time.Time) *activeSplit {
 	for _, s := range l.splits {
 		if s.notified.Swap(false) {
 			s.retry = time.Time{}
 		}
 	}
+	// Splits without event time tie with the lowest watermark, so that neither kind starves.
 	lowest := base.EndOfTime
 	for _, s := range l.splits {
 		if !s.ended && !s.waits && s.in.time != nil && !s.retry.After(now) {

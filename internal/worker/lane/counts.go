@@ -15,10 +15,9 @@ type counts struct {
 	in, out, late, dead int64
 	lost                int64 // sources only: rows that no longer existed
 	unknown             []*pb.UnknownField
-	latest              *base.Time // windows only: as of operators.Closer; nil: they have had no rows
+	latest              *base.Time // see operator.Finalizer; nil: no rows
 }
 
-// plus returns the sum of two counts.
 func (c counts) plus(d counts) counts {
 	sum := counts{in: c.in + d.in, out: c.out + d.out, late: c.late + d.late, dead: c.dead + d.dead, lost: c.lost + d.lost}
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
@@ -30,7 +29,7 @@ func (c counts) plus(d counts) counts {
 	return sum
 }
 
-// take returns the counts of a node since the last barrier, and begins anew.
+// take returns and resets the node's counts.
 func (n *node) take() counts {
 	c := n.counts
 	n.counts = counts{}
@@ -42,8 +41,7 @@ func (n *node) take() counts {
 	return c
 }
 
-// reportCounts adds the counts of all operators to a report, with the most frequent cause of their
-// dead letters.
+// reportCounts adds each operator's counts and its most frequent dead letter cause to a report.
 func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 	for name, n := range ops {
 		worst := why.worst(name)

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// DeadLetter describes a row or record that the job has given up. It is stored as a line of JSON.
+// DeadLetter describes a row or record that could not be processed. It is stored as a JSON line.
 type DeadLetter struct {
 	Operator string         `json:"operator"`
 	Reason   string         `json:"reason"`
@@ -66,8 +66,7 @@ func (l *DeadLetter) place() string {
 	return at
 }
 
-// add adds a dead letter. column names the column with the bad value, if there is one, and remedy
-// the setting that would help.
+// add records a dead letter. The optional column and remedy name the bad value and a fix.
 func (d *deadLetters) add(l DeadLetter, column, remedy string) error {
 	if d.fail {
 		return base.WithKind(base.Invalid, &BadRecordError{l})
@@ -89,7 +88,7 @@ func (d *deadLetters) add(l DeadLetter, column, remedy string) error {
 // AppendLine appends the letter as a line of JSON.
 func (l DeadLetter) AppendLine(to []byte) ([]byte, error) {
 	line, err := json.Marshal(l)
-	if err != nil { // a value without a form in JSON: keep the rest
+	if err != nil { // keep the letter even if a value cannot be encoded
 		l.Columns = map[string]any{"unprintable": err.Error()}
 		if line, err = json.Marshal(l); err != nil {
 			return to, fmt.Errorf("encode dead letter: %w", err)
@@ -98,12 +97,12 @@ func (l DeadLetter) AppendLine(to []byte) ([]byte, error) {
 	return append(append(to, line...), '\n'), nil
 }
 
-// row gives up row i of b.
+// row dead-letters row i of b.
 func (d *deadLetters) row(operator string, b *batch.Batch, i int, reason string) error {
 	return d.value(operator, b, i, reason, "", "")
 }
 
-// value gives up row i of b because of its value in a column.
+// value is like row, but blames a column.
 func (d *deadLetters) value(operator string, b *batch.Batch, i int, reason, column, remedy string) error {
 	return d.add(d.letter(operator, b, i, reason), column, remedy)
 }
@@ -124,14 +123,13 @@ func (d *deadLetters) letter(operator string, b *batch.Batch, i int, reason stri
 	return l
 }
 
-// RefusedRow describes row i of an output that its sink refuses. Where is the row's place, for people.
+// RefusedRow returns the dead letter for row i, which a sink refused. where describes its position.
 func RefusedRow(sink string, rows arrow.RecordBatch, i int, reason, where string) DeadLetter {
 	columns := columnsOf(rows.Schema(), rows.Columns(), i)
 	return DeadLetter{Operator: sink, Reason: reason, Position: where, Columns: columns}
 }
 
-// columnsOf returns the values of a row by the names of their columns, in a form that JSON can
-// represent.
+// columnsOf returns a row as JSON-compatible values by column name.
 func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 	values := make(map[string]any, len(cols))
 	for c, f := range schema.Fields() {
@@ -174,7 +172,7 @@ func jsonFloat(v any) any {
 	return v
 }
 
-// key gives up the call of a timer.
+// key dead-letters a failed timer callback.
 func (d *deadLetters) key(operator string, key map[string]any, at base.Time, reason string) error {
 	return d.add(DeadLetter{
 		Operator: operator,
@@ -184,7 +182,7 @@ func (d *deadLetters) key(operator string, key map[string]any, at base.Time, rea
 	}, "", "")
 }
 
-// record gives up a record that could not be decoded.
+// record dead-letters a record that could not be decoded.
 func (d *deadLetters) record(source, split string, r connectors.BadRecord) error {
 	l := DeadLetter{Operator: source, Reason: r.Reason, Split: split, Position: r.Position}
 	if utf8.Valid(r.Raw) {
@@ -195,7 +193,7 @@ func (d *deadLetters) record(source, split string, r connectors.BadRecord) error
 	return d.add(l, r.Column, r.Remedy)
 }
 
-// take returns the collected lines, their number and causes, and starts over.
+// take returns and resets the collected lines, their count and their causes.
 func (d *deadLetters) take() ([]byte, int64, causes) {
 	lines, n, why := d.lines, d.n, d.why
 	d.lines, d.n, d.why = nil, 0, nil

@@ -20,9 +20,9 @@ func sameTypes(a, b *batch.Batch) bool {
 	return true
 }
 
-// unifyDictionaries prepares the batches of a section, which have the same types. If the dictionary of a batch is the
-// beginning of that of the next one, it gets the latter, so that the section has it only once. Columns whose dictionary
-// takes more than their texts become plain.
+// unifyDictionaries minimizes the dictionaries in a section whose batches have the same types. A
+// dictionary that is a prefix of a later one is replaced by it, so that it is stored once. A column
+// is decoded if its dictionaries are larger than its plain strings.
 func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 	for i := range batches[0].Cols {
 		if batches[0].Cols[i].DataType().ID() != arrow.DICTIONARY {
@@ -53,7 +53,7 @@ func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 	return nil
 }
 
-// isPrefix reports whether the texts of a are in the same memory as the first ones of b.
+// isPrefix reports whether a aliases the start of b.
 func isPrefix(a, b arrow.Array) bool {
 	if a.Data() == b.Data() {
 		return true
@@ -70,7 +70,7 @@ func isPrefix(a, b arrow.Array) bool {
 	return true
 }
 
-// withDictionary returns a column with the dictionary of another one.
+// withDictionary returns the indices of c over the dictionary of from.
 func withDictionary(c, from *array.Dictionary) arrow.Array {
 	d := c.Data()
 	data := array.NewDataWithDictionary(c.DataType(), d.Len(), d.Buffers(), d.NullN(), d.Offset(),
@@ -79,7 +79,7 @@ func withDictionary(c, from *array.Dictionary) arrow.Array {
 	return array.MakeFromData(data)
 }
 
-// setColumn replaces a column of a batch by another one, which it takes over. Schema is that of the stream.
+// setColumn replaces column i of a batch with c, and takes ownership of c.
 func setColumn(schema *arrow.Schema, to **batch.Batch, i int, c arrow.Array) {
 	b := *to
 	cols := slices.Clone(b.Cols)

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// keyedLane runs the operators of a keyed stage on the events of its inbox.
+// keyedLane runs the operators of a keyed stage on the events in its inbox.
 type keyedLane struct {
 	lane
 	inbox        *exchange.Inbox
@@ -26,7 +26,7 @@ type keyedLane struct {
 	ticked       atomic.Bool   // the processing-time timers that were due at the start have fired
 
 	copying  *part // the lane's part of the last snapshot, until all its state is copied
-	prepares int   // how often the lane has prepared for the next barrier
+	prepares int   // early flush steps taken for the next barrier
 }
 
 // run processes events until the context ends, which the failure of any lane causes.
@@ -48,8 +48,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		// Evict between two batches, when no operator holds a slot. If that relieves the memory,
-		// the sources must be woken.
+		// Evict between batches, when no operator holds a slot. That may unblock the sources.
 		for _, s := range l.states {
 			if err := s.relieve(); err != nil {
 				return err
@@ -58,6 +57,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		if l.backpressure.update() {
 			l.snapshots.wake()
 		}
+		// Interleave snapshot work with input, and sleep only if there is neither.
 		holds, err := l.prepare()
 		if err != nil {
 			return err
@@ -90,7 +90,7 @@ func (l *keyedLane) propagate(input int) error {
 	return nil
 }
 
-// take processes one event.
+// take handles a barrier, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		p, err := l.freeze(ev.Barrier)
@@ -106,8 +106,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 			return err
 		}
 	}
-	// After a restart the producers announce watermarks that this lane had passed before. They have
-	// no effect.
+	// After a restart, producers replay watermarks that the lane has already passed.
 	if !ev.Advanced || ev.Watermark <= l.watermarks[ev.Input] {
 		return nil
 	}
@@ -130,12 +129,11 @@ func (l *keyedLane) buffersChanges() bool {
 	})
 }
 
-// maxPrepares limits how long a barrier waits for operators whose keys change faster than they can emit the
-// changes.
+// maxPrepares limits early flushing, which never converges if keys change faster than they flush.
 const maxPrepares = 64
 
-// prepare emits some of the changes that operators hold back, if a barrier is about to come. It returns true
-// if they hold many more.
+// prepare flushes some buffered changes ahead of a triggered barrier, to shorten the stall at the
+// barrier. It reports whether more remain.
 func (l *keyedLane) prepare() (more bool, err error) {
 	if exchange.Snapshot(l.snapshots.triggered.Load()) <= l.passed {
 		return false, nil
@@ -149,7 +147,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 		holds = true
 		some, err := n.flushSome(f)
 		if some && err == nil {
-			some, err = n.flushSome(f) // a batch may add a round, so one at a time might not suffice
+			some, err = n.flushSome(f) // flush faster than one input batch can refill
 		}
 		if err != nil {
 			return false, err
@@ -168,11 +166,11 @@ func (l *keyedLane) prepare() (more bool, err error) {
 	return more, nil
 }
 
-// copyRows is the number of rows of state that the lane copies between two events, in about a millisecond.
+// copyRows is the number of state rows copied between two events, about a millisecond of work.
 const copyRows = 1 << 13
 
-// copySome copies some of the state that had changed at the last barrier, and returns false if there is
-// nothing left to copy. The snapshot is then complete.
+// copySome does one step of the incremental state copy for the last barrier, and submits the lane's
+// part after the last step. It returns false if no copy is in progress.
 func (l *keyedLane) copySome() bool {
 	if l.copying == nil {
 		return false

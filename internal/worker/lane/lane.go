@@ -27,7 +27,7 @@ type lane struct {
 	ended     bool             // whether all input has been processed
 	dirty     *atomic.Bool     // whether a snapshot would commit more than rows: time has passed, a split has ended
 
-	watermarks []base.Time // keyed stages only: by input of the stage; low is their minimum
+	watermarks []base.Time // keyed stages only, by input; watermark is their minimum
 
 	passed    exchange.Snapshot // the last barrier
 	spiller   spiller
@@ -41,8 +41,8 @@ type operatorTime struct {
 	nanos *atomic.Int64
 }
 
-// freeze removes the data for snapshot n from the lane and passes the barrier on. The lane processes
-// nothing meanwhile, so sorting, encoding and uploading are left to other goroutines.
+// freeze is the synchronous phase of snapshot n. It detaches the lane's changes and forwards the
+// barrier. The lane is stalled meanwhile, so sorting, encoding and uploading happen elsewhere.
 func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
 	for _, n := range l.nodes { // in the order of the plan, so each sees the changes of those before it
@@ -65,6 +65,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	p.watermarks = slices.Clone(l.watermarks)
 	l.dropped = 0
 	l.dirty.Store(false)
+	// State is frozen after the flush, so that it matches the rows that have been emitted.
 	for _, s := range l.states {
 		p.frozen = append(p.frozen, s.Freeze(s.node.watermark, uint64(n)))
 	}
@@ -87,7 +88,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	return p, nil
 }
 
-// takeRows moves the lane's output rows, rows for other groups and dead letters to p.
+// takeRows moves the lane's output rows, shuffled rows and dead letters to p.
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {

@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// splitAssigner passes the splits that come and go in committed manifests to the source lanes. Only the
-// worker's goroutine uses it.
+// splitAssigner distributes discovered splits to the source lanes, on the worker's goroutine.
 type splitAssigner struct {
 	group  uint32
 	lanes  []*sourceLane
@@ -20,10 +19,10 @@ type splitAssigner struct {
 
 // splitUpdate describes the sources as of a committed manifest.
 type splitUpdate struct {
-	splits map[splitKey]*pb.Split // the lane's, of the sources that vary
-	place  map[splitKey]int       // in the manifest, where new splits are in the order in which they are to be read
+	splits map[splitKey]*pb.Split // the lane's splits of dynamic sources
+	place  map[splitKey]int       // manifest order, in which new splits are read
 	high   map[string]base.Time   // by source: its recorded watermark
-	found  uint64                 // the discoveries of the manifest
+	found  uint64                 // see checkpoint.Discoveries
 }
 
 func newSplitAssigner(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *splitAssigner {
@@ -39,8 +38,7 @@ func newSplitAssigner(manifest *pb.Manifest, group uint32, lanes []*sourceLane) 
 	return d
 }
 
-// committed gives each lane its splits of a new manifest. A new split goes to the lane that reads the
-// fewest.
+// committed sends each lane its splits in a new manifest.
 func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	if len(d.lanes) == 0 {
 		return
@@ -56,6 +54,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			found:  checkpoint.Discoveries(manifest),
 		}
 	}
+	// Known splits stay on their lane, which has their readers and uncommitted positions.
 	old := d.lane
 	d.lane = make(map[splitKey]int, len(old))
 	listed := map[splitKey]*pb.Split{}
@@ -81,6 +80,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			}
 		}
 	}
+	// New splits go to the lane with the fewest open splits.
 	for _, k := range added {
 		i := slices.Index(reading, slices.Min(reading))
 		if checkpoint.SourceOf(manifest, k.source).Sequential {
@@ -94,8 +94,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	}
 }
 
-// adopt brings the lane's splits up to date with the latest committed manifest. It reports whether
-// there was one.
+// adopt applies a pending splitUpdate and reports whether there was one.
 func (l *sourceLane) adopt() bool {
 	update := l.update.Swap(nil)
 	if update == nil {
@@ -103,7 +102,7 @@ func (l *sourceLane) adopt() bool {
 	}
 	l.found = update.found
 	known := map[splitKey]bool{}
-	l.splits = slices.DeleteFunc(slices.Clone(l.splits), func(s *activeSplit) bool { // other goroutines read the old list
+	l.splits = slices.DeleteFunc(slices.Clone(l.splits), func(s *activeSplit) bool {
 		k := s.key()
 		known[k] = true
 		n := update.splits[k]
@@ -116,6 +115,7 @@ func (l *sourceLane) adopt() bool {
 		}
 		return false
 	})
+	// Append the new splits in manifest order.
 	for _, in := range l.inputs {
 		if high, ok := update.high[in.name]; ok {
 			in.high = max(in.high, high)

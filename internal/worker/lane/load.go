@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Loads measures the load of a Set. Only one goroutine uses it.
+// Loads samples the utilization and lag of a Set. It is not safe for concurrent use.
 type Loads struct {
 	set    *Set
 	at     time.Time // of the last measurement
@@ -69,8 +69,7 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 	return load
 }
 
-// noteTrouble records that the reader of a split cannot reach its source, if that has lasted longer
-// than for the other splits of the source.
+// noteTrouble keeps the longest reader outage of each source.
 func noteTrouble(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) {
 	lagger := s.lagger.Load()
 	if lagger == nil {
@@ -107,8 +106,7 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	return x
 }
 
-// split returns the progress and lag of a split, or nil if no lane is reading it. The manifest is then
-// up to date.
+// split returns the progress and lag of a split, or nil if it is not being read.
 func (l *Loads) split(s *activeSplit, now time.Time) *pb.SplitLoad {
 	status := s.status.Load()
 	if status == nil || status.ended {
@@ -122,7 +120,7 @@ func (l *Loads) split(s *activeSplit, now time.Time) *pb.SplitLoad {
 	} else if status.quiet {
 		lag.Rows = 0
 	}
-	if s.split.Bounded { // files do not grow, so their rows do not wait
+	if s.split.Bounded { // a file's lag is in bytes, not time
 		if s.split.Bytes > 0 && lag.Bytes < 0 {
 			lag.Bytes = int64(float64(s.split.Bytes) * max(0, 1-status.done))
 		}

@@ -8,19 +8,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// waitReason is the reason for which a lane waits.
 type waitReason int32
 
 const (
 	forInput        waitReason = iota + 1
 	forBackpressure            // backpressure
-	forRateLimit               // the limit of rows per second
+	forRateLimit               // see limiter
 )
 
-// meter measures how a lane spends its time. The lane calls begin and end around each wait, so rows
-// cost nothing. Any goroutine may read the meter. All other time counts as work, including calls of
-// connectors. So does the wait for a turn under a rate limit, because another worker could not read
-// those rows sooner either.
+// meter measures a lane's utilization by timing its waits, so there is no cost per row. Any
+// goroutine may read it. Connector calls and rate limiting count as busy time.
 type meter struct {
 	clock     clock.Clock
 	watermark atomic.Int64    // the lane's watermark
@@ -28,7 +25,7 @@ type meter struct {
 	kind      atomic.Int32    // reason of the current wait; 0: none
 	since     atomic.Int64    // start of the current wait
 
-	// The operator that is running, and since when. Only the lane uses them.
+	// The running operator's time counter and start time. Only the lane uses them.
 	operator *atomic.Int64 // nil: none
 	from     int64
 }
@@ -60,14 +57,13 @@ func (m *meter) blocked(wait func() error) error {
 	return wait()
 }
 
-// work says which operator runs from now on, by the counter for its time; nil: none.
+// work charges the time from now on to an operator's counter, or to none if it is nil.
 func (m *meter) work(operator *atomic.Int64) {
 	now := m.clock.Now().UnixNano()
 	m.charge(now)
 	m.operator, m.from = operator, now
 }
 
-// charge adds the time until now to that of the running operator.
 func (m *meter) charge(now int64) {
 	if m.operator != nil {
 		m.operator.Store(m.operator.Load() + now - m.from)
@@ -92,7 +88,7 @@ type meterReading struct {
 	waited [4]time.Duration // by reason
 }
 
-// utilization are fractions of a lane's time.
+// utilization holds fractions of a lane's time.
 type utilization struct {
 	busy, blocked float64
 	throttled     float64 // included in busy
@@ -112,10 +108,9 @@ func (m *meter) utilization(before meterReading, now time.Time) (s utilization, 
 	return s, r
 }
 
-// arrivals records when the rows of an unbounded split arrived, to measure how long the next row
-// has waited.
+// arrivals is a time series of a split's end offset, which converts a lag in rows to a lag in time.
 type arrivals struct {
-	seen []arrival // ascending; starts with the latest one whose rows have all been read, if there is one
+	seen []arrival // ascending, from the last sample that has been read completely
 }
 
 // arrival says how many rows the split had at a time.
@@ -124,8 +119,7 @@ type arrival struct {
 	newest int64
 }
 
-// maxArrivals bounds the arrivals kept for a split. With one each second they cover a quarter of an
-// hour; beyond that, every other one is dropped.
+// maxArrivals is the number of samples above which every other one is dropped.
 const maxArrivals = 1024
 
 // note records how many rows have been read, and how many more the split has. It returns how long

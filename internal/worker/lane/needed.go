@@ -15,12 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// earliest is the lowest event time that a row may have. It leaves room to subtract the sizes and
-// delays of windows without overflow.
+// earliest is the minimum event time. Window sizes and delays can be subtracted without overflow.
 const earliest = -1 << 61
 
-// needed describes the rows that have an effect, or returns nil if a reader cannot save work by it. Rows that may
-// become dead letters have one: their event time is unusable, or the condition fails for them.
+// needed builds the predicate that is pushed down to the reader for late materialization, or nil if
+// it would read every column anyway. It keeps rows that would become dead letters.
 func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
 	if in.where == nil {
 		return nil, nil
@@ -52,6 +51,7 @@ func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
 	if timed {
 		times = compile(at)
 	}
+	// The event time checks are evaluated only for the rare batch that has an invalid time.
 	filter, all := compile(*in.where), compile(where)
 	if err != nil {
 		return nil, fmt.Errorf("compile the condition for its rows: %w", err)
@@ -88,7 +88,7 @@ func usable(times *kernel.Program, columns []arrow.Array, n int, limit base.Time
 	return col.NullN() == 0 && top <= int64(limit) && bottom >= earliest
 }
 
-// dropped counts rows for the filters that would have dropped them.
+// dropped credits rows that the reader filtered out to the input counts of the filters.
 func (in *sourceInput) dropped(rows int) {
 	for _, t := range in.to {
 		if filter, ok := t.(*node); ok {

@@ -12,10 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// target receives the rows and watermarks that a node sends downstream. All targets of a lane run
-// on its goroutine.
+// target is a link in a lane's operator chain. It is called on the lane's goroutine.
 type target interface {
-	batch(b *batch.Batch) error // takes over one reference
+	batch(b *batch.Batch) error // takes ownership of one reference
 	advance(w base.Time) error
 }
 
@@ -30,7 +29,7 @@ type node struct {
 	scope     *scope
 	name      string
 	op        operator.Operator
-	key       []arrow.Field // see bind.Node
+	key       []arrow.Field // partitioning key
 	to        []target
 	late      []target // for late rows; empty: they are counted and dropped
 	counts    counts
@@ -45,7 +44,7 @@ func (n *node) call(b *batch.Batch) call { return call{n.name, n.op, n.key, b, &
 
 func (n *node) batch(b *batch.Batch) error { return n.from(0, b) }
 
-// from processes b, which came from input in. It takes over one reference.
+// from processes a batch from input in. It takes ownership of one reference.
 func (n *node) from(in int, b *batch.Batch) error {
 	if n.state != nil {
 		return n.state.feed(in, b)
@@ -57,7 +56,7 @@ func (n *node) from(in int, b *batch.Batch) error {
 func (n *node) process(in int, b *batch.Batch) error {
 	n.counts.in += int64(b.Len())
 	leave := n.scope.enter(n.call(b))
-	b.Retain() // a panic's message shows a row of it
+	b.Retain() // kept for the panic message
 	err := n.op.Batch(in, b, n)
 	b.Release()
 	leave()
@@ -108,7 +107,7 @@ func (n *node) flushSome(f operator.Flusher) (more bool, err error) {
 	return more, err
 }
 
-// Emit implements operators.Collector.
+// Emit passes an operator's results downstream.
 func (n *node) Emit(b *batch.Batch) error {
 	n.counts.out += int64(b.Len())
 	return n.emitted(send(n.to, b))
@@ -122,7 +121,7 @@ func (n *node) emitted(err error) error {
 	return n.throttle()
 }
 
-// Late implements operators.Collector.
+// Late passes rows to the late output, or counts and drops them.
 func (n *node) Late(b *batch.Batch) error {
 	if len(n.late) == 0 {
 		n.counts.late += int64(b.Len())
@@ -132,26 +131,21 @@ func (n *node) Late(b *batch.Batch) error {
 	return n.emitted(send(n.late, b))
 }
 
-// CountLate implements operators.Collector.
 func (n *node) CountLate(rows int64) { n.counts.late += rows }
 
-// Dead implements operators.Collector.
 func (n *node) Dead(b *batch.Batch, i int, reason string) error {
 	n.counts.dead++
 	return n.emitted(n.scope.dead.row(n.name, b, i, reason))
 }
 
-// DeadKey implements operators.Collector.
 func (n *node) DeadKey(key []byte, at base.Time, reason string) error {
 	n.counts.dead++
 	return n.emitted(n.scope.dead.key(n.name, n.scope.keyValues(key), at, reason))
 }
 
-// Dropped implements operators.Collector.
 func (n *node) Dropped(timers int) { n.scope.dropped += int64(timers) }
 
-// send passes b to all targets and takes over one reference. If a target fails, the rest receive
-// nothing, because the group restarts.
+// send passes b to each target until one fails. It takes ownership of one reference.
 func send(to []target, b *batch.Batch) error {
 	if len(to) == 0 {
 		b.Release()
@@ -171,8 +165,7 @@ func send(to []target, b *batch.Batch) error {
 	return nil
 }
 
-// merge is a node with several inputs. Batches pass as they come, and the watermark is the lowest
-// one of the inputs.
+// merge combines the watermarks of a node with several inputs by taking their minimum.
 type merge struct {
 	node    *node
 	tracker *timers.Tracker

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
-// limiter bounds the rows per second that all source lanes read together. A nil limiter is
-// unlimited.
+// limiter paces the source lanes. It is a leaky bucket without bursts that is charged after each
+// read, when the row count is known. A nil limiter is unlimited.
 type limiter struct {
 	perSecond float64
 	clock     clock.Clock
@@ -34,7 +34,6 @@ func (l *limiter) left() time.Duration {
 	return max(0, l.free.Sub(l.clock.Now()))
 }
 
-// spent charges rows that have been read. Unused time is not saved up.
 func (l *limiter) spent(rows int64) {
 	if l == nil {
 		return
@@ -47,8 +46,7 @@ func (l *limiter) spent(rows int64) {
 	l.free = l.free.Add(time.Duration(float64(rows) / l.perSecond * float64(time.Second)))
 }
 
-// chunkRows returns the largest number of rows for one read. Under a rate limit, a read covers
-// about ten milliseconds, so that a barrier does not have to wait long for it.
+// chunkRows limits a read to 10 ms of the rate limit, which keeps the flow smooth.
 func chunkRows(rowsPerSecond int) int {
 	if rowsPerSecond <= 0 {
 		return 8192
@@ -56,17 +54,16 @@ func chunkRows(rowsPerSecond int) int {
 	return min(8192, max(1, rowsPerSecond/100))
 }
 
-// aligner keeps the source lanes of a group close to each other in event time: a lane far ahead of
-// the lowest one waits. Few windows are then open at a time, even if files are read in random
-// order.
+// aligner implements watermark alignment, as in Flink: a source lane that is far ahead in event
+// time waits for the slowest lane. This bounds the number of open windows.
 type aligner struct {
 	mu      sync.Mutex
-	next    []base.Time   // watermark of the rows that each lane reads next; base.EndOfTime: holds no other lane back
+	next    []base.Time   // each lane's next watermark; base.EndOfTime if it has nothing to read
 	step    []base.Time   // largest recent advance of each lane in one read
 	changed chan struct{} // closed and replaced when a lane moves
 }
 
-// A lane may be ahead by minSlack, or by stepSlack of its own reads if that is more.
+// A lane may lead by minSlack or by stepSlack reads, whichever is more.
 const (
 	minSlack  = base.Time(1_000_000)
 	stepSlack = 4
@@ -80,7 +77,6 @@ func newAligner(lanes int) *aligner {
 	return a
 }
 
-// set sets the watermark from which a lane reads on.
 func (a *aligner) set(lane int, watermark base.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,15 +87,15 @@ func (a *aligner) set(lane int, watermark base.Time) {
 	}
 }
 
-// advanced records by how much one read has raised a lane's watermark. Earlier large steps fade.
+// advanced tracks a decaying maximum of how far one read advances a lane's watermark.
 func (a *aligner) advanced(lane int, by base.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.step[lane] = max(by, a.step[lane]*7/8)
 }
 
-// ahead returns nil if a lane may read rows from low on. If low is far ahead of the lowest lane,
-// ahead returns a channel that closes when any lane moves. The lowest lane never waits.
+// ahead returns nil if a lane may read at the given watermark, and otherwise a channel that closes
+// when any lane moves. The slowest lane never waits.
 func (a *aligner) ahead(lane int, watermark base.Time) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

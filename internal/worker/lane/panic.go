@@ -13,7 +13,7 @@ import (
 // PanicError reports a panic in an operator or in user code.
 type PanicError struct {
 	Operator string
-	Row      string // the row that was being processed, with its place, or the key of a timer; "" if unknown
+	Row      string // the row or timer being processed; empty if unknown
 	Value    any
 	Stack    []string // user code and the libraries that it called, innermost first
 	Restarts int      // restarts from the last commit that ended in the same way
@@ -35,7 +35,7 @@ func (e *PanicError) Error() string {
 	return b.String()
 }
 
-// Brief returns one line for a log: the panic and its place.
+// Brief returns the panic and its innermost frame on one line.
 func (e *PanicError) Brief() string {
 	s := fmt.Sprintf("panic in operator %q: %v", e.Operator, e.Value)
 	if len(e.Stack) > 0 {

@@ -10,14 +10,13 @@ type progress struct {
 	spills atomic.Uint64 // packs uploaded ahead of their snapshots
 	lanes  int64         // set before the lanes run
 	done   atomic.Int64  // lanes that have reached the end of input
-	fresh  atomic.Bool   // rows have been read since the last snapshot, and the worker knows it
+	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot
 	notify func()        // makes the worker report progress soon
 }
 
 func newProgress(notify func()) *progress { return &progress{notify: notify} }
 
-// read counts rows. The first ones after a snapshot are reported at once, because the interval to the
-// next snapshot starts with them.
+// read counts rows. The first rows after a snapshot trigger a heartbeat to schedule the next one.
 func (p *progress) read(n int64) {
 	p.rows.Add(n)
 	if !p.fresh.Swap(true) {

@@ -9,8 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 )
 
-// scope is shared by the operators of one lane. It knows which of them is running, and on which
-// rows, and collects the rows that they give up. Only the lane's goroutine uses it.
+// scope is the execution context that a lane's operators share. Only the lane's goroutine uses it.
 type scope struct {
 	stage      int
 	keyDecoder *rowkey.Decoder
@@ -24,14 +23,13 @@ type scope struct {
 type call struct {
 	name string
 	op   any           // nil for a sink
-	key  []arrow.Field // by which its rows are partitioned; streams that meet may name it differently
+	key  []arrow.Field // partitioning key, whose names can differ between inputs
 	rows *batch.Batch  // nil: none
-	time *atomic.Int64 // gets the nanoseconds that the operator takes, without those behind it
+	time *atomic.Int64 // self time in nanoseconds, excluding downstream operators
 }
 
-// enter records the operator that is about to run, for its time and the message of a panic. The caller calls the
-// returned function after the operator, and must not defer it: recovered must still find the
-// innermost operator while the panic unwinds.
+// enter marks an operator as running, for profiling and panic messages. leave must not be deferred,
+// because recovered needs the innermost operator after a panic.
 func (s *scope) enter(c call) (leave func()) {
 	before := s.now
 	s.now = c
@@ -42,8 +40,7 @@ func (s *scope) enter(c call) (leave func()) {
 	}
 }
 
-// keyValues returns the columns of an encoded key by name, as dead letters and messages show them. It
-// returns nil if the key cannot be decoded.
+// keyValues decodes a key for messages and dead letters. It returns nil on failure.
 func (s *scope) keyValues(key []byte) map[string]any {
 	if s.keyDecoder == nil {
 		return nil

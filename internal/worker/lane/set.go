@@ -21,8 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Options holds the dependencies and settings of a Set. Fields are required unless their comment
-// allows a zero value.
+// Options configures a Set. Fields are required unless their comment allows a zero value.
 type Options struct {
 	Graph *planner.Graph
 
@@ -34,27 +33,25 @@ type Options struct {
 	FailOnBad bool                // stop at the first bad record
 	Hold      bool                // the sources wait until a snapshot releases them
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
-	Unread    int64               // bytes of exchanges that other groups may leave unread before the sources wait
+	Unread    int64               // unread exchange bytes at which the sources pause; 0: default
 	Flows     map[string]*Counter // by source
-	Notify    func()              // called when there is something new to cut
+	Notify    func()              // called when there is something new to commit
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
 	// Upload stores a pack of an open snapshot, and returns its key. Any lane may call it.
 	Upload func(context.Context, exchange.Snapshot, objstore.Pieces) (key string, err error)
 }
 
-// Storage reads the objects that a committed manifest names. Any goroutine may call it.
+// Storage reads committed objects. It must be safe for concurrent use.
 type Storage interface {
 	// State returns a reader of keyed state.
 	State(ctx context.Context) objstate.Fetch
-	// Opener returns a function that opens objects for small reads, or nil if those of State cost
-	// the same.
+	// Opener returns a function that opens objects for point reads, or nil if that saves nothing.
 	Opener(ctx context.Context) func(object string) (objstore.ObjectReader, error)
 	// GetRange reads n bytes of an object.
 	GetRange(ctx context.Context, key string, off, n int64) ([]byte, error)
 }
 
-// Set is all lanes of a group, with the readers of its exchanges. They start from one manifest, and
-// fail together. Any goroutine may call its methods.
+// Set holds the lanes and exchange receivers of a group. It is safe for concurrent use.
 type Set struct {
 	group         uint32
 	manifest      atomic.Pointer[pb.Manifest] // the latest committed manifest
@@ -71,11 +68,8 @@ type Set struct {
 	goroutines sync.WaitGroup
 }
 
-// Start starts all lanes. They run until ctx ends, and call fail if they fail before.
-//
-// The last stage comes first. If the job has a single group, each stage reads the rows that are left
-// for it in the bucket before the previous stage starts to send rows in memory. Otherwise newer rows
-// of a key would overtake older ones.
+// Start runs the lanes until ctx ends, and reports their errors to fail. Stages start from the
+// sinks backward, so that each has received its recovered rows before any new rows.
 func (s *Set) Start(ctx context.Context, fail func(error)) {
 	s.fail = fail
 	for _, l := range s.sources {
@@ -111,7 +105,6 @@ func (s *Set) run(ctx context.Context, f func(context.Context) error) {
 	s.goroutines.Go(func() { s.failed(f(ctx)) })
 }
 
-// failed passes on an error, but not that of a lane which was stopped.
 func (s *Set) failed(err error) {
 	if err != nil && !errors.Is(err, exchange.ErrStopped) {
 		s.fail(err)
@@ -119,8 +112,7 @@ func (s *Set) failed(err error) {
 }
 
 // Close waits for the lanes, whose context must have ended, and releases their memory. It returns
-// the statistics of each store, and an error if a source could not close its clients. Nothing
-// reads any more, so nothing is lost by that.
+// the statistics of each store, and any error from closing source clients, which loses no data.
 func (s *Set) Close() (stats []objstate.Stats, err error) {
 	s.goroutines.Wait()
 	err = s.clients.Close()
@@ -134,8 +126,8 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 	return stats, err
 }
 
-// Trigger requests a snapshot from all lanes. With hold, the sources read nothing behind it until the next
-// request. At most one snapshot may be open.
+// Trigger starts a snapshot; the previous one must be complete. With hold, the sources pause after
+// the barrier until the next Trigger.
 func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 	s.progress.fresh.Store(false)
 	s.snapshots.trigger(snapshot, hold)
@@ -144,8 +136,8 @@ func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 // Snapshots returns the channel of complete snapshots.
 func (s *Set) Snapshots() <-chan *Snapshot { return s.snapshots.complete }
 
-// CaughtUp returns how far the group has caught up with its input, as in pb.Progress. A short run may end then,
-// so processing-time timers that came due before it must have fired.
+// CaughtUp returns the value for pb.Progress.CaughtUp. A short run may end on it, so it stays 0
+// until overdue processing-time timers have fired.
 func (s *Set) CaughtUp() uint64 {
 	for _, l := range s.keyed {
 		if len(l.tickers) > 0 && !l.ticked.Load() {
@@ -159,7 +151,7 @@ func (s *Set) CaughtUp() uint64 {
 	return watermark
 }
 
-// Written records that a snapshot is in the bucket, which makes room for new rows.
+// Written releases the memory budget of an uploaded snapshot.
 func (s *Set) Written(c *Snapshot) {
 	if spilled := s.backpressure.spilled.Swap(false); s.backpressure.held.written(c.held()) || spilled {
 		s.snapshots.wake()
@@ -169,11 +161,10 @@ func (s *Set) Written(c *Snapshot) {
 // Detach makes the sources wait while there is no coordinator.
 func (s *Set) Detach() { s.snapshots.setDetached(true) }
 
-// Attach lets the sources continue under a new coordinator. It ends a hold that the previous one has
-// ordered.
+// Attach resumes the sources under a new coordinator, and cancels any hold.
 func (s *Set) Attach() { s.snapshots.setDetached(false) }
 
-// Adopt adopts a newly committed manifest. It does not wait.
+// Adopt announces a committed manifest without blocking. Only one goroutine may call it.
 func (s *Set) Adopt(manifest *pb.Manifest) {
 	s.manifest.Store(manifest)
 	if s.splitAssigner != nil {
@@ -185,7 +176,7 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	if s.backpressure.updateUnread(manifest, s.group) {
 		s.snapshots.wake()
 	}
-	// Changed state may be evicted once it is committed, which idle lanes must do too.
+	// Committed state can now be evicted, so wake idle lanes.
 	if s.backpressure.memory != nil {
 		for _, l := range s.keyed {
 			select {
@@ -196,8 +187,7 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	}
 }
 
-// NotifyReaders passes the committed positions to the sources' readers that listen for them. These
-// are user code, and may take their time.
+// NotifyReaders passes committed positions to each connectors.CommitListener. It may block.
 func (s *Set) NotifyReaders(manifest *pb.Manifest) {
 	for _, l := range s.sources {
 		for _, x := range l.shownSplits() {
@@ -229,8 +219,7 @@ func (s *Set) Dirty() bool {
 	return false
 }
 
-// WantsSnapshot reports whether the lanes hold so much that a snapshot should be taken before the interval
-// ends.
+// WantsSnapshot reports whether memory pressure calls for an early snapshot.
 func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() }
 
 // Rows returns the number of rows that the lanes have read, from sources and from other groups.
@@ -259,8 +248,7 @@ func (s *Set) TTLs(table string) []objstate.TTL {
 	return nil
 }
 
-// Largest returns the operator that holds the most memory in all lanes together, and an estimate of
-// its bytes. The lanes must have stopped.
+// Largest returns the operator with the most memory over all lanes, which must have stopped.
 func (s *Set) Largest() (op string, bytes int64) {
 	var nodes []*node
 	for _, l := range s.sources {

@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// sinkNode keeps the rows of a committed sink until the next snapshot.
+// sinkNode buffers a committed sink's rows for the next snapshot. They reach the sink after the
+// commit.
 type sinkNode struct {
 	place  OutputSlot
 	schema *arrow.Schema
@@ -24,8 +25,7 @@ type sinkNode struct {
 	counts counts
 }
 
-// pendingRows holds the rows that a lane has for one sink in one snapshot. The owner releases the
-// batches.
+// pendingRows holds one lane's rows for one sink and snapshot. Its owner releases the batches.
 type pendingRows struct {
 	place   OutputSlot
 	schema  *arrow.Schema
@@ -37,7 +37,7 @@ type pendingRows struct {
 func (s *sinkNode) batch(b *batch.Batch) error {
 	s.counts.in += int64(b.Len())
 	s.n += int64(b.Len())
-	if 2*b.Len() < b.N { // few rows are selected, and the others would stay in memory with them
+	if 2*b.Len() < b.N { // do not pin a mostly filtered batch
 		b = batch.Compact(b)
 	}
 	s.rows = append(s.rows, b)

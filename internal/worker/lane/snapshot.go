@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Snapshot holds the data of all lanes at one barrier.
+// Snapshot is one group's part of a checkpoint: its changes since the previous barrier.
 type Snapshot struct {
 	Number exchange.Snapshot
 	parts  []*part
@@ -36,7 +36,7 @@ type part struct {
 	watermark    base.Time
 	watermarks   []base.Time        // by input of a keyed stage
 	frozen       []*objstate.Frozen // by operator
-	stall        time.Duration      // time that the lane took to freeze
+	stall        time.Duration      // longest stall of the lane
 	rows         []*pendingRows
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
@@ -58,7 +58,7 @@ func (p *part) copy(n int) (done bool) {
 	return !slices.ContainsFunc(p.frozen, func(f *objstate.Frozen) bool { return !f.Copy(n) })
 }
 
-// OutputSlot identifies an output among the open ones: at most one is open in each place.
+// OutputSlot identifies a sequence of outputs, of which at most one is open.
 type OutputSlot struct{ Sink, Range string }
 
 // splitState is the state of a split that a snapshot reports.
@@ -79,7 +79,7 @@ type splitState struct {
 	interrupted bool   // as in pb.Split
 }
 
-// Pause returns the longest time for which a lane stood still to freeze its data.
+// Pause returns the longest time that the snapshot stalled a lane.
 func (c *Snapshot) Pause() (longest time.Duration) {
 	for _, p := range c.parts {
 		longest = max(longest, p.stall)
@@ -95,7 +95,7 @@ func (c *Snapshot) held() (n int64) {
 	return n
 }
 
-// Encoded is the data of a snapshot in the form in which it is stored.
+// Encoded is a serialized snapshot.
 type Encoded struct {
 	Slots     []OutputSlot // where the lanes write output
 	Outputs   []OutputRows // in the order of the lanes
@@ -157,7 +157,7 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	if err := eg.Wait(); err != nil {
 		return nil, err
 	}
-	// The order of the lanes makes reports reproducible.
+	// Sort the lanes to make reports deterministic.
 	slices.SortFunc(e.lanes, func(a, b *encoded) int {
 		return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(a.index, b.index))
 	})
@@ -185,7 +185,7 @@ func (e *encoded) encode() error {
 		}
 	}
 	for _, r := range e.rows {
-		keep := r.bytes <= e.keep // larger ones are read back to be published
+		keep := r.bytes <= e.keep // otherwise the publisher reads them back
 		for len(r.batches) > 0 {
 			n, rows := firstSection(r.batches)
 			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
@@ -203,11 +203,10 @@ func (e *encoded) encode() error {
 	return nil
 }
 
-// maxSection is about the largest size of a section of output rows. A sink holds a whole section in
-// memory.
+// maxSection is the target size of an output section, the unit that a publisher holds in memory.
 const maxSection = 16 << 20
 
-// firstSection returns how many batches form the next section, and their rows. Their columns have the same types.
+// firstSection returns the batch and row count of the next section, which needs a single schema.
 func firstSection(batches []*batch.Batch) (n int, rows int64) {
 	for size := int64(0); n < len(batches) && size < maxSection && sameTypes(batches[0], batches[n]); n++ {
 		size += batches[n].Bytes()
@@ -273,6 +272,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			Interrupted:  s.interrupted,
 		})
 	}
+	// A lane's partitions share its segments. Each gets a reference bounded by its hash range.
 	refs := map[rowkey.Range][]*pb.Reference{}
 	for _, s := range e.segments {
 		o, off := p.Locate(pack.State, s.spilled, s.data)
@@ -288,6 +288,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			expired = append(expired, &pb.Expiry{Table: x.Table, BeforeUs: int64(x.Before)})
 		}
 	}
+	// Every partition is reported, even without new state, because its watermark may have moved.
 	for _, rng := range e.ranges {
 		r.Partitions = append(r.Partitions, &pb.ReportPartition{
 			Stage:        uint32(e.stage),

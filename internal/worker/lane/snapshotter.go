@@ -8,38 +8,33 @@ import (
 	"github.com/sabot-stream/sabot/internal/exchange"
 )
 
-// snapshotter requests barriers from the source lanes and collects all lanes' parts of the snapshot in
-// flight.
-//
-// Lanes whose operators hold changes back come first. They emit most of the changes while rows still arrive,
-// because at the barrier they would stand still for it.
+// snapshotter coordinates a snapshot within a group. It first lets buffering lanes flush early,
+// then requests the barrier from the sources, and finally collects a part from every lane.
 type snapshotter struct {
 	lanes      int
-	buffering  []chan struct{} // wakes the lanes that hold changes back
+	buffering  []chan struct{} // wakes the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
 	unprepared atomic.Int64    // how many of them are not prepared yet
-	wakes      []chan struct{} // of the source lanes and exchange readers
+	wakes      []chan struct{} // wakes the source lanes and exchange receivers
 	want       atomic.Uint64   // number of the last requested barrier
-	hold       atomic.Bool     // whether the sources wait behind that barrier
+	hold       atomic.Bool     // the sources pause after that barrier
 	detached   atomic.Bool     // whether the sources wait because there is no coordinator
 	complete   chan *Snapshot  // capacity 1, because one snapshot is in flight
 
 	mu    sync.Mutex
-	held  bool          // value of hold from the coming barrier on
-	next  chan struct{} // closed when coming changes
+	held  bool          // value of hold for the triggered barrier
+	next  chan struct{} // closed when triggered changes
 	parts []*part
 }
 
-// newSnapshotter returns a cutter. With hold, the sources wait until a snapshot releases them. The caller
-// sets lanes and wakes before it starts the lanes.
+// newSnapshotter returns a snapshotter whose lanes and wakes the caller must still set.
 func newSnapshotter(hold bool) *snapshotter {
 	c := &snapshotter{complete: make(chan *Snapshot, 1), next: make(chan struct{})}
 	c.hold.Store(hold)
 	return c
 }
 
-// trigger requests barrier n from the source lanes, once the other lanes are prepared. With hold, they read
-// nothing behind it until the next request.
+// trigger implements Set.Trigger.
 func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	c.mu.Lock()
 	c.held = hold
@@ -64,14 +59,14 @@ func (c *snapshotter) latest() (exchange.Snapshot, <-chan struct{}) {
 	return exchange.Snapshot(c.triggered.Load()), c.next
 }
 
-// prepared is called by each lane that holds changes back, once for each barrier.
+// prepared is called once per barrier by each buffering lane.
 func (c *snapshotter) prepared() {
 	if c.unprepared.Add(-1) == 0 {
 		c.request()
 	}
 }
 
-// request requests the coming barrier from the source lanes.
+// request makes the sources inject the triggered barrier.
 func (c *snapshotter) request() {
 	c.mu.Lock()
 	c.hold.Store(c.held)
@@ -80,8 +75,8 @@ func (c *snapshotter) request() {
 	c.wake()
 }
 
-// setDetached makes the sources wait while there is no coordinator, or lets them continue. It also
-// ends a hold: the coordinator that ordered it is gone, and its successor knows nothing of it.
+// setDetached pauses or resumes the sources. Resuming cancels a hold, which the new coordinator
+// does not know about.
 func (c *snapshotter) setDetached(detached bool) {
 	c.detached.Store(detached)
 	if !detached {
@@ -93,13 +88,12 @@ func (c *snapshotter) setDetached(detached bool) {
 	c.wake()
 }
 
-// wake wakes the source lanes to look at the cutter again.
 func (c *snapshotter) wake() { base.Signal(c.wakes...) }
 
 // requested returns the number of the last requested barrier.
 func (c *snapshotter) requested() exchange.Snapshot { return exchange.Snapshot(c.want.Load()) }
 
-// add adds the part of one lane to cut n.
+// add submits a lane's part of snapshot n. The last part completes the snapshot.
 func (c *snapshotter) add(n exchange.Snapshot, p *part) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -50,7 +50,7 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	return l.consume(s, chunk)
 }
 
-// consume passes the rows of a chunk to the operators and moves the split's position. It releases the chunk.
+// consume processes and releases a chunk, and advances the split's position and watermark.
 func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	for _, bad := range chunk.Bad {
 		if err := l.dead.record(s.in.name, string(s.id), bad); err != nil {
@@ -63,8 +63,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	if chunk.Rows != nil {
 		n += chunk.Rows.NumRows()
 	}
-	// A chunk without rows that does not move the position either means that there is nothing to
-	// read at the moment.
+	// No rows and no new position: the split is empty for now.
 	now := l.clock.Now()
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
 		if s.noteEmpty(now) {
@@ -81,8 +80,8 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 			s.readUs = now.UnixMicro()
 		}
 	} else {
-		// The reader has passed records without rows, such as those of an aborted transaction. The
-		// next snapshot commits the position, so that the source can let go of them.
+		// The reader skipped records, such as an aborted transaction. Commit the position so that
+		// the source can discard them.
 		s.noteEmpty(now)
 		l.dirty.Store(true)
 	}
@@ -95,11 +94,12 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	} else if chunk.Rows != nil {
 		chunk.Rows.Release()
 	}
+	// Defer the watermark during an unordered scan, or the rest of the scan would be late.
 	if s.watermark = max(s.watermark, s.deferred); chunk.Unordered {
 		s.watermark, s.deferred = before, s.watermark
 	}
-	// The position moves after the rows have passed the operators. After a failure in between, the
-	// group restarts and reads them again.
+	// No barrier can fall between processing the rows and this update, so snapshots see both or
+	// neither.
 	s.position, s.done = chunk.After, chunk.Done
 	s.rows += n
 	s.dead += int64(len(chunk.Bad))
@@ -108,9 +108,8 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	return nil
 }
 
-// lost handles an error of a split's reader. If rows no longer exist, and the job may go on without
-// them, the split continues behind the gap. If the reader asks for it, the split is set aside.
-// Otherwise lost returns an error.
+// lost handles a reader error. It sets the split aside or skips lost rows if that is allowed, and
+// returns the error otherwise.
 func (l *sourceLane) lost(s *activeSplit, err error) error {
 	if aside := (*connectors.SetAside)(nil); errors.As(err, &aside) && s.in.live {
 		return l.setAside(s, aside)
@@ -157,8 +156,7 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 	}
 }
 
-// take passes the rows of a chunk to the operators, in batches of about batch.MaxBytes, and
-// releases the chunk. Most sources return chunks of that size already.
+// take slices an oversized chunk into batches, processes them and releases the chunk.
 func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time) error {
 	rec, needed := chunk.Rows, chunk.Needed
 	defer rec.Release()
@@ -177,8 +175,8 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 	return nil
 }
 
-// process passes rows to the operators and raises the split's watermark. needed has the rows that
-// they do not drop, or is nil. The first row has the number first in its split. process releases rec.
+// process turns a record into a batch with event times and pushes it through the operator chain. It
+// releases rec. needed is the reader's selection, or nil, and first is the number of the first row.
 func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
 	if s.dictionaries {
@@ -200,6 +198,8 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int
 	b.Source, b.Split, b.FirstRow = s.in.name, string(s.id), first
 	s.in.counts.in += int64(b.N)
 	s.in.flow.Add(int64(b.N), b.Bytes())
+	// The watermark uses bounded out-of-orderness: the highest event time minus MaxDelay. Filtered
+	// rows count too.
 	watermark := s.watermark
 	if s.in.time != nil {
 		top, sel, err := l.times(s, b, now)
@@ -226,9 +226,8 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int
 	return nil
 }
 
-// times sets the event times of b. It returns the greatest one and a selection of the rows to pass
-// on, or nil for all of them. Rows without a usable time become dead letters. Those that another split
-// is to provide are left out.
+// times assigns event times, and returns their maximum and the rows to keep (nil for all). It
+// dead-letters rows with invalid times and drops rows outside the split's time bounds.
 func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) (base.Time, []int32, error) {
 	col, err := s.in.time.Eval(b.Cols, b.N)
 	var failed *kernel.RowErrors
@@ -244,12 +243,12 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) (base.
 			top, bottom = max(top, t), min(bottom, t)
 		}
 	}
-	// The usual case: all rows are usable, and no selection is needed.
+	// Fast path: all rows are valid.
 	if col.NullN() == 0 && top <= limit && bottom >= max(earliest, s.from) && top < s.until {
 		return base.Time(top), nil, nil
 	}
-	// Otherwise judge the rows one by one. A dead letter shows the event time of its row, so
-	// b.Times is unset while there is none to show.
+	// Check each row. b.Times is cleared for rows without a time, so that their dead letters show
+	// none.
 	top = int64(base.NoTime)
 	sel := make([]int32, 0, b.N)
 	times := slices.Clone(b.Times)

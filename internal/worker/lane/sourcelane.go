@@ -20,7 +20,7 @@ type sourceLane struct {
 	splits       []*activeSplit
 	logs         []*changeLog
 	shown        atomic.Pointer[[]*activeSplit] // splits, for other goroutines
-	update       atomic.Pointer[splitUpdate]    // from the latest committed manifest; nil: adopted
+	update       atomic.Pointer[splitUpdate]    // pending update; may be nil
 	env          connectors.Env
 	clock        clock.Clock
 	limit        *limiter
@@ -31,8 +31,8 @@ type sourceLane struct {
 	scheduler    splitScheduler
 	front        base.Time     // lowest watermark of the splits that may have rows
 	wake         chan struct{} // signalled for a snapshot, for new rows, and when sources may resume
-	reads        uint64        // number of reads, which orders the splits by their last one
-	found        uint64        // the discoveries as of which splits is up to date
+	reads        uint64        // logical clock for LRU order
+	found        uint64        // discovery count that splits reflects
 	behind       int           // splits that have not caught up with their input since the lane started
 	caughtUp     atomic.Uint64 // as in pb.Progress
 }
@@ -80,8 +80,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 			continue
 		}
-		// Stand still if the input has ended, if the group has no room for more rows, if a snapshot
-		// holds the sources for a rescale, or if there is no coordinator to commit anything.
+		// Pause at the end of input, under backpressure, during a hold, and without a coordinator.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
 		full, over := l.backpressure.blocked(), s == nil && l.over()
@@ -103,8 +102,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			l.meter.end()
 			continue
 		}
-		// Without an open split, more may come. A split without rows is chosen only if no other split
-		// has any either.
+		// Sleep until the next poll if no split is readable.
 		d := pollInterval
 		if s != nil {
 			d = s.retry.Sub(now)
@@ -117,9 +115,8 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			}
 			continue
 		}
-		// Wait if the lane is far ahead of others in event time, or has used up its rate. After
-		// each wait it chooses anew: a silent split may have received rows, and no split must
-		// become idle only because its lane did not ask.
+		// Apply watermark alignment and the rate limit. Choose again after each wait, so that empty
+		// splits keep being polled and do not turn idle by neglect.
 		if changed := l.align.ahead(l.index, watermark); changed != nil {
 			l.pause(ctx, forInput, l.nextRetry(now), changed)
 			continue
@@ -200,7 +197,7 @@ func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration,
 	}
 }
 
-// nextRetry returns the time until the next silent split is due to be asked, or 0 if there is none.
+// nextRetry returns the time until the next poll of an empty split, or 0 if there is none.
 func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 	for _, s := range l.splits {
 		if left := s.retry.Sub(now); !s.ended && left > 0 && (d == 0 || left < d) {
@@ -210,8 +207,7 @@ func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 	return d
 }
 
-// advance passes on the watermarks that have risen, and updates the lane's position for event-time
-// alignment.
+// advance emits each source's watermark if it has risen, and updates the aligner.
 func (l *sourceLane) advance() error {
 	l.watermark = base.EndOfTime
 	for _, in := range l.inputs {
@@ -227,7 +223,7 @@ func (l *sourceLane) advance() error {
 		l.watermark = min(l.watermark, in.sent)
 	}
 	l.meter.watermark.Store(int64(l.watermark))
-	next := base.EndOfTime // where the lane will read next; splits without rows hold no other lane back
+	next := base.EndOfTime // empty splits do not hold other lanes back
 	for _, s := range l.splits {
 		if !s.ended && !s.waits && s.in.time != nil && !s.silence.Quiet() {
 			next = min(next, s.watermark)

@@ -77,7 +77,7 @@ func (l *lane) throttle() error {
 	return l.spillRows(n)
 }
 
-// spillRows uploads the lane's output rows, rows for other groups and dead letters for snapshot n.
+// spillRows uploads the lane's output rows, shuffled rows and dead letters for snapshot n.
 func (l *lane) spillRows(n exchange.Snapshot) error {
 	e, p := &encoded{part: &part{keep: -1}}, pack.NewSpill()
 	l.takeRows(e.part)

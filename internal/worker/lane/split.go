@@ -32,7 +32,7 @@ type sourceInput struct {
 	live         bool            // splits may be added, so the source does not end
 	high         base.Time       // the watermark that the manifest records
 	time         *kernel.Program // computes the event time; nil: the rows have none
-	where        *plan.Expr      // a condition for rows to have an effect; nil: all have one
+	where        *plan.Expr      // pushed-down predicate; may be nil
 	flow         *Counter
 	to           []target
 	sent         base.Time // watermark sent last
@@ -72,29 +72,29 @@ type activeSplit struct {
 	deferred base.Time  // watermark of unordered rows, which applies once they end
 	splitState
 	dictionaries bool                // its chunks may have dictionaries of text
-	waits        bool                // for the end of other splits
+	waits        bool                // blocked until its predecessors end
 	settled      bool                // it has ended, and its successors are known
 	caught       bool                // it has had no rows left to read, at least once
 	from         int64               // rows before this event time are ignored
 	until        int64               // and so are rows from this one on
-	lastRead     uint64              // number of the lane's read that was the last one of this split
+	lastRead     uint64              // value of sourceLane.reads at the last read
 	silence      timers.IdleDetector // how long the reader has had no rows
-	retry        time.Time           // the reader is not asked earlier than this
-	parked       bool                // closed to free its place; will be reopened at its position
-	notifies     bool                // the reader announces new rows by setting poked
+	retry        time.Time           // time of the next poll
+	parked       bool                // closed by the scheduler; reopens at its position
+	notifies     bool                // the reader is a connectors.Notifier
 	notified     atomic.Bool
 	listener     atomic.Pointer[connectors.CommitListener]
 	lagger       atomic.Pointer[connectors.Lagger]
 	status       atomic.Pointer[splitStatus] // nil: not read since the group started
 }
 
-// idle reports whether the split has answered "nothing" for its source's idle timeout.
+// idle reports whether polls have been empty for the source's idle timeout.
 func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.spec.Idle) }
 
 func (s *activeSplit) key() splitKey { return splitKey{s.source, string(s.id), s.added} }
 
-// noteEmpty records that the split had no rows at now, and decides when to ask it again. It reports
-// whether the reader knows that nothing is left.
+// noteEmpty records an empty poll and schedules the next. It reports whether the lag is known to be
+// 0.
 func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.spec.Idle
 	var lag connectors.Lag
@@ -169,8 +169,7 @@ func (s *activeSplit) close() error {
 	return err
 }
 
-// splitStatus is the progress of a split as seen by other goroutines. The lane publishes a new one
-// after each chunk.
+// splitStatus is an immutable copy of a split's progress for other goroutines.
 type splitStatus struct {
 	rows      int64
 	watermark base.Time
@@ -180,13 +179,11 @@ type splitStatus struct {
 	idle      bool
 }
 
-// publishStatus makes the progress of the split visible to other goroutines.
 func (s *activeSplit) publishStatus() {
 	s.status.Store(&splitStatus{s.rows, s.watermark, s.done, s.ended, s.silence.Quiet(), s.idle()})
 }
 
-// parkable reports whether a split can be closed and reopened. Readers of live data learn of
-// commits and announce new rows, so they stay open.
+// parkable reports whether the reader can be closed and reopened without missing callbacks.
 func (s *activeSplit) parkable() bool {
 	return s.reader != nil && s.split.Bounded && !s.notifies && s.listener.Load() == nil
 }
@@ -246,8 +243,7 @@ type splitKey struct {
 	added      uint64
 }
 
-// A split that answered "nothing" is asked again after pollInterval. If its reader announces new
-// rows, notifyInterval suffices, in case an announcement was lost.
+// Poll intervals of an empty split. Readers that send notifications are polled only as a fallback.
 const (
 	pollInterval   = 20 * time.Millisecond
 	notifyInterval = time.Second

@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// splitLag completes the lag that the reader of an unbounded split reports.
+// splitLag converts between lag in rows and lag in time for readers that report only one.
 type splitLag struct {
 	arrivals arrivals
 	at       time.Time // of the last measurement whose rows were estimated
@@ -15,8 +15,7 @@ type splitLag struct {
 	density  float64 // rows per second of arrival time; 0: unknown
 }
 
-// complete returns the lag with estimates for unknown fields. read is the number of rows that have
-// been read.
+// complete estimates the unknown fields of l, given the total number of rows read.
 func (s *splitLag) complete(now time.Time, read int64, l connectors.Lag) connectors.Lag {
 	switch {
 	case l.Rows >= 0 && l.Behind < 0:
@@ -29,9 +28,8 @@ func (s *splitLag) complete(now time.Time, read int64, l connectors.Lag) connect
 	return l
 }
 
-// waiting estimates the number of unread rows of a source that knows only how far its reader is
-// behind, as Kinesis does. Since the last measurement the reader has covered the rows of a certain
-// span of arrival time; the unread ones are taken to be as dense.
+// waiting estimates unread rows from a time lag, such as Kinesis reports, by extrapolating the
+// arrival rate of the rows read since the last call.
 func (s *splitLag) waiting(now time.Time, read int64, behind time.Duration) int64 {
 	span := now.Sub(s.at) - (behind - s.behind)
 	if !s.at.IsZero() && span > 0 && read > s.rows {

@@ -27,8 +27,8 @@ type operatorState struct {
 	spilledFor exchange.Snapshot
 }
 
-// attach connects the state to its operator. An operator that holds changes back refers to their
-// slots, so its state can spill only if it can emit the changes early.
+// attach connects the state to its operator. Buffered changes point into the state, so an operator
+// that has them can spill only if it can flush early.
 func (s *operatorState) attach(n *node) {
 	s.node, n.state = n, s
 	s.lane.states = append(s.lane.states, s)

@@ -7,21 +7,20 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// A lane reads from its split with the lowest watermark, and so from many files at a time. Only
-// some of them stay open: when another split needs a place, the one that was read least recently is
-// closed, and later reopened at its position.
+// Merging by event time reads many files at once, but each open reader costs memory.
 const (
 	maxOpen      = 32      // open splits of a group
-	openBytes    = 8 << 20 // memory for state for each open split, if memory is bounded
-	quantumReads = 16      // reads of a reopened split before the turn of another one
+	openBytes    = 8 << 20 // state budget required per open split
+	quantumReads = 16      // minimum reads after reopening a split
 )
 
-// splitScheduler decides when a source lane closes a split, and how long it stays with one.
+// splitScheduler limits a lane's open readers by LRU eviction. A reopened split gets a scheduling
+// quantum, to prevent thrashing.
 type splitScheduler struct {
 	maxOpen     int          // open splits of the lane
 	current     *activeSplit // the split to read next; nil: the lane chooses
-	left        int          // reads left of its turn
-	amortizedAt time.Time    // when the lane has read it for as long as it took to open
+	left        int          // reads left in the quantum
+	amortizedAt time.Time    // when reading has taken as long as reopening
 }
 
 func newSplitScheduler(lanes int, memory *objstate.Memory) splitScheduler {
@@ -32,12 +31,12 @@ func newSplitScheduler(lanes int, memory *objstate.Memory) splitScheduler {
 	return splitScheduler{maxOpen: max(1, int(most)/lanes)}
 }
 
-// admit makes room for a split that is about to be opened.
+// admit closes the least recently read splits until s can be opened.
 func (t *splitScheduler) admit(s *activeSplit, all []*activeSplit) error {
 	if s.reader != nil {
 		return nil
 	}
-	if s.parked { // opening costs more than a read, so it must be worth it
+	if s.parked {
 		s.parked, t.left = false, quantumReads
 	}
 	for {
@@ -61,27 +60,26 @@ func (t *splitScheduler) admit(s *activeSplit, all []*activeSplit) error {
 	}
 }
 
-// opened records how long it took to open a split. That may be long, because a compressed file is
-// unpacked up to its position. A reopened split is then read for at least as long, so that such
-// files take at most twice their time.
+// opened makes the quantum at least as long as the reopening, which may have decompressed the file
+// up to its position. This limits the overhead to a factor of two.
 func (t *splitScheduler) opened(began, now time.Time) {
 	if t.left > 0 {
 		t.amortizedAt = now.Add(now.Sub(began))
 	}
 }
 
-// extend keeps a turn from ending before opening the split has paid.
+// extend prolongs the quantum until the reopening is amortized.
 func (t *splitScheduler) extend(now time.Time) {
 	if t.left > 0 && now.Before(t.amortizedAt) {
 		t.left = max(t.left, 2)
 	}
 }
 
-// done records that a split has been read. The lane stays with the split during its turn, and also
-// if the next read will show its end, because an ended split needs no place.
+// done accounts for a read. A split stays current during its quantum, and if it is about to end and
+// free its reader.
 func (t *splitScheduler) done(s *activeSplit) {
 	if t.current != nil && t.current != s {
-		return // a silent split was asked in between, which does not end the turn of s
+		return // polling an empty split does not end the quantum
 	}
 	t.left = max(0, t.left-1)
 	t.current = nil

@@ -22,8 +22,8 @@ func (p *sourcePeers) highest() base.Time {
 	return high
 }
 
-// watermarkOf shows the lane's splits of a source to its peers, and returns the watermark of the
-// source in this lane.
+// watermarkOf publishes the lane's summary of a source and returns the source's watermark. The
+// rules are in timers.Source, which checkpoint.SourceWatermark uses too.
 func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 	own := timers.NewSource(in.live, in.high)
 	own.Version = l.found + 1

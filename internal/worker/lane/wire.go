@@ -17,11 +17,10 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// wire creates the operators of a lane and connects them. It returns the targets of each node by
-// its id. The caller needs those of sources and of nodes in other stages.
+// wire builds a lane's operator chain and returns each plan node's targets by node id.
 func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int][]target, error) {
 	to := map[int][]target{} // by node id: the targets of its rows
-	// A node needs its targets, so those behind it are created first.
+	// Build from the sinks backward, because a node needs its targets.
 	for _, n := range slices.Backward(st.Nodes) {
 		t, err := b.target(ctx, n, l, to)
 		if err != nil {
@@ -32,7 +31,7 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 		}
 		ins := []target{t}
 		if k := len(n.Spec.Inputs); k > 1 {
-			m := &merge{node: t.(*node), tracker: timers.NewTracker(k)} // boundaries of a lane have one input
+			m := &merge{node: t.(*node), tracker: timers.NewTracker(k)} // sinks and shuffles have one input
 			ins = ins[:0]
 			for i := range k {
 				ins = append(ins, mergeInput{m, i})
@@ -81,6 +80,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		}
 		return t, nil
 	}
+	// Any other node is an operator. In a keyed stage, it gets its own store.
 	kind, err := operators.KindOf(spec)
 	if err != nil {
 		return fail(err)
@@ -125,7 +125,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 // lateTarget marks a target that takes a window's late rows instead of its results.
 type lateTarget struct{ *node }
 
-// splitLate separates the targets of a window's results from those of its late rows.
+// splitLate separates a window's result targets from its late-row targets.
 func (b *builder) splitLate(all []target) (to, late []target) {
 	for _, t := range all {
 		if l, ok := t.(lateTarget); ok {
@@ -177,7 +177,7 @@ func (b *builder) spiller(ctx context.Context) spiller {
 	}
 }
 
-// state returns empty state for an operator of a keyed lane.
+// state returns an operator's store, which loads committed state on demand.
 func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*operatorState, error) {
 	s := &operatorState{lane: l}
 	var err error

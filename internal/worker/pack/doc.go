@@ -1,16 +1,14 @@
-// Package pack assembles the objects that a worker writes at a snapshot, and encodes the rows in them.
+// Package pack batches the data of a snapshot into a few objects, so that the number of requests
+// does not depend on the number of tables and partitions.
 //
-// A pack contains segments of keyed state (see objstate/segment) and sections: output rows, rows for
-// other groups, and dead letters. Output rows are an Arrow IPC stream with the columns of the sink:
+// A pack is a concatenation of state segments (see objstate/segment) and sections. It has no index:
+// the manifest stores each offset, length and checksum. Sections hold dead letters as JSON lines,
+// and output or shuffled rows as Arrow IPC streams:
 //
 //	p := pack.NewWriter(size, name)
 //	data, _, err := pack.EncodePieces(schema, batches, false)
 //	...
-//	section := p.Section(data, rows) // the manifest names it; Decode returns its records
+//	section := p.Section(data, rows) // goes into the report; Decode reads it back
 //
-// Output rows and rows for other groups also have the column sabot.sign where some rows are
-// retractions.
-//
-// A Writer does no I/O. It numbers its objects in the order in which they begin, and a report refers
-// to them by these numbers.
+// A Writer does no I/O. Reports refer to its objects by index.
 package pack

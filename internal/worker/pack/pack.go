@@ -22,13 +22,11 @@ const (
 	fullBytes = 64 << 20
 	// sharedBytes is the largest size at which state and sections share an object.
 	sharedBytes = 4 << 20
-	// dedicatedBytes is the size from which data gets an object of its own, because copying it into one with
-	// others would take as long as writing it. Smaller objects would cost more requests.
+	// dedicatedBytes is the size from which data gets its own object, trading a request for a copy.
 	dedicatedBytes = 8 << 20
-	// sectionRows is the number of rows up to which small batches are combined into a record of a section.
+	// sectionRows is the target size of a record that coalesces small batches.
 	sectionRows = 4096
-	// smallRows is the number of rows below which a batch is small. A record takes about a kilobyte more than its rows,
-	// which is less than it costs to copy those of a larger batch.
+	// smallRows is the batch size below which copying is cheaper than a record's 1 KB of overhead.
 	smallRows = 1024
 )
 
@@ -55,16 +53,15 @@ type Kind int
 // The kinds.
 const (
 	State    Kind = iota // segments of keyed state
-	Sections             // rows that wait, for publishing or for other groups
+	Sections             // output rows, shuffled rows and dead letters
 )
 
-// NewWriter returns a Writer for the given number of bytes, which name gives new names for objects.
+// NewWriter returns a Writer for about size bytes. It calls name for the key of each new object.
 func NewWriter(size int, name func() string) *Writer {
 	return &Writer{name: name, separateKinds: size > sharedBytes}
 }
 
-// Add appends b to the current object of its kind, and returns the object and the offset. b must
-// not be changed any more.
+// Add appends b to an object of its kind and returns its location. b must not change afterwards.
 func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 	size := objstore.Pieces(b).Len()
 	if !p.separateKinds {
@@ -105,9 +102,8 @@ func (p *Writer) Submission(r *pb.Report) *checkpoint.Submission {
 	return f
 }
 
-// Encode appends batches to out as an Arrow IPC stream. Small batches are combined into larger records. Encode takes
-// over the references to the batches and releases each batch once it is written, so that rows are
-// not in memory twice.
+// Encode appends batches to out as an Arrow IPC stream, coalescing small batches. It takes
+// ownership of the batches and releases each as soon as it is written.
 func Encode(out []byte, schema *arrow.Schema, batches []*batch.Batch) ([]byte, error) {
 	buf := uncleared.NewBuffer(out)
 	buf.Grow(encodedSize(batches))
@@ -115,8 +111,8 @@ func Encode(out []byte, schema *arrow.Schema, batches []*batch.Batch) ([]byte, e
 	return buf.Bytes(), err
 }
 
-// EncodePieces is Encode without a copy: most pieces are the memory of the columns. With keep, it returns the records as
-// well, and the caller releases them.
+// EncodePieces is a zero-copy Encode whose result aliases the column buffers. With keep, it also
+// returns the records, which the caller releases.
 func EncodePieces(schema *arrow.Schema, batches []*batch.Batch, keep bool) (objstore.Pieces, []arrow.RecordBatch, error) {
 	var p pieces
 	recs, err := encode(&p, schema, batches, keep)
@@ -149,7 +145,7 @@ func encode(to io.Writer, schema *arrow.Schema, batches []*batch.Batch, keep boo
 	return recs, nil
 }
 
-// coalesceCount returns how many of the first batches form a record: one that is not small, or several small ones.
+// coalesceCount returns how many leading batches form the next record.
 func coalesceCount(batches []*batch.Batch) int {
 	if batches[0].Len() >= smallRows {
 		return 1
@@ -164,8 +160,7 @@ func coalesceCount(batches []*batch.Batch) int {
 	return len(batches)
 }
 
-// encodedSize estimates the size of batches as an Arrow IPC stream, and seldom returns too little.
-// A buffer that has to grow on the way takes up to three times its final size.
+// encodedSize overestimates the stream size, because growing the buffer could triple peak memory.
 func encodedSize(batches []*batch.Batch) int {
 	const message, column = 512, 256 // metadata and padding
 	n := message

@@ -47,7 +47,7 @@ func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
 	}
 }
 
-// WithoutDictionaries returns records with plain columns only, and takes over the references.
+// WithoutDictionaries replaces each record with one that has no dictionary columns.
 func WithoutDictionaries(recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
 	for i, r := range recs {
 		plain, err := batch.Normalize(r)
@@ -63,8 +63,7 @@ func WithoutDictionaries(recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) 
 // sectionSlack allows for the alignment of buffers.
 const sectionSlack = 64 << 10
 
-// bounded is an allocator with a limited number of bytes. Beyond it Allocate panics, and arrow-go
-// returns the panic as an error.
+// bounded is an allocator that panics above a budget. arrow-go turns the panic into an error.
 type bounded struct {
 	memory.Allocator
 	left int
