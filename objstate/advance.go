@@ -19,7 +19,9 @@ func (t *TimedEntries) Advance(watermark base.Time, due func(slot, row uint32) e
 
 // AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
 // called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
-func (t *TimedEntries) AdvanceHolding(watermark base.Time, due func(slot, row uint32) error, release func() error) error {
+func (t *TimedEntries) AdvanceHolding(
+	watermark base.Time, due func(slot, row uint32) error, release func() error,
+) error {
 	t.k.begin()
 	var err error
 	if t.t.partial {

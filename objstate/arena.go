@@ -6,7 +6,7 @@ import "encoding/binary"
 type arena struct {
 	chunks [][]byte
 	waste  int // bytes of deleted keys
-	used   int // bytes of all keys, deleted ones included
+	used   int // bytes of all keys, including deleted keys
 }
 
 const chunkBytes = 256 << 10

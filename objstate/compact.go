@@ -29,7 +29,7 @@ type Compaction struct {
 
 // ErrLargeKey is returned if the rows of one key do not fit in memory, since they cannot be split
 // across outputs. The inputs remain valid.
-var ErrLargeKey = errors.New("the rows of one key are too large to merge in memory")
+var ErrLargeKey = errors.New("the rows of one key are too large to compact in memory")
 
 // bounds returns the smallest hash range that covers all inputs.
 func (m Compaction) bounds() rowkey.Range {

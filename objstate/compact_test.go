@@ -121,7 +121,7 @@ func (m *merging) compare(t *testing.T, bottom bool, target int64) (outputs int)
 	err := CompactTo(m.fetch, Compaction{Inputs: m.in, Bottom: bottom, Target: target}, func(b []byte, o Output) error {
 		outputs++
 		if o.Bounds.Lo != at || o.Bounds.Hi <= at || int64(len(b)) != o.Info.Length || segment.Checksum(b) != o.Info.CRC {
-			return fmt.Errorf("output %d has clip %v and %d bytes, want a clip from %d on", outputs, o.Bounds, len(b), at)
+			return fmt.Errorf("output %d has bounds %v and %d bytes, want bounds from %d", outputs, o.Bounds, len(b), at)
 		}
 		at = o.Bounds.Hi
 		seg, err := segment.OpenBytes(b)

@@ -76,9 +76,9 @@
 // # Expiry and compaction
 //
 // Tables whose rows have a time are partitioned into periods, each with its own segments. Reads
-// ignore rows that have expired at the committed watermark, and the manifest drops an expired period
-// without reading it. Expiry therefore needs neither tombstones nor compaction.
+// ignore rows that have expired at the committed watermark, and the manifest drops an expired
+// period without reading it. Expiry therefore needs neither tombstones nor compaction.
 //
-// CompactTo merges segments, and at the bottom of the tree drops tombstones and rows past their TTL.
-// The coordinator, not this package, picks compactions and installs new versions.
+// CompactTo merges segments, and at the bottom of the tree drops tombstones and rows past their
+// TTL. The coordinator, not this package, picks compactions and installs new versions.
 package objstate

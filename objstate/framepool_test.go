@@ -39,9 +39,9 @@ func snapshotOf(t *testing.T, s *Store, p *plain, snapshot uint64, keys int) {
 
 func (managedTable) startPaging() {}
 
-// TestSpareFrames checks that the memory of a snapshot's frames counts as used, serves the next snapshot, and
-// is released when memory is short or a snapshot needs little of it.
-func TestSpareFrames(t *testing.T) {
+// TestFramePool checks that the memory of a snapshot's frames counts as used, serves the next
+// snapshot, and is released when memory is short or a snapshot needs little of it.
+func TestFramePool(t *testing.T) {
 	memory := NewMemory(64 << 20)
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: memory,
 		Refs: func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} }})

@@ -83,7 +83,8 @@ func (p *part) expiredAt(w base.Time) base.Time {
 	return base.NoTime
 }
 
-// committed returns the number of the last committed snapshot, at the barrier of the given snapshot.
+// committed returns the number of the last committed snapshot, at the barrier of the given
+// snapshot.
 func (s *Store) committed(snapshot uint64) uint64 {
 	if s.o.Committed == nil {
 		return snapshot - 1
@@ -130,7 +131,9 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 	return nil
 }
 
-func (f *Frozen) encodePart(p *part, expiry base.Time, fr *Frame, add func([]byte, Meta) error) error {
+type addSegment = func([]byte, Meta) error
+
+func (f *Frozen) encodePart(p *part, expiry base.Time, fr *Frame, add addSegment) error {
 	deletes := fr.addTombstones()
 	if fr.rows.Len() == 0 { // all external rows have expired since the barrier
 		return nil
@@ -233,12 +236,12 @@ func (f *Frozen) period(p *part, k int, expiry base.Time, fr *Frame, i int) (b P
 	return b, true
 }
 
-// snapshotBlockBytes is the block size of segments written by snapshots. They are compacted soon, and larger
-// blocks are cheaper to write.
+// snapshotBlockBytes is the block size of segments written by snapshots. They are compacted soon,
+// and larger blocks are cheaper to write.
 const snapshotBlockBytes = 32 << 10
 
 // encode encodes one segment and records which of the lane's hash ranges have rows in it.
-func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add func([]byte, Meta) error) error {
+func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add addSegment) error {
 	var bounds []uint32
 	for _, r := range f.s.o.Ranges[1:] {
 		bounds = append(bounds, uint32(r.Lo))

@@ -81,7 +81,8 @@ func TestIndexAgainstMap(t *testing.T) {
 	}
 }
 
-// unlisted adds keys to an index that has not been searched yet, and deletes some and gives others a new key.
+// unlisted adds keys to an index that has not been searched yet, and deletes some and gives others
+// a new key.
 func (m *plainIndex) unlisted(t *testing.T, x *index, r *rand.Rand, n int, hash func([]byte) uint64) {
 	t.Helper()
 	for range r.IntN(2 * n) {

@@ -102,7 +102,8 @@ func (k *Keys) begin() {
 		size := h.stored()
 		stored, rows = stored+size.bytes, rows+size.rows
 	}
-	// Timers are paged only in a store that can spill, since firing them may change many keys at once.
+	// Timers are paged only in a store that can spill, since firing them may change many keys at
+	// once.
 	pageTimers := k.s.spill != nil && slices.ContainsFunc(k.timers, func(t *Timers) bool {
 		return t.h.stored().rows > k.s.RowBudget()
 	})

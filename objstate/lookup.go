@@ -69,7 +69,7 @@ type query struct {
 	candidates []int32     // keys that passed the current level's bloom filter
 	reads      []blockRead
 	spans      []Span
-	matches    []match
+	matches    []int // by picked row: index into lookups
 	rows       []int
 	buf        []byte
 }
@@ -79,9 +79,6 @@ type blockRead struct {
 	level, block int
 	from, to     int
 }
-
-// match pairs a lookup key with a row of a block.
-type match struct{ want, row int }
 
 // sort copies the keys into q in segment order. It sorts the hashes as integers, and compares keys
 // only to break ties.
@@ -183,9 +180,10 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 		b := &levels[n.level].seg.Blocks()[n.block]
 		q.spans = append(q.spans, levels[n.level].span(b.Offset, b.Length()))
 	}
+	limit := min(lookupBytes, max(1<<20, 4*s.preloadBytes()))
 	for from := 0; from < len(q.reads); {
 		to, total := from, int64(0)
-		for to < len(q.reads) && (to == from || total+q.spans[to].N <= min(lookupBytes, max(1<<20, 4*s.preloadBytes()))) {
+		for to < len(q.reads) && (to == from || total+q.spans[to].N <= limit) {
 			total += q.spans[to].N
 			to++
 		}
@@ -255,7 +253,7 @@ func (s *Store) loadFound(p *part, l *level, n blockRead, block []byte) error {
 		return fmt.Errorf("segment at offset %d of %s: %w", l.Offset, l.Object, err)
 	}
 	for i, x := range s.query.matches {
-		w, key := &s.query.lookups[x.want], rows.Key(i)[4:]
+		w, key := &s.query.lookups[x], rows.Key(i)[4:]
 		p.Load(w.Hash, key[:len(w.Key)], key[len(w.Key):], rows, i)
 	}
 	return s.check()
@@ -281,7 +279,7 @@ func (q *query) pick(p *part, l *level, n blockRead, block []byte) (*segment.Row
 			i += sort.Search(keys.Len()-i, func(k int) bool { return q.compare(w, keys, i+k) >= 0 })
 		}
 		for ; i < keys.Len() && q.compare(w, keys, i) == 0; i++ {
-			q.matches, q.rows = append(q.matches, match{j, i}), append(q.rows, i)
+			q.matches, q.rows = append(q.matches, j), append(q.rows, i)
 			if p.SingleRow {
 				q.found[j] = true
 				q.left--

@@ -72,7 +72,8 @@ func (s *Store) Trim() {
 		return
 	}
 	// Measuring walks every table, so only sample while memory is plentiful.
-	if s.trims++; s.trims%measureEvery != 0 && s.step == 0 && !m.NeedsSnapshot() && m.limit/2-m.used.Load() > plentiful {
+	s.trims++
+	if s.trims%measureEvery != 0 && s.step == 0 && !m.NeedsSnapshot() && m.limit/2-m.used.Load() > plentiful {
 		return
 	}
 	before := s.reported.live
@@ -157,8 +158,8 @@ func (o Options) filterBytes() int64 {
 	return o.Memory.limit / 16
 }
 
-// bounded reports whether new tables must be partial, so that they can evict. A store that can spill
-// keeps complete tables, which are faster, until memory runs short.
+// bounded reports whether new tables must be partial, so that they can evict. A store that can
+// spill keeps complete tables, which are faster, until memory runs short.
 func (s *Store) bounded() bool { return s.o.Memory != nil && (s.spill == nil || s.paging) }
 
 // RowBudget returns how many rows or keys one step of work may bring into memory.

@@ -76,7 +76,8 @@ func TestCommittedStateIsEvicted(t *testing.T) {
 	}
 }
 
-// Without any barrier, a store stays near its limit by spilling. Until then its tables are complete.
+// Without any barrier, a store stays near its limit by spilling. Until then its tables are
+// complete.
 func TestSpillingBoundsChanges(t *testing.T) {
 	const limit, step = 2 << 20, 500
 	r := newMemoryRun(t, limit)

@@ -45,7 +45,8 @@ func (e *Entries) localKey(slot uint32, suffix []byte) (hash uint64, local []byt
 	return hashLocal(e.number), e.number
 }
 
-// loadSparse applies row i of a segment to the table, and returns its slot. It does not link the row.
+// loadSparse applies row i of a segment to the table, and returns its slot. It does not link the
+// row.
 func (e *Entries) loadSparse(slot uint32, suffix []byte, rows *segment.Rows, i int) (row uint32) {
 	hash, local := e.localKey(slot, suffix)
 	return e.t.loadRow(hash, local, rows, i)

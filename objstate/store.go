@@ -258,7 +258,8 @@ func (h handle) periods() []Period {
 func (h handle) stored(periods ...Period) (size storedSize) {
 	seen := map[segmentID]bool{}
 	for _, r := range h.s.o.Refs().Of(h.p.Name) {
-		if id := (segmentID{r.Object, r.Offset}); !seen[id] && (len(periods) == 0 || slices.Contains(periods, r.Period)) {
+		id := segmentID{r.Object, r.Offset}
+		if !seen[id] && (len(periods) == 0 || slices.Contains(periods, r.Period)) {
 			seen[id] = true
 			size.bytes += r.Length
 			size.rows += r.Rows
@@ -276,7 +277,8 @@ func (h handle) load(periods ...Period) {
 	expiry := h.expiry()
 	h.readOnce(func() error {
 		refs := slices.DeleteFunc(slices.Clone(h.s.o.Refs().Of(h.p.Name)), func(r Ref) bool {
-			return len(periods) > 0 && !slices.Contains(periods, r.Period) || h.p.PeriodWidth > 0 && r.Period.Hi <= expiry
+			return len(periods) > 0 && !slices.Contains(periods, r.Period) ||
+				h.p.PeriodWidth > 0 && r.Period.Hi <= expiry
 		})
 		return h.s.load(h.p, refs, expiry)
 	})

@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// TestStoreAgainstPlainMap compares a store with a map through random changes, snapshots, compactions,
-// expiry, and restarts with other numbers of lanes and partitions. State is read whole, or key by
-// key with evictions between, also while snapshots are in flight.
+// TestStoreAgainstPlainMap compares a store with a map through random changes, snapshots,
+// compactions, expiry, and restarts with other numbers of lanes and partitions. State is read
+// whole, or key by key with evictions between, also while snapshots are in flight.
 func TestStoreAgainstPlainMap(t *testing.T) {
 	for seed := range uint64(200) {
 		w := &world{
@@ -98,8 +98,9 @@ func (expiredLog) Freeze() []func() ExternalRows {
 	return []func() ExternalRows{func() ExternalRows { return ExternalRows{Release: func() {}} }}
 }
 
-// TestExpiredLooseRowsWriteNothing checks a snapshot whose only changes are loose rows that have all expired.
-func TestExpiredLooseRowsWriteNothing(t *testing.T) {
+// TestExpiredExternalRowsWriteNothing checks a snapshot whose only changes are external rows that have
+// all expired.
+func TestExpiredExternalRowsWriteNothing(t *testing.T) {
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: NewMemory(0),
 		Refs: func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {

@@ -223,12 +223,12 @@ func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table,
 			}
 		}
 	}
-	closed, gone := w.closed(watermark), 0
-	for gone < n && w.ends[gone] <= closed {
-		w.close(w.ends[gone])
-		gone++
+	closed, expired := w.closed(watermark), 0
+	for expired < n && w.ends[expired] <= closed {
+		w.close(w.ends[expired])
+		expired++
 	}
-	w.ends = slices.Delete(w.ends, 0, gone)
+	w.ends = slices.Delete(w.ends, 0, expired)
 	return nil
 }
 

@@ -334,10 +334,10 @@ func (w *world) compact(n int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	gone := at[from:to]
+	expired := at[from:to]
 	var out []Ref
 	for i, r := range refs {
-		if i == gone[0] && info.Rows > 0 {
+		if i == expired[0] && info.Rows > 0 {
 			name := fmt.Sprintf("compact%d-%d", n, len(w.objects))
 			w.objects[name] = seg
 			out = append(out, Ref{
@@ -349,7 +349,7 @@ func (w *world) compact(n int) {
 				Rows:   int64(info.Rows),
 			})
 		}
-		if !slices.Contains(gone, i) {
+		if !slices.Contains(expired, i) {
 			out = append(out, r)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestSilence(t *testing.T) {
+func TestIdleDetector(t *testing.T) {
 	const timeout = 800 * time.Millisecond
 	start := time.Unix(1000, 0)
 	for name, c := range map[string]struct {

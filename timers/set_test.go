@@ -50,7 +50,7 @@ func (l *list) changes() (out []Timer) {
 }
 
 // randomTimer returns a timer near the given time, at the edge of an interval, or at either end of
-// time. There are few different ones, so that tests set the same timer again.
+// time. The domain is small, so that tests set the same timer again.
 func randomTimer(r *rand.Rand, around base.Time) Timer {
 	at := around + base.Time(r.Int64N(40)-10)
 	switch r.IntN(6) {
@@ -211,7 +211,7 @@ func TestCancelledTimersGo(t *testing.T) {
 	}
 }
 
-// With enough timers for the radix sort, the ones that were not cancelled fire in order. Timers set
+// With enough timers for the radix sort, the remaining timers fire in order. Timers set
 // in the meantime fire in their place.
 func TestManyTimersFireInOrder(t *testing.T) {
 	for seed := range uint64(5) {

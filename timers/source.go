@@ -12,7 +12,8 @@ type Split struct {
 }
 
 // Open reports whether more rows may come from the split or from undiscovered successors. An ended
-// shard of a live source stays open until its successors are known, so that their rows are not late.
+// shard of a live source stays open until its successors are known, so that their rows are not
+// late.
 func (s Split) Open(live bool) bool { return !s.Ended || live && !s.Bounded && !s.Settled }
 
 // Source summarizes the splits of a source that one observer knows: a lane, or a checkpoint.
@@ -61,8 +62,8 @@ func (s Source) Highest() base.Time { return s.highest }
 //  3. If a peer has another Version, the result is base.NoTime: some split may be missing from all
 //     summaries, and advancing would make its rows late.
 //  4. If peers have active splits, the result is their lowest watermark.
-//  5. Otherwise it is the highest watermark of all splits, so that the result does not depend on the
-//     order in which they ended or became idle.
+//  5. Otherwise it is the highest watermark of all splits, so that the result does not depend on
+//     the order in which they ended or became idle.
 //
 // The result may be lower than an earlier one. Callers keep the maximum.
 func (s Source) Watermark(peers ...Source) base.Time {

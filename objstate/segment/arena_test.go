@@ -8,8 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Rows keep their content while others replace each other, and while all are copied to new blocks. Memory that is no
-// longer in use does not pile up.
+// Rows keep their content while others replace each other, and while all are copied to new blocks.
+// Memory that is no longer in use does not pile up.
 func TestPackedRows(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	const slots = 3000
@@ -18,7 +18,7 @@ func TestPackedRows(t *testing.T) {
 	want, earlier := make([][]byte, slots), map[string]string{}
 	for step := range 200_000 {
 		slot := uint32(r.IntN(slots))
-		if step > slots && slot%10 != 0 { // most rows stay for long, and hold the blocks of those that do not
+		if step > slots && slot%10 != 0 { // long-lived rows retain the blocks of short-lived rows
 			slot -= slot % 10
 		}
 		switch r.IntN(20) {

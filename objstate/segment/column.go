@@ -15,7 +15,8 @@ import (
 // Only the slices for its physical layout are non-nil. The value under a null is unspecified.
 //
 // Byte strings have two representations, and String reads either. Memtables use Strings, which
-// allows updates in place. Decoded blocks use Offsets and Bytes, which needs no allocation per value.
+// allows updates in place. Decoded blocks use Offsets and Bytes, which needs no allocation per
+// value.
 type Column struct {
 	Ints    []int64
 	Floats  []float64

@@ -42,9 +42,9 @@
 //
 // # Checksums
 //
-// All bytes are verified by CRC32C before use. The footer's metadata has its own checksum, and holds
-// the checksums of the filter and the index. The index holds the checksum of each block. A mismatch
-// is an error of kind Corrupt.
+// All bytes are verified by CRC32C before use. The footer's metadata has its own checksum, and
+// holds the checksums of the filter and the index. The index holds the checksum of each block. A
+// mismatch is an error of kind Corrupt.
 //
 // # Scope
 //

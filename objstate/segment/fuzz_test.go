@@ -191,7 +191,7 @@ func FuzzEncode(f *testing.F) {
 			rows.KeyBytes = append(rows.KeyBytes, k...)
 			rows.KeyOffsets = append(rows.KeyOffsets, uint32(len(rows.KeyBytes)))
 			rows.Ops = append(rows.Ops, Op(len(v)%2))
-			ints, texts := &rows.Cols[0], &rows.Cols[1]
+			ints, strs := &rows.Cols[0], &rows.Cols[1]
 			if len(v)%3 == 0 {
 				ints.AppendNull(rows.Len() - 1)
 			} else {
@@ -200,8 +200,8 @@ func FuzzEncode(f *testing.F) {
 					ints.Valid = append(ints.Valid, true)
 				}
 			}
-			texts.Bytes = append(texts.Bytes, v...)
-			texts.Offsets = append(texts.Offsets, uint32(len(texts.Bytes)))
+			strs.Bytes = append(strs.Bytes, v...)
+			strs.Offsets = append(strs.Offsets, uint32(len(strs.Bytes)))
 			want[string(k)] = fmt.Sprint(len(v)%2, len(v)%3 == 0, string(v))
 		}
 		if rows.Len() == 0 {
@@ -220,9 +220,9 @@ func FuzzEncode(f *testing.F) {
 		if err := r.Scan(0, 1<<32, func(x *Rows) error {
 			for i := range x.Len() {
 				got++
-				ints, texts := &x.Cols[0], &x.Cols[1]
+				ints, strs := &x.Cols[0], &x.Cols[1]
 				null := ints.Valid != nil && !ints.Valid[i]
-				text := string(texts.Bytes[texts.Offsets[i]:texts.Offsets[i+1]])
+				text := string(strs.Bytes[strs.Offsets[i]:strs.Offsets[i+1]])
 				got := fmt.Sprint(int(x.Ops[i]), null, text)
 				if key := string(x.Key(i)); got != want[key] {
 					t.Fatalf("key %x is %q, want %q", key, got, want[key])

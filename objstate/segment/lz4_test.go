@@ -9,7 +9,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// lz4Text returns n bytes like those of rows: some words repeat, and others are random.
+// lz4Text returns n bytes that resemble row data: some words repeat, and others are random.
 func lz4Text(r *rand.Rand, n, words int) []byte {
 	var b []byte
 	for len(b) < n {

@@ -3,6 +3,7 @@ package segment
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -158,5 +159,32 @@ func TestMergeOfTwoTypes(t *testing.T) {
 	want := `column "v" has type float64, want int64`
 	if _, _, err := mergeAll(segs); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got error %v, want %s", err, want)
+	}
+}
+
+// A table's decoder serves segments from before and after a schema change. A column must not keep
+// the slices of its previous layout, because the non-nil slice determines how it is read.
+func TestDecoderAcrossSchemas(t *testing.T) {
+	all := sample(10, 1, true)
+	var d Decoder
+	for c := range allTypes {
+		rows := *all
+		rows.Cols = all.Cols[c : c+1]
+		order := Sort(&rows)
+		seg, _, err := Encode(nil, allTypes[c:c+1], &rows, order, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := OpenBytes(seg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := d.Decode(r, 0, seg[r.blocks[0].Offset:r.blocks[0].end()])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := lines(got, nil), lines(&rows, order.Rows); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", allTypes[c].Type, got, want)
+		}
 	}
 }

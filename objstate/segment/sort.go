@@ -41,15 +41,17 @@ func (o *Order) Key(i int) []byte { return o.keys.at(i) }
 
 // slice returns the part [from,to) of the order.
 func (o *Order) slice(from, to int) Order {
-	return Order{Rows: o.Rows[from:to], Hashes: o.Hashes[from:to], keys: keyList{o.keys.offsets[from : to+1], o.keys.bytes}}
+	keys := keyList{o.keys.offsets[from : to+1], o.keys.bytes}
+	return Order{Rows: o.Rows[from:to], Hashes: o.Hashes[from:to], keys: keys}
 }
 
 // Pick returns the subset of o at the given ascending positions.
 func (o *Order) Pick(positions []uint32) Order {
+	size := len(o.keys.bytes) * len(positions) / max(1, len(o.Rows))
 	out := Order{
 		Rows:     make([]uint32, len(positions)),
 		Hashes:   make([]uint32, len(positions)),
-		keys:     keyList{make([]uint32, 1, len(positions)+1), make([]byte, 0, len(o.keys.bytes)*len(positions)/max(1, len(o.Rows)))},
+		keys:     keyList{make([]uint32, 1, len(positions)+1), make([]byte, 0, size)},
 		keyWidth: o.keyWidth,
 		rowBytes: o.rowBytes,
 	}

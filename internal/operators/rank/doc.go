@@ -16,13 +16,15 @@
 //	keepLast   latest row with a gap     the start time and latest row of each open run
 //	over       OVER aggregation          all rows, with counts
 //
-// Sorted lists and abbreviated keys are not stored. They are rebuilt after a restart or an eviction.
+// Sorted lists and abbreviated keys are not stored. They are rebuilt after a restart or an
+// eviction.
 //
 // # Invariants
 //
 //   - Rows are totally ordered (see rowstore.Order), so a result does not depend on arrival order.
 //     The exceptions are late rows, and deduplication without event times.
-//   - Changes are mini-batched. An operator records a key's result before its first change, and emits
-//     the net difference by the next barrier. Emitted results therefore need no checkpointing.
+//   - Changes are mini-batched. An operator records a key's result before its first change, and
+//     emits the net difference by the next barrier. Emitted results therefore need no
+//     checkpointing.
 //   - Within one flush, the retractions of a key precede its inserts.
 package rank

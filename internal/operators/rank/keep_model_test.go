@@ -110,8 +110,8 @@ func (g *keepRig) flush(name string) {
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, want, false).Text())
 }
 
-// KeepFirst returns the first row of each key, and with a limit the next one that is later by more. KeepLast
-// returns the latest row of each run.
+// KeepFirst returns the first row of each key, and with a limit the next one that is later by more.
+// KeepLast returns the latest row of each run.
 func TestKeep(t *testing.T) {
 	for seed := range optest.Seeds(100) {
 		r := rand.New(rand.NewPCG(seed, 0))

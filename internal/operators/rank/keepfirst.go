@@ -76,7 +76,8 @@ func newKeepFirst(n *operator.Node, lane operator.Lane) *keepFirst {
 	}
 	values := objstate.Spec{Name: n.Spec.Name, Schema: firstColumns(f.within)}
 	if f.within > 0 {
-		values.TTLs = []objstate.TTL{{Value: operator.LastColumn.Name, LastUsed: operator.LastUsedColumn.Name, Length: f.ttl()}}
+		ttl := objstate.TTL{Value: operator.LastColumn.Name, LastUsed: operator.LastUsedColumn.Name, Length: f.ttl()}
+		values.TTLs = []objstate.TTL{ttl}
 	}
 	f.keys.Values(values)
 	f.rows = rowstore.NewPacked(n.In[0].Columns.Fields(), 1)

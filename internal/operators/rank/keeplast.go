@@ -231,7 +231,9 @@ next:
 	return l.emitRows(c.slot, l.runs.Cols, l.now, 1, out)
 }
 
-func (l *keepLast) emitRows(slot uint32, cols []objstate.Column, rows []uint32, sign int8, out operator.Collector) error {
+func (l *keepLast) emitRows(
+	slot uint32, cols []objstate.Column, rows []uint32, sign int8, out operator.Collector,
+) error {
 	for _, row := range rows {
 		l.rows.AppendRow(l.out.Builder, 0, cols, row)
 		if err := l.out.Add(sign, 0, l.keys.Hash(slot), l.keys.Key(slot), out); err != nil {

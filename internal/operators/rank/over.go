@@ -53,7 +53,8 @@ type frame struct {
 
 func newOver(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	spec, in := n.Spec.Over, n.In[0]
-	aggs, err := aggfunc.NewList(spec.Aggs, in.Columns, aggfunc.Context{InWindow: true, InFrames: true, Timed: in.Timed})
+	aggs, err := aggfunc.NewList(spec.Aggs, in.Columns,
+		aggfunc.Context{InWindow: true, InFrames: true, Timed: in.Timed})
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// frames returns the rows of a key, which are in order, with the sum, the number of rows and that of different
-// values over their frames.
+// frames returns the rows of a key, which are in order, with the sum, the number of rows and the
+// number of distinct values over their frames.
 func (m *topModel) frames(rows []optest.Row) (out []optest.Row) {
 	for i, r := range rows {
 		sum, n, different := any(nil), int64(0), map[int64]bool{}
@@ -37,7 +37,7 @@ func (m *topModel) frames(rows []optest.Row) (out []optest.Row) {
 	return out
 }
 
-// The results of an over are those of a loop over all rows in order.
+// OVER must match a brute-force loop over the sorted rows.
 func TestOver(t *testing.T) {
 	for seed := range optest.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 0))

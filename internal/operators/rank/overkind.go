@@ -34,9 +34,9 @@ func (OverKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	}
 	switch {
 	case spec.Range > 0 && !rows.Timed:
-		errs = append(errs, errors.New("a range of time needs an event time, which the rows do not have: count the rows instead"))
+		errs = append(errs, errors.New("a time range needs an event time, but the input has none: use a row count"))
 	case spec.Range > 0 && spec.By != nil:
-		errs = append(errs, errors.New("a range of time needs rows in order of event time: remove the columns of the order"))
+		errs = append(errs, errors.New("a time range needs rows in order of event time: remove the sort columns"))
 	}
 	reads = append(reads, rows.Key...)
 	errs = append(errs, rows.Firings.CountedOnce(reads))

@@ -3,7 +3,6 @@ package rank
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
@@ -268,11 +267,11 @@ func (t *top) end(slot uint32, list []uint32) int {
 // retract removes one copy of a row.
 func (t *top) retract(slot uint32, row int32) error {
 	if !t.retracts {
-		return base.WithKind(base.Invalid, errors.New("some of its rows retract earlier ones, but its input had none"))
+		return base.WithKind(base.Invalid, errors.New("unexpected retraction in an append-only input"))
 	}
 	entry := t.rows.FindOne(slot, row)
 	if entry == objstate.NoSlot || *t.copies(entry) == 0 {
-		return fmt.Errorf("a row is retracted that was not inserted, or twice")
+		return errors.New("cannot retract a row that was not inserted or is already retracted")
 	}
 	t.recordOld(slot)
 	t.rows.Entries.Touch(entry)

@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// offers returns rows of four numbers and 100 bytes of text, in order of time, whose keys come a given
-// number of times.
+// offers returns rows of four numbers and 100 bytes of text, in order of time, whose keys come a
+// given number of times.
 func offers(b *testing.B, times int) (*optest.Feed, []*batch.Batch) {
 	f := optest.NewFeed(b, arrow.NewSchema([]arrow.Field{
 		{Name: "key", Type: types.Int64},

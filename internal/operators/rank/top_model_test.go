@@ -19,7 +19,7 @@ import (
 type topModel struct {
 	spec  plan.TopSpec
 	timed bool
-	over  *plan.OverSpec // the model is that of an over; nil: of a top
+	over  *plan.OverSpec // nil for a top-N
 }
 
 // CompareBy compares two rows by the columns of the order.
@@ -101,7 +101,7 @@ type topRig struct {
 	op   operator.Operator
 	log  *optest.Changelog
 	m    *topModel
-	sink map[string]int // what the output adds up to
+	sink map[string]int // the materialized output
 	at   base.Time
 
 	round int // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
@@ -184,7 +184,7 @@ func randomTop(r *rand.Rand) plan.TopSpec {
 	return s
 }
 
-// The result of a top is that of sorting all rows, over streams with and without retractions.
+// Top-N must match a full sort, over streams with and without retractions.
 func TestTop(t *testing.T) {
 	for seed := range optest.Seeds(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -237,7 +237,8 @@ func TestTopWithoutOrder(t *testing.T) {
 	}
 }
 
-// With the end of a window in its key, a top emits each result once, when the watermark has passed it.
+// With the end of a window in its key, a top emits each result once, when the watermark has passed
+// it.
 func TestTopOfWindows(t *testing.T) {
 	for seed := range optest.Seeds(50) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -250,7 +251,7 @@ func TestTopOfWindows(t *testing.T) {
 		if err != nil || out.Changelog || !out.Timed {
 			t.Fatalf("bound %+v, %v", out, err)
 		}
-		g := &datedRig{topRig{
+		g := &windowRig{topRig{
 			t:    t,
 			disk: optest.NewDisk(t, f.KeyFields()),
 			node: &operator.Node{Spec: node, In: []operator.RowType{in}, Out: out, Key: f.KeyFields()},
@@ -267,16 +268,16 @@ func TestTopOfWindows(t *testing.T) {
 	}
 }
 
-// datedRig compares the results of each watermark with the model's. The key of a row determines its event
-// time.
-type datedRig struct{ topRig }
+// windowRig compares the results of each watermark with the model's. The key of a row determines its
+// event time.
+type windowRig struct{ topRig }
 
-func (g *datedRig) Mark() (back func()) {
+func (g *windowRig) Mark() (back func()) {
 	present, at := slices.Clone(g.log.Present), g.at
 	return func() { g.log.Present, g.at = slices.Clone(present), at }
 }
 
-func (g *datedRig) Step(name string) {
+func (g *windowRig) Step(name string) {
 	got := optest.NewTally(g.t, true)
 	if err := g.op.Batch(0, optest.Prefiltered(g.log.R, features(g.node), g.op, optest.WithDictionaries(g.log.R, features(g.node), g.log.Batch(g.feed, 60, true))), got); err != nil || got.N > 0 {
 		g.t.Fatalf("%s: %d rows before the watermark, %v", name, got.N, err)
@@ -297,7 +298,7 @@ func (g *datedRig) Step(name string) {
 	}
 }
 
-func (g *datedRig) pass(name string, watermark base.Time) {
+func (g *windowRig) pass(name string, watermark base.Time) {
 	var due []optest.Row
 	g.log.Present = slices.DeleteFunc(g.log.Present, func(r optest.Row) bool {
 		if base.Time(r.Time) < watermark {

@@ -20,7 +20,8 @@ type TopKind struct{}
 // Bind implements Kind.
 func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	spec, rows := n.Top, in[0]
-	out := operator.RowType{Columns: rows.Columns, Passes: true, Traits: operator.Traits{Partitioning: operator.PartitionedBy(rows.Key), Unique: rows.Unique}}
+	out := operator.RowType{Columns: rows.Columns, Passes: true}
+	out.Traits = operator.Traits{Partitioning: operator.PartitionedBy(rows.Key), Unique: rows.Unique}
 	reads := slices.Clone(rows.Key)
 	var errs []error
 	for _, o := range spec.By {
@@ -33,9 +34,10 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	// Derive the unique keys of the output, which sinks and joins rely on.
 	if spec.Rank != "" {
 		if _, taken := rows.Columns.FieldsByName(spec.Rank); taken {
-			errs = append(errs, fmt.Errorf("there is a column %q already: choose another name for the rank", spec.Rank))
+			errs = append(errs, fmt.Errorf("column %q already exists: choose another name for the rank", spec.Rank))
 		}
-		out.Columns = arrow.NewSchema(append(rows.Columns.Fields(), arrow.Field{Name: spec.Rank, Type: types.Int64}), nil)
+		rank := arrow.Field{Name: spec.Rank, Type: types.Int64}
+		out.Columns = arrow.NewSchema(append(rows.Columns.Fields(), rank), nil)
 		if !spec.Ties {
 			out.Unique = append(slices.Clone(out.Unique), append(slices.Clone(rows.Key), spec.Rank))
 		}
@@ -54,7 +56,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 		errs = append(errs, rows.Firings.CountedOnce(reads))
 	}
 	if !rows.Timed && (spec.Latest || spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy) {
-		errs = append(errs, errors.New("which row is first or latest depends on the event time, which these rows do not have: "+
+		errs = append(errs, errors.New("the first or latest row depends on the event time, but the input has none: "+
 			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
 	}
 	if spec.Within > 0 {
@@ -149,7 +151,7 @@ func (TopKind) Retention(n *operator.Node) ([]string, error) {
 	}
 	kept := fmt.Sprintf("the first %d rows of each key", n.Spec.Top.N)
 	if n.In[0].Changelog {
-		kept = "all rows, because those of its input may be retracted"
+		kept = "all rows, because input rows may be retracted"
 	}
 	return []string{kept + ", forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
 }

@@ -90,7 +90,8 @@ func (t *topOne) findWinners() {
 			if abbrev == t.abbrevs[slot] && t.order.Compare(row, rowstore.Ref{At: uint32(pick - 1)}) >= 0 {
 				continue
 			}
-		case abbrev == t.abbrevs[slot] && t.keys.Has(slot) && t.order.Compare(row, rowstore.Ref{Cols: t.keys.Cols, At: slot}) >= 0:
+		case abbrev == t.abbrevs[slot] && t.keys.Has(slot) &&
+			t.order.Compare(row, rowstore.Ref{Cols: t.keys.Cols, At: slot}) >= 0:
 			continue
 		default:
 			t.picked = append(t.picked, slot)
@@ -103,7 +104,8 @@ func (t *topOne) findWinners() {
 func (t *topOne) restore(slot uint32) {
 	if n := int(slot) + 1; n > len(t.abbrevs) {
 		n += n / 2
-		t.abbrevs, t.picks, t.rounds = operator.Resized(t.abbrevs, n), operator.Resized(t.picks, n), operator.Resized(t.rounds, n)
+		t.abbrevs, t.picks = operator.Resized(t.abbrevs, n), operator.Resized(t.picks, n)
+		t.rounds = operator.Resized(t.rounds, n)
 	}
 	t.keys.MarkCached(slot)
 	t.rounds[slot], t.abbrevs[slot] = 0, 1<<63-1

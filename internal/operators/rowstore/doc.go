@@ -2,9 +2,9 @@
 // later: joins, top-N, deduplication and changelog normalization.
 //
 // Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
-// into slots, compares batch rows with stored rows, and gathers slots into output columns. On top of
-// it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL does.
-// KeyEncoder and Codec produce order-preserving bytes, for rows that are part of a key.
+// into slots, compares batch rows with stored rows, and gathers slots into output columns. On top
+// of it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL
+// does. KeyEncoder and Codec produce order-preserving bytes, for rows that are part of a key.
 //
 // # Stored format
 //
@@ -15,15 +15,15 @@
 //	Bytes                   part of one binary column that all such fields share
 //	Null                    not stored
 //
-// The shared column holds, for each field, a uvarint of the length plus one (0 for null) followed by
-// the bytes. A row therefore needs one allocation, however many strings it has. Bytes is also the
-// general path: it supports any type whose values are order-preserving byte strings.
+// The shared column holds, for each field, a uvarint of the length plus one (0 for null) followed
+// by the bytes. A row therefore needs one allocation, however many strings it has. Bytes is also
+// the general path: it supports any type whose values are order-preserving byte strings.
 //
 // # Memory layouts
 //
 // In a memtable, rows are either columnar (the decomposition storage model, DSM) or packed into one
-// string each (the N-ary storage model, NSM). Columnar rows suit operators that read a few fields of
-// many rows. Packed rows take fewer cache misses when rows are accessed as a whole.
+// string each (the N-ary storage model, NSM). Columnar rows suit operators that read a few fields
+// of many rows. Packed rows take fewer cache misses when rows are accessed as a whole.
 //
 // # Invariants
 //

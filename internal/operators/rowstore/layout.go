@@ -17,7 +17,8 @@ type layout interface {
 	put(cols []objstate.Column, in *input, rows []int32, slots []uint32)
 	// word returns word w of a stored row.
 	word(cols []objstate.Column, w int, slot uint32) (v int64, null bool)
-	// gather is the batch form of word, in which NoSlot yields null. It reports whether any is null.
+	// gather is the batch form of word, in which NoSlot yields null. It reports whether any is
+	// null.
 	gather(cols []objstate.Column, w int, slots []uint32, dst []int64, nulls []bool) (anyNull bool)
 	// strings returns the column with the encoded strings, and their offset in its values.
 	strings() (col, offset int)

@@ -59,7 +59,8 @@ func testLayout(t *testing.T, s *Rows) {
 		projected = append(projected, s.TakeFields([]int{c, 0, c}, table.Cols, padded)[2])
 	}
 	for method, got := range map[string][]arrow.Array{
-		"AppendTo": bulk.Build(), "AppendRow": single.Build(), "Take": s.Take(table.Cols, padded), "TakeFields": projected,
+		"AppendTo": bulk.Build(), "AppendRow": single.Build(),
+		"Take": s.Take(table.Cols, padded), "TakeFields": projected,
 	} {
 		for c, want := range cols {
 			if !array.SliceEqual(got[c], 0, n, want, 0, n) || got[c].NullN() != want.NullN()+1 {

@@ -25,7 +25,7 @@ type Order struct {
 
 	by       []sortColumn
 	leading  sortColumn // source of abbreviated keys; field is -1 for the event time
-	timeMask int64      // all ones if later rows sort first
+	timeMask int64      // see reverseMask
 	times    []int64    // event times of the bound batch
 }
 

@@ -38,8 +38,8 @@ func NewColumnar(fields []arrow.Field, first int) *Rows {
 	return &Rows{Fields: fields, First: first, in: in, layout: &columnar{first, len(in.words)}}
 }
 
-// Bind sets the input batch. Columns beyond Fields are ignored. The columns are not retained, so the
-// caller must keep them alive while it refers to their rows.
+// Bind sets the input batch. Columns beyond Fields are ignored. The columns are not retained, so
+// the caller must keep them alive while it refers to their rows.
 func (s *Rows) Bind(columns []arrow.Array) { s.in.bind(columns) }
 
 // Input returns a column of the bound batch. It is valid until the next call to Bind.
@@ -135,8 +135,8 @@ func (s *Rows) appendFixed(out *batch.Builder, col int, f *field, anyNull bool) 
 	}
 }
 
-// Take returns the rows in the given slots as one array per field. NoSlot yields a row of nulls. The
-// caller must release the arrays.
+// Take returns the rows in the given slots as one array per field. NoSlot yields a row of nulls.
+// The caller must release the arrays.
 func (s *Rows) Take(cols []objstate.Column, slots []uint32) []arrow.Array {
 	all := make([]int, len(s.Fields))
 	for i := range all {
@@ -243,7 +243,8 @@ func (s *Rows) readStrings() (size int, anyNull bool) {
 	return size, anyNull
 }
 
-// readFixed gathers a fixed-width field into dst and s.nulls. Lower halves of decimals go to s.lower.
+// readFixed gathers a fixed-width field into dst and s.nulls. Lower halves of decimals go to
+// s.lower.
 func (s *Rows) readFixed(f *field, cols []objstate.Column, slots []uint32, dst []int64) (anyNull bool) {
 	if f.Layout == types.Decimal {
 		s.lower = slices.Grow(s.lower[:0], len(slots))[:len(slots)]
@@ -259,8 +260,8 @@ func (s *Rows) storedStrings(cols []objstate.Column, slot uint32) string {
 	return row[min(offset, len(row)):]
 }
 
-// StringColumn returns the table column that holds the strings, or -1 if there are no string fields.
-// Put never stores an empty value in it.
+// StringColumn returns the table column that holds the strings, or -1 if there are no string
+// fields. Put never stores an empty value in it.
 func (s *Rows) StringColumn() int {
 	if len(s.in.strings) == 0 {
 		return -1

@@ -58,8 +58,8 @@ func appendAny(b *batch.Builder, col int, f arrow.Field, r *rand.Rand) {
 	}
 }
 
-// TestStoredRows stores rows with columns of all types, and reads them from the table, from a segment,
-// and with the layout that a checkpoint describes.
+// TestStoredRows stores rows with columns of all types, and reads them from the table, from a
+// segment, and with the layout that a checkpoint describes.
 func TestStoredRows(t *testing.T) {
 	fields := anyTypes()
 	schema := arrow.NewSchema(fields, nil)

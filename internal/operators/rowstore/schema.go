@@ -42,7 +42,8 @@ func (s *Rows) Spec(name string, before ...arrow.Field) objstate.Spec {
 // the column has its physical type, and Shape records the logical type.
 func (s *Rows) Columns() (out []*pb.Column) {
 	add := func(name string, t arrow.DataType, shape string, nullable bool) {
-		out = append(out, &pb.Column{Name: name, Type: t.String(), Shape: shape, Nullable: nullable, Role: pb.Role_CONTENT})
+		c := &pb.Column{Name: name, Type: t.String(), Shape: shape, Nullable: nullable, Role: pb.Role_CONTENT}
+		out = append(out, c)
 	}
 	var shapes []string
 	for _, f := range s.Fields {
@@ -76,8 +77,8 @@ func (s *Rows) Schema() segment.Schema {
 	return fields
 }
 
-// FromColumns is the inverse of Columns, and returns columnar rows. The stored form loses some detail:
-// string fields come last and are nullable, and fields of type null are omitted.
+// FromColumns is the inverse of Columns, and returns columnar rows. The stored form loses some
+// detail: string fields come last and are nullable, and fields of type null are omitted.
 func FromColumns(columns []*pb.Column, first int) (*Rows, error) {
 	var fields []arrow.Field
 	for _, c := range columns {

@@ -22,7 +22,7 @@ type Set struct {
 	suffix    []byte  // suffix of the last lookup
 	prefixLen int     // length of the time prefix in suffix
 	hash      []uint64
-	added     uint64 // number of calls of AddNew
+	added     uint64 // sequence number for AddNew
 }
 
 // NewSet returns a set stored in entries, whose suffixes start with prefix. time is the column with

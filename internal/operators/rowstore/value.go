@@ -12,7 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
-// Value is a nullable scalar in a form that can be compared without its type. The zero Value is null.
+// Value is a nullable scalar in a form that can be compared without its type. The zero Value is
+// null.
 type Value struct {
 	Kind valueKind
 	I    int64 // a bool is 0 or 1; an unsigned integer has its top bit flipped

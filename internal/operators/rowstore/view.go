@@ -75,7 +75,8 @@ func ViewLast(t *pb.Table) (*operator.View, error) {
 	}
 	last := s.ColumnIndex(operator.LastColumn.Name)
 	if last < 0 {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("column %q of table %q is missing", operator.LastColumn.Name, t.Name))
+		return nil, base.WithKind(base.Corrupt,
+			fmt.Errorf("column %q of table %q is missing", operator.LastColumn.Name, t.Name))
 	}
 	return &operator.View{
 		Values: []arrow.Field{{Name: "last", Type: types.Timestamp, Nullable: true}},
