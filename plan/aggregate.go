@@ -17,7 +17,7 @@ const (
 	ArgMinAgg         AggFunc = "arg_min" // of the row with the smallest By, ties by value
 	ArgMaxAgg         AggFunc = "arg_max"
 	CollectAgg        AggFunc = "collect"         // a JSON list, by event time and then by value
-	ApproxDistinctAgg AggFunc = "approx_distinct" // the number of different values
+	ApproxDistinctAgg AggFunc = "approx_distinct" // approximate number of distinct values
 	CustomAgg         AggFunc = "custom"          // computed by Go code
 	QuantileAgg       AggFunc = "quantile"
 )

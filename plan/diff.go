@@ -26,7 +26,8 @@ func (p *Plan) hash(columns []string, options func(*Node) []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// options returns the node as JSON, without what it only knows about a table at present.
+// options returns the node as JSON, without the columns and version of a lookup table, which may
+// change.
 func (n *Node) options() []byte {
 	if n.Lookup != nil {
 		node, lookup := *n, *n.Lookup

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Matches reports whether fingerprint, which was stored with a plan, is that of p. Earlier versions
-// stored the names of Go types in the plan, and included them in its fingerprint.
+// Matches reports whether a stored fingerprint belongs to p. Earlier versions included the names of
+// Go types, which it takes from the stored plan.
 func (p *Plan) Matches(fingerprint string, stored []byte, columns []string) bool {
 	if fingerprint == p.Fingerprint(columns) {
 		return true

@@ -12,8 +12,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Plan is a job as data. The engine executes it, EXPLAIN prints it, and a restarted job is
-// compared with the plan that its bucket holds.
+// Plan is the logical plan of a job. It is stored in the manifest, and compared with the job on
+// restart.
 type Plan struct {
 	Job   string  `json:"job"`
 	Nodes []*Node `json:"nodes"` // in topological order; Node.ID is the index
@@ -96,7 +96,7 @@ func (n *Node) aggregates() []Agg {
 	case n.Aggregate != nil:
 		return n.Aggregate.Aggs
 	}
-	return nil // those of Over have no state
+	return nil // Over stores no accumulators
 }
 
 // NodeKind is the kind of an operator. It determines which of Node's specs is set.
@@ -113,7 +113,7 @@ const (
 	KindWindow   NodeKind = "window"       // Window: grouped aggregation in windows of fixed size
 	KindSession  NodeKind = "session"      // Window: grouped aggregation in session windows
 	KindClock    NodeKind = "clock-window" // Window: grouped aggregation in windows of processing time
-	KindCount    NodeKind = "count-window" // Window: grouped aggregation of every so many rows
+	KindCount    NodeKind = "count-window" // Window: grouped aggregation of every n rows
 	KindProcess  NodeKind = "process"      // Process: a process function
 	KindSink     NodeKind = "sink"         // Sink: a committed sink
 	KindSinkNow  NodeKind = "immediate"    // Sink: an immediate sink
@@ -130,7 +130,7 @@ type Node struct {
 	Source  *SourceSpec  `json:"source,omitempty"`
 	Filter  *Expr        `json:"filter,omitempty"`
 	Project []Expr       `json:"project,omitempty"` // each with Name
-	Others  *OthersSpec  `json:"others,omitempty"`  // the input's other columns stay, before those of Project
+	Others  *OthersSpec  `json:"others,omitempty"`  // pass the other input columns through
 	Func    *FuncSpec    `json:"func,omitempty"`
 	Key     []string     `json:"key,omitempty"` // column names
 	Window  *WindowSpec  `json:"window,omitempty"`
@@ -156,14 +156,14 @@ func (n *Node) Publishes() bool { return n.Kind == KindSink }
 // SourceSpec describes a source.
 type SourceSpec struct {
 	Identity string   `json:"identity,omitempty"`
-	Unique   []string `json:"unique,omitempty"` // columns whose values no two rows share; nil: unknown
+	Unique   []string `json:"unique,omitempty"` // a unique key; nil: unknown
 	TimeCol  string   `json:"time,omitempty"`   // event-time column, a timestamp
 	// TimeExpr is the event time as an expression. If TimeCol is empty too, there is none.
 	TimeExpr  *Expr         `json:"time_expr,omitempty"`
 	MaxDelay  time.Duration `json:"max_delay,omitempty"`
 	MaxFuture time.Duration `json:"max_future,omitempty"`
 	Idle      time.Duration `json:"idle,omitempty"`      // idle timeout; 0: never idle
-	SkipLost  bool          `json:"skip_lost,omitempty"` // go on without rows that no longer exist
+	SkipLost  bool          `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture   *CaptureSpec  `json:"capture,omitempty"`   // nil: the source is append-only
 }
 
@@ -177,7 +177,7 @@ func (s *SourceSpec) EventTime() (e Expr, ok bool) {
 
 // OthersSpec describes the columns that a project node does not compute.
 type OthersSpec struct {
-	Without []string `json:"without,omitempty"` // they do not stay
+	Without []string `json:"without,omitempty"` // columns to drop
 }
 
 // FuncSpec describes a Go function.
@@ -193,7 +193,7 @@ const (
 	TumblingWindow   WindowKind = "tumbling"
 	HoppingWindow    WindowKind = "hopping"
 	SessionWindow    WindowKind = "session"
-	CumulatingWindow WindowKind = "cumulating" // grow by Slide up to Size, and then begin anew
+	CumulatingWindow WindowKind = "cumulating" // grow by Slide up to Size, then restart
 	ClockWindow      WindowKind = "clock"      // tumbling in processing time
 	CountWindow      WindowKind = "count"      // of Rows rows each
 )

@@ -2,15 +2,15 @@ package plan
 
 import "time"
 
-// The kinds of node whose results may change while rows arrive. Such a stream is a changelog: it
-// retracts a row that is no longer part of the result.
+// The relational kinds of node. Most may produce a changelog, which retracts rows that have left
+// the result.
 const (
 	KindJoin      NodeKind = "join"      // Join: rows of two inputs with equal keys
-	KindAsOf      NodeKind = "as-of"     // Join: rows with the latest one of another input at their time
-	KindLookup    NodeKind = "lookup"    // Lookup: rows with the matching ones of a table
+	KindAsOf      NodeKind = "as-of"     // Join: each row with the version of another input at its time
+	KindLookup    NodeKind = "lookup"    // Lookup: join with an external table
 	KindAggregate NodeKind = "aggregate" // Aggregate: grouped aggregation without windows
 	KindTop       NodeKind = "top"       // Top: the first rows of each key in an order
-	KindOver      NodeKind = "over"      // Over: rows with aggregates over those before them
+	KindOver      NodeKind = "over"      // Over: aggregates over the preceding rows
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 
@@ -22,8 +22,8 @@ const (
 // JoinKind determines which rows a join returns.
 type JoinKind string
 
-// The kinds of join. Semi and anti joins return rows of the first input: those with a match, and those
-// without one.
+// The kinds of join. A semi join returns the left rows that have a match, and an anti join the
+// rest.
 const (
 	InnerJoin JoinKind = "inner"
 	LeftJoin  JoinKind = "left"
@@ -36,14 +36,14 @@ const (
 // JoinSpec describes a join of two inputs that are partitioned by the columns that must be equal.
 type JoinSpec struct {
 	How JoinKind `json:"how"`
-	// Names qualify the columns of the inputs, as in orders.id. The expressions below may omit the name
-	// of an input if only the other one lacks the column.
+	// Names qualify the columns of the inputs, as in orders.id. An unambiguous column needs no
+	// qualifier.
 	Names  [2]string     `json:"names"`
 	Where  *Expr         `json:"where,omitempty"`  // condition for two rows with equal keys
 	Select []Expr        `json:"select,omitempty"` // each with Name; nil: all columns of both inputs
 	Within *Bounds       `json:"within,omitempty"`
 	Window *WindowSpec   `json:"window,omitempty"` // both rows must lie in the same window
-	Keep   time.Duration `json:"keep,omitempty"`   // how long a row waits for matches; 0: forever, or as long as the bounds say
+	Keep   time.Duration `json:"keep,omitempty"`   // retention; 0: forever, or as the bounds imply
 }
 
 // Bounds limit the time from a row of the first input to a row of the second: from -Before to After.
@@ -62,12 +62,12 @@ type Order struct {
 type TopSpec struct {
 	By []Order `json:"by,omitempty"` // then by event time, then by all columns; nil: by event time alone
 	N  int     `json:"n"`
-	// Latest prefers the later one of two rows that By does not tell apart.
+	// Latest breaks ties in favor of the later row.
 	Latest bool   `json:"latest,omitempty"`
-	Ties   bool   `json:"ties,omitempty"` // also rows that By does not tell apart from the last one
+	Ties   bool   `json:"ties,omitempty"` // also return rows that tie with the last
 	Rank   string `json:"rank,omitempty"` // name of a column with the row's number, from 1; empty: none
-	// Within begins a new selection with a row that is later than the first one, or with Latest the
-	// last one, of its key by more than this. 0: there is only one.
+	// Within starts a new selection when a row is more than this much later than the key's first
+	// row or, with Latest, its last row. 0: never.
 	Within time.Duration `json:"within,omitempty"`
 }
 
@@ -87,12 +87,11 @@ type OverSpec struct {
 	Aggs  []Agg         `json:"aggs"`
 }
 
-// ChangesSpec describes the rows that stand for the changes of a changelog.
+// ChangesSpec describes the conversion of a changelog to change events.
 type ChangesSpec struct {
 	Op string `json:"op"` // name of the column with the kind of change: insert, update or delete
-	// Key has the columns that identify a row of the result. There is then at most one change of a key
-	// in a checkpoint: the new row, or the deleted one. Without a key, each row that is added is an
-	// insert, and each that is taken back a delete.
+	// Key identifies a result row. With a key, a checkpoint has at most one event per key. Without
+	// one, every insert and retraction is an event.
 	Key []string `json:"key,omitempty"`
 }
 
@@ -104,8 +103,8 @@ type LookupSpec struct {
 	Where    *Expr     `json:"where,omitempty"`
 	Select   []Expr    `json:"select,omitempty"`
 	Identity string    `json:"identity,omitempty"` // of the table
-	// Columns and Version are those of the table when the job was started. They are not part of the
-	// job's fingerprint, because the table may get more columns and other rows.
+	// Columns and Version describe the table when the job started. They are not part of the
+	// fingerprint, because the table may change.
 	Columns []Column `json:"columns,omitempty"`
 	Version string   `json:"version,omitempty"` // empty: the content may change at any time
 }
@@ -117,7 +116,7 @@ type Column struct {
 	Nullable bool   `json:"nullable,omitempty"`
 }
 
-// On is a pair of columns that must be equal: one of the rows, and one of the table.
+// On equates a column of the stream with a column of the table.
 type On struct {
 	Column string `json:"column"`
 	Table  string `json:"table"`

@@ -135,7 +135,7 @@ func (c *cluster) drainAlone(l *ledger) {
 	_, err := Run(c.ctx, wider(l), opt)
 	if len(before.Exchanges) > 0 &&
 		(sabot.KindOf(err) != sabot.Invalid ||
-			!strings.Contains(err.Error(), "rows are on their way between stages\n"+drainHelp)) {
+			!strings.Contains(err.Error(), "rows are in flight between stages\n"+drainHelp)) {
 		c.t.Errorf("start with another graph and unread exchanges: %v", err)
 	}
 	opt.Drain = true

@@ -5,8 +5,10 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/test/plans"
 )
 
@@ -33,6 +35,7 @@ func comparePlan(t *testing.T, program string, seed uint64) {
 	c.opt.Lanes, c.opt.Partitions = 1+r.IntN(3), 1+r.IntN(8)
 	c.opt.Memory = []int64{0, 0, 2, 32 << 10}[r.IntN(4)]
 	c.opt.maxInFlight = []int64{0, 4 << 10}[r.IntN(2)]
+	c.opt.DisableRules = slices.DeleteFunc(planner.Rules(), func(string) bool { return r.IntN(4) > 0 })
 	var err error
 	if r.IntN(3) > 0 {
 		_, err = c.endure(r)

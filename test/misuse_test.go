@@ -187,7 +187,7 @@ func TestBadInput(t *testing.T) {
 			"dat,delay,distance,origin,destination\n2001-01-01 00:00:00,1,2,A,B\n"),
 			[]string{"date", "did you mean \"dat\""}},
 		"type clash": {write("type.csv", "date,delay,distance,origin,destination\nyesterday,1,2,A,B\n"),
-			[]string{"\"date\" is text: name its format"}},
+			[]string{"\"date\" is a string: name its format"}},
 		"empty csv": {write("empty.csv", ""), []string{"empty.csv", "empty"}},
 		"scheme":    {"ftp://host/x.parquet", []string{"ftp"}},
 	}

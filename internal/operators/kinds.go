@@ -65,8 +65,8 @@ func StatefulKinds() []plan.NodeKind {
 	})
 }
 
-// Retention describes for how long an operator keeps which rows, and about how large they are. It returns
-// nothing for kinds whose options say it.
+// Retention describes which rows an operator stores, and for how long. It returns nil unless the
+// kind is an operator.Retainer.
 func Retention(n *operator.Node) []string {
 	kind, err := KindOf(n.Spec)
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// binder binds all nodes in one pass.
+// binder resolves names and infers types for all nodes in one pass.
 type binder struct {
 	plan    *plan.Plan
 	schemas map[string]*arrow.Schema
 	nodes   []*Node
-	before  []*Node // the nodes with all columns; nil while they are being bound
-	bound   []bool  // by node: there was no mistake
+	before  []*Node // the result of the first pass, with all columns; nil during that pass
+	bound   []bool  // by node: binding succeeded
 	bad     []error
 }
 
@@ -35,7 +35,7 @@ func (b *binder) problem(n *plan.Node, format string, args ...any) {
 	b.bad = append(b.bad, fmt.Errorf("%s: %s: %s", n.At, what, fmt.Sprintf(format, args...)))
 }
 
-// problems reports each error that err joins separately.
+// problems reports each error in a joined error separately.
 func (b *binder) problems(n *plan.Node, err error) {
 	if all, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, err := range all.Unwrap() {
@@ -46,8 +46,7 @@ func (b *binder) problems(n *plan.Node, err error) {
 	b.problem(n, "%v", err)
 }
 
-// run binds the nodes in the order of the plan, in which inputs come first. It skips nodes with an
-// input that could not be bound.
+// run binds the nodes in topological order.
 func (b *binder) run() {
 	for _, spec := range b.plan.Nodes {
 		n := &Node{Node: operator.Node{Spec: spec}}
@@ -56,7 +55,7 @@ func (b *binder) run() {
 	}
 }
 
-// bind sets the types of a node's rows, and reports whether there was no mistake.
+// bind sets a node's input and output types, and reports whether it succeeded.
 func (b *binder) bind(n *Node) bool {
 	spec := n.Spec
 	kind, err := operators.KindOf(spec)
@@ -64,6 +63,7 @@ func (b *binder) bind(n *Node) bool {
 		b.problem(spec, "%v", err)
 		return false
 	}
+	// Skip a node whose input failed: its errors would only be consequences.
 	for _, in := range spec.Inputs {
 		if !b.bound[in] {
 			return false
@@ -71,6 +71,7 @@ func (b *binder) bind(n *Node) bool {
 		n.In = append(n.In, b.nodes[in].Out)
 		b.nodes[in].Consumers = append(b.nodes[in].Consumers, n)
 	}
+	// Sources and lookup tables have no upstream node, so their schemas stand in for an input.
 	if spec.Source != nil {
 		columns, ok := b.schemas[spec.Name]
 		if !ok {
@@ -106,6 +107,7 @@ func (b *binder) bind(n *Node) bool {
 	} else if spec.Kind == plan.KindKeyBy {
 		n.Out.From = n.In[0].From
 	}
+	// Names must resolve the same way after column pruning, so All keeps the unpruned columns.
 	if n.Out.Columns != nil {
 		n.Out.All = n.Out.Names()
 		if b.before != nil {
@@ -115,9 +117,9 @@ func (b *binder) bind(n *Node) bool {
 	return true
 }
 
-// Bind binds a plan. schemas holds all columns of each source, by the source's name. The plan holds those
-// of tables. An error of kind Invalid lists all mistakes. The plan of the result also has the operators
-// that captured tables need.
+// Bind turns a logical plan into an executable graph. schemas holds all columns of each source, by
+// name. The rules in disabledRules are skipped. An error of kind Invalid lists every mistake in the
+// plan. The graph's Plan may have extra nodes for captured tables.
 func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
 	plan, err := planCaptures(plan, schemas)
 	if err != nil {
@@ -129,7 +131,7 @@ func Bind(plan *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...st
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))
 	}
 	first.checkTextual()
-	// Bind again with only the columns in use. Any problem now is a mistake in this package.
+	// Bind again with only the columns in use. An error in this pass is a bug in the planner.
 	projected := first.projected()
 	if len(first.bad) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(first.bad...))

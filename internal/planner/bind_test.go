@@ -205,21 +205,21 @@ func TestBindErrors(t *testing.T) {
 		},
 			`@: union "union-1": the streams have different columns: "project-1" has t timestamp, user string, but "project-2" has user string, t timestamp`},
 		"field of another type": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, deal]) },
-			`@: func "m": field Amount of bind.deal has type float64, but column "amount" has type int64`},
+			`@: func "m": field Amount of planner.deal has type float64, but column "amount" has type int64`},
 		"field without a column": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, typo]) },
-			`@: func "m": field Amuont of bind.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
+			`@: func "m": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
 		"two fields of other types": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, many]) },
-			`@: func "m": field User of bind.many has type int64, but column "user" has type utf8; field Paid of bind.many has type int64, but column "paid" has type bool`},
+			`@: func "m": field User of planner.many has type int64, but column "user" has type utf8; field Paid of planner.many has type int64, but column "paid" has type bool`},
 		"rows that are not structs": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, int64]) },
 			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
 		"output that is not a struct": {func(s *stream) *stream { return sabot.Map(s, "m", as[int64, order]) },
 			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
 		"output nested": {func(s *stream) *stream { return sabot.Map(s, "m", as[nested, order]) },
-			`@: func "m": field In of bind.nested has type bind.order, which cannot be a column`},
+			`@: func "m": field In of planner.nested has type planner.order, which cannot be a column`},
 		"output without fields": {func(s *stream) *stream { return sabot.Map(s, "m", as[hidden, order]) },
-			`@: func "m": bind.hidden has no exported fields: the type of a row must have one per column`},
+			`@: func "m": planner.hidden has no exported fields: the type of a row must have one per column`},
 		"filter's field": {func(s *stream) *stream { return sabot.FilterFunc(s, "f", as[bool, typo]) },
-			`@: func "f": field Amuont of bind.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
+			`@: func "f": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
 		"key of another type": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", none[int64, order, order])
 		},
@@ -229,9 +229,9 @@ func TestBindErrors(t *testing.T) {
 		}, `@: process "p": the key has the columns user, amount, so the function's key type string must be a struct with one field for each, in this order`},
 		"key's field": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user", "amount"), "p", none[byTwo, order, order])
-		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of bind.byTwo, of type string`},
+		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of planner.byTwo, of type string`},
 		"late rows of a filter": {func(s *stream) *stream { return s.Filter(col("paid")).Late() },
-			`@: late "late-1": "filter-1" has no late rows: only windows have, and process functions with InTimeOrder`},
+			`@: late "late-1": "filter-1" has no late rows: only windows and process functions with InTimeOrder do`},
 		"map with a reserved name": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", func(p *stateOf) {
 				sabot.NewMap[string, int64](p, "waiting")

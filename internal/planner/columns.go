@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// uses is a set of columns, each with the first node found that reads it, which errors name.
+// uses maps each column in use to a node that reads it, for error messages.
 type uses map[string]*Node
 
 func (u uses) add(by *Node, columns ...string) {
@@ -28,10 +28,10 @@ func (u uses) addAll(others uses) {
 	}
 }
 
-// used returns, for each node, the columns of its output that later nodes read. It goes backward,
-// because a node such as a filter also passes on the columns that its own readers use.
+// used returns, for each node, the output columns that are read downstream. This is a backward
+// liveness analysis: a column is live if a node reads it, or passes it on to a live column.
 func (b *binder) used() []uses {
-	used, late := make([]uses, len(b.nodes)), make([]uses, len(b.nodes)) // late: of its late output
+	used, late := make([]uses, len(b.nodes)), make([]uses, len(b.nodes)) // late: for late outputs
 	for i := range used {
 		used[i], late[i] = uses{}, uses{}
 	}
@@ -59,7 +59,7 @@ func (b *binder) used() []uses {
 	return used
 }
 
-// ofTable returns the columns that a lookup needs from its table, if others use some of its output.
+// ofTable returns the table columns that a lookup needs, given its live output columns.
 func (n *Node) ofTable(used uses) *arrow.Schema {
 	read := uses{}
 	read.add(n, n.Out.Reads[1]...)
@@ -77,10 +77,10 @@ func (n *Node) ofTable(used uses) *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// TableColumns returns the columns that jobs can use of a table, as a plan records them.
+// TableColumns returns a lookup table's columns of supported types, in the form that a plan stores.
 func TableColumns(s *arrow.Schema) []plan.Column { return join.TableColumns(s) }
 
-// WithTable returns a lookup with the columns and version of its table.
+// WithTable returns a copy of a lookup node with the columns and version of its table.
 func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {
 	node, lookup := *n, *n.Lookup
 	lookup.Columns, lookup.Version = columns, version
@@ -88,8 +88,8 @@ func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {
 	return &node
 }
 
-// projected returns the columns of each source and table that are used, in their order there. If jobs do
-// not support the type of one, it reports a problem of the node that reads it.
+// projected returns the live columns of each source and lookup table, by name. A live column of an
+// unsupported type is reported as an error of the node that reads it.
 func (b *binder) projected() map[string]*arrow.Schema {
 	used := b.used()
 	out := map[string]*arrow.Schema{}
@@ -101,6 +101,7 @@ func (b *binder) projected() map[string]*arrow.Schema {
 			continue
 		}
 		in := used[n.Spec.ID]
+		// The source itself reads the columns of the event time.
 		for _, time := range n.Out.Reads {
 			in.add(n, time...)
 		}

@@ -8,13 +8,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators"
 )
 
-// Fingerprint returns the fingerprint of the plan with the columns of the graph. A job can only
-// resume if it is the same, see Matches.
+// Fingerprint hashes the plan and its column types. Rules do not affect it.
 func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
 
-// Matches reports whether the graph is that of a committed root.
-func (g *Graph) Matches(root *pb.Manifest) bool {
-	return g.Plan.Matches(root.Fingerprint, root.Plan, g.columns())
+// Matches reports whether a manifest was committed by the same job, so that it needs no upgrade.
+func (g *Graph) Matches(manifest *pb.Manifest) bool {
+	return g.Plan.Matches(manifest.Fingerprint, manifest.Plan, g.columns())
 }
 
 // columns returns the columns of each node as text.
@@ -28,7 +27,7 @@ func (g *Graph) columns() []string {
 	return out
 }
 
-// Describe returns the stages with their operators and columns as text.
+// Describe formats the stages and their operators, with columns, state retention and applied rules.
 func (g *Graph) Describe() string {
 	var b strings.Builder
 	for _, st := range g.Stages {
@@ -54,7 +53,8 @@ func (g *Graph) Describe() string {
 	return b.String()
 }
 
-// Described returns the description of the nodes for the root, so that tools can show the graph without the program.
+// Described describes the nodes for the manifest, so that tools can show the graph without the
+// program.
 func (g *Graph) Described() (out []*pb.Described) {
 	for _, st := range g.Stages {
 		for _, n := range st.Nodes {

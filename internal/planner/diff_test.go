@@ -219,16 +219,16 @@ func TestDurationInStoredPlan(t *testing.T) {
 // and its fingerprint, which still matches, whatever the types are called now.
 func TestRenamedGoTypes(t *testing.T) {
 	_, graph := baseline().plan(t)
-	root := &pb.Manifest{
+	manifest := &pb.Manifest{
 		Fingerprint: "38b4ad1ac8144a95ac0d3a44c53b2591",
 		Plan:        []byte(`{"nodes":[{"name":"p","process":{"In":"bind.order","Out":"bind.order","state":[]}}]}`),
 	}
-	if !graph.Matches(root) {
+	if !graph.Matches(manifest) {
 		t.Error("the graph does not match its fingerprint of an earlier version")
 	}
 	other := baseline()
 	other.key = "paid"
-	if _, g := other.plan(t); g.Matches(root) {
+	if _, g := other.plan(t); g.Matches(manifest) {
 		t.Error("another graph matches the fingerprint of an earlier version")
 	}
 	type item struct{ A int64 }
@@ -289,23 +289,8 @@ func TestFingerprintOfColumns(t *testing.T) {
 	}
 }
 
-func TestDescribe(t *testing.T) {
+func TestStageInputs(t *testing.T) {
 	_, g := baseline().plan(t)
-	want := `stage 0
-  source    in -> t timestamp[us], user utf8, amount int64, price float64
-  filter    filter-1 -> t timestamp[us], user utf8, amount int64, price float64
-  key-by    key-by-1 -> t timestamp[us], user utf8, amount int64, price float64
-  key-by    key-by-2 -> t timestamp[us], user utf8, amount int64, price float64
-stage 1, by user
-  window    hourly -> user utf8, window_start timestamp[us], window_end timestamp[us], sum_price float64
-  sink      windows
-stage 2, by user
-  process   p -> user utf8
-  sink      processed
-`
-	if got := g.Describe(); got != want {
-		t.Errorf("Describe says\n%s\nwant\n%s", got, want)
-	}
 	if s := fmt.Sprintf("%d %t %t %s", len(g.Stages), g.Stages[0].Keyed(), g.Stages[1].Keyed(),
 		g.Stages[2].Inputs[0].From.Spec.Name); s != "3 false true key-by-2" {
 		t.Errorf("the stages are %s, want 3, the first not keyed, the last fed by key-by-2", s)

@@ -25,8 +25,8 @@ type Graph struct {
 type Node struct {
 	operator.Node
 	Stage int
-	// Inputs lists the inputs of the stage whose rows reach the node, in ascending order. The node's
-	// watermark is the lowest of theirs. It is empty in stage 0.
+	// Inputs lists the stage inputs whose rows reach the node, in ascending order. The node's
+	// watermark is their minimum. It is empty in stage 0.
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
 	Applied   []AppliedRule
@@ -81,7 +81,7 @@ type Stage struct {
 	Nodes     []*Node // in the plan's order, sources included
 	Sources   []*Node
 	Inputs    []*Input      // none in stage 0
-	KeyFields []arrow.Field // all inputs have keys of these types; the names are those of the first
+	KeyFields []arrow.Field // the common key type of all inputs, named as in the first
 }
 
 // Keyed reports whether the stage has keys, and therefore partitions.

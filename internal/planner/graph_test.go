@@ -35,7 +35,7 @@ func TestSetupErrors(t *testing.T) {
 		"value of an unsupported type": {func(p *stateOf) { sabot.NewValue[chan int](p, "a") },
 			`state "a": chan int cannot be kept in state: chan int is neither scalar, struct, slice nor pointer`},
 		"value with a hidden field": {func(p *stateOf) { sabot.NewValue[hidden](p, "a") },
-			`state "a": bind.hidden cannot be kept in state: field user of bind.hidden is not exported`},
+			`state "a": planner.hidden cannot be kept in state: field user of planner.hidden is not exported`},
 		"map with an unsupported key": {func(p *stateOf) { sabot.NewMap[func(), int](p, "a") },
 			`state "a": func() cannot be kept in state: func() is neither scalar, struct, slice nor pointer`},
 		"negative TTL of a value": {func(p *stateOf) { sabot.NewValue[int](p, "a", sabot.TTL(-1)) },
@@ -141,14 +141,14 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 	}
 	want := []string{
 		l1 + `: source "a": there is no column "time" among ` + all,
-		l2 + `: source "b": the event time "user" is text: name its format, as in {column: at, format: "%Y-%m-%d %H:%M"}, or TimeFormat in Go`,
+		l2 + `: source "b": the event time "user" is a string: name its format, as in {column: at, format: "%Y-%m-%d %H:%M"}, or TimeFormat in Go`,
 		l3 + `: source "unknown": its columns are unknown`,
 		l4 + `: filter "filter-1": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
 		l4 + `: filter "filter-1": there is no column "prise" among ` + all + ` (did you mean "price"?)`,
 		l5 + `: window "w": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
 		l6 + `: union "union-1": some of its streams have an event time, but others do not`,
-		l7 + `: process "p": field Amuont of bind.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
-		l7 + `: process "p": field In of bind.nested has type bind.order, which cannot be a column`,
+		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
+		l7 + `: process "p": field In of planner.nested has type planner.order, which cannot be a column`,
 		l7 + `: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`,
 		l8 + `: window "w2": sum does not support column "user" of type string`,
 		l8 + `: window "w2": there is no column "prices" among ` + all + ` (did you mean "price"?)`,
@@ -237,7 +237,7 @@ func TestUnionAcrossKeys(t *testing.T) {
 		`"union-1" unites rows that are partitioned by key with others that are not`: func(s *stream) *stream {
 			return keyed[string](s, "p", "user").Union(sabot.Map(s, "m", as[order, order]))
 		},
-		`"union-1" unites rows with others that another KeyBy has made of them`: func(s *stream) *stream {
+		`"union-1" unites a stream with another that is derived from it through a KeyBy`: func(s *stream) *stream {
 			p := keyed[string](s, "p", "user")
 			return p.Union(keyed[string](p, "q", "user"))
 		},

@@ -35,12 +35,6 @@ var rules = []rule{
 	{"window-slicing", func(n *Node) string {
 		return n.enable(operator.SliceWindows, "aggregates each row into one pane that its windows share")
 	}},
-	{"metadata-pruning", func(n *Node) string {
-		if slices.ContainsFunc(n.Consumers, func(c *Node) bool { return !c.Spec.Publishes() }) {
-			return ""
-		}
-		return n.enable(operator.OmitMetadata, "omits event times and keys, which sinks do not need")
-	}},
 }
 
 // Rules returns the names of all rules.
@@ -72,8 +66,8 @@ func (g *Graph) optimize(disabled []string) error {
 	return nil
 }
 
-// pushPredicate lets a source skip rows that all of its consumers would filter out. The filters stay in
-// the plan, because a source skips only where that is cheap, such as whole Parquet row groups.
+// pushPredicate lets a source skip decoding the other columns of rows that all of its consumers filter
+// out. The filters stay in the plan, because a source may ignore the predicate.
 func pushPredicate(n *Node) string {
 	if n.Spec.Source == nil || len(n.Consumers) == 0 ||
 		slices.ContainsFunc(n.Consumers, func(c *Node) bool { return c.Spec.Filter == nil }) {

@@ -12,28 +12,27 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// stager divides the nodes of a graph into stages. Each KeyBy begins a stage, and those whose rows
-// meet in one operator begin one together. Rows with equal keys then reach the same lane, wherever
-// they come from, because the partition depends only on the types and values of the key.
+// stager assigns nodes to stages. Each shuffle starts a stage, and a union-find structure merges
+// the stages that feed the same operator.
 type stager struct {
-	g      *Graph
-	behind []int // by node: the KeyBy that has partitioned its output, or unkeyed
-	first  []int // by KeyBy: an earlier one that begins the same stage, or itself
+	g       *Graph
+	keyedBy []int // by node: the KeyBy that has partitioned its output, or unkeyed
+	parent  []int // by KeyBy: its union-find parent
 }
 
-// unkeyed stands for the KeyBy of rows that no KeyBy has partitioned.
+// unkeyed marks rows that no KeyBy has partitioned.
 const unkeyed = -1
 
-// divide divides the nodes into stages. Stages have higher numbers than those that send rows to them.
+// divide assigns the nodes to stages, which it numbers in topological order.
 func (g *Graph) divide() error {
-	s := &stager{g: g, behind: make([]int, len(g.Nodes)), first: make([]int, len(g.Nodes))}
-	for i := range s.first {
-		s.first[i] = i
+	s := &stager{g: g, keyedBy: make([]int, len(g.Nodes)), parent: make([]int, len(g.Nodes))}
+	for i := range s.parent {
+		s.parent[i] = i
 	}
 	var bad []error
 	for _, n := range g.Nodes {
-		err := s.meet(n)
-		if err != nil && s.shuffled(n) {
+		err := s.unify(n)
+		if err != nil && s.forceShuffle(n) {
 			return g.divide()
 		}
 		if err != nil {
@@ -52,15 +51,14 @@ func (g *Graph) divide() error {
 	return nil
 }
 
-// meet finds the KeyBy behind which a node is. If its inputs are behind several, it lets these begin
-// one stage.
-func (s *stager) meet(n *Node) error {
+// unify records which KeyBy has partitioned n, and merges the stages of its inputs.
+func (s *stager) unify(n *Node) error {
 	id := n.Spec.ID
-	s.behind[id] = unkeyed
+	s.keyedBy[id] = unkeyed
 	for i, in := range n.Spec.Inputs {
-		a, b := s.behind[id], s.behind[in]
+		a, b := s.keyedBy[id], s.keyedBy[in]
 		if i == 0 {
-			s.behind[id] = b
+			s.keyedBy[id] = b
 			continue
 		}
 		if a == unkeyed && b == unkeyed {
@@ -77,19 +75,19 @@ func (s *stager) meet(n *Node) error {
 			continue
 		}
 		if s.feeds(a, b) || s.feeds(b, a) {
-			return errors.New("rows with others that another KeyBy has made of them")
+			return errors.New("a stream with another that is derived from it through a KeyBy")
 		}
-		s.first[max(a, b)] = min(a, b)
+		s.parent[max(a, b)] = min(a, b)
 	}
 	if n.Shuffles() {
-		s.behind[id] = id
+		s.keyedBy[id] = id
 	}
 	return nil
 }
 
-// shuffled lets a KeyBy directly before n shuffle its rows, although they are in the right lane already.
-// They can then meet rows that have been made of them. It returns false if there is none.
-func (s *stager) shuffled(n *Node) bool {
+// forceShuffle turns a local KeyBy before n into a shuffle, which breaks a cycle between stages. It
+// reports whether there was one.
+func (s *stager) forceShuffle(n *Node) bool {
 	for _, in := range n.Spec.Inputs {
 		if k := s.g.Nodes[in]; k.Out.Local {
 			k.Out.Local = false
@@ -107,11 +105,11 @@ func describe(key []arrow.Field) string {
 	return strings.Join(parts, ", ")
 }
 
-// stage returns the first KeyBy of the stage that k begins. It identifies the stage until the stages
-// have numbers.
+// stage returns the union-find representative of KeyBy k, which identifies a stage until it is
+// numbered.
 func (s *stager) stage(k int) int {
-	for s.first[k] != k {
-		k = s.first[k]
+	for s.parent[k] != k {
+		k = s.parent[k]
 	}
 	return k
 }
@@ -122,7 +120,7 @@ func (s *stager) senders(stage int) (out []int) {
 		if !n.Shuffles() || s.stage(n.Spec.ID) != stage {
 			continue
 		}
-		from := s.behind[n.Spec.Inputs[0]]
+		from := s.keyedBy[n.Spec.Inputs[0]]
 		if from != unkeyed {
 			from = s.stage(from)
 		}
@@ -131,8 +129,8 @@ func (s *stager) senders(stage int) (out []int) {
 	return out
 }
 
-// feeds reports whether rows of stage a reach stage b. Stages that feed one another cannot be one: a
-// stage would wait for its own rows.
+// feeds reports whether rows of stage a reach stage b. Merging such stages would deadlock at a
+// barrier.
 func (s *stager) feeds(a, b int) bool {
 	todo, seen := s.senders(b), map[int]bool{unkeyed: true}
 	for len(todo) > 0 {
@@ -149,8 +147,7 @@ func (s *stager) feeds(a, b int) bool {
 	return false
 }
 
-// number numbers the stages by the order of their first KeyBy, except that a stage comes after those
-// that send rows to it.
+// number sorts the stages topologically, breaking ties by their first KeyBy.
 func (s *stager) number() map[int]int {
 	numbers := map[int]int{unkeyed: 0}
 	for placed := true; placed; {
@@ -177,7 +174,7 @@ func (s *stager) place(numbers map[int]int) {
 	}
 	for _, n := range s.g.Nodes {
 		if len(n.Spec.Inputs) > 0 {
-			if k := s.behind[n.Spec.Inputs[0]]; k != unkeyed {
+			if k := s.keyedBy[n.Spec.Inputs[0]]; k != unkeyed {
 				n.Stage, n.Key = numbers[s.stage(k)], s.g.Nodes[k].Out.KeyFields()
 			}
 		}

@@ -17,7 +17,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // row is a row of a source. The pointers may be nil, for null.
@@ -62,7 +64,7 @@ var sourceSchema = arrow.NewSchema([]arrow.Field{
 var (
 	sourceTypes = []string{"bigint", "bigint", "bigint", "bigint", "varchar", "double", "decimal(9,2)", "boolean", "date",
 		"blob", "bigint", "bigint", "bigint"}
-	sourceKinds = []kind{number, number, number, number, text, real, amount, truth, day, raw, moment, moment, number}
+	sourceKinds = []kind{intKind, intKind, intKind, intKind, stringKind, floatKind, decimalKind, boolKind, dateKind, binaryKind, timestampKind, timestampKind, intKind}
 )
 
 // values returns the columns of the row in the order of sourceSchema, with nil for null.
@@ -89,8 +91,8 @@ type source struct {
 
 // watermark returns the watermark after some rows. If a split has been read to its last row, it is not known,
 // because the source may have reported the end of the split or not.
-func (s *source) watermark(read func(n int64) bool) (low int64, known bool) {
-	low = math.MaxInt64
+func (s *source) watermark(read func(n int64) bool) (watermark int64, known bool) {
+	watermark = math.MaxInt64
 	for _, rows := range s.splits {
 		latest := int64(math.MinInt64 / 2)
 		for _, x := range rows {
@@ -101,9 +103,9 @@ func (s *source) watermark(read func(n int64) bool) (low int64, known bool) {
 		if read(rows[len(rows)-1].n) {
 			return 0, false
 		}
-		low = min(low, latest-maxDelay.Microseconds())
+		watermark = min(watermark, latest-maxDelay.Microseconds())
 	}
-	return low, true
+	return watermark, true
 }
 
 // Describe implements connectors.Source.
@@ -116,7 +118,7 @@ func (s *source) Describe(context.Context, connectors.Env) (*arrow.Schema, []con
 }
 
 // Open implements connectors.Source.
-func (s *source) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema, split connectors.Split,
+func (s *source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
 	i, next := 0, 0
 	if _, err := fmt.Sscan(string(split.ID), &i); err != nil {
@@ -129,6 +131,7 @@ func (s *source) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema,
 	}
 	return &reader{
 		source: s,
+		env:    env,
 		rows:   s.splits[i],
 		schema: schema,
 		r:      rand.New(rand.NewPCG(s.seed, uint64(i*1000+next))),
@@ -139,6 +142,7 @@ func (s *source) Open(_ context.Context, _ connectors.Env, schema *arrow.Schema,
 
 type reader struct {
 	source *source
+	env    connectors.Env
 	rows   []row
 	schema *arrow.Schema
 	r      *rand.Rand
@@ -189,7 +193,37 @@ func (r *reader) Read(context.Context) (connectors.Chunk, error) {
 	if r.r.IntN(100) < r.source.waits {
 		r.until = end
 	}
-	return connectors.Chunk{Rows: record(r.schema, rows), After: connectors.Position(fmt.Sprint(end))}, nil
+	chunk := connectors.Chunk{After: connectors.Position(fmt.Sprint(end))}
+	chunk.Rows, chunk.Needed = r.optimized(rows)
+	return chunk, nil
+}
+
+// optimized builds a batch with the liberties that the planner allows, as a Parquet reader does. Rows
+// that fail the pushed-down predicate get zero values, and some strings are dictionary-encoded.
+func (r *reader) optimized(rows []row) (_ arrow.RecordBatch, needed []int32) {
+	cols := record(r.schema, rows).Columns()
+	if predicate := r.env.Needed; predicate != nil {
+		var read []arrow.Array
+		at := operator.ColumnsAt(r.schema, predicate.Columns)
+		for _, c := range at {
+			read = append(read, cols[c])
+		}
+		needed = append([]int32{}, predicate.Rows(read, len(rows))...)
+		blanked := make([]row, len(rows))
+		for _, i := range needed {
+			blanked[i] = rows[i]
+		}
+		cols = record(r.schema, blanked).Columns()
+		for k, c := range at {
+			cols[c] = read[k]
+		}
+	}
+	for i, c := range cols {
+		if r.env.Dictionaries && operator.IsBytes(c.DataType()) && r.r.IntN(4) > 0 {
+			cols[i] = operator.DictionaryOf(c, operator.Iota(len(rows)))
+		}
+	}
+	return array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows))), needed
 }
 
 // Close implements connectors.Reader.
@@ -286,6 +320,9 @@ func (s named) Publish(ctx context.Context, id connectors.OutputID, b arrow.Reco
 	return s.publish(id, b, s.source+" ")
 }
 
+// TakesDictionaries lets the dictionary rules apply.
+func (s *recorder) TakesDictionaries() bool { return true }
+
 // Roll implements connectors.Roller. Each checkpoint has outputs of its own.
 func (s *recorder) Roll() (int64, time.Duration) { return 1, 0 }
 
@@ -295,6 +332,8 @@ func textOf(col arrow.Array, i int) string {
 		return "NULL"
 	}
 	switch c := col.(type) {
+	case *array.Dictionary:
+		return textOf(c.Dictionary(), c.GetValueIndex(i))
 	case *array.Int64:
 		return fmt.Sprint(c.Value(i))
 	case *array.Timestamp:

@@ -51,14 +51,14 @@ func (b *builder) join(x relation, depth int) (relation, bool) {
 
 // joinOf joins two relations by some of their columns, if they have any of the same type.
 func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
-	if x.size*y.size/4 > largest*b.crowd {
+	if x.size*y.size/4 > largest*b.scale {
 		b.results = append(b.results, y)
 		return x, false
 	}
 	j := &joined{howJoin: how, in: [2]relation{x, y}, options: []sabot.JoinOption{sabot.Names("x", "y")}}
 	var keys [2][]string
 	for range 1 + b.r.IntN(2) {
-		k := pick(b, append([]kind{number, number, number}, exact...))
+		k := pick(b, append([]kind{intKind, intKind, intKind}, exact...))
 		left, right := x.of(k), y.of(k)
 		if len(left) == 0 || len(right) == 0 {
 			continue
@@ -91,7 +91,7 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 		e, sql := b.condition(both)
 		j.options, j.on = append(j.options, sabot.Where(e)), append(j.on, sql)
 	}
-	if p, q := x.of(moment), y.of(moment); len(p) > 0 && len(q) > 0 && !j.alone[0] && !j.alone[1] && b.chance(3) {
+	if p, q := x.of(timestampKind), y.of(timestampKind); len(p) > 0 && len(q) > 0 && !j.alone[0] && !j.alone[1] && b.chance(3) {
 		// Rows may be dropped when the watermark has passed such a time.
 		first, second := "x."+pick(b, p).name, "y."+pick(b, q).name
 		j.options = append(j.options, sabot.Where(sabot.Col(second).Le(sabot.Col(first))))
@@ -108,7 +108,7 @@ func (b *builder) joinOf(how howJoin, x, y relation) (relation, bool) {
 // asOf adds to each row the latest earlier one of another relation.
 func (b *builder) asOf(x relation, depth int) (relation, bool) {
 	y := b.relation(depth - 1)
-	p, q := x.of(number), y.of(number)
+	p, q := x.of(intKind), y.of(intKind)
 	if !x.clock() || !y.clock() || !y.apart || x.changes || y.changes || len(p) == 0 || len(q) == 0 {
 		b.results = append(b.results, y)
 		return x, false
@@ -133,7 +133,7 @@ func (b *builder) asOf(x relation, depth int) (relation, bool) {
 			out.cols = append(out.cols, column{name: name, kind: c.kind})
 		}
 	}
-	out.placed, out.waits, out.low = []kind{number}, true, lowest(x, y)
+	out.placed, out.waits, out.watermark = []kind{intKind}, true, lowest(x, y)
 	out.sql = b.query("select * exclude (r_) from (select %s, x.t_ as t_, row_number() over (partition by x.i_ order by y.t_ desc nulls last) as r_ "+
 		"from (select *, row_number() over () as i_ from %s) x %s %s y on x.%s = y.%s and y.t_ <= x.t_%s) "+
 		"where r_ = 1 and %s", strings.Join(sql, ", "), x.sql, join, y.sql, first, second, limit, out.passed())
@@ -210,19 +210,19 @@ func (b *builder) pairs(j *joined, keys [2][]string, both []column) relation {
 		}
 		name := b.name("c")
 		exprs, sql = append(exprs, sabot.Col("window_"+bound).As(name)), append(sql, fmt.Sprintf(side, bound, name))
-		cols = append(cols, column{name: name, kind: moment, dated: true})
+		cols = append(cols, column{name: name, kind: timestampKind, dated: true})
 	}
 	waits := j.bounded && (j.alone[0] || j.alone[1])
 	out := relation{
-		cols:    cols,
-		placed:  j.key,
-		key:     key,
-		timed:   x.timed && y.timed,
-		vague:   x.vague || y.vague,
-		changes: x.changes || y.changes || !j.bounded && (j.alone[0] || j.alone[1]),
-		waits:   x.waits || y.waits || waits,
-		low:     lowest(x, y),
-		size:    max(x.size, x.size*y.size/4),
+		cols:      cols,
+		placed:    j.key,
+		key:       key,
+		timed:     x.timed && y.timed,
+		vague:     x.vague || y.vague,
+		changes:   x.changes || y.changes || !j.bounded && (j.alone[0] || j.alone[1]),
+		waits:     x.waits || y.waits || waits,
+		watermark: lowest(x, y),
+		size:      max(x.size, x.size*y.size/4),
 	}
 	time := j.time()
 	if !out.timed {

@@ -45,7 +45,7 @@ func (x relation) by(key []column) (rows ordered, partition string) {
 // placedBy returns the rows as an operator leaves them that had a key, or none.
 func (x relation) placedBy(key []column) relation {
 	if x.placed, x.key = kindsOf(key), names(key); len(key) == 0 {
-		x.placed, x.key = []kind{number}, []string{"_all"}
+		x.placed, x.key = []kind{intKind}, []string{"_all"}
 	}
 	return x
 }
@@ -59,9 +59,9 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 		a, s, filter := sabot.Count(), "count(*)", "true"
 		switch n := b.r.IntN(12); {
 		case n == 0:
-			a, s, result = sabot.CountOf(c.name), "count("+c.name+")", number
+			a, s, result = sabot.CountOf(c.name), "count("+c.name+")", intKind
 		case n == 1:
-			a, s, result = sabot.CountDistinct(c.name), "count(distinct "+c.name+")", number
+			a, s, result = sabot.CountDistinct(c.name), "count(distinct "+c.name+")", intKind
 		case n == 2:
 			a, s = sabot.Min(c.name), "min("+c.name+")"
 		case n == 3:
@@ -76,7 +76,7 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 			by := pick(b, x.of(exact...)).name
 			a, s = sabot.ArgMax(c.name, by), fmt.Sprintf("arg_max(%s, (%s, %[1]s))", c.name, by)
 			filter = c.name + " is not null and " + by + " is not null"
-		case n < 11 && (c.kind == number || c.kind == amount || c.kind == total):
+		case n < 11 && (c.kind == intKind || c.kind == decimalKind || c.kind == total):
 			switch n {
 			case 7:
 				a, s = sabot.Avg(c.name), "avg("+c.name+")"
@@ -87,7 +87,7 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 				a, s = sabot.Sum(c.name), "sum("+c.name+")"
 			}
 		default:
-			result = number
+			result = intKind
 		}
 		if b.chance(3) {
 			e, p := b.condition(x.cols)
@@ -96,7 +96,7 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 		name := b.name("c")
 		cast := ""
 		if strings.HasPrefix(s, "sum") {
-			if c.kind == number {
+			if c.kind == intKind {
 				cast = "::bigint"
 			} else {
 				result = total
@@ -116,15 +116,15 @@ func (b *builder) aggregate(x relation, _ int) (relation, bool) {
 	key := b.keyOrNone(x)
 	aggs, cols, sql := b.aggregates(x, "")
 	if key == nil {
-		aggs, cols = append(aggs, sabot.Count().As("rows_")), append(cols, column{name: "rows_", kind: number})
+		aggs, cols = append(aggs, sabot.Count().As("rows_")), append(cols, column{name: "rows_", kind: intKind})
 		return relation{
-			stream:  x.stream.Aggregate(b.name("aggregate"), aggs...),
-			sql:     b.query("select %s, count(*) as rows_, null::bigint as t_ from %s", strings.Join(sql, ", "), x.sql),
-			cols:    cols,
-			changes: true,
-			waits:   x.waits,
-			low:     x.low,
-			size:    1,
+			stream:    x.stream.Aggregate(b.name("aggregate"), aggs...),
+			sql:       b.query("select %s, count(*) as rows_, null::bigint as t_ from %s", strings.Join(sql, ", "), x.sql),
+			cols:      cols,
+			changes:   true,
+			waits:     x.waits,
+			watermark: x.watermark,
+			size:      1,
 		}.placedBy(nil), true
 	}
 	by := strings.Join(names(key), ", ")
@@ -132,15 +132,15 @@ func (b *builder) aggregate(x relation, _ int) (relation, bool) {
 		key[i].dated = false
 	}
 	return relation{
-		stream:  x.stream.KeyBy(names(key)...).Aggregate(b.name("aggregate"), aggs...),
-		sql:     b.query("select %s, %s, null::bigint as t_ from %s group by %s", by, strings.Join(sql, ", "), x.sql, by),
-		cols:    append(key, cols...),
-		placed:  kindsOf(key),
-		key:     names(key),
-		changes: true,
-		waits:   x.waits,
-		low:     x.low,
-		size:    min(x.size, 10),
+		stream:    x.stream.KeyBy(names(key)...).Aggregate(b.name("aggregate"), aggs...),
+		sql:       b.query("select %s, %s, null::bigint as t_ from %s group by %s", by, strings.Join(sql, ", "), x.sql, by),
+		cols:      append(key, cols...),
+		placed:    kindsOf(key),
+		key:       names(key),
+		changes:   true,
+		waits:     x.waits,
+		watermark: x.watermark,
+		size:      min(x.size, 10),
 	}, true
 }
 
@@ -223,7 +223,7 @@ func (b *builder) best(x relation, key []column, first ...column) relation {
 		function, partition, order, rank, x.sql, n, out.passed())
 	if b.chance(2) {
 		options = append(options, sabot.Rank(rank))
-		out.cols = append(slices.Clone(x.cols), column{name: rank, kind: number})
+		out.cols = append(slices.Clone(x.cols), column{name: rank, kind: intKind})
 	}
 	out.stream = rows.Top(b.name("top"), n, options...)
 	out.size = min(x.size, 5*n)
@@ -367,22 +367,24 @@ func (b *builder) windows(x relation, late string) (relation, bool) {
 	for i := range key {
 		key[i].dated = false
 	}
-	bounds := []column{{"window_start", moment, dated}, {"window_end", moment, true}}
+	bounds := []column{{"window_start", timestampKind, dated}, {"window_end", timestampKind, true}}
 	result := x.stream.KeyBy(names(key)...).Window(w).Aggregate(b.name("window"), aggs...).Stream
 	if late != "" {
-		result.Late().Select(sabot.Col("n")).Sink("out-"+late, named{b.read, late})
+		if b.read != nil {
+			result.Late().Select(sabot.Col("n")).Sink("out-"+late, named{b.read, late})
+		}
 	}
 	return relation{
 		stream: result,
 		sql: b.query("select %s, start_ as window_start, end_ as window_end, %s, end_ - 1 as t_ from (%s) where end_ %s %s "+
-			"group by %[1]s, start_, end_", by, strings.Join(sql, ", "), in, reached, x.low),
-		cols:   slices.Concat(key, bounds, cols),
-		placed: kindsOf(key),
-		key:    names(key),
-		timed:  true,
-		vague:  session,
-		waits:  true,
-		low:    x.low,
-		size:   x.size * int(steps),
+			"group by %[1]s, start_, end_", by, strings.Join(sql, ", "), in, reached, x.watermark),
+		cols:      slices.Concat(key, bounds, cols),
+		placed:    kindsOf(key),
+		key:       names(key),
+		timed:     true,
+		vague:     session,
+		waits:     true,
+		watermark: x.watermark,
+		size:      x.size * int(steps),
 	}, true
 }

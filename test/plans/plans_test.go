@@ -42,7 +42,7 @@ func comparePlan(program string, seed uint64) error {
 }
 
 // finish runs a random job to its end. Some jobs are killed on the way and resume from their last checkpoint.
-func finish(seed uint64, p *Trial) error {
+func finish(seed uint64, p *Trial, disabledRules ...string) error {
 	r := rand.New(rand.NewPCG(seed, 1))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -54,13 +54,14 @@ func finish(seed uint64, p *Trial) error {
 			time.AfterFunc(time.Duration(r.IntN(200))*time.Millisecond, func() { close(dead) })
 		}
 		res, err := run.Run(ctx, p.Job(), run.Options{
-			Store:      bucket,
-			Checkpoint: time.Millisecond,
-			Lanes:      lanes,
-			Partitions: partitions,
-			Memory:     memory,
-			Log:        slog.New(slog.DiscardHandler),
-			Abort:      dead,
+			Store:        bucket,
+			Checkpoint:   time.Millisecond,
+			Lanes:        lanes,
+			Partitions:   partitions,
+			Memory:       memory,
+			Log:          slog.New(slog.DiscardHandler),
+			Abort:        dead,
+			DisableRules: disabledRules,
 		})
 		if errors.Is(err, run.ErrAborted) {
 			continue

@@ -17,20 +17,20 @@ import (
 type kind int
 
 const (
-	number kind = iota
-	text
-	moment // a timestamp, in SQL its microseconds
-	real   // a float, also NaN and the infinities; sums of those in sources are exact
-	amount // a decimal
-	total  // the sum of decimals, which has more digits
-	truth
-	day
-	raw   // bytes
-	float // a mean, which is only passed on
+	intKind kind = iota
+	stringKind
+	timestampKind // a timestamp, in SQL its microseconds
+	floatKind     // a float, also NaN and the infinities; sums of those in sources are exact
+	decimalKind   // a decimal
+	total         // the sum of decimals, which has more digits
+	boolKind
+	dateKind
+	binaryKind // bytes
+	float      // a mean, which is only passed on
 )
 
 // exact are the kinds whose values can be keys.
-var exact = []kind{number, text, moment, real, amount, total, truth, day, raw}
+var exact = []kind{intKind, stringKind, timestampKind, floatKind, decimalKind, total, boolKind, dateKind, binaryKind}
 
 type column struct {
 	name  string
@@ -44,15 +44,15 @@ type relation struct {
 	sql    string
 	cols   []column
 
-	placed  []kind   // types of the key by which the rows are divided among lanes; nil: there is none
-	key     []string // its columns, which may have gone
-	timed   bool     // the rows have event times
-	vague   bool     // but the SQL does not know them
-	apart   bool     // all event times differ
-	changes bool     // rows may be retracted
-	waits   bool     // some rows come only when the watermark has passed a time
-	low     string   // the watermark in SQL
-	size    int      // estimated number of rows
+	placed    []kind   // types of the key by which the rows are divided among lanes; nil: there is none
+	key       []string // its columns, which may have gone
+	timed     bool     // the rows have event times
+	vague     bool     // but the SQL does not know them
+	apart     bool     // all event times differ
+	changes   bool     // rows may be retracted
+	waits     bool     // some rows come only when the watermark has passed a time
+	watermark string   // the watermark in SQL
+	size      int      // estimated number of rows
 }
 
 // kindsOf returns the types of some columns.
@@ -81,15 +81,15 @@ func (x relation) passed() string {
 	if !x.waits || !x.timed {
 		return "true"
 	}
-	return "t_ < " + x.low
+	return "t_ < " + x.watermark
 }
 
 // lowest returns the watermark of an operator with two inputs.
 func lowest(x, y relation) string {
-	if x.low == y.low {
-		return x.low
+	if x.watermark == y.watermark {
+		return x.watermark
 	}
-	return "least(" + x.low + ", " + y.low + ")"
+	return "least(" + x.watermark + ", " + y.watermark + ")"
 }
 
 // of returns the columns of the given kinds.
@@ -101,7 +101,7 @@ func (x relation) of(kinds ...kind) []column {
 type builder struct {
 	r       *rand.Rand
 	job     *sabot.Job
-	crowd   int // factor for the number of rows
+	scale   int // factor for the number of rows
 	sources map[string]*source
 	read    *recorder           // gets the numbers of the rows read
 	known   map[string]relation // sources
@@ -124,11 +124,11 @@ var long = strings.Repeat("long", 200)
 
 const second = int64(time.Second / time.Microsecond)
 
-func newBuilder(name string, seed uint64, crowd int, read *recorder) *builder {
+func newBuilder(name string, seed uint64, scale int, read *recorder) *builder {
 	b := &builder{
 		r:       rand.New(rand.NewPCG(seed, 0)),
 		job:     sabot.NewJob(name),
-		crowd:   crowd,
+		scale:   scale,
 		sources: map[string]*source{},
 		read:    read,
 		known:   map[string]relation{},
@@ -170,8 +170,8 @@ func (b *builder) sourceOf(name string) relation {
 		return x
 	}
 	index := int64(name[0] - 'a')
-	s := &source{seed: b.r.Uint64(), splits: make([][]row, 1+b.r.IntN(2)), most: 9 * b.crowd, waits: 80}
-	rows := (10 + b.r.IntN(40)) * b.crowd
+	s := &source{seed: b.r.Uint64(), splits: make([][]row, 1+b.r.IntN(2)), most: 9 * b.scale, waits: 80}
+	rows := (10 + b.r.IntN(40)) * b.scale
 	for i := range int64(rows) {
 		x := row{n: i, id: b.r.Int64N(8), at: (i + b.r.Int64N(int64(maxDelay/time.Second))) * second}
 		if name == "c" {
@@ -219,8 +219,10 @@ func (b *builder) sourceOf(name string) relation {
 	} else {
 		x.stream = b.job.Source(name, s, options...)
 	}
-	x.low = "getvariable('low_" + name + "')"
-	x.stream.Select(sabot.Col("n")).Sink("read-"+name, named{b.read, name})
+	x.watermark = "getvariable('low_" + name + "')"
+	if b.read != nil {
+		x.stream.Select(sabot.Col("n")).Sink("read-"+name, named{b.read, name})
+	}
 	for i, f := range sourceSchema.Fields() {
 		x.cols = append(x.cols, column{name: f.Name, kind: sourceKinds[i]})
 	}
@@ -275,7 +277,7 @@ func (b *builder) table() relation {
 	x.stream = x.stream.Filter(sabot.Col("gone").Eq(0))
 	x.sql = b.query("select * exclude (r_, t_), null::bigint as t_ from (select *, row_number() over (partition by id order by %s) as r_ "+
 		"from %s) where r_ = 1 and gone = 0", order, in)
-	x.placed, x.key = []kind{number}, []string{"id"}
+	x.placed, x.key = []kind{intKind}, []string{"id"}
 	x.timed, x.apart, x.changes, x.size = false, false, true, min(x.size, 8)
 	return x
 }
@@ -343,17 +345,17 @@ func (b *builder) script(snapshots []uint64, snapshot func(source string, n int6
 		fmt.Fprintf(&s, "set variable cut = %d;\n", at)
 		var ending []string // names of the watermarks that are not known
 		for name, from := range b.sources {
-			low, known := from.watermark(func(n int64) bool { return snapshot(name, n) <= at })
+			watermark, known := from.watermark(func(n int64) bool { return snapshot(name, n) <= at })
 			if at == snapshots[len(snapshots)-1] {
-				low, known = math.MaxInt64, true
+				watermark, known = math.MaxInt64, true
 			}
 			if !known {
 				ending = append(ending, "low_"+name)
 			}
-			fmt.Fprintf(&s, "set variable low_%s = %d::bigint;\n", name, low)
+			fmt.Fprintf(&s, "set variable low_%s = %d::bigint;\n", name, watermark)
 		}
 		for i, x := range b.results {
-			if x.waits && slices.ContainsFunc(ending, func(low string) bool { return strings.Contains(x.low, low) }) {
+			if x.waits && slices.ContainsFunc(ending, func(watermark string) bool { return strings.Contains(x.watermark, watermark) }) {
 				continue
 			}
 			fmt.Fprintf(&s, ".print =%d/%d\nwith %s\nselect %s from %s;\n", i, at, strings.Join(b.with, ",\n"), x.text(), x.sql)
@@ -368,9 +370,9 @@ func (x relation) text() string {
 	for i, c := range x.cols {
 		values[i] = c.name + "::varchar"
 		switch c.kind {
-		case real, float:
+		case floatKind, float:
 			values[i] = fmt.Sprintf("if(%s = 0, '0', format('{:.9g}', %[1]s))", c.name)
-		case raw:
+		case binaryKind:
 			values[i] = "hex(" + c.name + ")"
 		}
 		values[i] = "coalesce(" + values[i] + ", 'NULL')"

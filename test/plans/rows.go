@@ -37,7 +37,7 @@ func (b *builder) condition(cols []column) (sabot.Expr, string) {
 	operand, sql := b.constant(c.kind)
 	same := columnsOf(cols, c.kind)
 	// Only joinOf compares times of two columns, because a join may drop rows by such a condition.
-	if other := pick(b, same); b.chance(3) && c.kind != moment {
+	if other := pick(b, same); b.chance(3) && c.kind != timestampKind {
 		operand, sql = sabot.Col(other.name), other.name
 	}
 	switch b.r.IntN(4) {
@@ -54,23 +54,23 @@ func (b *builder) condition(cols []column) (sabot.Expr, string) {
 // constant returns a random constant for comparisons with columns of a kind.
 func (b *builder) constant(k kind) (v any, sql string) {
 	switch k {
-	case text:
+	case stringKind:
 		s := pick(b, []string{"", "a", "b"})
 		return s, "'" + s + "'"
-	case real:
+	case floatKind:
 		f := pick(b, []float64{0, 0.5, math.NaN(), math.Inf(1)})
 		return f, literal(f)
-	case amount, total:
+	case decimalKind, total:
 		f := pick(b, []float64{0.5, 1, 1.005, -2.75})
 		return f, fmt.Sprint(f)
-	case truth:
+	case boolKind:
 		return true, "true"
-	case raw:
+	case binaryKind:
 		return "a", "'a'::blob"
-	case day:
+	case dateKind:
 		hours := b.r.Int64N(48)
 		return time.Unix(hours*3600, 0), fmt.Sprintf("make_timestamp(%d)", hours*3600*second)
-	case moment:
+	case timestampKind:
 		at := b.r.Int64N(40) * second
 		return time.UnixMicro(at), fmt.Sprint(at)
 	}
@@ -82,7 +82,7 @@ func columnsOf(cols []column, k kind) []column { return relation{cols: cols}.of(
 
 // computed returns a random number computed from columns, of which at least one must be a number.
 func (b *builder) computed(cols []column) (sabot.Expr, string) {
-	x, y := pick(b, columnsOf(cols, number)).name, pick(b, columnsOf(cols, number)).name
+	x, y := pick(b, columnsOf(cols, intKind)).name, pick(b, columnsOf(cols, intKind)).name
 	switch b.r.IntN(8) {
 	case 0:
 		return sabot.Col(x).Add(sabot.Col(y)), x + " + " + y
@@ -106,7 +106,7 @@ func (b *builder) computed(cols []column) (sabot.Expr, string) {
 		how := pick(b, []string{"greatest", "least", "nullif"})
 		return sabot.Call(how, sabot.Col(x), sabot.Col(y)), how + "(" + x + ", " + y + ")"
 	case 6:
-		if s := columnsOf(cols, text); len(s) > 0 {
+		if s := columnsOf(cols, stringKind); len(s) > 0 {
 			name := pick(b, s).name
 			e := sabot.Call("upper", sabot.Call("||", sabot.Col(name), "b"))
 			return sabot.If(e.Eq("AB").Or(sabot.Call("regexp_matches", e, "^B+$")), sabot.Call("length", e), sabot.Col(x)),
@@ -135,9 +135,9 @@ func (b *builder) project(x relation, _ int) (relation, bool) {
 	for _, c := range some(b, x.cols, 5) {
 		add(c.kind, c.dated, sabot.Col(c.name), c.name)
 	}
-	if len(x.of(number)) > 0 {
+	if len(x.of(intKind)) > 0 {
 		e, s := b.computed(x.cols)
-		add(number, false, e, s)
+		add(intKind, false, e, s)
 	}
 	x.cols = cols
 	x.stream = x.stream.Select(exprs...)
@@ -147,11 +147,11 @@ func (b *builder) project(x relation, _ int) (relation, bool) {
 
 // extend adds a computed number to the columns, or replaces one of them with it, and removes another column.
 func (b *builder) extend(x relation, _ int) (relation, bool) {
-	if len(x.of(number)) == 0 {
+	if len(x.of(intKind)) == 0 {
 		return x, false
 	}
 	e, sql := b.computed(x.cols)
-	c := column{name: b.name("c"), kind: number}
+	c := column{name: b.name("c"), kind: intKind}
 	x.cols = slices.Clone(x.cols)
 	if at := b.r.IntN(len(x.cols)); b.chance(2) {
 		c.name = x.cols[at].name
@@ -173,12 +173,12 @@ func (b *builder) extend(x relation, _ int) (relation, bool) {
 // union puts rows together with others of the same shape.
 func (b *builder) union(x relation, depth int) (relation, bool) {
 	y := b.relation(depth - 1)
-	if x.timed != y.timed || len(x.of(number)) == 0 || len(y.of(number)) == 0 {
+	if x.timed != y.timed || len(x.of(intKind)) == 0 || len(y.of(intKind)) == 0 {
 		b.results = append(b.results, y)
 		return x, false
 	}
 	var cols []column
-	for _, k := range []kind{number, number, text, moment, real, truth, day, raw} {
+	for _, k := range []kind{intKind, intKind, stringKind, timestampKind, floatKind, boolKind, dateKind, binaryKind} {
 		if len(x.of(k)) > 0 && len(y.of(k)) > 0 {
 			cols = append(cols, column{name: b.name("c"), kind: k})
 		}
@@ -195,15 +195,15 @@ func (b *builder) union(x relation, depth int) (relation, bool) {
 	first, p := shape(x)
 	second, q := shape(y)
 	out := relation{
-		sql:     b.query("%s union all %s", p, q),
-		cols:    cols,
-		placed:  x.placed,
-		timed:   x.timed,
-		vague:   x.vague || y.vague,
-		changes: x.changes || y.changes,
-		waits:   x.waits || y.waits,
-		low:     lowest(x, y),
-		size:    x.size + y.size,
+		sql:       b.query("%s union all %s", p, q),
+		cols:      cols,
+		placed:    x.placed,
+		timed:     x.timed,
+		vague:     x.vague || y.vague,
+		changes:   x.changes || y.changes,
+		waits:     x.waits || y.waits,
+		watermark: lowest(x, y),
+		size:      x.size + y.size,
 	}
 	if slices.Equal(x.placed, y.placed) {
 		out.stream = first.Union(second)
@@ -211,7 +211,7 @@ func (b *builder) union(x relation, depth int) (relation, bool) {
 	}
 	// Only a union by key takes rows that are divided in different ways. An operator must follow, so take a top
 	// of all rows.
-	key := out.of(number)[:1]
+	key := out.of(intKind)[:1]
 	options := []sabot.TopOption{sabot.Asc(key[0].name)}
 	out = b.chosen(out, key)
 	out.stream = first.KeyBy(key[0].name).Union(second.KeyBy(key[0].name)).Top(b.name("all"), 1<<20, options...)

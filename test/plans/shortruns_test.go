@@ -67,7 +67,7 @@ func compareShortRuns(ctx context.Context, seed uint64) error {
 		case short.last.Late > 0:
 			return errLate
 		case ends || !mayBeLate:
-			if err := short.compare(long); err != nil {
+			if err := short.compare(long.Trial); err != nil {
 				return fmt.Errorf("with input %+v: %w", *short.growing, err)
 			}
 		}
@@ -110,8 +110,8 @@ func (p *runner) run(ctx context.Context, ends bool) (err error) {
 	return err
 }
 
-// compare returns an error if two runners have published different results.
-func (p *runner) compare(want *runner) error {
+// compare returns an error if two trials have published different results.
+func (p *Trial) compare(want *Trial) error {
 	for i := range p.got {
 		have, other := map[string]int{}, map[string]int{}
 		p.got[i].add(have, 0, math.MaxUint64)
@@ -120,7 +120,7 @@ func (p *runner) compare(want *runner) error {
 			have[row] -= n
 		}
 		if d := difference(have, nil); d != "" {
-			return fmt.Errorf("result %s differs from that of one run (%s):\n%s\n%s",
+			return fmt.Errorf("result %s differs from the reference (%s):\n%s\n%s",
 				p.b.results[i].sql, p.b.operators(), d, p)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 type Trial struct {
 	name    string
 	seed    uint64
-	crowd   int // factor for the number of rows
+	scale   int // factor for the number of rows
 	read    *recorder
 	growing *growing // nil: all input exists from the start
 
@@ -25,8 +25,8 @@ type Trial struct {
 }
 
 // New returns the job of a seed. Its sources have about 30 rows each, times crowd.
-func New(name string, seed uint64, crowd int) *Trial {
-	return &Trial{name: name, seed: seed, crowd: crowd, read: newRecorder()}
+func New(name string, seed uint64, scale int) *Trial {
+	return &Trial{name: name, seed: seed, scale: scale, read: newRecorder()}
 }
 
 // Job returns the job. All jobs of a trial are equal and publish to the same place, so each can be one process, or
@@ -34,7 +34,7 @@ func New(name string, seed uint64, crowd int) *Trial {
 func (p *Trial) Job() *sabot.Job {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := newBuilder(p.name, p.seed, p.crowd, p.read)
+	b := newBuilder(p.name, p.seed, p.scale, p.read)
 	b.growing = p.growing
 	b.results = append(b.results, b.relation(1+b.r.IntN(4)))
 	for i, x := range b.results {
@@ -69,7 +69,7 @@ func Each(first uint64, n int, try func(seed uint64)) {
 
 // Unsupported reports whether err, which the job returned, is a documented limit of unions.
 func Unsupported(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "another KeyBy has made of them")
+	return err != nil && strings.Contains(err.Error(), "derived from it through a KeyBy")
 }
 
 // CheckCommits compares each commit of a job that had a single worker with DuckDB's answer for the rows that the job
@@ -86,7 +86,7 @@ func (p *Trial) CheckEnd(program string) error {
 func (p *Trial) String() string { return strings.Join(p.b.with, ",\n") }
 
 func (p *Trial) check(program string, snapshots []uint64) error {
-	// A row has been read by the cut whose output has its number.
+	// A row has been read by the snapshot whose output has its number.
 	readBy := map[string]uint64{}
 	for _, o := range p.read.published() {
 		for _, row := range o.rows {
@@ -105,7 +105,7 @@ func (p *Trial) check(program string, snapshots []uint64) error {
 			before = snapshot
 			rows, compared := want[fmt.Sprintf("%d/%d", i, snapshot)]
 			if d := difference(have, rows); compared && d != "" {
-				return fmt.Errorf("after cut %d of %v, result %d differs from DuckDB's %s (%s):\n%s\n%s",
+				return fmt.Errorf("after snapshot %d of %v, result %d differs from DuckDB's %s (%s):\n%s\n%s",
 					snapshot, p.snapshots(), i, p.b.results[i].sql, p.b.operators(), d, p)
 			}
 		}
@@ -113,7 +113,7 @@ func (p *Trial) check(program string, snapshots []uint64) error {
 	return nil
 }
 
-// snapshots returns the numbers of the cuts that have published something.
+// snapshots returns the numbers of the snapshots that have published something.
 func (p *Trial) snapshots() []uint64 {
 	snapshots := map[uint64]bool{}
 	for _, s := range append(p.got[:len(p.got):len(p.got)], p.read) {
@@ -124,7 +124,7 @@ func (p *Trial) snapshots() []uint64 {
 	return slices.Sorted(maps.Keys(snapshots))
 }
 
-// add adds the changes of the cuts after one, up to another, to a result.
+// add adds the changes of the snapshots after one, up to another, to a result.
 func (s *recorder) add(to map[string]int, after, upTo uint64) {
 	for _, o := range s.published() {
 		for _, row := range o.rows {

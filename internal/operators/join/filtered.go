@@ -81,7 +81,8 @@ func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || timed
 
 // withoutMarkers removes, in place, the pairs whose build entry is a marker.
 func (s *joinState) withoutMarkers(pairs []pair) []pair {
-	if s.unique {
+	// An upgrade that removes the unique key of one of two unique sides keeps its table, markers included.
+	if s.unique || s.uniquePartner {
 		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.table.Suffix(p.stored), s.expires != nil) })
 	}
 	if s.rows.StringColumn() < 0 {

@@ -46,7 +46,7 @@ type join struct {
 
 	rows, passed []int32 // scratch
 	stored       []uint32
-	distinct     operator.RepeatedRows
+	distinct     operator.DistinctRows
 }
 
 // joinState is the hash table of one side.

@@ -25,7 +25,7 @@ func FieldsOf(columns []*pb.Column) ([]arrow.Field, error) {
 // ShapeKey is the metadata key for the Go type of a column whose Arrow type does not determine it.
 const ShapeKey = "sabot.shape"
 
-// Shaped returns the field that shows a state of Arrow type t and the Go type that shape names.
+// Shaped returns the field under which a view shows state of Arrow type t and the given Go shape.
 func Shaped(name string, t arrow.DataType, shape string) arrow.Field {
 	f := arrow.Field{Name: name, Type: t, Nullable: true}
 	if shape == "uint64" {

@@ -9,9 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// DeadLetters handles the error of an expression. If the error names rows, DeadLetters sends them to the dead
-// letters, unless they are not selected or already in bad, and returns bad with these rows added.
-// It returns any other error.
+// DeadLetters reports the selected rows that a kernel.RowErrors names, unless they are already in
+// bad, and appends them to bad. It returns any other error unchanged.
 func DeadLetters(err error, b *batch.Batch, bad []int32, out Collector) ([]int32, error) {
 	if err == nil {
 		return bad, nil
@@ -79,17 +78,17 @@ type Forward struct{}
 
 func (Forward) Watermark(base.Time, Collector) error { return nil }
 
-// Selected returns the selected rows of a batch, in the memory of dst.
+// Selected returns the selected rows of a batch, reusing dst.
 func Selected(b *batch.Batch, dst []int32) []int32 {
 	dst = dst[:0]
 	_ = Each(b, func(i int32) error { dst = append(dst, i); return nil })
 	return dst
 }
 
-// Resized returns a slice of n elements that begins with those of s.
+// Resized returns a copy of s, extended to n elements.
 func Resized[T any](s []T, n int) []T {
 	more := make([]T, n)
-	copy(more[:len(s)], s) // to a part: otherwise the rest would be cleared, though it is clear
+	copy(more[:len(s)], s) // reslicing keeps the compiler from zeroing the rest again
 	return more
 }
 

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Firings is the trait of rows among which a window may have several results, because its lateness lets
-// late rows correct it. An operator that combines rows would count such a window more than once, unless it reads
-// the number of the pane. The zero value is the trait of all other rows.
+// Firings is the trait of a stream in which a window may fire more than once because of late rows.
+// An operator that combines such rows would count the window twice, unless it reads the firing
+// number (the column pane). The zero value means that there are no repeated firings.
 type Firings struct {
-	Window  string   // the operator
-	Columns []string // depend on the number of the pane
+	Window  string   // the window operator
+	Columns []string // columns derived from the firing number
 }
 
-// project returns the trait of rows that hold some columns of others; see Traits.copied.
+// project renames the columns; see Traits.Project.
 func (p Firings) project(names func(column string) []string) Firings {
 	out := Firings{Window: p.Window}
 	for _, c := range p.Columns {
@@ -22,8 +22,8 @@ func (p Firings) project(names func(column string) []string) Firings {
 	return out
 }
 
-// After returns the trait of the rows behind an operator that reads some columns. If the number of the pane is
-// among them, the operator was written with several results in mind.
+// After returns the trait downstream of an operator that reads the given columns. An operator that
+// reads the firing number is assumed to handle repeated firings.
 func (p Firings) After(reads []string) Firings {
 	if p.In(reads) {
 		return Firings{}
@@ -31,18 +31,18 @@ func (p Firings) After(reads []string) Firings {
 	return p
 }
 
-// In reports whether one of the columns depends on the number of the pane.
+// In reports whether any of the columns is derived from the firing number.
 func (p Firings) In(columns []string) bool {
 	return slices.ContainsFunc(p.Columns, func(c string) bool { return slices.Contains(columns, c) })
 }
 
-// CountedOnce returns an error if an operator that reads some columns would combine several results of one
-// window.
+// CountedOnce returns an error if an operator that reads the given columns would count a window
+// twice.
 func (p Firings) CountedOnce(reads []string) error {
 	if p.Window == "" || p.In(reads) {
 		return nil
 	}
-	return fmt.Errorf("after a late row, %q gives the result of a window again, and this operator would count both: "+
+	return fmt.Errorf("after a late row, %q fires a window again, and this operator would count both: "+
 		"raise max_delay at the source instead of the lateness, or keep the latest result of each window first, "+
 		"by an operator with window_start in its key_by and top: {n: 1, by: [pane desc]}", p.Window)
 }

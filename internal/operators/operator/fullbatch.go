@@ -5,22 +5,22 @@ import "github.com/sabot-stream/sabot/arrow/batch"
 // EmitRows is the number of output rows that make a full batch.
 const EmitRows = 8192
 
-// BatchFull reports whether emitted rows fill a batch, by their number or by their bytes of text.
-func BatchFull(rows, text int) bool { return rows >= EmitRows || text >= batch.MaxBytes }
+// BatchFull reports whether a batch has reached the limit on rows or on string bytes.
+func BatchFull(rows, stringBytes int) bool { return rows >= EmitRows || stringBytes >= batch.MaxBytes }
 
-// emitTogether is the largest number of results that are built together, column by column.
-const emitTogether = 256
+// maxChunk is the largest number of results that are built at once, column by column.
+const maxChunk = 256
 
-// ChunkSizer is how many results are built together. Only then is their text compared with the limit of a batch, so
-// their number follows from the text of the last ones: a list of values may take a megabyte for each key.
+// ChunkSizer chooses how many results to build between two checks of BatchFull. It doubles the
+// chunk while results are small, because a single collected list may take megabytes.
 type ChunkSizer int
 
-// Next returns the number for the next results.
+// Next returns the size of the next chunk.
 func (n ChunkSizer) Next() int { return max(1, int(n)) }
 
-// Built notes how much text the last results have.
-func (n *ChunkSizer) Built(results, text int) {
-	*n = ChunkSizer(min(2*n.Next(), emitTogether, batch.MaxBytes*max(1, results)/max(1, text)))
+// Built records the number of results and string bytes in the last chunk.
+func (n *ChunkSizer) Built(results, stringBytes int) {
+	*n = ChunkSizer(min(2*n.Next(), maxChunk, batch.MaxBytes*max(1, results)/max(1, stringBytes)))
 }
 
 // WidthEvery is how often a join or lookup estimates the size of the pairs that it has collected.

@@ -24,7 +24,6 @@ const (
 	MaterializeLate                             // apply Lane.Filter before building output rows
 	IndexLazily                                 // keep short-lived rows in their batches until they are probed
 	SliceWindows                                // aggregate each row into one pane, not into all of its windows
-	OmitMetadata                                // emit no event times and keys
 	PreAggregate                                // of a KeyBy: send partial aggregates to other workers
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 )
 
-// KeyFields appends the fields of a key from number first on to a builder, whose column first+at gets
-// the first of them. It implements rowkey.Appender.
+// KeyFields is a rowkey.Appender that skips the fields before First, and appends field f to column
+// At+f of Out.
 type KeyFields struct {
 	Out   *batch.Builder
 	At    int

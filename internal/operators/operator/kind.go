@@ -8,25 +8,27 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Kind is everything Sabot knows about one kind of operator. Its methods may be called from any
-// goroutine.
+// Kind describes one kind of operator to the planner, the lanes and state queries. Its methods may
+// be called from any goroutine.
 type Kind interface {
-	// Bind checks a node against the rows of its inputs, and returns those that it produces. An
-	// error may join several, one for each mistake.
+	// Bind checks a node against its input types and returns its output type. It reports several
+	// mistakes with errors.Join.
 	Bind(n *plan.Node, in []RowType) (RowType, error)
 	// Tables describes the operator's keyed state, or returns nil if it has none. The engine
 	// fills in the stage.
 	Tables(n *Node) ([]*pb.Table, error)
-	// Open returns the instance of one lane, which works on the tables that Tables describes.
+	// Open returns the instance for one lane, which must use exactly the tables that Tables
+	// describes.
 	Open(n *Node, lane Lane) (Operator, error)
-	// View returns the reader of one of the tables in a checkpoint. The plan of the checkpoint
-	// contains n, without its function.
+	// View returns the decoder for a table of a checkpoint. n comes from the stored plan, so it has
+	// no Go functions.
 	View(n *plan.Node, t *pb.Table) (*View, error)
 }
 
-// Stateless implements the methods that concern state for kinds without any.
+// Stateless is embedded by kinds without keyed state.
 type Stateless struct{}
 
+// IsStateless marks the kind.
 func (Stateless) IsStateless() {}
 
 // Tables implements Kind.
@@ -35,15 +37,16 @@ func (Stateless) Tables(*Node) ([]*pb.Table, error) { return nil, nil }
 // View implements Kind.
 func (Stateless) View(n *plan.Node, t *pb.Table) (*View, error) { return nil, UnknownTable(n, t) }
 
+// UnknownTable returns the error of Kind.View for a table that a newer version has written.
 func UnknownTable(n *plan.Node, t *pb.Table) error {
 	return base.WithKind(base.Invalid, fmt.Errorf("this version of sabot cannot read table %q, of kind %q, of the %s %q",
 		t.Name, t.Kind, n.Kind, n.Name))
 }
 
-// Boundary is the part of kinds whose rows enter or leave a lane. The engine moves these rows
-// itself, so there is no operator to open.
+// Boundary is embedded by sources, sinks and shuffles, whose rows the lane moves itself.
 type Boundary struct{ Stateless }
 
+// IsBoundary marks the kind.
 func (Boundary) IsBoundary() {}
 
 // Open implements Kind.

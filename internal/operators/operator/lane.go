@@ -13,15 +13,14 @@ import (
 type Lane struct {
 	Store *objstate.Store  // keyed state; nil before the first KeyBy
 	Now   func() time.Time // processing time
-	// Closed is the latest event time at which the input had ended before it went on. The windows that
-	// contain this time, or an earlier one, have emitted their results and stay closed. nil: the input
-	// has never ended.
+	// Closed is set if the input ended once and then resumed. It is the latest event time before
+	// that end. Windows up to this time have fired and stay closed.
 	Closed *base.Time
-	// Latest returns the latest event time of the job's input once it has ended, or base.NoTime if it is not known: with
-	// several groups, each knows only its own splits. nil: as if not known.
+	// Latest returns the job's latest event time once its input has ended. It returns base.NoTime
+	// on a cluster, where each worker knows only its own splits. It may be nil.
 	Latest func() base.Time
-	// External calls f with what it needs to reach something outside the job, such as a table in which
-	// rows are looked up. The context ends when the lane has to stop.
+	// External calls f with the environment for I/O, such as a lookup. The context ends when the
+	// lane stops.
 	External func(f func(context.Context, connectors.Env) error) error
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter

@@ -10,8 +10,8 @@ import (
 // Operator is one node of a plan in one lane. Only the lane's goroutine calls it. An error restarts
 // the group, so rows that cannot be processed go to Collector.Dead instead.
 type Operator interface {
-	// Batch processes b, which came from input in of the node, and emits the results. It takes over
-	// one reference of b.
+	// Batch processes b, which arrived on input in, and emits the results. It takes ownership of
+	// one reference to b.
 	Batch(in int, b *batch.Batch, out Collector) error
 	// Watermark is called when the lowest watermark of the operator's inputs rises to w;
 	// base.EndOfTime is the end of input. The operator emits everything that is due before it
@@ -33,8 +33,8 @@ type Ticker interface {
 type Flusher interface {
 	// Flush emits all changes. The lane calls it before it passes a barrier on.
 	Flush(out Collector) error
-	// FlushSome emits the oldest changes if there are many, and reports whether there are still many. The lane
-	// calls it between batches when a barrier is about to come, so that Flush does not take long.
+	// FlushSome emits the oldest changes if many are buffered, and reports whether many remain. The
+	// lane calls it between batches shortly before a barrier, to shorten the checkpoint stall.
 	FlushSome(out Collector) (more bool, err error)
 }
 
@@ -45,13 +45,13 @@ type EarlyFlusher interface {
 	FlushEarly(out Collector) error
 }
 
-// Buffering is implemented by operators that may hold much memory outside of their state.
+// Buffering is implemented by operators that may hold a lot of memory outside of their state.
 type Buffering interface {
 	// Buffered estimates these bytes, for the message of a job that runs out of memory.
 	Buffered() int64
 }
 
-// Finalizer is implemented by operators whose state the end of input closes for good, such as windows.
+// Finalizer is implemented by operators whose results become final at the end of input, such as windows.
 type Finalizer interface {
 	// Latest returns the latest event time that the state has covered since the operator was opened,
 	// or base.NoTime. If the input continues after its end, that time becomes Lane.Closed.
@@ -61,11 +61,10 @@ type Finalizer interface {
 // Collector receives an operator's output. Emit and Late run the operators downstream before they
 // return.
 type Collector interface {
-	// Emit passes b on and takes over one reference of it.
+	// Emit sends b downstream, taking ownership of one reference.
 	Emit(b *batch.Batch) error
-	// Late passes on the selected rows of b, which came too late for the operator, and takes over
-	// one reference of b. The rows go to the node's late output if it has one; otherwise they are
-	// only counted.
+	// Late sends the selected rows of b to the node's late output, if it has one, and counts them.
+	// It takes ownership of one reference.
 	Late(b *batch.Batch) error
 	// CountLate counts late rows without sending them to the late output. They were either processed
 	// but may be missing from some results, or they arrived as partial aggregates.
@@ -73,9 +72,9 @@ type Collector interface {
 	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the
 	// selection. The caller keeps its reference of b.
 	Dead(b *batch.Batch, i int, reason string) error
-	// DeadKey records a failed timer or sum, which belongs to a key but to no row, as a dead letter.
+	// DeadKey records a dead letter that has a key but no row, such as a failed timer.
 	DeadKey(key []byte, at base.Time, reason string) error
-	// Dropped counts timers of processing time that are dropped at the end of input.
+	// Dropped counts processing-time timers that are dropped at the end of input.
 	Dropped(timers int)
 }
 
@@ -87,11 +86,10 @@ type Locator interface {
 	At() (row int, key []byte)
 }
 
-// RefuseRetractions returns an error if b has retractions. Operators call it that can only add rows
-// to their state.
+// RefuseRetractions returns an error if b has retractions. Append-only operators call it.
 func RefuseRetractions(b *batch.Batch) error {
 	if !b.Retracts() {
 		return nil
 	}
-	return base.WithKind(base.Invalid, errors.New("some of its rows retract earlier ones, but it can only add rows"))
+	return base.WithKind(base.Invalid, errors.New("its input has retractions, but the operator is append-only"))
 }

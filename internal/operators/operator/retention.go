@@ -6,27 +6,27 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-// Retainer is a kind whose state depends on more than its options, so that users should see it.
+// Retainer is a Kind whose state retention is derived by the planner, so plans should show it.
 type Retainer interface {
-	// Retention describes the state, a part for each table.
+	// Retention returns one description per table.
 	Retention(n *Node) ([]string, error)
 }
 
-// rowOverhead is about the memory that an index and a list take for a stored row.
+// rowOverhead is the approximate size of a stored row's index entry and links, in bytes.
 const rowOverhead = 50
 
-// SizeOfRow estimates the memory for a stored row. Nothing is known about the length of texts.
+// SizeOfRow describes the approximate size of a stored row, excluding its strings.
 func SizeOfRow(fields []arrow.Field) string {
-	size, texts := rowOverhead, ""
+	size, strs := rowOverhead, ""
 	for _, f := range fields {
 		switch f.Type.ID() {
 		case arrow.STRING, arrow.BINARY:
-			texts = " and its text"
+			strs = " plus strings"
 		case arrow.DECIMAL128:
 			size += 16
 		default:
 			size += 8
 		}
 	}
-	return fmt.Sprintf("about %d bytes%s each", size, texts)
+	return fmt.Sprintf("about %d bytes%s each", size, strs)
 }

@@ -1,23 +1,24 @@
 package operator
 
-// Rounds divides the changes that an operator holds back until the next barrier into rounds of some thousand
-// keys. T holds those of one round. The oldest ones can then be emitted while rows still arrive, so that
-// little is left to do at the barrier. A key has its changes in one round at a time.
+// Rounds buffers an operator's changes in a queue of mini-batches, so that a key that changes many
+// times between two barriers is emitted once. Each round T holds a few thousand keys, and a key is
+// in at most one open round. Old rounds can be emitted ahead of the barrier, which shortens the
+// checkpoint stall.
 type Rounds[T keyRound] struct {
-	Oldest uint32 // number of the first open round; rises, and is never 0
-	open   []T    // the last one takes new changes
-	spare  []T    // emitted ones, for reuse
+	Oldest uint32 // number of the oldest open round; increasing, and never 0
+	open   []T    // new changes go to the last
+	spare  []T    // emitted rounds, for reuse
 	fresh  func() T
-	Size   int // number of changed keys from which a round is full
+	Size   int // number of keys in a full round
 
 	since   uint32 // number of the first round since the last barrier
-	emitted int    // keys whose changes have been emitted since then
+	emitted int    // keys emitted since the last barrier
 	again   int    // emitted keys that have changed again
-	waits   int    // number of barriers that are worth waiting for; see settles
-	until   uint32 // number of the round at which a preparation ends if keys recur; 0: none has begun
+	waits   int    // remaining barriers for which keys are assumed to be hot
+	until   uint32 // the current round when early flushing began; 0 before that
 }
 
-// keyRound is the changes of a round.
+// keyRound holds the changes of one round.
 type keyRound interface {
 	// ChangedKeys returns the number of keys in the round.
 	ChangedKeys() int
@@ -26,15 +27,16 @@ type keyRound interface {
 const (
 	// roundKeys is the usual size of a round. Emitting one takes some milliseconds.
 	roundKeys = 1 << 11
-	// maxRounds is the number of rounds at which the oldest is emitted without waiting for a barrier, to bound
-	// the memory for old results.
+	// maxRounds bounds the memory for buffered changes: beyond it, the oldest round is emitted at
+	// once.
 	maxRounds = 32
 	// barrierRounds is the number of rounds that a barrier emits in 5 to 10 ms.
 	barrierRounds = 3
-	// maxWaits is the number of barriers after which it is tried again whether keys settle.
+	// maxWaits is the number of barriers after which hot keys are measured again.
 	maxWaits = 16
 )
 
+// NewRounds returns an empty queue. fresh creates an empty round.
 func NewRounds[T keyRound](fresh func() T) Rounds[T] {
 	return Rounds[T]{Oldest: 1, since: 1, open: []T{fresh()}, fresh: fresh, Size: roundKeys}
 }
@@ -48,8 +50,8 @@ func (r *Rounds[T]) Current() (round T, number uint32) {
 // Of returns the open round with a number.
 func (r *Rounds[T]) Of(number uint32) T { return r.open[number-r.Oldest] }
 
-// NeedsEntry reports whether a key that changes now must be added to the last round, given the number of the round in
-// which it has changed last. Otherwise it is in an open one.
+// NeedsEntry reports whether a changing key must be added to the current round, given the round of
+// its last change. Otherwise it is still in an open round.
 func (r *Rounds[T]) NeedsEntry(last uint32) bool {
 	if last >= r.Oldest {
 		return false
@@ -60,8 +62,8 @@ func (r *Rounds[T]) NeedsEntry(last uint32) bool {
 	return true
 }
 
-// Grown is called when the last round has the given size. It may open another one, and reports whether there are so
-// many that the oldest must be emitted.
+// Grown starts a new round if the current one, of the given size, is full. It reports whether the
+// caller must emit the oldest.
 func (r *Rounds[T]) Grown(size int) (many bool) {
 	if size < r.Size {
 		return false
@@ -76,12 +78,11 @@ func (r *Rounds[T]) Grown(size int) (many bool) {
 	return len(r.open) > maxRounds
 }
 
-// full reports whether there is a round besides the one that takes new changes.
+// full reports whether any round is full.
 func (r *Rounds[T]) full() bool { return len(r.open) > 1 }
 
-// shouldFlushEarly reports whether emitting changes before a barrier leaves fewer for the barrier. If most keys soon change
-// again, each change would only be followed by another one. Then a preparation emits only rounds that were there when it
-// began, and leaves some for the barrier.
+// shouldFlushEarly reports whether an early flush would shorten the checkpoint stall. It would not
+// for hot keys, which are dirty again by then, so for them only the initial backlog is flushed.
 func (r *Rounds[T]) shouldFlushEarly() bool {
 	last := r.Oldest + uint32(len(r.open)) - 1
 	if r.until == 0 {
@@ -92,8 +93,7 @@ func (r *Rounds[T]) shouldFlushEarly() bool {
 
 func (r *Rounds[T]) hasHotKeys() bool { return 2*r.again > r.emitted }
 
-// Prepare emits the oldest round before a barrier if it is full and that leaves less to do, and reports whether this
-// holds for another one.
+// Prepare implements Flusher.FlushSome: it emits the oldest round if shouldFlushEarly allows it.
 func (r *Rounds[T]) Prepare(emit func(T) error) (more bool, err error) {
 	if !r.shouldFlushEarly() {
 		return false, nil
@@ -104,7 +104,8 @@ func (r *Rounds[T]) Prepare(emit func(T) error) (more bool, err error) {
 	return more && r.shouldFlushEarly(), nil
 }
 
-// FlushSome emits the oldest round if it is full, and reports whether another one is. Emit must empty it.
+// FlushSome emits the oldest round if it is full, and reports whether the next is full too. emit
+// must empty the round.
 func (r *Rounds[T]) FlushSome(emit func(T) error) (more bool, err error) {
 	if !r.full() {
 		return false, nil

@@ -14,27 +14,27 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// EventTimeHint is the end of errors about rows without an event time.
+// EventTimeHint completes errors about a missing event time.
 const EventTimeHint = "name its column in the source (event_time: COLUMN, or EventTime in Go)"
 
 // RowType describes the rows that an operator produces, and which of its input columns it needs.
 type RowType struct {
 	From    string        // name of the operator
-	Columns *arrow.Schema // nil behind a sink
+	Columns *arrow.Schema // nil for a sink
 	Timed   bool          // the rows have an event time
 	Key     []string      // columns by which KeyBy has partitioned the rows
-	All     []string      // names of all columns that the rows could have, including those that nothing reads
+	All     []string      // column names before pruning
 	Traits
 
-	LateRows *RowType // of an operator with a late output: the rows there
-	Late     bool     // the rows are those of the input's late output
+	LateRows *RowType // the type of the late output; nil if there is none
+	Late     bool     // the operator reads its input's late output
 
 	Reads    [][]string // by input: the columns that the operator itself reads
-	Passes   bool       // all columns of the inputs are passed on, so later operators may read them as well
-	Copies   []Copy     // columns that are read only if a later operator reads their copy
-	Upserts  bool       // the rows are the changes of a changelog by key, for a sink
+	Passes   bool       // all input columns pass through
+	Copies   []Copy     // pass-through columns, which are needed only if they are read downstream
+	Upserts  bool       // the rows are upserts and deletes for a keyed sink
 	Collides bool       // with Upserts: the plan does not prove that the key identifies the rows
-	Local    bool       // of a KeyBy: the rows are in the right lane already
+	Local    bool       // for a KeyBy: the rows are already partitioned by its key
 }
 
 // Copy is an output column that holds the values of an input column.
@@ -44,13 +44,13 @@ type Copy struct {
 	Column string
 }
 
-// Node is a node of a plan with the types of its rows.
+// Node is a plan node with its row types and the planner's hints.
 type Node struct {
 	Spec *plan.Node
-	In   []RowType // by input; of a source, all columns that it has
-	Out  RowType   // of a source, only the columns that the job reads
-	// Key is the key by which the rows of the inputs are partitioned, named as at the first input. It is
-	// nil before the first KeyBy.
+	In   []RowType // by input; for a source, the connector's columns
+	Out  RowType   // for a source, only the columns in use
+	// Key is the partitioning key of the inputs, named as in the first. It is nil before the first
+	// KeyBy.
 	Key []arrow.Field
 	Hints
 }
@@ -73,13 +73,12 @@ func (t RowType) Names() []string {
 	return out
 }
 
-// String returns the names and types of the columns. Fingerprints of jobs depend on this text, so it has Arrow's names
-// of the types.
+// String lists the columns with Arrow's type names. Fingerprints depend on the result.
 func (t RowType) String() string {
 	return t.ColumnsWith(func(t arrow.DataType) string { return t.String() })
 }
 
-// ColumnsWith returns the names of the columns, and their types as name returns them.
+// ColumnsWith lists the columns, formatting their types with name.
 func (t RowType) ColumnsWith(name func(arrow.DataType) string) string {
 	parts := make([]string, t.Columns.NumFields())
 	for i, f := range t.Columns.Fields() {

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// These columns stand before those of stored rows.
+// These state columns precede the columns of a stored row.
 
 // TimeColumn holds the event time of a stored row; 0 if the rows have none.
 var TimeColumn = arrow.Field{Name: ":time", Type: types.Int64}
@@ -15,10 +15,10 @@ var TimeColumn = arrow.Field{Name: ":time", Type: types.Int64}
 // CopiesColumn counts how often a stored row occurs.
 var CopiesColumn = arrow.Field{Name: ":copies", Type: types.Int64}
 
-// RunColumn holds the time of the first row of a run. It comes before the time of the last one.
+// RunColumn holds the time of the first row in a run of duplicates.
 var RunColumn = arrow.Field{Name: ":first", Type: types.Int64}
 
-// The columns of the values: the time of the last row emitted, twice if it expires.
+// The state of first-row deduplication: the time of the last emitted row, and its TTL timestamp.
 var (
 	LastColumn     = arrow.Field{Name: "last", Type: types.Int64, Nullable: true}
 	LastUsedColumn = arrow.Field{Name: "last." + LastUse(0), Type: types.Int64}

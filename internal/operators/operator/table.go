@@ -10,8 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TableOf returns the description of an operator's table without its value columns. The name of an
-// operator's main table is that of the operator; part names the others.
+// TableOf describes a table without its value columns. It is named OPERATOR, or OPERATOR.part.
 func TableOf(n *Node, kind, part, label string) *pb.Table {
 	name := n.Spec.Name
 	if part != "" {
@@ -24,6 +23,7 @@ func TableOf(n *Node, kind, part, label string) *pb.Table {
 	return &pb.Table{Name: name, Operator: n.Spec.Name, Kind: kind, Key: ColumnsOf(key), Label: label}
 }
 
+// ColumnsOf converts Arrow fields to the columns of a manifest.
 func ColumnsOf(fields []arrow.Field) []*pb.Column {
 	out := make([]*pb.Column, len(fields))
 	for i, f := range fields {
@@ -32,12 +32,13 @@ func ColumnsOf(fields []arrow.Field) []*pb.Column {
 	return out
 }
 
+// ColumnOf converts one field; see ColumnsOf.
 func ColumnOf(f arrow.Field) *pb.Column {
 	return &pb.Column{Name: f.Name, Type: f.Type.String(), Nullable: f.Nullable, Role: pb.Role_CONTENT}
 }
 
 // ValueColumns describes the columns of a state declaration: the value and, with a TTL, the time of
-// its last use. prefix begins the name of the latter.
+// its last use, whose name starts with prefix.
 func ValueColumns(d plan.StateDecl, value arrow.Field, prefix string) []*pb.Column {
 	c := ColumnOf(value)
 	c.Shape = d.Shape
@@ -62,7 +63,7 @@ func LastUse(clock plan.TimeDomain) string {
 	return "used"
 }
 
-// EntryTerms returns the terms of a table of entries: a map or a list.
+// EntryTerms returns the properties of a map or list table that must not change in an upgrade.
 func EntryTerms(d plan.StateDecl) []*pb.Term {
 	return []*pb.Term{
 		{Name: "kind", Value: string(d.Kind)},

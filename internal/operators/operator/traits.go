@@ -5,29 +5,27 @@ import (
 	"slices"
 )
 
-// Traits are facts about the rows of a stream that follow from the plan. Operators use them to keep
-// less state and to save exchanges. Except for Changelog, it is always right to know less.
+// Traits are properties of a stream that the planner derives bottom-up. They let operators keep
+// less state and skip shuffles. Omitting any except Changelog and Firings is safe.
 type Traits struct {
-	// Changelog reports that some rows are retracted later, because they are no longer part of the
-	// result.
+	// Changelog is set if rows may be retracted.
 	Changelog bool
-	// Unique has sets of columns. No two rows that are present at the same time are equal in all
-	// columns of a set.
+	// Unique lists the candidate keys of the rows that are present at any one time.
 	Unique [][]string
-	// Time has columns that hold the event time of a row.
+	// Time lists the columns that equal the event time.
 	Time []string
-	// TimeKeys has columns whose value determines the event time of a row, such as the end of a window.
+	// TimeKeys lists the columns that functionally determine the event time, such as window_end.
 	TimeKeys []string
-	// Partitioning has, for each column of the stage's key, the columns that hold the same value.
+	// Partitioning lists, for each column of the stage's key, the columns that equal it.
 	Partitioning [][]string
-	// Firings names the window that may return further results, and the columns by which they differ.
+	// Firings is set if a window may fire more than once.
 	Firings Firings
 }
 
-// Project returns the traits of rows that hold some columns of others, one row for each. names returns
-// the names under which they hold a column.
+// Project returns the traits after a projection. names maps an input column to its output names.
 func (t Traits) Project(names func(column string) []string) Traits {
 	out := Traits{Changelog: t.Changelog, Firings: t.Firings.project(names)}
+	// A candidate key survives only if all of its columns do.
 	for _, set := range t.Unique {
 		var now []string
 		for _, c := range set {
@@ -45,6 +43,7 @@ func (t Traits) Project(names func(column string) []string) Traits {
 	for _, c := range t.TimeKeys {
 		out.TimeKeys = append(out.TimeKeys, names(c)...)
 	}
+	// The same holds for the partitioning.
 	for _, all := range t.Partitioning {
 		var now []string
 		for _, c := range all {
@@ -66,8 +65,7 @@ func (t Traits) IsUnique(columns []string) bool {
 	})
 }
 
-// IsPartitionedBy reports whether the columns hold the key of the stage, so that rows with equal values are in
-// the same lane.
+// IsPartitionedBy reports whether the columns equal the stage's key, so that no shuffle is needed.
 func (t Traits) IsPartitionedBy(columns []string) bool {
 	if len(t.Partitioning) != len(columns) {
 		return false
@@ -80,8 +78,7 @@ func (t Traits) IsPartitionedBy(columns []string) bool {
 	return true
 }
 
-// AppendOnly returns an error if the rows are a changelog. It is for operators that can only add rows to
-// their state.
+// AppendOnly returns the error that an append-only operator reports for a changelog input, or nil.
 func (t RowType) AppendOnly() error {
 	if !t.Changelog {
 		return nil
@@ -90,7 +87,7 @@ func (t RowType) AppendOnly() error {
 		"or use a running aggregate, a join or a top-N; a database table of events can be read with inserts_only", t.From, t.From)
 }
 
-// PartitionedBy returns the trait Placed of rows that have the columns of their stage's key under these names.
+// PartitionedBy returns the Partitioning of rows that hold the stage's key under the given names.
 func PartitionedBy(key []string) [][]string {
 	out := make([][]string, len(key))
 	for i, c := range key {

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// TTLView is the time to live of a value or entry: it expires when it has not been used for length.
+// TTLView applies a TTL when state is queried.
 type TTLView struct {
 	Length time.Duration
 	Wall   bool // measured in processing time

@@ -11,16 +11,17 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// View shows the stored rows of a table to people.
+// View decodes a state table for queries.
 type View struct {
 	Subkey []arrow.Field // at most one column, which distinguishes the rows of a key
 	Values []arrow.Field // all other columns
 	Rows   RowView
-	// Stored has the columns in segments, if an earlier version has described the table with fewer. Otherwise it is nil.
+	// Stored overrides the segment schema if an earlier version described the table incompletely;
+	// usually nil.
 	Stored segment.Schema
 }
 
-// RowView converts stored rows to those that a View shows.
+// RowView converts stored rows to query results.
 type RowView interface {
 	// ExpiredBefore returns the time up to which periods have expired, or NoTime if none has.
 	ExpiredBefore(at Instant) base.Time
@@ -28,8 +29,8 @@ type RowView interface {
 	Live(suffix []byte, rows *segment.Rows, i int, at Instant) bool
 	// Show appends a live row to the columns from col on.
 	Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, at Instant) error
-	// Suffix returns the beginning of the suffixes of rows with this value of View.More. The value
-	// has the column's type and is not null.
+	// Suffix returns the key-suffix prefix that selects a value of View.Subkey. The value is not
+	// null.
 	Suffix(more any) []byte
 }
 
@@ -43,7 +44,7 @@ type ListView interface {
 // Instant holds the times that decide whether a row has expired.
 type Instant struct {
 	Watermark base.Time // committed watermark of the row's partition
-	Last      base.Time // watermark of the sources; at the end of input, state with a TTL has the age that it had then
+	Last      base.Time // the sources' last watermark, at which TTLs stop advancing when the input ends
 	Now       base.Time // processing time
 }
 
@@ -53,6 +54,7 @@ type StoredTable struct {
 	Schema segment.Schema
 }
 
+// NewStoredTable resolves the column types of t. It fails if one is unknown.
 func NewStoredTable(t *pb.Table) (*StoredTable, error) {
 	schema, err := FieldsOf(t.Columns)
 	return &StoredTable{t, schema}, err

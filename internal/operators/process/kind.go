@@ -143,11 +143,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 		}
 		cfg.Buffered = arrow.NewSchema(fields, nil)
 	}
-	op, err := New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
-	if p, ok := op.(*process); ok {
-		p.emitted.bare = n.Enabled.Has(operator.OmitMetadata)
-	}
-	return op, err
+	return New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
 }
 
 // View implements Kind.
@@ -170,6 +166,3 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	}
 	return nil, operator.UnknownTable(n, t)
 }
-
-// Features implements operator.Optimizable.
-func (Kind) Features(*operator.Node) operator.Features { return operator.OmitMetadata }

@@ -68,7 +68,7 @@ func EventTime(spec *plan.SourceSpec, columns *arrow.Schema) (*kernel.Program, e
 		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
 			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
 	case t.ID() == arrow.STRING:
-		return nil, fmt.Errorf("the event time %s is text: name its format, as in "+
+		return nil, fmt.Errorf("the event time %s is a string: name its format, as in "+
 			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go", TimeName(spec))
 	default:
 		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), types.Name(t))
@@ -88,7 +88,7 @@ func TimeName(spec *plan.SourceSpec) string {
 // KeyByKind is the kind of shuffles, which send rows to the next stage by key.
 type KeyByKind struct{ operator.Boundary }
 
-// Bind implements Kind. Rows that are in the lane of their new key already need no shuffle.
+// Bind implements Kind. It elides the shuffle if the rows are already partitioned by the key.
 func (KeyByKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	var bad []error
 	for _, c := range n.Key {

@@ -51,7 +51,7 @@ func (f *filter) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	return dst
 }
 
-// emitSelected emits the rows sel of b, if there are any. It takes over one reference of b.
+// emitSelected emits the rows sel of b, if there are any. It takes ownership of b.
 func emitSelected(b *batch.Batch, sel []int32, out operator.Collector) error {
 	if len(sel) == 0 {
 		b.Release()
@@ -68,10 +68,10 @@ type project struct {
 	reads    []int // columns
 }
 
-// ComputedType returns the type of a column that has the values of an expression. Without any value, it is text, as
-// in batch.Canonical.
+// ComputedType returns the column type for an expression of type t. An untyped null becomes a
+// string.
 func ComputedType(t arrow.DataType) arrow.DataType {
-	if t != nil && t.ID() == arrow.NULL { // after a mistake, there is none
+	if t != nil && t.ID() == arrow.NULL { // t is nil after an error
 		return arrow.BinaryTypes.String
 	}
 	return t
@@ -99,7 +99,7 @@ func NewProject(exprs []plan.Expr, in, out *arrow.Schema) (operator.Operator, er
 
 func (p *project) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if b.Len() < b.N/2 {
-		return p.few(b, out)
+		return p.sparse(b, out)
 	}
 	cols, bad, err := p.columns(b, b.Cols, nil, out)
 	if err != nil {
@@ -110,9 +110,9 @@ func (p *project) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return emitSome(d, out)
 }
 
-// few is Batch for a batch of which most rows are not selected. Programs compute all rows, so it picks the selected
-// ones of the columns that they read.
-func (p *project) few(b *batch.Batch, out operator.Collector) error {
+// sparse is Batch for a mostly filtered batch. Programs evaluate every row, so it first compacts
+// the columns that they read.
+func (p *project) sparse(b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	picked := make([]arrow.Array, len(b.Cols))
 	for _, i := range p.reads {
@@ -136,8 +136,8 @@ func (p *project) few(b *batch.Batch, out operator.Collector) error {
 	return emitSome(d, out)
 }
 
-// columns computes the new columns from those of b, or from the rows sel that were picked from them. It returns the
-// rows of b for which that fails.
+// columns evaluates the expressions over from, which holds b's columns or their rows sel. It also
+// returns the rows of b that failed.
 func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32, out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
 	n := b.N
 	if sel != nil {

@@ -57,8 +57,7 @@ func (f *rowFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		for n := f.lane.Emitted(); len(from) < n; {
 			from = append(from, i)
 		}
-		// One input row may emit many large ones, so output is passed on as soon as it fills a
-		// batch.
+		// Flush as soon as a batch is full, because one input row may emit many large rows.
 		if !operator.BatchFull(len(from), f.lane.EmittedBytes()) {
 			return nil
 		}
@@ -153,6 +152,7 @@ func (f *batchFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	for i, col := range got.Columns() {
 		cols[i] = array.NewSlice(col, 0, got.NumRows())
 	}
+	// Row metadata carries over only if the rows correspond one to one.
 	if int(got.NumRows()) != c.N {
 		return out.Emit(batch.New(f.out, cols, int(got.NumRows()), nil))
 	}
@@ -160,7 +160,7 @@ func (f *batchFunc) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Emit(batch.Derive(c, f.out, cols))
 }
 
-// check returns an error unless the function may return a record, or nil, for a batch.
+// check validates the function's result for a batch. got may be nil.
 func (f *batchFunc) check(of *batch.Batch, got arrow.RecordBatch) error {
 	rows := 0
 	if got != nil {
@@ -176,8 +176,7 @@ func (f *batchFunc) check(of *batch.Batch, got arrow.RecordBatch) error {
 	return nil
 }
 
-// traced names the data that the output of a batch function takes from its input row by row. It
-// returns "" if there is none.
+// traced names the per-row metadata that the output must inherit, or returns "" if there is none.
 func traced(b *batch.Batch) string {
 	switch {
 	case b.Times != nil:

@@ -46,12 +46,12 @@ type ProjectKind struct{ operator.Stateless }
 func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Timed: in[0].Timed}
 	var fields []arrow.Field
-	var reads, panes []string
+	var reads, firings []string
 	var bad []error
 	names := map[string][]string{}
 	for _, e := range columnsOfProject(n, in[0]) {
 		f, ok := in[0].Columns.FieldsByName(e.Name)
-		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // it is read only if a later operator does
+		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // prunable
 			fields, names[e.Name] = append(fields, f...), append(names[e.Name], e.Name)
 			out.Copies = append(out.Copies, operator.Copy{Name: e.Name, Column: e.Name})
 			continue
@@ -65,9 +65,10 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		if e.Op == plan.OpCol {
 			names[e.Column] = append(names[e.Column], e.Name)
 		} else if in[0].Firings.In(cols) {
-			panes = append(panes, e.Name)
+			firings = append(firings, e.Name)
 		}
 	}
+	// A dropped column must exist, although pruning may have removed it already.
 	if n.Others != nil {
 		for _, c := range n.Others.Without {
 			if _, err := in[0].Field(c); err != nil && !slices.Contains(in[0].All, c) {
@@ -83,17 +84,17 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	}
 	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{reads}
 	out.Traits = in[0].Project(func(c string) []string { return names[c] })
-	out.Firings.Columns = append(out.Firings.Columns, panes...)
+	out.Firings.Columns = append(out.Firings.Columns, firings...)
 	return out, nil
 }
 
-// columnsOfProject returns the expressions of all columns: those of the node, and of the input's others, if they stay.
-// A column that replaces another takes its place.
+// columnsOfProject expands a projection into one expression per output column. A computed column
+// that replaces an input column takes its position.
 func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 	if n.Others == nil {
 		return n.Project
 	}
-	rest := slices.DeleteFunc(slices.Clone(n.Project), func(e plan.Expr) bool { // it stays anyway
+	rest := slices.DeleteFunc(slices.Clone(n.Project), func(e plan.Expr) bool { // passed through anyway
 		return e.Op == plan.OpCol && e.Name == e.Column && slices.Contains(in.All, e.Name)
 	})
 	for _, name := range in.All {
@@ -136,7 +137,7 @@ func (FuncKind) Bind(n *plan.Node, in []operator.RowType) (out operator.RowType,
 		out.Columns, reads = f.Schema(), in[0].Names()
 	}
 	out.Reads = [][]string{reads}
-	if out.Firings = in[0].Firings.After(reads); !out.Passes { // the function makes other columns
+	if out.Firings = in[0].Firings.After(reads); !out.Passes { // the function replaces the columns
 		out.Firings.Columns = nil
 	}
 	return out, err
@@ -169,6 +170,7 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 			out.Firings = t.Firings
 		}
 	}
+	// All inputs must agree with the first. A column is nullable if it is in any input.
 	for _, t := range in[1:] {
 		others := shared(t)
 		same := len(others) == len(fields)
@@ -227,7 +229,7 @@ func (LateKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, err
 		out.Columns, out.Timed = of.Columns, of.Timed
 		return out, nil
 	}
-	return out, fmt.Errorf("%q has no late rows: only windows have, and process functions with InTimeOrder", in[0].From)
+	return out, fmt.Errorf("%q has no late rows: only windows and process functions with InTimeOrder do", in[0].From)
 }
 
 // Open implements Kind.

@@ -40,12 +40,12 @@ func TestProjectOfSelectedRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		at := fmt.Sprintf("every %d. row", step)
-		optest.Same(t, at, texts(got.Rows), want)
-		optest.Same(t, at+", refused", texts(got.DeadRows), dead)
+		optest.Same(t, at, lines(got.Rows), want)
+		optest.Same(t, at+", refused", lines(got.DeadRows), dead)
 	}
 }
 
-func texts(rows []optest.Row) (out []string) {
+func lines(rows []optest.Row) (out []string) {
 	for _, r := range rows {
 		out = append(out, fmt.Sprint(r.Vals))
 	}

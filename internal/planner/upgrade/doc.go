@@ -15,9 +15,9 @@
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
 // it commits the new manifest:
 //
-//	d, err := change.Decide(root, job)
-//	if d.Verdict() <= change.Dropped { // and the user accepts what d.Of(change.Dropped) lists
-//		root = d.Root(root, plan, fingerprint)
+//	d, err := upgrade.Decide(manifest, job)
+//	if d.Verdict() <= upgrade.Dropped { // and the user accepts what d.Of(upgrade.Dropped) lists
+//		manifest = d.Manifest(manifest, plan, fingerprint)
 //	}
 //
 // The package does no I/O. It neither reads segments nor commits the manifest.

@@ -8,25 +8,25 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// cannotRetract returns why the input of n could not take back rows that it returned before, or "" if it can or never
-// has to. An operator that stored such rows, or added them up, would then count them forever.
+// cannotRetract explains why n's input could no longer retract the rows that it emitted under the
+// old plan, or returns "". If n kept its state, it would count these rows forever.
 func (d *decider) cannotRetract(n *plan.Node) string {
 	was := d.was.Node(n.Name)
 	if was == nil || len(was.Inputs) != len(n.Inputs) {
 		return ""
 	}
 	for i, in := range n.Inputs {
-		if changed := d.forgetful(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]); changed != "" {
-			return fmt.Sprintf("its input has changed, and rows that came from %q before could not be taken back", changed)
+		if changed := d.breaksRetractions(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]); changed != "" {
+			return fmt.Sprintf("its input has changed, and rows that came from %q before could not be retracted", changed)
 		}
 	}
 	return ""
 }
 
-// forgetful returns the name of the operator because of which the rows of n are retracted in another form than they had
-// behind was, or not at all. That is an operator between n and the last rows that are never retracted. Operators without
-// state may have other names, because these are often numbers.
-func (d *decider) forgetful(was, n *plan.Node) string {
+// breaksRetractions walks up the changelog that ends in n, and returns the first operator that has
+// changed or lost its state, or "". Stateless operators may be renamed, because their names are
+// often generated.
+func (d *decider) breaksRetractions(was, n *plan.Node) string {
 	if !d.now.Changelogs[n.Name] {
 		return ""
 	}
@@ -35,15 +35,15 @@ func (d *decider) forgetful(was, n *plan.Node) string {
 		return n.Name
 	}
 	for i, in := range n.Inputs {
-		if changed := d.forgetful(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]); changed != "" {
+		if changed := d.breaksRetractions(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]); changed != "" {
 			return changed
 		}
 	}
 	return ""
 }
 
-// published returns the name of the operator whose rows a sink has published and may not be told to take back, or "" if
-// there is none. The sink may get them as rows that describe changes.
+// published returns an operator that can no longer retract the rows that a sink has published, or
+// "".
 func (d *decider) published(sink *plan.Node) string {
 	for _, in := range sink.Inputs {
 		n := d.now.Plan.Nodes[in]
@@ -52,10 +52,10 @@ func (d *decider) published(sink *plan.Node) string {
 		case d.now.Changelogs[n.Name] && was == nil:
 			return n.Name
 		case d.now.Changelogs[n.Name]:
-			if changed := d.forgetful(was, n); changed != "" {
+			if changed := d.breaksRetractions(was, n); changed != "" {
 				return changed
 			}
-		case !stores: // the rows of an operator with state are final
+		case !stores: // append-only output of a stateful operator is final
 			if changed := d.published(n); changed != "" {
 				return changed
 			}
@@ -64,24 +64,24 @@ func (d *decider) published(sink *plan.Node) string {
 	return ""
 }
 
-// retractsUnseen refuses an operator that starts empty behind one that keeps its rows. The one before it would take back
-// rows that this one has never seen, which no operator with state can do.
+// retractsUnseen refuses an operator that starts empty downstream of a changelog that keeps its
+// state. It would receive retractions for rows that it has never seen.
 func (d *decider) retractsUnseen(n *plan.Node) {
 	empty := func(t *pb.Table) bool { return t.Operator == n.Name && d.kept[t.Name] == nil }
 	if !slices.ContainsFunc(d.now.Tables, empty) {
 		return
 	}
 	for _, in := range n.Inputs {
-		if before := d.remembers(d.now.Plan.Nodes[in]); before != "" {
-			d.report(n.Name, "", Refused, "it would start empty, but %q can take back rows that it returned before: rename %[1]q, too, "+
+		if before := d.retainer(d.now.Plan.Nodes[in]); before != "" {
+			d.report(n.Name, "", Refused, "it would start empty, but %q may retract rows that it emitted earlier: rename %[1]q, too, "+
 				"so that both start empty, or add the operator to a new job", before)
 			return
 		}
 	}
 }
 
-// remembers returns the name of the operator that still has the rows which n may take back, or "" if there are none.
-func (d *decider) remembers(n *plan.Node) string {
+// retainer returns the operator, n or upstream, whose kept rows n may retract, or "".
+func (d *decider) retainer(n *plan.Node) string {
 	if !d.now.Changelogs[n.Name] {
 		return ""
 	}
@@ -97,7 +97,7 @@ func (d *decider) remembers(n *plan.Node) string {
 		return ""
 	}
 	for _, in := range n.Inputs {
-		if before := d.remembers(d.now.Plan.Nodes[in]); before != "" {
+		if before := d.retainer(d.now.Plan.Nodes[in]); before != "" {
 			return before
 		}
 	}

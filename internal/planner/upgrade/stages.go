@@ -17,16 +17,16 @@ import (
 // watermark of its inputs. Whether a row is late then does not depend on whether it arrives before
 // the first watermark does.
 func (d *decider) stages() {
-	low := map[uint32]base.Time{} // by stage of the new plan
+	watermarks := map[uint32]base.Time{} // by stage of the new plan
 	for _, st := range d.now.Stages {
 		out := &pb.Stage{Id: st.ID}
 		from := d.oldStages(st.ID)
 		if len(from) == 0 {
-			out.Count, out.Partitions = d.emptyPartitions(d.inputWatermark(st, low))
+			out.Count, out.Partitions = d.emptyPartitions(d.inputWatermark(st, watermarks))
 		} else {
 			out.Count, out.Partitions = from[0].Count, d.keptPartitions(st, from)
 		}
-		low[st.ID] = checkpoint.StageWatermark(out)
+		watermarks[st.ID] = checkpoint.StageWatermark(out)
 		d.edit.Stages = append(d.edit.Stages, out)
 	}
 }
@@ -47,20 +47,20 @@ func (d *decider) oldStages(stage uint32) (from []*pb.Stage) {
 }
 
 // inputWatermark returns the lowest committed watermark of a stage's inputs.
-func (d *decider) inputWatermark(st Stage, low map[uint32]base.Time) base.Time {
+func (d *decider) inputWatermark(st Stage, watermarks map[uint32]base.Time) base.Time {
 	w := base.EndOfTime
 	for _, name := range st.Sources {
 		of, _ := checkpoint.SourceWatermark(sourceOf(d.edit.Sources, name))
 		w = min(w, of)
 	}
 	for _, id := range st.From {
-		w = min(w, low[id])
+		w = min(w, watermarks[id])
 	}
 	return w
 }
 
-// emptyPartitions returns the partitions of a stage without kept state, and their count as the
-// stage stores it. Ranges and owners are those of the job's other stages.
+// emptyPartitions returns the partitions of a stage without kept state, and the count that the
+// stage stores. It copies ranges and owners from the job's other stages.
 func (d *decider) emptyPartitions(w base.Time) (count uint32, out []*pb.Partition) {
 	if len(d.manifest.Stages) > 0 {
 		count = d.manifest.Stages[0].Count
@@ -97,6 +97,7 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 			HasWatermark: p.HasWatermark,
 		})
 	}
+	// Stages can merge only if their windows have fired up to the same time.
 	for _, s := range from {
 		if !sameProgress(s.Partitions, out) {
 			d.report("", "", Refused,

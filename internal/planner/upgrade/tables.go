@@ -63,6 +63,7 @@ func (d *decider) table(t *pb.Table) {
 		}
 		return
 	}
+	// The first incompatibility found is the reason that the user sees.
 	why := ""
 	switch {
 	case was.Operator != t.Operator || was.Kind != t.Kind:
@@ -171,6 +172,7 @@ func (d *decider) columns(was, t *pb.Table) string {
 // for a long time, so its name is never used again.
 func (d *decider) values(was, t *pb.Table) {
 	t.Gone = slices.Clone(was.Gone)
+	// Removed and retyped columns.
 	for _, c := range was.Columns {
 		is := columnOf(t.Columns, c.Name)
 		switch {
@@ -185,6 +187,7 @@ func (d *decider) values(was, t *pb.Table) {
 				cmp.Or(is.Shape, is.Type))
 		}
 	}
+	// Added columns.
 	for _, c := range t.Columns {
 		switch {
 		case columnOf(was.Columns, c.Name) != nil:
@@ -218,8 +221,7 @@ func (d *decider) aggregates(was, t *pb.Table) string {
 	return ""
 }
 
-// accumulators returns the columns of aggregates. The others belong to every table of their kind, or are
-// 0 where they are missing.
+// accumulators returns the columns that belong to aggregates.
 func accumulators(columns []*pb.Column) []*pb.Column {
 	return slices.DeleteFunc(slices.Clone(columns), func(c *pb.Column) bool { return c.Aggregate == nil })
 }

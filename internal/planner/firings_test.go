@@ -48,7 +48,7 @@ func TestPanesAreCountedOnce(t *testing.T) {
 			w := read(j, "events").KeyBy("user").Window(hour.Lateness(time.Minute)).Aggregate("w", sabot.Count().As("n"))
 			c.build(w.Stream).Final("final").Sink("out", place("there"))
 			_, err := bound(t, j)
-			if c.refused != (err != nil && strings.Contains(err.Error(), `"w" gives the result of a window again`)) {
+			if c.refused != (err != nil && strings.Contains(err.Error(), `"w" fires a window again`)) {
 				t.Errorf("refused: %t, got %v", c.refused, err)
 			}
 		})

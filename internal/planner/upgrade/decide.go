@@ -61,10 +61,10 @@ type Job struct {
 	Tables     []*pb.Table
 	Stages     []Stage           // keyed stages, ascending by id
 	Sources    []*pb.Source      // current splits, without positions
-	Discovers  map[string]bool   // sources whose splits come and go, so that other splits are no change
+	Discovers  map[string]bool   // sources whose splits may change without the job changing
 	Sinks      map[string][]byte // columns of each committed sink, encoded as in pb.Output
 	Partitions int               // partitions per stage, for a job without keyed stages so far
-	Changelogs map[string]bool   // operators that may take back rows that they have returned
+	Changelogs map[string]bool   // operators that may retract rows
 	Described  []*pb.Described   // the columns of each node
 	Resnapshot []string          // captured tables that the user wants read again
 }
@@ -102,8 +102,9 @@ func (d Decision) Of(o Outcome) (items []Item) {
 	return items
 }
 
-// Manifest returns the manifest from which the changed job resumes. The given manifest must be the one that was
-// passed to Decide, and the verdict must be less severe than Drain. Plan is the new plan as JSON.
+// Manifest returns the manifest from which the changed job resumes. The argument must be the
+// manifest passed to Decide, and the verdict must be less severe than Drain. plan is the new plan
+// as JSON.
 func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest {
 	edit := d.edit
 	edit.Plan, edit.Fingerprint = plan, fingerprint
@@ -131,6 +132,7 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 			d.removed(n)
 		}
 	}
+	// These phases depend on which tables the operators have kept.
 	d.results()
 	d.stages()
 	d.outputs()
@@ -153,7 +155,7 @@ type decider struct {
 	tables   []*pb.Table          // tables of the new manifest
 	kept     map[string]*pb.Table // old tables whose references are kept, by name
 	stored   map[string]int64     // stored rows by table
-	// emptied has the operators of the new plan that have lost rows.
+	// emptied holds the operators whose state is dropped.
 	emptied  map[string]bool
 	rebuilt  map[string]bool // captured tables whose results are computed again
 	replaced []replacement   // sinks whose rows the rebuilt results replace
@@ -185,7 +187,7 @@ func (d *decider) job() {
 		}
 	}
 	if rows > 0 {
-		d.report("", "", Drain, "%d rows are on their way between stages", rows)
+		d.report("", "", Drain, "%d rows are in flight between stages", rows)
 	}
 }
 
@@ -224,8 +226,8 @@ func (d *decider) stateless(was, n *plan.Node) {
 	d.report(n.Name, "", Kept, "")
 }
 
-// differs describes how a node has changed, or returns "" if it has not. It ignores the identities
-// of sources and sinks, on which source and sink decide.
+// differs describes how a node has changed, or returns "". Connector identities are compared
+// elsewhere.
 func (d *decider) differs(was, n *plan.Node) string {
 	from, to := inputs(&d.was, was), inputs(d.now.Plan, n)
 	if !slices.Equal(from, to) {
@@ -237,10 +239,10 @@ func (d *decider) differs(was, n *plan.Node) string {
 	return "its options have changed"
 }
 
-// sameOptions compares all of two nodes but their names, inputs and places in the plan.
+// sameOptions compares two nodes, ignoring their names, ids and inputs.
 func sameOptions(was, n *plan.Node) bool {
 	x, y := *was, *n
-	if x.Process != nil && y.Process != nil { // values decides on each handle
+	if x.Process != nil && y.Process != nil { // decider.values compares the state handles
 		p, q := *x.Process, *y.Process
 		p.State, q.State = nil, nil
 		x.Process, y.Process = &p, &q
@@ -265,8 +267,7 @@ func (d *decider) removed(n *plan.Node) {
 	}
 }
 
-// release reports the state, positions and waiting outputs of an operator that ends with the old
-// plan.
+// release reports the state, positions and unpublished outputs of a removed operator.
 func (d *decider) release(n *plan.Node) {
 	switch {
 	case n.Source != nil:
@@ -286,8 +287,8 @@ func inputs(p *plan.Plan, n *plan.Node) []string {
 	return out
 }
 
-// storedRows counts the rows of each table in the manifest's segments. A row that has been replaced may
-// count more than once. Partitions that were split name the same segment, which counts once.
+// storedRows returns an upper bound on the rows of each table. A segment that several partitions
+// share after a split counts once.
 func storedRows(manifest *pb.Manifest) map[string]int64 {
 	type place struct {
 		object uint32

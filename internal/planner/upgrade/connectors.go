@@ -54,6 +54,7 @@ func (d *decider) source(was, n *plan.Node) {
 		d.stateless(was, n)
 		return
 	}
+	// A new or replaced source starts without positions.
 	fresh := proto.Clone(now).(*pb.Source)
 	for _, sp := range fresh.Splits {
 		sp.Group = d.owner()
@@ -91,9 +92,10 @@ func (d *decider) owner() uint32 {
 	return d.manifest.Groups[0].Id
 }
 
-// Splits compares a source's splits with those of a run. It describes each split that has changed, or
-// is missing although it has not been read to its end, and returns the ids of new splits. A split
-// with a successor does not count as changed, and the successor is new if it has rows or a warning.
+// Splits compares a source's current splits with the committed splits. It describes each split that
+// has changed, or has disappeared before it was read to its end, and returns the ids of new splits.
+// A split with a successor does not count as changed; the successor is new if it has rows or a
+// warning.
 func Splits(was, now *pb.Source) (differs, added []string) {
 	next := checkpoint.Successors(now.Splits)
 	for _, x := range was.Splits {
@@ -148,7 +150,7 @@ func (d *decider) sink(was, n *plan.Node) {
 	default:
 		if changed := d.published(n); changed != "" {
 			d.report(n.Name, "", Changed, "rows that %q returned before may stay where they are published: it has changed, "+
-				"and can no longer take them back", changed)
+				"and can no longer retract them", changed)
 			return
 		}
 		d.stateless(was, n)
@@ -171,9 +173,8 @@ func (d *decider) waiting(sink string) (out []*pb.Output) {
 	return out
 }
 
-// outputs keeps all outputs that are not published yet. An open output is closed if its columns
-// differ from the sink's at all, even in whether they may be null: rows with other columns cannot
-// be appended to it.
+// outputs keeps all unpublished outputs. It closes an open output if the sink's schema has changed
+// at all, even in nullability, because new rows could not be appended to it.
 func (d *decider) outputs() {
 	for _, o := range d.manifest.Outputs {
 		o = proto.Clone(o).(*pb.Output)
@@ -199,8 +200,8 @@ func schemaOf(b []byte) *arrow.Schema {
 	return r.Schema()
 }
 
-// pending describes the work for a sink that the old program must still do: publish outputs, or
-// remove those of an earlier run. Place is the sink's identity, or empty.
+// pending describes the work that the old program must finish for a sink. place is the sink's
+// identity, or empty.
 func pending(waiting []*pb.Output, place string) string {
 	if len(waiting) == 0 {
 		if place != "" {

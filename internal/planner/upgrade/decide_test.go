@@ -162,7 +162,7 @@ func TestDecide(t *testing.T) {
 		"unread rows": {func(w *world) {
 			w.manifest.Exchanges = []*pb.Exchange{{Blocks: []*pb.Block{{Rows: 3}, {Rows: 4}}}}
 		}, Drain,
-			[]string{"drain first: the job: 7 rows are on their way between stages"}},
+			[]string{"drain first: the job: 7 rows are in flight between stages"}},
 		"another kind of operator": {func(w *world) { process(w.now.Plan); w.now.Tables[0] = values("n") }, Dropped,
 			[]string{
 				"new: \"w1\": it starts empty and sees only rows from now on",
@@ -268,9 +268,9 @@ func TestManifestOfRenumberedStages(t *testing.T) {
 			for _, r := range p.Refs {
 				tables += r.Table
 			}
-			if low := []int64{500, 400, 500}[i]; tables != want[i] || p.WatermarkUs != low || p.Group != 7 ||
+			if watermarks := []int64{500, 400, 500}[i]; tables != want[i] || p.WatermarkUs != watermarks || p.Group != 7 ||
 				p.Lo != w.manifest.Stages[0].Partitions[k].Lo {
-				t.Errorf("stage %d partition %d: %v, want table %q and watermark %d", st.Id, k, p, want[i], low)
+				t.Errorf("stage %d partition %d: %v, want table %q and watermark %d", st.Id, k, p, want[i], watermarks)
 			}
 		}
 	}
@@ -297,8 +297,8 @@ func TestDroppedStateIsGarbage(t *testing.T) {
 // A stage without kept state starts at the watermark of its inputs, so that the same rows are late
 // whether a row or a watermark arrives first.
 func TestWatermarkOfNewStage(t *testing.T) {
-	split := func(low int64, has, idle, over bool) *pb.Split {
-		return &pb.Split{WatermarkUs: low, HasWatermark: has, Idle: idle, Ended: over, Group: 7}
+	split := func(watermarks int64, has, idle, over bool) *pb.Split {
+		return &pb.Split{WatermarkUs: watermarks, HasWatermark: has, Idle: idle, Ended: over, Group: 7}
 	}
 	for name, c := range map[string]struct {
 		splits []*pb.Split

@@ -1,0 +1,64 @@
+package planner
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/sabot-stream/sabot/jobfile"
+)
+
+// header declares the sources that the jobs in testdata use. Both have the columns of events.
+var header = map[string]string{
+	"events": "{file: {url: events.parquet}, event_time: t}",
+	"users":  "{file: {url: users.parquet}, event_time: t, unique: [user]}",
+}
+
+// TestPlans runs the files in testdata. Each input is a job file without its name and sources.
+//
+//	plan [disable=RULE]   prints the whole plan
+//	rule RULE             prints where one rule applies
+//
+// To update the expected output, run go test ./internal/planner -run TestPlans -rewrite.
+func TestPlans(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		datadriven.RunTest(t, path, runCommand)
+	})
+}
+
+func runCommand(t *testing.T, d *datadriven.TestData) string {
+	yaml, schemas := "job: test\nsources:\n", map[string]*arrow.Schema{}
+	for _, name := range []string{"events", "users"} {
+		if strings.Contains(d.Input, name) {
+			yaml, schemas[name] = yaml+"  "+name+": "+header[name]+"\n", events
+		}
+	}
+	p, err := jobfile.Parse("job.yaml", []byte(yaml+d.Input), nil).Plan()
+	if err != nil {
+		d.Fatalf(t, "%v", err)
+	}
+	disabled, _ := d.Arg("disable")
+	g, err := Bind(p, schemas, disabled.Vals...)
+	switch {
+	case err != nil:
+		return "error: " + err.Error()
+	case d.Cmd == "plan":
+		return g.Describe()
+	case d.Cmd != "rule" || !slices.Contains(Rules(), d.CmdArgs[0].Key):
+		d.Fatalf(t, "unknown command or rule")
+	}
+	var out string
+	for _, n := range g.Nodes {
+		for _, r := range n.Applied {
+			if r.Name == d.CmdArgs[0].Key {
+				out += fmt.Sprintf("%s: %s\n", n.Spec.Name, r.Effect)
+			}
+		}
+	}
+	return cmp.Or(out, "does not apply")
+}

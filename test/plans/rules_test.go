@@ -1,0 +1,80 @@
+package plans
+
+import (
+	"errors"
+	"flag"
+	"slices"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+var rulePlans = flag.Int("rule-plans", 8, "number of random plans for each planner rule")
+
+// Each rule gives the same results when it is on and off, over random plans to which it applies.
+// Partial aggregation takes effect only between workers; run.TestRandomPlansInClusters toggles it there.
+func TestRulesPreserveResults(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "off") // small limits are for the state alone
+	seeds := map[string][]uint64{}
+	lacksPlans := func(rule string) bool { return len(seeds[rule]) < *rulePlans }
+	for seed := *firstPlan; slices.ContainsFunc(planner.Rules(), lacksPlans); seed++ {
+		if seed > *firstPlan+uint64(*rulePlans)*1000 {
+			t.Fatalf("some rules apply to too few random plans: %v", seeds)
+		}
+		for rule := range appliedRules(t, untracked(seed)) {
+			if lacksPlans(rule) {
+				seeds[rule] = append(seeds[rule], seed)
+			}
+		}
+	}
+	for _, rule := range planner.Rules() {
+		Each(0, *rulePlans, func(i uint64) {
+			seed := seeds[rule][i]
+			on, off := untracked(seed), untracked(seed)
+			err := errors.Join(finish(seed, on), finish(seed, off, rule))
+			if err == nil {
+				err = on.compare(off)
+			}
+			if err != nil {
+				t.Errorf("plan %d with and without %s: %v", seed, rule, err)
+			}
+		})
+	}
+}
+
+// untracked returns a trial without the sinks that record each row read, which prevent predicate pushdown.
+func untracked(seed uint64) *Trial {
+	p := New("plan", seed, 3)
+	p.read = nil
+	return p
+}
+
+func appliedRules(t *testing.T, p *Trial) map[string]bool {
+	logical, err := p.Job().Plan()
+	if err != nil {
+		t.Fatal(err)
+	}
+	schemas := map[string]*arrow.Schema{}
+	for i, n := range logical.Nodes {
+		schemas[n.Name] = batch.NormalizeSchema(sourceSchema)
+		if n.Lookup != nil {
+			logical.Nodes[i] = planner.WithTable(n, planner.TableColumns(sourceSchema), "1")
+		}
+	}
+	g, err := planner.Bind(logical, schemas)
+	if Unsupported(err) {
+		return nil
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	rules := map[string]bool{}
+	for _, n := range g.Nodes {
+		for _, r := range n.Applied {
+			rules[r.Name] = true
+		}
+	}
+	return rules
+}
