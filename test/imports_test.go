@@ -144,8 +144,9 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/grpc":        {"internal/control"},
 		"github.com/prometheus":         {"internal/telemetry"},
 		"github.com/twmb/avro":          {"formats/avro"},
-		"github.com/twmb/franz-go":      {"formats/registry", "connectors/kafka", "bench/kafka", "examples/live", "examples/orders"},
-		"github.com/jedib0t/go-pretty":  {"run", "cmd/", "examples/", "connectors/stdout"},
+		"github.com/twmb/franz-go": {"formats/registry", "formats/protobuf",
+			"connectors/kafka", "bench/kafka", "examples/live", "examples/orders"},
+		"github.com/jedib0t/go-pretty": {"run", "cmd/", "examples/", "connectors/stdout"},
 	}
 	for _, p := range packages(t) {
 		pkg := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")

@@ -68,8 +68,8 @@ func TestSpecification(t *testing.T) {
 		"fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}`}
 	want(t, rowsOf(t, f, formats.Topic{}, []byte("\x36\x06foo"), nil, []byte("\x36\x06fo"), []byte("\x36\x06foo!")),
 		"a=27 b=foo", "a=(null) b=(null)",
-		"bad: it does not fit its Avro schema: a value of 3 bytes at byte 2 ends after the message, which has 4",
-		"bad: it does not fit its Avro schema: it is longer than the schema says: 1 bytes remain")
+		"bad: it does not match its Avro schema: a value of 3 bytes at byte 2 exceeds the message length of 4",
+		"bad: it does not match its Avro schema: trailing data: 1 bytes remain")
 	want(t, rowsOf(t, avro.Format{Schema: `["null","string"]`}, formats.Topic{}, []byte("\x00"), []byte("\x02\x02a")),
 		"value=(null)", "value=a")
 	want(t, rowsOf(t, avro.Format{Schema: `{"type":"array","items":"long"}`}, formats.Topic{}, []byte("\x04\x06\x36\x00"),
@@ -146,8 +146,8 @@ func TestRegistryProblems(t *testing.T) {
 	server.Fail(0)
 	want(t, decode(t, d, schema, message, registry.AppendHeader(nil, 99), registry.AppendHeader(nil, other), []byte("{}")),
 		"id=7 store=foo",
-		"bad: its schema has the id 99, which the registry does not have",
-		"bad: its schema, with the id 2, does not fit: schema 2 is of type JSON, not Avro",
+		"bad: schema 99 is not in the registry",
+		"bad: schema 2 is incompatible: schema 2 is of type JSON, not Avro",
 		"bad: it does not begin with the id of a registered schema")
 	before := server.Requests()
 	decode(t, d, schema, message, registry.AppendHeader(nil, 99))

@@ -68,8 +68,9 @@ func (f *field) encodeDefault() ([]byte, error) {
 	return value, cmp.Or(err, in.err)
 }
 
-// sortMaps skips a value and sorts its map entries by key, in place. The library writes a map as one
-// block in random order, but a default must produce the same JSON in every lane and every replay.
+// sortMaps skips a value and sorts its map entries by key, in place. The library writes a map as
+// one block in random order, but a default must produce the same JSON in every lane and every
+// replay.
 func (in *input) sortMaps(s *schema) {
 	switch s.kind {
 	case union:

@@ -48,7 +48,7 @@ func writersOf(s *schema, rows arrow.RecordBatch) ([]write, error) {
 	for _, f := range rows.Schema().Fields() {
 		if s.field(f.Name) == nil {
 			return nil, fmt.Errorf("the Avro schema %s has no field for column %q: "+
-				"add one to the schema, or leave the column out with a select", s.name, f.Name)
+				"add one to the schema, or drop the column", s.name, f.Name)
 		}
 	}
 	out := make([]write, len(s.fields))

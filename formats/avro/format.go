@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -52,15 +53,7 @@ func (f Format) Validate() error {
 	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
-func (f Format) subject(t formats.Topic) string {
-	switch {
-	case f.Subject != "":
-		return f.Subject
-	case t.Key:
-		return t.Name + "-key"
-	}
-	return t.Name + "-value"
-}
+func (f Format) subject(t formats.Topic) string { return schemas.Subject(f.Subject, t) }
 
 // latest returns the configured schema, or the subject's newest schema and its id.
 func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, error) {
@@ -70,7 +63,7 @@ func (f Format) latest(ctx context.Context, t formats.Topic) (*schema, int, erro
 	}
 	r, err := f.Registry.Latest(ctx, f.subject(t))
 	if errors.Is(err, registry.ErrNotFound) {
-		err = fmt.Errorf("%w: the subject is called after the topic unless you set Subject (subject in a job file)", err)
+		err = fmt.Errorf("%w: the subject is named after the topic unless you set Subject (subject in a job file)", err)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -149,7 +142,7 @@ func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, e
 
 // NewDecoder implements formats.Format.
 func (f Format) NewDecoder(_ context.Context, t formats.Topic, columns []formats.Column) (formats.Decoder, error) {
-	d := &decoder{format: f, topic: t, columns: columns, plans: map[int]*plan{}, refused: map[int]error{}}
+	d := &decoder{format: f, topic: t, columns: columns, Plans: schemas.Plans[*plan]{}}
 	if f.Registry != nil {
 		return d, nil
 	}
@@ -157,7 +150,9 @@ func (f Format) NewDecoder(_ context.Context, t formats.Topic, columns []formats
 	if err != nil {
 		return nil, err
 	}
-	d.only, err = d.planFor(s, func(name string) (*field, error) { return s.field(name), nil })
+	d.only, err = d.Get(nil, func(int) (*plan, error) {
+		return d.planFor(s, func(name string) (*field, error) { return s.field(name), nil })
+	})
 	return d, base.WithKind(base.Invalid, err)
 }
 

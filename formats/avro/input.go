@@ -29,7 +29,7 @@ func (in *input) fail(err error) {
 }
 
 func (in *input) invalid(format string, args ...any) {
-	in.fail(&formats.Bad{Reason: "it does not fit its Avro schema: " + fmt.Sprintf(format, args...)})
+	in.fail(&formats.Bad{Reason: "it does not match its Avro schema: " + fmt.Sprintf(format, args...)})
 }
 
 // long reads an int or a long.
@@ -61,7 +61,7 @@ func (in *input) longSlow() int64 {
 // take reads n bytes.
 func (in *input) take(n int) []byte {
 	if n < 0 || n > len(in.m)-in.at {
-		in.invalid("a value of %d bytes at byte %d ends after the message, which has %d", n, in.at, len(in.m))
+		in.invalid("a value of %d bytes at byte %d exceeds the message length of %d", n, in.at, len(in.m))
 		return nil
 	}
 	in.at += n

@@ -61,8 +61,8 @@ func (in *input) appendJSON(dst []byte, s *schema) []byte {
 	return append(dst, "null"...)
 }
 
-// appendBranch reads a value of one branch of a union and appends it as JSON. An ambiguous branch is
-// wrapped in an object that names its type, as in Avro's own JSON encoding.
+// appendBranch reads a value of one branch of a union and appends it as JSON. An ambiguous branch
+// is wrapped in an object that names its type, as in Avro's own JSON encoding.
 func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
 	if !union.ambiguous(branch) {
 		return in.appendJSON(dst, branch)
@@ -71,8 +71,8 @@ func (in *input) appendBranch(dst []byte, union, branch *schema) []byte {
 	return append(in.appendJSON(append(dst, ':'), branch), '}')
 }
 
-// ambiguous reports whether a branch of a union is one of several records, maps or enums whose values
-// look alike in JSON.
+// ambiguous reports whether a branch of a union is one of several records, maps or enums whose
+// values look alike in JSON.
 func (s *schema) ambiguous(branch *schema) bool {
 	object := func(t *schema) bool { return t.kind == record || t.kind == mapping }
 	return slices.ContainsFunc(s.branches, func(other *schema) bool {

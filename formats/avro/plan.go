@@ -8,14 +8,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 // plan is a compiled decoder for one writer schema.
 type plan struct {
+	schemas.Usage
 	steps   []step
 	missing []constant // columns that the schema lacks
-	unknown []string   // fields that the source lacks
-	count   int64      // messages with them since the last call of UnknownFields
 }
 
 // step reads one field. Common types have an opcode, which avoids an indirect call.
@@ -79,7 +79,7 @@ func newPlan(s *schema, columns []formats.Column, known []string, wanted func(na
 		if !ok {
 			p.steps = append(p.steps, step{op: opSkip, s: f.t})
 			if known != nil && !slices.Contains(known, f.name) {
-				p.unknown = append(p.unknown, f.name)
+				p.Unknown = append(p.Unknown, f.name)
 			}
 			continue
 		}
@@ -132,7 +132,7 @@ func constantOf(c formats.Column, f *field) (constant, error) {
 
 // decode appends the values of a message.
 func (p *plan) decode(to *batch.Builder, in *input) error {
-	p.count++
+	p.Messages++
 	for i := range p.steps {
 		st := &p.steps[i]
 		if st.optional {
@@ -166,7 +166,7 @@ func (p *plan) decode(to *batch.Builder, in *input) error {
 	}
 	// Trailing bytes usually mean that the message has a different schema.
 	if in.err == nil && in.at < len(in.m) {
-		in.invalid("it is longer than the schema says: %d bytes remain", len(in.m)-in.at)
+		in.invalid("trailing data: %d bytes remain", len(in.m)-in.at)
 	}
 	// Defaults are stored encoded, so they take the same conversions as real values.
 	for i := range p.missing {

@@ -218,7 +218,7 @@ func valueOf(f protoreflect.FieldDescriptor, v uint64) protoreflect.Value {
 }
 
 // constant returns a reader that appends a proto2 field's explicit default.
-func constant(f protoreflect.FieldDescriptor, value read) (read, error) {
+func constant(f protoreflect.FieldDescriptor, value read) read {
 	v := f.Default()
 	var number uint64
 	var b []byte
@@ -242,5 +242,5 @@ func constant(f protoreflect.FieldDescriptor, value read) (read, error) {
 	default:
 		number = uint64(v.Int())
 	}
-	return func(to *batch.Builder, _ uint64, _ []byte) error { return value(to, number, b) }, nil
+	return func(to *batch.Builder, _ uint64, _ []byte) error { return value(to, number, b) }
 }

@@ -2,13 +2,13 @@ package protobuf
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sabot-stream/sabot/formats"
@@ -28,7 +28,7 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 	}
 	e.message = m
 	if f.Registry != nil {
-		e.header = appendPosition(registry.AppendHeader(nil, id), m)
+		e.header, _ = new(sr.ConfluentHeader).AppendEncode(nil, id, indexPath(m)) // never fails
 	}
 	none := array.NewRecordBuilder(memory.DefaultAllocator, rows)
 	defer none.Release()
@@ -52,22 +52,12 @@ func (f Format) output(ctx context.Context, t formats.Topic, rows *arrow.Schema)
 	return m, id, err
 }
 
-// appendPosition appends which message of its file a type is.
-func appendPosition(dst []byte, m protoreflect.MessageDescriptor) []byte {
-	var path []int64
-	for d := protoreflect.Descriptor(m); d != nil; d = d.Parent() {
-		if _, ok := d.(protoreflect.MessageDescriptor); ok {
-			path = append([]int64{int64(d.Index())}, path...)
-		}
+// indexPath locates a possibly nested message type within its file.
+func indexPath(d protoreflect.Descriptor) []int {
+	if _, ok := d.(protoreflect.MessageDescriptor); !ok {
+		return nil
 	}
-	if len(path) == 1 && path[0] == 0 {
-		return append(dst, 0)
-	}
-	dst = binary.AppendVarint(dst, int64(len(path)))
-	for _, i := range path {
-		dst = binary.AppendVarint(dst, i)
-	}
-	return dst
+	return append(indexPath(d.Parent()), d.Index())
 }
 
 type encoder struct {
@@ -110,7 +100,7 @@ func writersOf(m protoreflect.MessageDescriptor, rows arrow.RecordBatch) ([]writ
 		}
 		if f == nil {
 			return nil, fmt.Errorf("the Protobuf message %s has no field for column %q: "+
-				"add one to the schema, or leave the column out with a select", m.FullName(), name)
+				"add one to the schema, or drop the column", m.FullName(), name)
 		}
 		if out[k] = writer(f, c); out[k] == nil {
 			return nil, fmt.Errorf("column %q is %s, but field %q of the Protobuf message %s is %s",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -52,15 +53,7 @@ func (f Format) Validate() error {
 	return base.WithKind(base.Invalid, errors.Join(errs...))
 }
 
-func (f Format) subject(t formats.Topic) string {
-	switch {
-	case f.Subject != "":
-		return f.Subject
-	case t.Key:
-		return t.Name + "-key"
-	}
-	return t.Name + "-value"
-}
+func (f Format) subject(t formats.Topic) string { return schemas.Subject(f.Subject, t) }
 
 // message returns the configured message type, and its schema id if it comes from a registry.
 func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.MessageDescriptor, int, error) {
@@ -73,7 +66,7 @@ func (f Format) message(ctx context.Context, t formats.Topic) (protoreflect.Mess
 	}
 	r, err := f.Registry.Latest(ctx, f.subject(t))
 	if errors.Is(err, registry.ErrNotFound) {
-		err = fmt.Errorf("%w: the subject is called after the topic unless you set Subject (subject in a job file)", err)
+		err = fmt.Errorf("%w: the subject is named after the topic unless you set Subject (subject in a job file)", err)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -133,7 +126,7 @@ func (f Format) Describe(ctx context.Context, t formats.Topic) (*arrow.Schema, e
 
 // NewDecoder implements formats.Format.
 func (f Format) NewDecoder(ctx context.Context, t formats.Topic, columns []formats.Column) (formats.Decoder, error) {
-	d := &decoder{format: f, topic: t, columns: columns, plans: map[string]*plan{}, refused: map[string]error{}}
+	d := &decoder{format: f, topic: t, columns: columns, Plans: schemas.Plans[*plan]{}}
 	if f.Registry != nil {
 		return d, nil
 	}
@@ -141,6 +134,8 @@ func (f Format) NewDecoder(ctx context.Context, t formats.Topic, columns []forma
 	if err != nil {
 		return nil, err
 	}
-	d.only, err = newPlan(m, columns, t.Known)
+	d.only, err = d.Get(nil, func(int) (*plan, error) {
+		return newPlan(m, columns, t.Known)
+	})
 	return d, invalidIfBad(err)
 }

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"encoding/base64"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -13,48 +14,45 @@ import (
 
 // appendField appends a field as JSON, with the conventions of JSON Lines output. Unlike protojson,
 // it writes 64-bit integers as numbers.
-func appendField(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
+func appendField(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch {
 	case f.IsMap():
-		return appendMap(dst, f, v.Map(), depth)
+		return appendMap(dst, f, v.Map())
 	case f.IsList():
 		dst = append(dst, '[')
 		for i := range v.List().Len() {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendValue(dst, f, v.List().Get(i), depth)
+			dst = appendValue(dst, f, v.List().Get(i))
 		}
 		return append(dst, ']')
 	}
-	return appendValue(dst, f, v, depth)
+	return appendValue(dst, f, v)
 }
 
 // appendMap appends a map in the order of its keys.
-func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map, depth int) []byte {
-	keys := make([]string, 0, m.Len())
+func appendMap(dst []byte, f protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
 	values := map[string]protoreflect.Value{}
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
-		keys = append(keys, k.String())
 		values[k.String()] = v
 		return true
 	})
-	slices.Sort(keys)
 	dst = append(dst, '{')
-	for i, k := range keys {
+	for i, k := range slices.Sorted(maps.Keys(values)) {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
 		dst = append(text.AppendJSONString(dst, k), ':')
-		dst = appendValue(dst, f.MapValue(), values[k], depth)
+		dst = appendValue(dst, f.MapValue(), values[k])
 	}
 	return append(dst, '}')
 }
 
-func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value, depth int) []byte {
+func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	switch f.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return appendMessage(dst, v.Message(), depth+1)
+		return appendMessage(dst, v.Message())
 	case protoreflect.StringKind:
 		return text.AppendJSONString(dst, v.String())
 	case protoreflect.BytesKind:
@@ -77,24 +75,16 @@ func appendScalar(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Val
 			return append(dst, d.Name()...)
 		}
 		return strconv.AppendInt(dst, int64(x), 10)
-	case float32:
-		return text.AppendFloat(dst, float64(x))
-	case float64:
-		return text.AppendFloat(dst, x)
-	case int32:
-		return strconv.AppendInt(dst, int64(x), 10)
-	case int64:
-		return strconv.AppendInt(dst, x, 10)
-	case uint32:
-		return strconv.AppendUint(dst, uint64(x), 10)
-	case uint64:
-		return strconv.AppendUint(dst, x, 10)
+	case float32, float64:
+		return text.AppendFloat(dst, v.Float())
+	case int32, int64:
+		return strconv.AppendInt(dst, v.Int(), 10)
 	}
-	return append(dst, "null"...) // there are no others
+	return strconv.AppendUint(dst, v.Uint(), 10)
 }
 
 // appendMessage appends a message's present fields. Timestamps and wrappers become scalars.
-func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
+func appendMessage(dst []byte, m protoreflect.Message) []byte {
 	fields := m.Descriptor().Fields()
 	if m.Descriptor().FullName() == "google.protobuf.Timestamp" {
 		us := m.Get(fields.ByNumber(1)).Int()*1_000_000 + m.Get(fields.ByNumber(2)).Int()/1000
@@ -113,10 +103,10 @@ func appendMessage(dst []byte, m protoreflect.Message, depth int) []byte {
 		first = false
 		dst = append(text.AppendJSONString(dst, string(f.Name())), ':')
 		if s := scalarOf(f); s != nil && !f.IsList() && !f.IsMap() {
-			dst = appendValue(dst, s, m.Get(f).Message().Get(s), depth)
+			dst = appendValue(dst, s, m.Get(f).Message().Get(s))
 			continue
 		}
-		dst = appendField(dst, f, m.Get(f), depth)
+		dst = appendField(dst, f, m.Get(f))
 	}
 	return append(dst, '}')
 }

@@ -3,6 +3,7 @@ package protobuf
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -13,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/internal/schemas"
 )
 
 // maxDepth limits the nesting of message types and imports.
@@ -20,13 +22,12 @@ const maxDepth = 100
 
 // plan is a compiled decoder for one message type.
 type plan struct {
+	schemas.Usage
 	message protoreflect.MessageDescriptor
 	small   [64]*entry // fields by number
 	large   map[protowire.Number]*entry
 	entries []*entry // one per column
 	nested  bool     // some column needs dynamicpb
-	unknown []string // fields that the source lacks
-	count   int64    // messages with them since the last call of UnknownFields
 }
 
 // entry binds a column to a field.
@@ -72,13 +73,10 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, known [
 			p.large[n] = e
 		}
 	}
-	isKnown := map[string]bool{}
-	for _, name := range known {
-		isKnown[name] = true
-	}
 	for i := range m.Fields().Len() {
-		if f := m.Fields().Get(i); known != nil && !isKnown[string(f.Name())] && !isKnown[f.JSONName()] {
-			p.unknown = append(p.unknown, string(f.Name()))
+		f := m.Fields().Get(i)
+		if known != nil && !slices.Contains(known, string(f.Name())) && !slices.Contains(known, f.JSONName()) {
+			p.Unknown = append(p.Unknown, string(f.Name()))
 		}
 	}
 	return p, nil
@@ -114,21 +112,18 @@ func (e *entry) resolve() error {
 	if e.read, err = reader(f, e.column); err == nil && !f.HasPresence() {
 		e.absent = e.read // a zero wire value is every type's implicit default
 	} else if err == nil && f.HasDefault() {
-		e.absent, err = constant(f, e.read)
+		e.absent = constant(f, e.read)
 	}
 	return err
 }
 
 // decode appends the values of a message.
 func (p *plan) decode(to *batch.Builder, m []byte) error {
-	p.count++
-	if len(p.entries) == 0 && !p.nested {
+	p.Messages++
+	if len(p.entries) == 0 {
 		return p.skim(m)
 	}
-	row := 0
-	if len(p.entries) > 0 {
-		row = to.ColumnLen(p.entries[0].column.At)
-	}
+	row := to.ColumnLen(p.entries[0].column.At)
 	// Fields arrive in any order, and may repeat or be absent. A column's length shows whether it
 	// already has this row's value.
 	for at := 0; at < len(m); {
@@ -232,7 +227,7 @@ func (p *plan) complete(to *batch.Builder, m []byte, row int) error {
 		var err error
 		switch {
 		case e.op == opJSON && (!e.field.HasPresence() || whole.Has(e.field)):
-			text := appendField(nil, e.field, whole.Get(e.field), 0)
+			text := appendField(nil, e.field, whole.Get(e.field))
 			if text[0] == '"' { // a time, which has no escapes
 				text = text[1 : len(text)-1]
 			}

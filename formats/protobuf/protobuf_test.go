@@ -198,9 +198,9 @@ func TestRegistry(t *testing.T) {
 		append(registry.AppendHeader(nil, 99), 0)),
 		"5|(null)",
 		`5|{"id":1,"shop":"","delta":0,"big":0,"price":0,"state":"OPEN","raw":"","gift":false,"lines":[],"codes":[]}`,
-		"bad: its schema, with the id 2, does not fit: the schema does not have the message type that the header names",
+		"bad: schema 2 is incompatible: the schema does not have the message type that the header names",
 		"bad: it does not begin with the id of a registered schema",
-		"bad: its schema has the id 99, which the registry does not have")
+		"bad: schema 99 is not in the registry")
 
 	// A source reads the messages of a sink.
 	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, arrow.NewSchema([]arrow.Field{{Name: "n",
@@ -366,4 +366,12 @@ func textOf(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
 		return base64.StdEncoding.EncodeToString(v.Bytes())
 	}
 	return fmt.Sprint(v.Interface())
+}
+
+func TestSinkRefusesIntegerForMessageField(t *testing.T) {
+	rows := arrow.NewSchema([]arrow.Field{{Name: "at", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	_, err := protobuf.Format{Type: orderType(t)}.NewEncoder(t.Context(), formats.Topic{}, rows)
+	if base.KindOf(err) != base.Invalid {
+		t.Errorf("got %v, want an Invalid error", err)
+	}
 }

@@ -76,7 +76,7 @@ func (f Format) load(ctx context.Context, id int, name string, files *protoregis
 	if err != nil {
 		return nil, &formats.Bad{
 			Reason: fmt.Sprintf("the registry does not return schema %d as a descriptor", id),
-			Remedy: "give protobuf a file of descriptors instead of a registry",
+			Remedy: "set descriptors instead of registry",
 		}
 	}
 	// Imports must be registered before the file that uses them.

@@ -110,7 +110,7 @@ func symbolWriter(f protoreflect.FieldDescriptor, c arrow.Array) write {
 }
 
 func integerWriter(k protoreflect.Kind, c arrow.Array) write {
-	if !types.IsInteger(c.DataType()) {
+	if !types.IsInteger(c.DataType()) || scalarTypes[k] == nil {
 		return nil
 	}
 	values := vector.Of(c)

@@ -63,7 +63,7 @@ const (
 	maxResponse    = 16 << 20
 )
 
-// Validate reports everything that is wrong with the options. It does no I/O.
+// Validate reports all invalid options. It does no I/O.
 func (c *Client) Validate() error {
 	var errs []error
 	if u, err := url.Parse(c.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -73,7 +73,7 @@ func (c *Client) Validate() error {
 			"(user and password in a job file)"))
 	}
 	if c.Password != "" && c.PasswordFile != "" {
-		errs = append(errs, errors.New("the schema registry has a password and a file with one; use one of them"))
+		errs = append(errs, errors.New("the schema registry has both a password and a password file: remove one"))
 	}
 	if c.User != "" && c.Password == "" && c.PasswordFile == "" {
 		errs = append(errs, fmt.Errorf("user %q of the schema registry has no password", c.User))
@@ -148,7 +148,8 @@ func (c *Client) cached(ctx context.Context, resource string, get request[Schema
 	}
 }
 
-// send runs a request with a timeout, a response size limit, and no redirects that leak credentials.
+// send runs a request with a timeout, a response size limit, and no redirects that leak
+// credentials.
 func send[T any](ctx context.Context, c *Client, do request[T]) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
