@@ -23,7 +23,8 @@ type Option func(*gate)
 // function waits for I/O. The function must then be safe for concurrent use.
 func Concurrent() Option { return func(g *gate) { g.busy = nil } }
 
-// gate serializes calls. It uses a channel rather than a mutex, so that a job can stop while calls wait.
+// gate serializes calls. It uses a channel rather than a mutex, so that a job can stop while calls
+// wait.
 type gate struct {
 	busy chan struct{} // nil: calls may overlap
 }

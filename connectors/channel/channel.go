@@ -17,6 +17,7 @@
 package channel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,8 +40,8 @@ const DefaultCapacity = 1 << 20
 // ErrClosed is returned by Send after Close.
 var ErrClosed = errors.New("send to a channel source that is closed")
 
-// Source is a connectors.Source of rows of the struct type T. Create it with New, and use it for one job
-// only. It is safe for concurrent use.
+// Source is a connectors.Source of rows of the struct type T. Create it with New, and use it for
+// one job only. It is safe for concurrent use.
 type Source[T any] struct {
 	capacity int
 	started  chan struct{} // closed once first is known
@@ -145,10 +146,7 @@ func (s *Source[T]) Open(
 				"create a new source and send from the row that its Start returns",
 			next, s.first, s.first+int64(len(s.rows))))
 	}
-	r := &reader[T]{s: s, schema: schema, encoder: e, next: next, maxRows: env.MaxRows}
-	if r.maxRows == 0 {
-		r.maxRows = 8192
-	}
+	r := &reader[T]{s: s, schema: schema, encoder: e, next: next, maxRows: cmp.Or(env.MaxRows, 8192)}
 	for _, f := range schema.Fields() {
 		idx := e.Schema().FieldIndices(f.Name)
 		if len(idx) == 0 {

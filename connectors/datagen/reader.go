@@ -10,9 +10,10 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -142,17 +143,16 @@ func (r *reader) build(n int) arrow.RecordBatch {
 	}
 	cols := make([]arrow.Array, len(r.columns))
 	for c, name := range r.columns {
+		t := r.schema.Field(c).Type
+		v := vector.Vector{Type: t, Layout: types.LayoutOf(t), Len: n}
 		if name == "payload" {
-			cols[c] = r.payloads(hashes)
-			continue
+			v.Offsets, v.Data = r.payloads(hashes)
+		} else {
+			v.Ints = r.column(name, hashes)
 		}
-		cols[c] = ints(r.schema.Field(c).Type, r.column(name, hashes))
+		cols[c] = v.Array()
+		defer cols[c].Release()
 	}
-	defer func() {
-		for _, c := range cols {
-			c.Release()
-		}
-	}()
 	return array.NewRecordBatch(r.schema, cols, int64(n))
 }
 
@@ -188,26 +188,15 @@ func (r *reader) column(name string, hashes []uint64) []int64 {
 	return out
 }
 
-func ints(t arrow.DataType, values []int64) arrow.Array {
-	data := array.NewData(t, len(values),
-		[]*memory.Buffer{nil, memory.NewBufferBytes(arrow.Int64Traits.CastToBytes(values))}, nil, 0, 0)
-	defer data.Release()
-	return array.MakeFromData(data)
-}
-
-// payloads returns the payload column.
-func (r *reader) payloads(hashes []uint64) arrow.Array {
+// payloads returns the offsets and bytes of the payload column.
+func (r *reader) payloads(hashes []uint64) ([]int32, []byte) {
 	size := r.s.Bytes
 	offsets, body := make([]int32, len(hashes)+1), make([]byte, len(hashes)*size)
 	for i, h := range hashes {
 		r.g.payload(body[i*size:(i+1)*size], h)
 		offsets[i+1] = int32((i + 1) * size)
 	}
-	data := array.NewData(arrow.BinaryTypes.String, len(hashes),
-		[]*memory.Buffer{nil, memory.NewBufferBytes(arrow.Int32Traits.CastToBytes(offsets)),
-			memory.NewBufferBytes(body)}, nil, 0, 0)
-	defer data.Release()
-	return array.NewStringData(data)
+	return offsets, body
 }
 
 // Close implements connectors.Reader.

@@ -1,6 +1,7 @@
 package datagen
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,12 +45,8 @@ const (
 )
 
 func (s Source) withDefaults() Source {
-	if s.Splits == 0 {
-		s.Splits = 1
-	}
-	if s.Keys == 0 {
-		s.Keys = defaultKeys
-	}
+	s.Splits = cmp.Or(s.Splits, 1)
+	s.Keys = cmp.Or(s.Keys, defaultKeys)
 	if s.Rate == 0 && s.Start.IsZero() {
 		s.Start = defaultStart
 	}

@@ -51,9 +51,9 @@ func (r *reservation) acquire(ctx context.Context, n int64) error {
 	}
 }
 
-// resize changes the reservation to n bytes without waiting, and reports whether it could. Shrinking
-// always succeeds. One request may overdraw the budget, so that requests which all need to grow cannot
-// starve each other.
+// resize changes the reservation to n bytes without waiting, and reports whether it could.
+// Shrinking always succeeds. One request may overdraw the budget, so that requests which all need
+// to grow cannot starve each other.
 func (r *reservation) resize(n int64) bool {
 	b := r.budget
 	b.mu.Lock()

@@ -86,8 +86,9 @@ func (d *delivery) reset() {
 	d.messages.Reset()
 }
 
-// send sends a range of messages. If the receiver rejects them, it bisects the range to find the rows
-// at fault. The key of each half derives from its parent's key, so every attempt uses the same keys.
+// send sends a range of messages. If the receiver rejects them, it bisects the range to find the
+// rows at fault. The key of each half derives from its parent's key, so every attempt uses the same
+// keys.
 func (d *delivery) send(ctx context.Context, key string, from, to int) error {
 	err := d.sink.send(ctx, key, d.token, d.body(from, to))
 	if !errors.Is(err, errRejected) || d.reject == nil {

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errFull   = errors.New("the job is behind and takes no more requests at the moment")
-	errClosed = errors.New("the job is stopping or moves to another process")
+	errFull   = errors.New("the job is overloaded")
+	errClosed = errors.New("the job is stopping or moving to another process")
 	errIDs    = errors.New("the job cannot remember more request ids until some expire (id_retention)")
 )
 
@@ -40,8 +40,8 @@ type handler struct {
 	maxBody   int64 // in bytes, after decompression
 }
 
-// ServeHTTP implements http.Handler. Every path must write a status: the default is 200, which would
-// tell the sender that its rows are safe.
+// ServeHTTP implements http.Handler. Every path must write a status: the default is 200, which
+// would tell the sender that its rows are safe.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err := h.authorize(w, r)
 	if err == nil {
@@ -88,7 +88,8 @@ func crossSite(r *http.Request) bool {
 	if new(http.CrossOriginProtection).Check(r) != nil {
 		return true
 	}
-	// With DNS rebinding, a site points its own name at this machine, and its requests look same-origin.
+	// With DNS rebinding, a site points its own name at this machine, and its requests look
+	// same-origin.
 	host := (&url.URL{Host: r.Host}).Hostname()
 	return r.Header.Get("Origin") != "" && host != "localhost" && net.ParseIP(host) == nil
 }

@@ -74,15 +74,15 @@ func (i *inbox) close() {
 // read returns the next n rows.
 func (i *inbox) read(n int) (rows []string) {
 	i.t.Helper()
-	for end := time.Now().Add(tier.Timeout); len(rows) < n; {
-		c, err := i.reader.Read(i.t.Context())
-		if err != nil || time.Now().After(end) {
-			i.t.Fatalf("%d rows, want %d; error %v", len(rows), n, err)
-		}
-		if c.Rows == nil {
-			time.Sleep(time.Millisecond)
-			continue
-		}
+	for len(rows) < n {
+		var c connectors.Chunk
+		tier.Wait(i.t, fmt.Sprintf("row %d of %d", len(rows)+1, n), func() bool {
+			var err error
+			if c, err = i.reader.Read(i.t.Context()); err != nil {
+				i.t.Fatal(err)
+			}
+			return c.Rows != nil
+		})
 		if c.Rows.NumRows() > 10 {
 			i.t.Errorf("a chunk has %d rows, want at most 10", c.Rows.NumRows())
 		}
@@ -143,8 +143,12 @@ func TestAnsweredOnceCommitted(t *testing.T) {
 		t.Errorf("answer %q before the commit", got)
 	case <-time.After(50 * time.Millisecond):
 	}
-	again := i.post(`{"shop":"a","cents":1}`, "Idempotency-Key", "k1") // the client has lost its patience
-	time.Sleep(50 * time.Millisecond)
+	again := i.post(`{"shop":"a","cents":1}`, "Idempotency-Key", "k1") // the client has timed out
+	select {
+	case got := <-again:
+		t.Fatalf("answer %q to the retry before the commit", got)
+	case <-time.After(50 * time.Millisecond):
+	}
 	i.commit()
 	i.want(first, "204")
 	i.want(again, "204")

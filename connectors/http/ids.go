@@ -31,8 +31,8 @@ func digestOf(id string) (d digest) {
 	return d
 }
 
-// idLog remembers the ids of the requests that the job has read. Instead of a timestamp for each id,
-// it counts ids by generation, and expires one generation at a time.
+// idLog remembers the ids of the requests that the job has read. Instead of a timestamp for each
+// id, it counts ids by generation, and expires one generation at a time.
 type idLog struct {
 	step    time.Duration    // length of a generation
 	started time.Time        // start of the current generation
@@ -68,8 +68,8 @@ func (l *idLog) expire(now time.Time) {
 	}
 }
 
-// position returns the position after a request, as NUMBER:STARTED:COUNTS:DIGESTS. STARTED is in Unix
-// microseconds, and COUNTS is a JSON array.
+// position returns the position after a request, as NUMBER:STARTED:COUNTS:DIGESTS. STARTED is in
+// Unix microseconds, and COUNTS is a JSON array.
 func (l *idLog) position(number int64) connectors.Position {
 	counts, _ := json.Marshal(l.counts) // never fails
 	return connectors.Position(fmt.Sprintf("%d:%d:%s:", number, l.started.UnixMicro(), counts) + string(l.digests))
@@ -102,7 +102,8 @@ func (l *idLog) restoreGenerations(started, counts, digests string) bool {
 	return json.Unmarshal([]byte(counts), &l.counts) == nil
 }
 
-// restoreHashes reads the older position format, which has one base64 string of all hashes and no ages.
+// restoreHashes reads the older position format, which has one base64 string of all hashes and no
+// ages.
 func (l *idLog) restoreHashes(text string) bool {
 	hashes, err := base64.RawStdEncoding.DecodeString(text)
 	if err != nil || len(hashes)%8 != 0 {

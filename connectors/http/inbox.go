@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -24,11 +24,11 @@ var wall = clock.Real()
 
 // inbox holds requests from arrival until commit. It implements connectors.Reader, except Close.
 type inbox struct {
-	schema       *arrow.Schema
-	maxRows      int  // per chunk, and so per request
-	id, received int  // indexes of the metadata columns, or -1
-	json         bool // a body may have several objects
-	log          *slog.Logger
+	schema   *arrow.Schema
+	maxRows  int // per chunk, and so per request
+	metadata []formats.Column
+	json     bool // a body may have several objects
+	log      *slog.Logger
 
 	mu       sync.Mutex
 	wake     func()
@@ -118,14 +118,15 @@ func (b *inbox) decode(ctx context.Context, id string, body []byte, now time.Tim
 		if err := b.decoder.Decode(ctx, b.build, m); err != nil {
 			return 0, fmt.Errorf("object %d: %w", i+1, err)
 		}
-		if b.received >= 0 {
-			b.build.AppendInt(b.received, now.UnixMicro())
-		}
-		switch {
-		case b.id >= 0 && id != "":
-			b.build.AppendString(b.id, id)
-		case b.id >= 0:
-			b.build.AppendNull(b.id)
+		for _, c := range b.metadata {
+			switch {
+			case c.Name == ReceivedColumn:
+				b.build.AppendInt(c.At, now.UnixMicro())
+			case id != "":
+				b.build.AppendString(c.At, id)
+			default:
+				b.build.AppendNull(c.At)
+			}
 		}
 		// Rows can be far larger than the body: even {} fills every column and repeats the id.
 		size = int64(b.build.StringBytes() - before + 8*(i+1)*b.schema.NumFields())
@@ -217,12 +218,8 @@ func (b *inbox) flush() {
 	if len(b.buffered) == 0 {
 		return
 	}
-	columns := b.build.Build()
-	all := array.NewRecordBatch(b.schema, columns, int64(b.count))
+	all := messaging.Record(b.schema, b.build, b.count)
 	defer all.Release()
-	for _, c := range columns {
-		c.Release()
-	}
 	from, to := 0, 0
 	c := chunk{unknown: b.unknown}
 	for i, r := range b.buffered {

@@ -74,7 +74,8 @@ func (s *server) Close() error {
 }
 
 // maxConnections returns how many connections the server accepts at a time. Further clients wait in
-// the kernel's backlog, so that they exhaust neither memory nor the file descriptors of checkpoints.
+// the kernel's backlog, so that they exhaust neither memory nor the file descriptors of
+// checkpoints.
 func maxConnections(memory int64) int64 {
 	n := uint64(max(64, memory/connectionBytes))
 	var files syscall.Rlimit

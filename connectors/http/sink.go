@@ -20,6 +20,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
@@ -50,12 +51,7 @@ func (s Sink) isJSON() bool {
 	return ok
 }
 
-func (s Sink) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 func (s Sink) rows() int {
 	if s.Rows == 0 && s.isJSON() {
@@ -93,7 +89,7 @@ func (s Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) e
 	var bad []error
 	u, err := url.Parse(s.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		bad = append(bad, errors.New("the url must be one such as https://example.com/rows"))
+		bad = append(bad, errors.New("the url must look like https://example.com/rows"))
 	}
 	if s.Rows < 0 || s.Rows > 1 && !s.isJSON() {
 		bad = append(bad, errors.New("rows must be positive, and 1 for formats other than JSON"))
@@ -127,15 +123,11 @@ func (s Sink) token() (string, error) {
 
 // Publish implements connectors.Sink.
 func (s Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
-	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
-	if err != nil {
-		return err
-	}
-	defer r.Release()
-	return s.PublishAll(ctx, id, r)
+	return messaging.Publish(ctx, s, id, rec)
 }
 
-// PublishAll implements connectors.StreamSink. A row that the receiver rejects is a permanent error.
+// PublishAll implements connectors.StreamSink. A row that the receiver rejects is a permanent
+// error.
 func (s Sink) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	return s.PublishOrReject(ctx, id, rows, nil)
 }

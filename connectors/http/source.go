@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math"
 	"net"
-	"reflect"
 	"strings"
 	"time"
 
@@ -16,8 +15,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
@@ -53,32 +52,20 @@ func (s Source) Identity() string { return "http inbox " + s.path() }
 
 func (s Source) path() string { return cmp.Or(s.Path, "/") }
 
-func (s Source) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
 }
 
-// topic describes the bodies for their format.
-func (s Source) topic() (formats.Topic, error) {
-	t := formats.Topic{Name: strings.Trim(s.path(), "/"), Columns: s.Schema}
-	if s.Schema != nil || s.Like == nil {
-		return t, nil
+func (s Source) input() messaging.Input {
+	return messaging.Input{
+		Name:     strings.Trim(s.path(), "/"),
+		Format:   s.format(),
+		Schema:   s.Schema,
+		Like:     s.Like,
+		Metadata: metadataColumns,
 	}
-	like := reflect.TypeOf(s.Like)
-	if like.Kind() == reflect.Pointer {
-		like = like.Elem()
-	}
-	var err error
-	if t.Columns, err = structs.Schema(like); err != nil {
-		return t, invalid("the columns of Like: %w", err)
-	}
-	return t, nil
 }
 
 // Describe implements connectors.Source.
@@ -87,7 +74,7 @@ func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, 
 	if event := connectors.InboxFrom(ctx); event != nil {
 		event.Subscribe()
 	} else if _, _, err := net.SplitHostPort(s.Listen); err != nil {
-		bad = append(bad, invalid("the address to listen on is %q, not one such as 127.0.0.1:8080", s.Listen))
+		bad = append(bad, invalid("the address to listen on is %q, but must be host:port, such as 127.0.0.1:8080", s.Listen))
 	}
 	if !strings.HasPrefix(s.path(), "/") {
 		bad = append(bad, invalid("the path %q does not begin with /", s.Path))
@@ -98,28 +85,12 @@ func (s Source) Describe(ctx context.Context, _ connectors.Env) (*arrow.Schema, 
 	if (s.CertFile == "") != (s.KeyFile == "") {
 		bad = append(bad, invalid("TLS needs both a certificate and its key"))
 	}
-	if _, err := secret.Read(s.TokenFile); err != nil {
-		bad = append(bad, err)
-	}
-	if err := s.format().Validate(); err != nil {
-		bad = append(bad, err)
-	}
-	topic, err := s.topic()
-	bad = append(bad, err)
-	if err := errors.Join(bad...); err != nil {
+	_, err := secret.Read(s.TokenFile)
+	if err := errors.Join(append(bad, err, s.format().Validate())...); err != nil {
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	}
-	schema, err := s.format().Describe(ctx, topic)
-	if err != nil {
-		return nil, nil, err
-	}
-	fields := schema.Fields()
-	for _, f := range metadataColumns {
-		if !schema.HasField(f.Name) {
-			fields = append(fields, f)
-		}
-	}
-	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), []connectors.Split{{ID: "inbox"}}, nil
+	schema, err := s.input().Describe(ctx)
+	return schema, []connectors.Split{{ID: "inbox"}}, err
 }
 
 var metadataColumns = []arrow.Field{
@@ -130,28 +101,9 @@ var metadataColumns = []arrow.Field{
 // Open implements connectors.Source. It starts listening, except on Lambda.
 func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, _ connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
-	topic, err := s.topic()
-	if err != nil {
-		return nil, err
-	}
-	topic.Known = env.Columns
 	b := s.newInbox(env, schema)
-	var columns []formats.Column
-	declared, err := s.format().Describe(ctx, topic)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range formats.Columns(schema) {
-		switch {
-		case declared.HasField(c.Name):
-			columns = append(columns, c)
-		case c.Name == IDColumn:
-			b.id = c.At
-		case c.Name == ReceivedColumn:
-			b.received = c.At
-		}
-	}
-	if b.decoder, err = s.format().NewDecoder(ctx, topic, columns); err != nil {
+	var err error
+	if b.decoder, b.metadata, err = s.input().NewDecoder(ctx, env, schema); err != nil {
 		return nil, err
 	}
 	// Restore the committed ids before accepting requests, or a retry could be counted twice.
@@ -181,15 +133,13 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 func (s Source) newInbox(env connectors.Env, schema *arrow.Schema) *inbox {
 	_, isJSON := s.format().(formats.JSON)
 	return &inbox{
-		schema:   schema,
-		maxRows:  cmp.Or(env.MaxRows, 8192),
-		id:       -1,
-		received: -1,
-		json:     isJSON,
-		log:      cmp.Or(env.Log, slog.New(slog.DiscardHandler)),
-		build:    batch.NewBuilder(schema),
-		ids:      newIDLog(cmp.Or(s.IDRetention, defaultRetention), wall.Now()),
-		pending:  map[digest]*request{},
-		unknown:  map[string]int64{},
+		schema:  schema,
+		maxRows: cmp.Or(env.MaxRows, 8192),
+		json:    isJSON,
+		log:     cmp.Or(env.Log, slog.New(slog.DiscardHandler)),
+		build:   batch.NewBuilder(schema),
+		ids:     newIDLog(cmp.Or(s.IDRetention, defaultRetention), wall.Now()),
+		pending: map[digest]*request{},
+		unknown: map[string]int64{},
 	}
 }

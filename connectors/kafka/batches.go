@@ -38,7 +38,7 @@ const (
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errCorrupt = errors.New("a record batch is damaged")
+	errCorrupt = errors.New("a record batch is corrupt")
 )
 
 // header is a record batch of at least headerSize bytes.
@@ -95,6 +95,7 @@ type records struct {
 	aborted    []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	aborting   map[int64]bool // producers in an aborted transaction
 	decompress *decompressor
+	err        error // sticky, so that a later call cannot skip a corrupt batch
 
 	// The current batch.
 	batch header
@@ -137,11 +138,11 @@ func newRecords(data fetched, decompress *decompressor) *records {
 
 // next reads the next record into rec. It returns false after the last one.
 func (r *records) next(rec *record) (bool, error) {
-	for {
+	for r.err == nil {
 		for r.left > 0 {
 			r.left--
-			if err := r.record(rec); err != nil {
-				return false, err
+			if r.err = r.record(rec); r.err != nil {
+				return false, r.err
 			}
 			if rec.offset < r.at {
 				continue // the batch began before the position
@@ -157,11 +158,9 @@ func (r *records) next(rec *record) (bool, error) {
 		if err != nil || batch == nil {
 			return false, err
 		}
-		r.data = rest
-		if err := r.begin(batch); err != nil {
-			return false, err
-		}
+		r.data, r.err = rest, r.begin(batch)
 	}
+	return false, r.err
 }
 
 // begin verifies and decompresses a batch. Skipped batches are treated as empty.

@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"strings"
@@ -192,4 +193,24 @@ func BenchmarkRecords(b *testing.B) {
 		}
 		b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds()/1e6, "Mrows/s")
 	})
+}
+
+// Read returns the rows before a corrupt batch first, and relies on the next call to fail again.
+func TestCorruptBatchIsNeverSkipped(t *testing.T) {
+	var data []byte
+	for offset := range int64(3) {
+		batch := kmsg.RecordBatch{FirstOffset: offset, Magic: 2, NumRecords: 1, Records: []byte{14, 0, 0, 0, 1, 2, 'v', 0}}
+		batch.Length = int32(len(batch.AppendTo(nil)) - atLeader)
+		encoded := batch.AppendTo(nil)
+		if offset != 1 {
+			seal(encoded)
+		}
+		data = append(data, encoded...)
+	}
+	records := newRecords(fetched{records: data}, newDecompressor())
+	for i, want := range []error{nil, errCorrupt, errCorrupt} {
+		if _, err := records.next(&record{}); !errors.Is(err, want) || records.at != 1 {
+			t.Errorf("call %d returns %v at offset %d, want %v at offset 1", i, err, records.at, want)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,13 +76,8 @@ func (s *Sink) createOptions() string {
 }
 
 func (s *Sink) create(ctx context.Context, admin *kadm.Client) error {
-	partitions, replication := int32(s.Create.Partitions), int16(s.Create.Replication)
-	if partitions == 0 {
-		partitions = -1 // as the brokers are configured
-	}
-	if replication == 0 {
-		replication = -1
-	}
+	// -1 selects the broker default.
+	partitions, replication := int32(cmp.Or(s.Create.Partitions, -1)), int16(cmp.Or(s.Create.Replication, -1))
 	var configs map[string]*string
 	if s.Compacted {
 		configs = map[string]*string{"cleanup.policy": kadm.StringPtr("compact")}
@@ -104,7 +100,7 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 	}
 	for _, c := range configs[0].Configs {
 		if c.Key == "cleanup.policy" && c.Value != nil && !strings.Contains(*c.Value, "compact") {
-			return fmt.Errorf("topic %q is not compacted, but the sink expects that: leave out compacted, or run\n"+
+			return fmt.Errorf("topic %q is not compacted, but the sink has the option compacted: remove the option, or run\n"+
 				"  kafka-configs.sh --bootstrap-server ... --alter --topic %s --add-config cleanup.policy=compact", topic, topic)
 		}
 	}

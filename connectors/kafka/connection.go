@@ -73,7 +73,7 @@ type connection struct {
 
 func (c connection) validate() (problems []string) {
 	if len(c.brokers) == 0 {
-		problems = append(problems, `there are no brokers: name one or more of the cluster, such as "127.0.0.1:9092"`)
+		problems = append(problems, `there are no brokers: list at least one, such as "127.0.0.1:9092"`)
 	}
 	for _, b := range c.brokers {
 		if _, port, err := net.SplitHostPort(b); err != nil || port == "" {
@@ -112,7 +112,7 @@ func invalid(problems []string) error {
 	case 1:
 		return sabot.WithKind(sabot.Invalid, errors.New(problems[0]))
 	}
-	return sabot.WithKind(sabot.Invalid, errors.New("several options are wrong:\n  "+strings.Join(problems, "\n  ")))
+	return sabot.WithKind(sabot.Invalid, errors.New("several options are invalid:\n  "+strings.Join(problems, "\n  ")))
 }
 
 func (t *TLS) config() (*tls.Config, error) {
@@ -120,7 +120,7 @@ func (t *TLS) config() (*tls.Config, error) {
 	if t.CA != "" {
 		pem, err := os.ReadFile(t.CA)
 		if err != nil {
-			return nil, fmt.Errorf("read the authorities: %w", err)
+			return nil, fmt.Errorf("read the CA certificates: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(pem) {
@@ -128,7 +128,7 @@ func (t *TLS) config() (*tls.Config, error) {
 		}
 	}
 	if (t.Cert == "") != (t.Key == "") {
-		return nil, errors.New("a client certificate needs both the file with the certificate and the one with its key")
+		return nil, errors.New("a client certificate needs both cert and key")
 	}
 	if t.Cert != "" {
 		cert, err := tls.LoadX509KeyPair(t.Cert, t.Key)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,16 +30,13 @@ var (
 	permGroup       = permission{"Read", "group", "--group"}
 )
 
-var authErrors = []error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
-	kerr.TransactionalIDAuthorizationFailed}
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
 
 func isDenied(err error) bool {
-	for _, r := range authErrors {
-		if errors.Is(err, r) {
-			return true
-		}
-	}
-	return false
+	return isAny(err, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		kerr.TransactionalIDAuthorizationFailed)
 }
 
 // denied returns the error for a missing permission, with the command that grants it.
@@ -48,7 +46,7 @@ func denied(r permission, name string) error {
 	if strings.HasPrefix(name, "sabot.") { // each key range has its own name, so grant the prefix
 		pattern, prefixed = "sabot.", " --resource-pattern-type prefixed"
 	}
-	return fmt.Errorf("the user lacks the right %s on %s %q; this command grants it:\n"+
+	return fmt.Errorf("the user lacks the %s permission on %s %q; this command grants it:\n"+
 		"  kafka-acls.sh --bootstrap-server ... --add --allow-principal User:... --operation %s %s '%s'%s",
 		r.operation, r.resource, name, r.operation, r.option, pattern, prefixed)
 }
@@ -64,21 +62,21 @@ func explain(err error, r permission, name string) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return errNoTopic
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the brokers refuse the user or the password (sasl): %w", err)
+		return fmt.Errorf("the brokers rejected the user or the password (sasl): %w", err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the brokers do not offer this mechanism (sasl): %w", err)
+		return fmt.Errorf("the brokers do not support this mechanism (sasl): %w", err)
 	case errors.Is(err, kerr.InvalidTransactionTimeout):
 		return fmt.Errorf("the brokers allow only transactions shorter than %s: raise transaction.max.timeout.ms",
 			transactionTimeout)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer; check the address, and whether the listener expects tls: %w", err)
+		return fmt.Errorf("no response; check the address, and whether the listener expects tls: %w", err)
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("the broker closed the connection; check tls, and sasl with its user and password: %w", err)
 	}
 	return err
 }
 
-var errNoTopic = errors.New("the topic does not exist, or the user lacks the right to see it")
+var errNoTopic = errors.New("the topic does not exist, or the user lacks permission to describe it")
 
 // unreachable reports whether err is a network failure rather than a broker's response.
 func unreachable(err error) bool {

@@ -42,10 +42,11 @@ func (f *fetcher) loop(ctx context.Context, broker int32, l *loop) {
 }
 
 // errSuperseded means that a fetch was canceled to add a partition.
-var errSuperseded = errors.New("the request was recalled")
+var errSuperseded = errors.New("the fetch was superseded")
 
 // send runs a fetch that assignLeader can cancel.
-func (f *fetcher) send(ctx context.Context, broker int32, l *loop, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+func (f *fetcher) send(ctx context.Context, broker int32, l *loop, req *kmsg.FetchRequest) (
+	*kmsg.FetchResponse, error) {
 	held, cancelFetch := context.WithCancel(ctx)
 	defer cancelFetch()
 	f.mu.Lock()

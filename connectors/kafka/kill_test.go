@@ -157,11 +157,7 @@ func awaitRows(t *testing.T, admin *kadm.Client, topic string) {
 		return n
 	}
 	before := count()
-	for end := time.Now().Add(tier.Timeout); count() <= before; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the job has published nothing for 30 seconds")
-		}
-	}
+	tier.Wait(t, "the job to publish", func() bool { return count() > before })
 }
 
 // rescaled runs the job with a number of workers that changes. One of them is killed.
@@ -248,10 +244,10 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 		}
 		// The client cannot write to the partition until it has heard of it.
 		first := &kgo.Record{Topic: "in", Partition: partitions, Value: fmt.Appendf(nil, `{"writer": %d, "n": 0}`, partitions)}
-		for client.ProduceSync(t.Context(), first).FirstErr() != nil {
+		tier.Wait(t, "the new partition", func() bool {
 			client.ForceMetadataRefresh()
-			time.Sleep(20 * time.Millisecond)
-		}
+			return client.ProduceSync(t.Context(), first).FirstErr() == nil
+		})
 		sent[partitions] = 1
 		writers.Store(partitions + 1)
 	})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -123,7 +122,7 @@ func (p *publisher) open(ctx context.Context) error {
 	}
 	// ProducerID aborts a predecessor's open transaction, or waits for its commit to complete.
 	if _, _, err := p.client.ProducerID(ctx); err != nil {
-		return fmt.Errorf("begin as transactional id %q: %w", p.txn, explain(err, permTransaction, p.txn))
+		return fmt.Errorf("initialize transactional id %q: %w", p.txn, explain(err, permTransaction, p.txn))
 	}
 	return p.readLast(ctx)
 }
@@ -255,20 +254,26 @@ func (p *publisher) commitEmpty(ctx context.Context) error {
 func (p *publisher) produce(ctx context.Context, id connectors.OutputID, each func(func(*kgo.Record)) error) (
 	int, error) {
 	n := 0
-	var failed firstError
+	var failed atomic.Pointer[error] // the first failure
+	done := func(r *kgo.Record, err error) {
+		if err != nil {
+			explained := produceError(r, err)
+			failed.CompareAndSwap(nil, &explained)
+		}
+	}
 	err := each(func(r *kgo.Record) {
 		if n++; n == 1 {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: idHeader, Value: []byte(id.String())})
 		}
-		if failed.get() == nil {
-			p.client.Produce(ctx, r, failed.done)
+		if failed.Load() == nil {
+			p.client.Produce(ctx, r, done)
 		}
 	})
 	if err == nil {
 		err = p.client.Flush(ctx)
 	}
-	if sent := failed.get(); sent != nil {
-		err = sent
+	if sent := failed.Load(); sent != nil {
+		err = *sent
 	}
 	if err != nil {
 		return n, err
@@ -276,36 +281,12 @@ func (p *publisher) produce(ctx context.Context, id connectors.OutputID, each fu
 	return n, p.test.at(halfProduced)
 }
 
-// firstError keeps the first error of many records.
-type firstError struct {
-	mu  sync.Mutex
-	err error
-}
-
-// done is the promise of each record.
-func (f *firstError) done(r *kgo.Record, err error) {
-	if err == nil {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err == nil {
-		f.err = produceError(r, err)
-	}
-}
-
-func (f *firstError) get() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
-}
-
 // produceError explains a produce failure, and marks it permanent if a retry cannot succeed.
 func produceError(r *kgo.Record, err error) error {
 	if errors.Is(err, kerr.MessageTooLarge) {
 		return sabot.Permanent(fmt.Errorf("a record with a key of %d and a value of %d bytes is too large for topic %q: "+
 			"raise max.message.bytes of the topic, and max_bytes of the sink (MaxBytes in Go), and start the job again. "+
-			"With the right DescribeConfigs on the topic, such records become dead letters",
+			"With the DescribeConfigs permission on the topic, such records become dead letters",
 			len(r.Key), len(r.Value), r.Topic))
 	}
 	if errors.Is(err, kerr.InvalidRecord) {
@@ -321,16 +302,9 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	if err != nil {
 		return err
 	}
-	add := kmsg.NewPtrAddOffsetsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = p.txn, producer, epoch, p.group
-	added, err := add.RequestWith(ctx, p.client)
-	if err == nil {
-		err = kerr.ErrorForCode(added.ErrorCode)
+	if err := p.addGroup(ctx, producer, epoch); err != nil {
+		return err
 	}
-	if err != nil {
-		return explain(err, permGroup, p.group)
-	}
-
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 	part.Partition, part.Offset, part.LeaderEpoch = 0, number, -1
 	part.Metadata = kmsg.StringPtr("output " + strconv.FormatInt(number, 10))

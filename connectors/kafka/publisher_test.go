@@ -139,7 +139,7 @@ func (c *crashes) publishRange(ctx context.Context, index int) error {
 			if p == nil {
 				var err error
 				if p, err = sink.openPublisher(ctx, id, transactionTimeout); err != nil {
-					time.Sleep(10 * time.Millisecond) // fenced by a rival while opening
+					pause(ctx, 10*time.Millisecond, nil) // fenced by a rival while opening
 					continue
 				}
 			}

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -111,11 +111,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	chunk.After = position(r.offset.Load(), r.epoch)
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)
 	if rows > 0 {
-		cols := r.build.Build()
-		chunk.Rows = array.NewRecordBatch(r.schema, cols, int64(rows))
-		for _, c := range cols {
-			c.Release()
-		}
+		chunk.Rows = messaging.Record(r.schema, r.build, rows)
 	}
 	return chunk, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -114,7 +113,8 @@ func (p *publisher) begin(ctx context.Context, timeout time.Duration) (producer 
 
 // hanging returns the partitions where the producer still has an open transaction. It also sets
 // found if only the output number is pending.
-func (p *publisher) hanging(ctx context.Context, producer int64, partitions []int32) (open []int32, found bool, err error) {
+func (p *publisher) hanging(ctx context.Context, producer int64, partitions []int32) (
+	open []int32, found bool, err error) {
 	pending, err := p.pending(ctx)
 	if err != nil {
 		return nil, false, err
@@ -153,14 +153,8 @@ func (p *publisher) pending(ctx context.Context) (bool, error) {
 // end runs an empty transaction over the group and the given partitions. Its markers apply outcome
 // o to any hanging records.
 func (p *publisher) end(ctx context.Context, producer int64, epoch int16, partitions []int32, o outcome) error {
-	add := kmsg.NewPtrAddOffsetsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = p.txn, producer, epoch, p.group
-	added, err := add.RequestWith(ctx, p.client)
-	if err == nil {
-		err = kerr.ErrorForCode(added.ErrorCode)
-	}
-	if err != nil {
-		return explain(err, permGroup, p.group)
+	if err := p.addGroup(ctx, producer, epoch); err != nil {
+		return err
 	}
 	if len(partitions) > 0 {
 		if err := p.addPartitions(ctx, producer, epoch, partitions); err != nil {
@@ -181,6 +175,17 @@ func (p *publisher) endTransaction(ctx context.Context, producer int64, epoch in
 		err = kerr.ErrorForCode(ended.ErrorCode)
 	}
 	return err
+}
+
+// addGroup adds the consumer group to the open transaction.
+func (p *publisher) addGroup(ctx context.Context, producer int64, epoch int16) error {
+	add := kmsg.NewPtrAddOffsetsToTxnRequest()
+	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = p.txn, producer, epoch, p.group
+	added, err := add.RequestWith(ctx, p.client)
+	if err == nil {
+		err = kerr.ErrorForCode(added.ErrorCode)
+	}
+	return explain(err, permGroup, p.group)
 }
 
 // addPartitions adds partitions of the topic to the open transaction.
@@ -207,7 +212,7 @@ func retry(ctx context.Context, request func() error, retryable ...error) error 
 	began := time.Now()
 	for wait := 2 * time.Millisecond; ; wait = min(2*wait, 200*time.Millisecond) {
 		err := request()
-		transient := isStarting(err) || slices.ContainsFunc(retryable, func(e error) bool { return errors.Is(err, e) })
+		transient := isStarting(err) || isAny(err, retryable...)
 		if !transient || time.Since(began) > coordinatorTimeout {
 			return err
 		}
@@ -220,6 +225,5 @@ func retry(ctx context.Context, request func() error, retryable ...error) error 
 }
 
 func isStarting(err error) bool {
-	return errors.Is(err, kerr.CoordinatorLoadInProgress) || errors.Is(err, kerr.CoordinatorNotAvailable) ||
-		errors.Is(err, kerr.NotCoordinator)
+	return isAny(err, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A broker was killed, and its coordinator takes a transaction for complete that the partitions have not heard of. The next
@@ -197,18 +198,16 @@ func (f *hangingTransaction) verify(on string) {
 // unverified repeats a request until the broker has heard that it need not verify it.
 func (f *hangingTransaction) unverified(request func() (int16, error)) {
 	f.t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+	tier.Wait(f.t, "the broker to stop verifying transactions", func() bool {
 		code, err := request()
 		if err == nil {
 			err = kerr.ErrorForCode(code)
 		}
-		if err == nil {
-			return
-		}
-		if err != kerr.InvalidTxnState || time.Since(began) > 10*time.Second {
+		if err != nil && err != kerr.InvalidTxnState {
 			f.t.Fatal(err)
 		}
-	}
+		return err == nil
+	})
 }
 
 // transactionalRecord returns a batch with one record, as in produce requests.

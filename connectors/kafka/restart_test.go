@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var restarts = flag.Int("kafka.restarts", 1, "how often a test kills the broker while outputs are published")
@@ -45,11 +46,9 @@ func TestBrokerThatRestarts(t *testing.T) {
 	for restart := range *restarts + 1 {
 		for i := range published {
 			before := published[i].Load()
-			for since := time.Now(); published[i].Load() == before; time.Sleep(time.Millisecond) {
-				if time.Since(since) > time.Minute {
-					t.Fatalf("after %d restarts, range %d has published nothing for a minute", restart, i)
-				}
-			}
+			tier.Wait(t, fmt.Sprintf("range %d to publish after %d restarts", i, restart), func() bool {
+				return published[i].Load() > before
+			})
 		}
 		if restart == *restarts {
 			break
@@ -116,7 +115,7 @@ func publishUntil(ctx context.Context, stop <-chan struct{}, brokers []string, t
 				p.abandon()
 			}
 			p = nil
-			time.Sleep(20 * time.Millisecond)
+			pause(ctx, 20*time.Millisecond, nil)
 			continue
 		}
 		published.Add(1)

@@ -33,10 +33,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	// Start early to allow for clock skew.
-	starts, err := admin.ListOffsetsAfterMilli(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), s.Topic)
-	if err == nil {
-		err = starts.Error()
-	}
+	starts, err := listed(admin.ListOffsetsAfterMilli(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), s.Topic))
 	var ends kadm.ListedOffsets
 	if err == nil {
 		ends, err = visibleEnds(ctx, admin, s.Topic)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -96,12 +97,7 @@ func (r *rangePublisher) close() {
 
 func (s *Sink) connection() connection { return connection{s.Brokers, s.TLS, s.SASL} }
 
-func (s *Sink) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s *Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 func (s *Sink) keyFormat() formats.Format {
 	switch {
@@ -151,12 +147,7 @@ func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
 // Publish implements connectors.Sink.
 func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
-	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
-	if err != nil {
-		return err
-	}
-	defer r.Release()
-	return s.PublishAll(ctx, id, r)
+	return messaging.Publish(ctx, s, id, rec)
 }
 
 // PublishAll implements connectors.StreamSink.
@@ -283,7 +274,8 @@ func (s *Sink) checkKey(rows *arrow.Schema) (problems []string) {
 	}
 	for _, k := range s.Key {
 		if !slices.Contains(names, k) {
-			problems = append(problems, fmt.Sprintf("key: the rows have no column %q; they have %s", k, strings.Join(names, ", ")))
+			problems = append(problems,
+				fmt.Sprintf("key: the rows have no column %q; they have %s", k, strings.Join(names, ", ")))
 		}
 	}
 	return problems

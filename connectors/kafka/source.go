@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -22,8 +21,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -52,30 +51,13 @@ const startTimeout = 15 * time.Second
 
 func (s Source) connection() connection { return connection{s.Brokers, s.TLS, s.SASL} }
 
-func (s Source) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 // Identity implements connectors.Identifier. Brokers may change: topic ids identify the cluster.
 func (s Source) Identity() string { return "kafka " + cmp.Or(s.Topic, "/"+s.Pattern+"/") }
 
 // Every implements connectors.Discoverer.
 func (s Source) Every() time.Duration { return s.DiscoverEvery }
-
-// declared returns the columns that the user has set, or nil.
-func (s Source) declared() (*arrow.Schema, error) {
-	if s.Schema != nil || s.Like == nil {
-		return s.Schema, nil
-	}
-	t := reflect.TypeOf(s.Like)
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	return structs.Schema(t)
-}
 
 func (s Source) validate() (problems []string) {
 	problems = s.connection().validate()
@@ -88,7 +70,7 @@ func (s Source) validate() (problems []string) {
 	if s.Pattern != "" && s.Start.offsets != nil {
 		problems = append(problems, "start: offsets need a topic, not a pattern")
 	}
-	schema, err := s.declared()
+	schema, err := messaging.Declared(s.Schema, s.Like)
 	if err != nil {
 		problems = append(problems, err.Error())
 	}
@@ -137,7 +119,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	}
 	starts, err := s.Start.resolve(ctx, kadm.NewClient(client), !s.Uncommitted, topics.Names())
 	if err != nil {
-		return nil, nil, startupError(fmt.Errorf("look up where the partitions begin: %w", err))
+		return nil, nil, startupError(fmt.Errorf("look up the start offsets: %w", err))
 	}
 	for i := range splits {
 		topic, number, _ := partitionOf(splits[i].ID)
@@ -149,7 +131,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 
 // columns returns the value columns followed by the declared metadata columns.
 func (s Source) columns(ctx context.Context, topic string) (*arrow.Schema, error) {
-	declared, err := s.declared()
+	declared, err := messaging.Declared(s.Schema, s.Like)
 	if err != nil {
 		return nil, sabot.WithKind(sabot.Invalid, err)
 	}
@@ -180,7 +162,7 @@ func (s Source) topics(ctx context.Context, client *kgo.Client, known []connecto
 			}
 		}
 		if len(names) == 0 {
-			return nil, fmt.Errorf("no topic matches the pattern %q that the user may see", s.Pattern)
+			return nil, fmt.Errorf("no topic matches the pattern %q among the topics that the user may describe", s.Pattern)
 		}
 	}
 	found, err := kadm.NewClient(client).ListTopics(kadm.WithAuthorizedOps(ctx), names...)
@@ -246,7 +228,8 @@ func idOf(version string) (id [16]byte) {
 }
 
 // Discover implements connectors.Discoverer.
-func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) ([]connectors.Split, error) {
+func (s Source) Discover(ctx context.Context, env connectors.Env, known []connectors.Split) (
+	[]connectors.Split, error) {
 	f, release, err := s.fetcher(env)
 	if err != nil {
 		return nil, err

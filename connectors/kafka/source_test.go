@@ -113,7 +113,7 @@ var env = connectors.Env{Job: "job", Run: "run", Now: time.Now}
 // ids reads n rows, and returns the values of their first column and the position after them.
 func ids(t *testing.T, r connectors.Reader, n int) (ids []int64, at connectors.Position) {
 	t.Helper()
-	for deadline := time.Now().Add(tier.Timeout); len(ids) < n; time.Sleep(time.Millisecond) {
+	tier.Wait(t, fmt.Sprint(n, " rows"), func() bool {
 		c, err := r.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -123,10 +123,8 @@ func ids(t *testing.T, r connectors.Reader, n int) (ids []int64, at connectors.P
 			ids = append(ids, c.Rows.Column(0).(*array.Int64).Int64Values()...)
 			c.Rows.Release()
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("read %d rows, want %d", len(ids), n)
-		}
-	}
+		return len(ids) >= n
+	})
 	return ids, at
 }
 
@@ -191,18 +189,13 @@ func TestLagBehindTransactions(t *testing.T) {
 	}
 	await := func(what string, want func(connectors.Lag) bool) {
 		t.Helper()
-		lag := r.(connectors.Lagger).Lag()
-		for range 2000 {
+		tier.Wait(t, "the lag for: "+what, func() bool {
 			chunk, err := r.Read(t.Context())
 			if err != nil || chunk.Rows != nil {
 				t.Fatalf("Read returned rows %v, error %v", chunk.Rows, err)
 			}
-			if lag = r.(connectors.Lagger).Lag(); want(lag) {
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		t.Fatalf("%s: lag is %+v", what, lag)
+			return want(r.(connectors.Lagger).Lag())
+		})
 	}
 	await("open transaction", func(l connectors.Lag) bool { return l.Rows == 0 && l.Uncommitted })
 	if err := writer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {

@@ -26,8 +26,8 @@ var (
 // Since starts at the first record whose timestamp is not before t.
 func Since(t time.Time) Start { return Start{since: t} }
 
-// At starts at the given offset of each partition of a topic, and at the oldest record of partitions
-// that are not listed.
+// At starts at the given offset of each partition of a topic, and at the oldest record of
+// partitions that are not listed.
 func At(offsets map[int32]int64) Start { return Start{offsets: offsets} }
 
 // resolve returns the offset at which each partition of the topics begins.
@@ -52,10 +52,7 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 		return found, err
 	}
 	// Reject out-of-range offsets now, rather than report them as data loss later.
-	ends, err := admin.ListEndOffsets(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := listed(admin.ListEndOffsets(ctx, topics...))
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +63,9 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 		if !ok {
 			problems = append(problems, fmt.Sprintf("start names partition %d, which topic %q does not have", number, topics[0]))
 		} else if offset < first.Offset || offset > end.Offset {
-			problems = append(problems, fmt.Sprintf("start names offset %d of partition %d, which has the offsets %d to %d", offset,
-				number, first.Offset, end.Offset))
+			problems = append(problems,
+				fmt.Sprintf("start names offset %d of partition %d, but the valid range is %d to %d", offset,
+					number, first.Offset, end.Offset))
 		}
 		first.Offset = offset
 		found[topics[0]][number] = first

@@ -23,18 +23,19 @@ var aggregateMagic = []byte{0xF3, 0x89, 0x9A, 0xC2}
 type hashRange struct{ from, to [16]byte }
 
 func parseRange(text string) (r hashRange, err error) {
-	from, to, ok := strings.Cut(text, "-")
-	for _, end := range []struct {
-		text string
-		to   *[16]byte
-	}{{from, &r.from}, {to, &r.to}} {
-		n, valid := new(big.Int).SetString(end.text, 10)
-		if !ok || !valid || n.Sign() < 0 || n.BitLen() > 128 {
-			return r, invalid("the version of the shard has no range of hash keys: %q", text)
-		}
-		n.FillBytes(end.to[:])
+	if from, to, _ := strings.Cut(text, "-"); !parseHash(from, &r.from) || !parseHash(to, &r.to) {
+		return r, invalid("invalid hash key range %q in the shard's version", text)
 	}
 	return r, nil
+}
+
+// parseHash parses a decimal 128-bit hash key. If the key is invalid, it leaves hash unchanged.
+func parseHash(text string, hash *[16]byte) bool {
+	n, ok := new(big.Int).SetString(text, 10)
+	if ok = ok && n.Sign() >= 0 && n.BitLen() <= 128; ok {
+		n.FillBytes(hash[:])
+	}
+	return ok
 }
 
 func (r hashRange) contains(hash [16]byte) bool {
@@ -87,9 +88,7 @@ func deaggregate(out []message, key string, data []byte, shard hashRange) []mess
 		m.key = keys[keyAt]
 		hash := md5.Sum([]byte(m.key))
 		if hashAt >= 0 {
-			if n, ok := new(big.Int).SetString(hashes[hashAt], 10); ok && n.Sign() >= 0 && n.BitLen() <= 128 {
-				n.FillBytes(hash[:])
-			}
+			parseHash(hashes[hashAt], &hash)
 		}
 		if shard.contains(hash) {
 			out = append(out, m)
@@ -101,30 +100,17 @@ func deaggregate(out []message, key string, data []byte, shard hashRange) []mess
 // fields calls f for each bytes or varint field, and reports whether the Protobuf message is valid.
 func fields(b []byte, f func(protowire.Number, []byte, uint64)) bool {
 	for len(b) > 0 {
-		number, kind, n := protowire.ConsumeTag(b)
+		number, kind, n := protowire.ConsumeField(b) // validates both the tag and the value
 		if n < 0 {
 			return false
 		}
-		b = b[n:]
-		switch kind {
+		switch _, _, tag := protowire.ConsumeTag(b); kind {
 		case protowire.BytesType:
-			v, size := protowire.ConsumeBytes(b)
-			if size < 0 {
-				return false
-			}
+			v, _ := protowire.ConsumeBytes(b[tag:])
 			f(number, v, 0)
-			n = size
 		case protowire.VarintType:
-			v, size := protowire.ConsumeVarint(b)
-			if size < 0 {
-				return false
-			}
+			v, _ := protowire.ConsumeVarint(b[tag:])
 			f(number, nil, v)
-			n = size
-		default:
-			if n = protowire.ConsumeFieldValue(number, kind, b); n < 0 {
-				return false
-			}
 		}
 		b = b[n:]
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis"
+	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 	"github.com/aws/smithy-go"
 
 	"github.com/sabot-stream/sabot"
@@ -19,14 +19,9 @@ type stream struct{ name, region, endpoint string }
 
 // client uses the default AWS credential chain.
 func (s stream) client(ctx context.Context) (*kinesis.Client, error) {
-	c, err := config.LoadDefaultConfig(ctx, func(o *config.LoadOptions) error {
-		if s.region != "" {
-			o.Region = s.region
-		}
-		return nil
-	})
+	c, err := config.LoadDefaultConfig(ctx, config.WithRegion(s.region))
 	if err != nil {
-		return nil, invalid("read the configuration of AWS: %w", err)
+		return nil, invalid("read the AWS configuration: %w", err)
 	}
 	if c.Region == "" {
 		return nil, invalid("the region of stream %s is not known: set it, or AWS_REGION", s.name)
@@ -66,7 +61,7 @@ func (s stream) failed(doing, action string, err error) error {
 			"aws kinesis create-stream --stream-name %s --stream-mode-details StreamMode=ON_DEMAND\n", s.name, s.name)
 	case strings.Contains(code, "AccessDenied"), strings.Contains(code, "UnrecognizedClient"),
 		strings.Contains(code, "InvalidSignature"):
-		return invalid("%s %s: %s: the credentials need the right kinesis:%s", doing, s.name, api.ErrorMessage(),
+		return invalid("%s %s: %s: the credentials need the permission kinesis:%s", doing, s.name, api.ErrorMessage(),
 			action)
 	case code == "InvalidArgumentException", code == "ValidationException":
 		return invalid("%s %s: %s", doing, s.name, api.ErrorMessage())
@@ -75,13 +70,11 @@ func (s stream) failed(doing, action string, err error) error {
 	}
 }
 
-// summary describes the stream.
-func (s stream) summary(ctx context.Context, c *kinesis.Client) (created int64, hours int32, err error) {
+func (s stream) summary(ctx context.Context, c *kinesis.Client) (*types.StreamDescriptionSummary, error) {
 	name, arn := s.id()
 	out, err := c.DescribeStreamSummary(ctx, &kinesis.DescribeStreamSummaryInput{StreamName: name, StreamARN: arn})
 	if err != nil {
-		return 0, 0, s.failed("describe stream", "DescribeStreamSummary", err)
+		return nil, s.failed("describe stream", "DescribeStreamSummary", err)
 	}
-	d := out.StreamDescriptionSummary
-	return aws.ToTime(d.StreamCreationTimestamp).Unix(), aws.ToInt32(d.RetentionPeriodHours), nil
+	return out.StreamDescriptionSummary, nil
 }

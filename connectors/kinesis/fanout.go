@@ -52,7 +52,8 @@ func (c *consumer) lookUp(ctx context.Context, client *kinesis.Client) (string, 
 	if err != nil {
 		return "", err
 	}
-	out, err := client.DescribeStreamConsumer(ctx, &kinesis.DescribeStreamConsumerInput{StreamARN: &arn, ConsumerName: &c.name})
+	out, err := client.DescribeStreamConsumer(ctx,
+		&kinesis.DescribeStreamConsumerInput{StreamARN: &arn, ConsumerName: &c.name})
 	if missing := (*types.ResourceNotFoundException)(nil); errors.As(err, &missing) {
 		return "", c.register(ctx, client, arn)
 	}
@@ -74,11 +75,12 @@ func (c *consumer) notReady() error {
 // few seconds.
 func (c *consumer) register(ctx context.Context, client *kinesis.Client, arn string) error {
 	if !c.create {
-		return invalid("stream %s has no consumer %s. Let the source register it (create: true in a job file, Create in Go), "+
-			"or use this command:\n\naws kinesis register-stream-consumer --stream-arn %s --consumer-name %s\n",
+		return invalid("stream %s has no consumer %s. Let the source register it (create: true in a job file, "+
+			"Create in Go), or use this command:\n\naws kinesis register-stream-consumer --stream-arn %s --consumer-name %s\n",
 			c.stream.name, c.name, arn, c.name)
 	}
-	_, err := client.RegisterStreamConsumer(ctx, &kinesis.RegisterStreamConsumerInput{StreamARN: &arn, ConsumerName: &c.name})
+	_, err := client.RegisterStreamConsumer(ctx,
+		&kinesis.RegisterStreamConsumerInput{StreamARN: &arn, ConsumerName: &c.name})
 	if exists := (*types.ResourceInUseException)(nil); err != nil && !errors.As(err, &exists) {
 		return c.stream.failed("register the consumer "+c.name+" of stream", "RegisterStreamConsumer", err)
 	}
@@ -105,11 +107,11 @@ func (s stream) arn(ctx context.Context, c *kinesis.Client) (string, error) {
 	if strings.HasPrefix(s.name, "arn:") {
 		return s.name, nil
 	}
-	out, err := c.DescribeStreamSummary(ctx, &kinesis.DescribeStreamSummaryInput{StreamName: &s.name})
+	summary, err := s.summary(ctx, c)
 	if err != nil {
-		return "", s.failed("describe stream", "DescribeStreamSummary", err)
+		return "", err
 	}
-	return aws.ToString(out.StreamDescriptionSummary.StreamARN), nil
+	return aws.ToString(summary.StreamARN), nil
 }
 
 // subscribe is the fan-out counterpart of run. Subscriptions expire every five minutes.
@@ -163,8 +165,7 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 		if !ok {
 			continue
 		}
-		f.recordLag(wall.Now(), time.Duration(aws.ToInt64(m.Value.MillisBehindLatest))*time.Millisecond)
-		f.put(m.Value.Records, nil)
+		f.put(m.Value.Records, wall.Now(), aws.ToInt64(m.Value.MillisBehindLatest))
 		if len(m.Value.ChildShards) > 0 || m.Value.ContinuationSequenceNumber == nil {
 			return io.EOF
 		}
@@ -189,7 +190,7 @@ func (f *fetcher) interrupted(ctx context.Context, err error) error {
 	}
 	if taken := (*types.ResourceInUseException)(nil); errors.As(err, &taken) {
 		return sabot.WithKind(sabot.Retry, fmt.Errorf("another reader uses the consumer %s of stream %s; if it belongs to "+
-			"another job, give each job a consumer of its own", f.consumer.name, f.stream.name))
+			"another job, give each job its own consumer", f.consumer.name, f.stream.name))
 	}
 	return f.stream.failed("read stream", "SubscribeToShard", err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestFanOutConformance(t *testing.T) {
@@ -37,13 +38,10 @@ func TestFanOutConformance(t *testing.T) {
 // numbersOf reads n rows of a shard, or all of them up to its end if n is 0.
 func numbersOf(t *testing.T, r connectors.Reader, n int) (numbers []int64) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); n == 0 || len(numbers) < n; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the reader returned %v and then nothing, want %d rows", numbers, n)
-		}
+	tier.Wait(t, "the rows of the shard", func() bool {
 		c, err := r.Read(t.Context())
 		if errors.Is(err, io.EOF) && n == 0 {
-			return numbers
+			return true
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -52,7 +50,8 @@ func numbersOf(t *testing.T, r connectors.Reader, n int) (numbers []int64) {
 			numbers = append(numbers, c.Rows.Column(0).(*array.Int64).Int64Values()...)
 			c.Rows.Release()
 		}
-	}
+		return n > 0 && len(numbers) >= n
+	})
 	return numbers
 }
 

@@ -51,8 +51,8 @@ func (f *fetcher) checkRetention(ctx context.Context, at position) error {
 	if at.until == 0 || age < shortest {
 		return nil
 	}
-	_, hours, err := f.stream.summary(ctx, f.client)
-	if err != nil || age < time.Duration(hours)*time.Hour {
+	summary, err := f.stream.summary(ctx, f.client)
+	if err != nil || age < time.Duration(aws.ToInt32(summary.RetentionPeriodHours))*time.Hour {
 		return err
 	}
 	return &connectors.Lost{After: at.encode(), Rows: -1}
@@ -67,7 +67,12 @@ func (f *fetcher) start(at position) {
 	}
 	go func() {
 		defer close(f.done)
-		f.put(nil, run(ctx, at))
+		err := run(ctx, at)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.err = err; f.wake != nil {
+			f.wake()
+		}
 	}()
 }
 
@@ -115,8 +120,7 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 		if n := len(out.Records); n > 0 {
 			at.sequence = aws.ToString(out.Records[n-1].SequenceNumber)
 		}
-		f.recordLag(requested, time.Duration(aws.ToInt64(out.MillisBehindLatest))*time.Millisecond)
-		f.put(out.Records, nil)
+		f.put(out.Records, requested, aws.ToInt64(out.MillisBehindLatest))
 		if out.NextShardIterator == nil {
 			return io.EOF
 		}
@@ -166,24 +170,18 @@ func (f *fetcher) handleFailure(ctx context.Context, action string, err error) e
 	return nil
 }
 
-func (f *fetcher) recordLag(requested time.Time, behind time.Duration) {
+// put queues a response. The lag changes under the same lock, or the shard would briefly look idle
+// while its records are not yet queued.
+func (f *fetcher) put(records []types.Record, requested time.Time, millisBehind int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.known, f.requested, f.behind = true, requested, behind
-}
-
-// put queues records, or the error that ends the shard.
-func (f *fetcher) put(records []types.Record, err error) {
-	f.mu.Lock()
+	f.known, f.requested, f.behind = true, requested, time.Duration(millisBehind)*time.Millisecond
 	for _, r := range records {
 		f.bytes += len(r.Data)
 	}
 	f.records = append(f.records, records...)
-	f.err = err
-	wake := f.wake
-	f.mu.Unlock()
-	if wake != nil && (len(records) > 0 || err != nil) {
-		wake()
+	if f.wake != nil && len(records) > 0 {
+		f.wake()
 	}
 }
 

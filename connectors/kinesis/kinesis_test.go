@@ -28,6 +28,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var server servertest.SharedKinesis
@@ -69,17 +70,13 @@ func (s *testStream) source() Source {
 // active waits until the stream can be changed.
 func (s *testStream) active() {
 	s.t.Helper()
-	for range 500 {
+	tier.Wait(s.t, "the stream to become active", func() bool {
 		out, err := s.c.DescribeStreamSummary(s.t.Context(), &kinesis.DescribeStreamSummaryInput{StreamName: &s.name})
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if out.StreamDescriptionSummary.StreamStatus == types.StreamStatusActive {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	s.t.Fatal("the stream does not become active")
+		return out.StreamDescriptionSummary.StreamStatus == types.StreamStatusActive
+	})
 }
 
 func (s *testStream) put(key string, data []byte) {
@@ -299,8 +296,9 @@ func TestPackedRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for c := (connectors.Chunk{}); c.After == ""; {
-			if c, err = r.Read(t.Context()); err != nil {
+		tier.Wait(t, "a message", func() bool {
+			c, err := r.Read(t.Context())
+			if err != nil {
 				t.Fatal(err)
 			}
 			if c.Rows != nil {
@@ -313,8 +311,8 @@ func TestPackedRecords(t *testing.T) {
 			if c.After != "" {
 				at = c.After
 			}
-			time.Sleep(time.Millisecond)
-		}
+			return c.After != ""
+		})
 		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
@@ -432,7 +430,9 @@ func TestUnknownFieldsAreNamed(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	r := &reader{schema: schema, build: batch.NewBuilder(schema), maxRows: 1, record: &types.Record{}}
 	r.messages = []message{{data: []byte(`{"n":1,"coupon":2}`)}}
-	if err := r.prepare(t.Context(), Source{Like: click{}}, []string{"n"}); err != nil {
+	var err error
+	in := Source{Like: click{}}.input()
+	if r.decoder, _, err = in.NewDecoder(t.Context(), connectors.Env{Columns: []string{"n"}}, schema); err != nil {
 		t.Fatal(err)
 	}
 	c, err := r.Read(t.Context())

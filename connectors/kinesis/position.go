@@ -2,7 +2,6 @@ package kinesis
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,17 +29,9 @@ func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
 		return p, nil
 	}
-	fields := strings.Split(string(at), "/")
-	if len(fields) == 4 {
-		p.sequence = fields[0]
-		if p.part, err = strconv.Atoi(fields[1]); err == nil {
-			p.start, err = strconv.ParseInt(fields[2], 10, 64)
-		}
-		if err == nil {
-			p.until, err = strconv.ParseInt(fields[3], 10, 64)
-		}
-	}
-	if len(fields) != 4 || err != nil {
+	sequence, numbers, _ := strings.Cut(string(at), "/")
+	p.sequence = sequence
+	if _, err := fmt.Sscanf(numbers, "%d/%d/%d\n", &p.part, &p.start, &p.until); err != nil {
 		return p, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kinesis shard", at))
 	}
 	return p, nil

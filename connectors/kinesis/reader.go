@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -115,11 +115,7 @@ func (r *reader) chunk(c connectors.Chunk, rows int) connectors.Chunk {
 	r.reported, c.After = wall.Now(), r.at.encode()
 	c.Unknown = formats.TakeUnknown(r.decoder)
 	if rows > 0 {
-		columns := r.build.Build()
-		c.Rows = array.NewRecordBatch(r.schema, columns, int64(rows))
-		for _, col := range columns {
-			col.Release()
-		}
+		c.Rows = messaging.Record(r.schema, r.build, rows)
 	}
 	return c
 }

@@ -8,13 +8,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/kinesis"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// defaultRecordBytes is the size limit of a record, with its key, unless the stream has a higher one.
+// defaultRecordBytes is the size limit of a record, with its key, unless the stream has a higher
+// one.
 const defaultRecordBytes = 1 << 20
 
 // Refused implements connectors.Refuser. It refuses rows that the format cannot encode, and records
@@ -71,10 +71,9 @@ func (s *Sink) recordLimit(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	name, arn := s.stream().id()
-	out, err := c.DescribeStreamSummary(ctx, &kinesis.DescribeStreamSummaryInput{StreamName: name, StreamARN: arn})
+	summary, err := s.stream().summary(ctx, c)
 	if err != nil {
-		return 0, s.stream().failed("describe stream", "DescribeStreamSummary", err)
+		return 0, err
 	}
-	return max(defaultRecordBytes, int(aws.ToInt32(out.StreamDescriptionSummary.MaxRecordSizeInKiB))<<10), nil
+	return max(defaultRecordBytes, int(aws.ToInt32(summary.MaxRecordSizeInKiB))<<10), nil
 }

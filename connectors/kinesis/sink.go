@@ -19,6 +19,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -58,12 +59,7 @@ func (s *Sink) Ordered() {}
 // Roll implements connectors.Roller. It rolls at every checkpoint, for low latency.
 func (s *Sink) Roll() (int64, time.Duration) { return 1, 0 }
 
-func (s *Sink) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s *Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
 
 // schema returns the columns of the messages.
 func (s *Sink) schema(rows *arrow.Schema) *arrow.Schema {
@@ -81,7 +77,7 @@ func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) 
 	}
 	for _, k := range s.Key {
 		if !rows.HasField(k) {
-			bad = append(bad, fmt.Errorf("the rows have no column %q of the key", k))
+			bad = append(bad, fmt.Errorf("the rows have no column %q for the key", k))
 		}
 	}
 	if !s.NoID && rows.HasField(IDColumn) {
@@ -99,7 +95,7 @@ func (s *Sink) Check(ctx context.Context, _ connectors.Env, rows *arrow.Schema) 
 	if err != nil {
 		return err
 	}
-	_, _, err = s.stream().summary(ctx, c)
+	_, err = s.stream().summary(ctx, c)
 	if s.Create && sabot.KindOf(err) == sabot.Invalid {
 		return s.create(ctx, c)
 	}
@@ -136,12 +132,7 @@ func (s *Sink) connect(ctx context.Context) (*kinesis.Client, error) {
 
 // Publish implements connectors.Sink.
 func (s *Sink) Publish(ctx context.Context, id connectors.OutputID, rec arrow.RecordBatch) error {
-	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
-	if err != nil {
-		return err
-	}
-	defer r.Release()
-	return s.PublishAll(ctx, id, r)
+	return messaging.Publish(ctx, s, id, rec)
 }
 
 // PublishAll implements connectors.StreamSink.

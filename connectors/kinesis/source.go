@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -16,8 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -61,27 +60,16 @@ func (s Source) stream() stream { return stream{s.Stream, s.Region, s.Endpoint} 
 // Identity implements connectors.Identifier.
 func (s Source) Identity() string { return "kinesis " + s.Stream }
 
-func (s Source) format() formats.Format {
-	if s.Format == nil {
-		return formats.JSON{}
-	}
-	return s.Format
-}
+func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
 
-func (s Source) topic() (formats.Topic, error) {
-	t := formats.Topic{Name: s.Stream, Columns: s.Schema}
-	if s.Schema != nil || s.Like == nil {
-		return t, nil
+func (s Source) input() messaging.Input {
+	return messaging.Input{
+		Name:     s.Stream,
+		Format:   s.format(),
+		Schema:   s.Schema,
+		Like:     s.Like,
+		Metadata: metadataColumns,
 	}
-	like := reflect.TypeOf(s.Like)
-	if like.Kind() == reflect.Pointer {
-		like = like.Elem()
-	}
-	var err error
-	if t.Columns, err = structs.Schema(like); err != nil {
-		return t, invalid("the columns of Like: %w", err)
-	}
-	return t, nil
 }
 
 // start returns the initial position of all shards. It sets until, because with sabot.Then a shard
@@ -118,27 +106,15 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 		return nil, nil, invalid("the stream is empty")
 	}
 	if s.Poll < 0 {
-		return nil, nil, invalid("the time between requests is negative: %s", s.Poll)
+		return nil, nil, invalid("the poll interval is negative: %s", s.Poll)
 	}
 	if !s.FanOut && (s.Consumer != "" || s.Create) {
-		return nil, nil, invalid("a consumer is only used with fan_out (FanOut in Go): set that, or leave out the consumer")
+		return nil, nil, invalid(
+			"a consumer is only used with fan_out (FanOut in Go): enable it, or remove the consumer options")
 	}
-	if err := s.format().Validate(); err != nil {
-		return nil, nil, err
-	}
-	topic, err := s.topic()
+	schema, err := s.input().Describe(ctx)
 	if err != nil {
 		return nil, nil, err
-	}
-	schema, err := s.format().Describe(ctx, topic)
-	if err != nil {
-		return nil, nil, err
-	}
-	fields := schema.Fields()
-	for _, f := range metadataColumns {
-		if !schema.HasField(f.Name) {
-			fields = append(fields, f)
-		}
 	}
 	splits, retention, err := s.shards(ctx)
 	if err == nil && s.FanOut {
@@ -154,7 +130,7 @@ func (s Source) Describe(ctx context.Context, env connectors.Env) (*arrow.Schema
 	for i := range splits {
 		splits[i].Start = start
 	}
-	return batch.NormalizeSchema(arrow.NewSchema(fields, nil)), splits, nil
+	return schema, splits, nil
 }
 
 // Discover implements connectors.Discoverer. Child shards are read from the beginning.
@@ -173,7 +149,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, retentio
 	if err != nil {
 		return nil, 0, err
 	}
-	created, hours, err := s.stream().summary(ctx, c)
+	summary, err := s.stream().summary(ctx, c)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -191,6 +167,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, retentio
 		}
 		in = &kinesis.ListShardsInput{NextToken: out.NextToken}
 	}
+	created := aws.ToTime(summary.StreamCreationTimestamp).Unix()
 	splits = make([]connectors.Split, len(shards))
 	for i, sh := range shards {
 		splits[i] = connectors.Split{
@@ -207,7 +184,7 @@ func (s Source) shards(ctx context.Context) (splits []connectors.Split, retentio
 			}
 		}
 	}
-	return splits, time.Duration(hours) * time.Hour, nil
+	return splits, time.Duration(aws.ToInt32(summary.RetentionPeriodHours)) * time.Hour, nil
 }
 
 // shared holds the clients common to all readers in a process.
@@ -221,10 +198,7 @@ func (shared) Close() error { return nil }
 // Open implements connectors.Source.
 func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
-	if at == "" {
-		at = split.Start
-	}
-	from, err := decodePosition(at)
+	from, err := decodePosition(cmp.Or(at, split.Start))
 	if err != nil {
 		return nil, err
 	}
@@ -269,32 +243,9 @@ func (s Source) Open(ctx context.Context, env connectors.Env, schema *arrow.Sche
 		at:       from,
 		reported: wall.Now(),
 	}
-	if err := r.prepare(ctx, s, env.Columns); err != nil {
+	if r.decoder, r.metadata, err = s.input().NewDecoder(ctx, env, schema); err != nil {
 		return nil, err
 	}
 	f.start(from)
 	return r, nil
-}
-
-// prepare makes the decoder, and finds the columns that the source fills itself.
-func (r *reader) prepare(ctx context.Context, s Source, known []string) error {
-	topic, err := s.topic()
-	if err != nil {
-		return err
-	}
-	declared, err := s.format().Describe(ctx, topic)
-	if err != nil {
-		return err
-	}
-	var columns []formats.Column
-	for _, c := range formats.Columns(r.schema) {
-		if declared.HasField(c.Name) {
-			columns = append(columns, c)
-		} else {
-			r.metadata = append(r.metadata, c)
-		}
-	}
-	topic.Known = known
-	r.decoder, err = s.format().NewDecoder(ctx, topic, columns)
-	return err
 }

@@ -7,8 +7,9 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -81,23 +82,20 @@ func text(name string, bytes int, of func(*generator, int64, []byte) []byte) col
 }
 
 func (c column) build(g *generator, events []int64) arrow.Array {
-	buffers := []*memory.Buffer{nil}
+	v := vector.Vector{Type: c.kind, Layout: types.LayoutOf(c.kind), Len: len(events)}
 	if c.text != nil {
 		offsets, body := make([]int32, len(events)+1), make([]byte, 0, len(events)*c.bytes)
 		for i, e := range events {
 			body = c.text(g, e, body)
 			offsets[i+1] = int32(len(body))
 		}
-		buffers = append(buffers, memory.NewBufferBytes(arrow.Int32Traits.CastToBytes(offsets)),
-			memory.NewBufferBytes(body))
+		v.Offsets, v.Data = offsets, body
 	} else {
 		values := make([]int64, len(events))
 		for i, e := range events {
 			values[i] = c.number(g, e)
 		}
-		buffers = append(buffers, memory.NewBufferBytes(arrow.Int64Traits.CastToBytes(values)))
+		v.Ints = values
 	}
-	data := array.NewData(c.kind, len(events), buffers, nil, 0, 0)
-	defer data.Release()
-	return array.MakeFromData(data)
+	return v.Array()
 }

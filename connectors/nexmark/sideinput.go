@@ -11,8 +11,8 @@ import (
 // SideKeys is the modulus that maps an auction id to a side input key in query 13.
 const SideKeys = 10_000
 
-// SideInput returns the small table that query 13 joins with the bids: a key and a value. One in ten keys
-// is missing. The caller releases the result.
+// SideInput returns the small table that query 13 joins with the bids: a key and a value. One in
+// ten keys is missing. The caller releases the result.
 func SideInput(seed uint64) arrow.RecordBatch {
 	schema := arrow.NewSchema([]arrow.Field{
 		{Name: "key", Type: arrow.PrimitiveTypes.Int64},

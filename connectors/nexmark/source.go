@@ -1,6 +1,7 @@
 package nexmark
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,15 +46,9 @@ type Source struct {
 const maxEvents = 1 << 50
 
 func (s Source) withDefaults() Source {
-	if s.Splits == 0 {
-		s.Splits = 1
-	}
-	if s.Rate == 0 {
-		s.Rate = 10_000
-	}
-	if s.OutOfOrder == 0 {
-		s.OutOfOrder = MaxDelay
-	}
+	s.Splits = cmp.Or(s.Splits, 1)
+	s.Rate = cmp.Or(s.Rate, 10_000)
+	s.OutOfOrder = cmp.Or(s.OutOfOrder, MaxDelay)
 	if s.Start.IsZero() {
 		s.Start = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
@@ -69,13 +64,15 @@ func (s Source) check() error {
 		}
 	}
 	reject(columnsOf[s.Table] == nil, "Table is %q; it must be %s, %s or %s", s.Table, Persons, Auctions, Bids)
-	reject(s.Events < 0 || s.Events > maxEvents, "Events is %d; it must be 0 (unbounded) to %d", s.Events, int64(maxEvents))
+	reject(s.Events < 0 || s.Events > maxEvents, "Events is %d; it must be 0 (unbounded) to %d", s.Events,
+		int64(maxEvents))
 	reject(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
 	reject(!(s.Rate >= 1e-4 && s.Rate <= 1e6),
-		"Rate is %v events per second; it must be 0.0001 to 1000000, so that each event has a time of its own", s.Rate)
+		"Rate is %v events per second; it must be 0.0001 to 1000000, so that event times are unique", s.Rate)
 	if len(bad) == 0 && s.Events > 0 {
 		span := float64(s.Events) / s.Rate
-		reject(span > 100*365*86400, "%d events at %v per second take more than a hundred years of event time; use a higher Rate",
+		reject(span > 100*365*86400,
+			"%d events at %v per second take more than a hundred years of event time; use a higher Rate",
 			s.Events, s.Rate)
 	}
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))

@@ -146,8 +146,8 @@ func (v Value) Columns() *arrow.Schema {
 	return arrow.NewSchema(fields, nil)
 }
 
-// Format decodes and validates a message format, such as json or {csv: {comma: ";"}}. It returns nil
-// after an error.
+// Format decodes and validates a message format, such as json or {csv: {comma: ";"}}. It returns
+// nil after an error.
 func (v Value) Format() formats.Format {
 	d := v.decoder
 	names := strings.Join(slices.Sorted(maps.Keys(d.Formats)), ", ")

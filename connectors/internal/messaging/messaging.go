@@ -1,0 +1,103 @@
+// Package messaging holds the code common to connectors that carry one row per message: Kafka,
+// Kinesis and HTTP.
+package messaging
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// OrJSON returns f, or JSON if f is nil.
+func OrJSON(f formats.Format) formats.Format { return cmp.Or[formats.Format](f, formats.JSON{}) }
+
+// Declared returns schema, or else the columns of the struct like. It returns nil if both are nil.
+func Declared(schema *arrow.Schema, like any) (*arrow.Schema, error) {
+	if schema != nil || like == nil {
+		return schema, nil
+	}
+	t := reflect.TypeOf(like)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	schema, err := structs.Schema(t)
+	return schema, base.WithKind(base.Invalid, err)
+}
+
+// Input describes a source's columns: the payload's fields, followed by metadata.
+type Input struct {
+	Name     string
+	Format   formats.Format
+	Schema   *arrow.Schema
+	Like     any
+	Metadata []arrow.Field // shadowed by payload fields with the same name
+}
+
+func (in Input) payload(ctx context.Context) (t formats.Topic, fields *arrow.Schema, err error) {
+	t.Name = in.Name
+	t.Columns, err = Declared(in.Schema, in.Like)
+	if err = cmp.Or(err, in.Format.Validate()); err == nil {
+		fields, err = in.Format.Describe(ctx, t)
+	}
+	return t, fields, err
+}
+
+// Describe returns the source's schema.
+func (in Input) Describe(ctx context.Context) (*arrow.Schema, error) {
+	_, payload, err := in.payload(ctx)
+	if err != nil {
+		return nil, err
+	}
+	metadata := slices.DeleteFunc(slices.Clone(in.Metadata), func(f arrow.Field) bool { return payload.HasField(f.Name) })
+	return batch.NormalizeSchema(arrow.NewSchema(append(payload.Fields(), metadata...), nil)), nil
+}
+
+// NewDecoder returns a decoder for the payload columns of schema, and the metadata columns that the
+// caller must fill. A column stays a payload column if the newest registered schema has dropped it.
+func (in Input) NewDecoder(ctx context.Context, env connectors.Env, schema *arrow.Schema) (
+	d formats.Decoder, metadata []formats.Column, err error) {
+	t, payload, err := in.payload(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	var columns []formats.Column
+	for _, c := range formats.Columns(schema) {
+		if arrow.NewSchema(in.Metadata, nil).HasField(c.Name) && !payload.HasField(c.Name) {
+			metadata = append(metadata, c)
+		} else {
+			columns = append(columns, c)
+		}
+	}
+	t.Known = env.Columns
+	d, err = in.Format.NewDecoder(ctx, t, columns)
+	return d, metadata, err
+}
+
+// Record empties a builder into a record batch, which the caller must release.
+func Record(schema *arrow.Schema, b *batch.Builder, rows int) arrow.RecordBatch {
+	columns := b.Build()
+	for _, c := range columns {
+		defer c.Release()
+	}
+	return array.NewRecordBatch(schema, columns, int64(rows))
+}
+
+// Publish publishes a single batch through a sink's PublishAll method.
+func Publish(ctx context.Context, s connectors.StreamSink, id connectors.OutputID, rec arrow.RecordBatch) error {
+	r, err := array.NewRecordReader(rec.Schema(), []arrow.RecordBatch{rec})
+	if err != nil {
+		return err
+	}
+	defer r.Release()
+	return s.PublishAll(ctx, id, r)
+}

@@ -1,0 +1,44 @@
+package messaging
+
+import (
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/formats/avro"
+	"github.com/sabot-stream/sabot/formats/registry"
+	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+)
+
+// A job keeps its columns when it restarts, even if the newest schema has dropped one.
+func TestDroppedFieldIsStillDecoded(t *testing.T) {
+	server := registrytest.New(t)
+	add := func(field string) int {
+		return server.Add("t-value", registry.Schema{
+			Text: `{"type":"record","name":"r","fields":[{"type":"long","name":"` + field + `"}]}`})
+	}
+	id := add("a")
+	in := Input{Name: "t", Format: avro.Format{Registry: server.Client()},
+		Metadata: []arrow.Field{{Name: "_id", Type: arrow.BinaryTypes.String}}}
+	schema, err := in.Describe(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	add("b")
+	d, metadata, err := in.NewDecoder(t.Context(), connectors.Env{}, schema)
+	if err != nil || len(metadata) != 1 || metadata[0].Name != "_id" {
+		t.Fatalf("metadata columns are %v (%v), want _id", metadata, err)
+	}
+	b := batch.NewBuilder(schema)
+	if err := d.Decode(t.Context(), b, append(registry.AppendHeader(nil, id), 14)); err != nil {
+		t.Fatal(err)
+	}
+	b.AppendString(metadata[0].At, "x")
+	rec := Record(schema, b, 1)
+	defer rec.Release()
+	if got := rec.Column(0).ValueStr(0); got != "7" {
+		t.Errorf("a is %s, want 7", got)
+	}
+}
