@@ -22,7 +22,8 @@ func rejoined(parts []*yaml.Node) (out []*yaml.Node) {
 	for i := 0; i+1 < len(parts); i += 2 {
 		key, value := parts[i], parts[i+1]
 		text, end := value.Value, i+2
-		for isPlain(value) && unclosedParens(text) > 0 && end+1 < len(parts) && isPlain(parts[end]) && parts[end+1].Value == "" {
+		for isPlain(value) && unclosedParens(text) > 0 && end+1 < len(parts) &&
+			isPlain(parts[end]) && parts[end+1].Value == "" {
 			text, end = text+", "+parts[end].Value, end+2
 		}
 		if end > i+2 && unclosedParens(text) == 0 {

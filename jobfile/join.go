@@ -67,8 +67,9 @@ func (r *reader) lookup(e entry, es []entry, method lookupMethod, inputs []entry
 	}
 	table := r.used[r.scalar(inputs[1].value, "an input")]
 	if table == nil || table.input == nil {
-		r.problem(inputs[1].value, "there is no source %q: the second input of a lookup must be a source of this file, which "+
-			"is read whole", inputs[1].value.Value)
+		r.problem(inputs[1].value,
+			"there is no source %q: the second input of a lookup must be a source of this file, which "+
+				"is read whole", inputs[1].value.Value)
 		return
 	}
 	names := [2]string{inputs[0].key, inputs[1].key}

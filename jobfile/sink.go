@@ -61,8 +61,8 @@ func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
 	return s
 }
 
-// applyEmitMode applies the options "changes" and "final", which every sink accepts. It removes them
-// from the entries, so that connectors need not declare them.
+// applyEmitMode applies the options "changes" and "final", which every sink accepts. It removes
+// them from the entries, so that connectors need not declare them.
 func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot.Stream {
 	for i, e := range es {
 		if !slices.Contains(sinkKeys, e.key) || mapped(e.value) == nil {

@@ -44,14 +44,16 @@ func explain(content []byte, err error) (int, error) {
 	line, _ := strconv.Atoi(m[1])
 	lines := bytes.SplitAfter(content, []byte("\n"))
 	switch text := m[2]; {
-	case strings.Contains(text, "did not find expected key"), strings.Contains(text, "did not find expected '-' indicator"):
+	case strings.Contains(text, "did not find expected key"),
+		strings.Contains(text, "did not find expected '-' indicator"):
 		// The parser reports the start of the mapping. Binary-search for the shortest prefix of the
 		// file that fails in the same way.
 		line = 1 + sort.Search(len(lines)-1, func(n int) bool {
 			err := yaml.Unmarshal(bytes.Join(lines[:n+1], nil), &yaml.Node{})
 			return err != nil && strings.HasSuffix(err.Error(), text)
 		})
-	case strings.Contains(text, "did not find expected ',' or"), strings.Contains(text, "did not find expected node content"):
+	case strings.Contains(text, "did not find expected ',' or"),
+		strings.Contains(text, "did not find expected node content"):
 		line = min(line+1, len(lines)) // the parser counts from 0 here
 	}
 	at := ""

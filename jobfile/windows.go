@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-const windowForms = "a window must be {tumbling: SIZE}, {hopping: SIZE, every: SLIDE}, {cumulating: SIZE, every: STEP}, " +
-	"{session: GAP}, {count: ROWS} or {clock: SIZE}"
+const windowForms = "a window must be {tumbling: SIZE}, {hopping: SIZE, every: SLIDE}, " +
+	"{cumulating: SIZE, every: STEP}, {session: GAP}, {count: ROWS} or {clock: SIZE}"
 
 func (r *reader) window(n *yaml.Node) sabot.Window {
 	es := r.entries(n, "window", "tumbling", "hopping", "cumulating", "every", "session", "count", "clock", "lateness")

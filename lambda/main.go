@@ -81,7 +81,7 @@ func (f *function) prepare() error {
 func (f *function) serve() {
 	ctx, stop := context.WithCancelCause(context.Background())
 	awslambda.StartWithOptions(f.invoke, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
-		stop(errors.New("the function is ended by Lambda"))
+		stop(errors.New("the Lambda environment is shutting down"))
 		f.busy.Lock()
 		os.Exit(0)
 	}))
@@ -104,7 +104,7 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (Reply, er
 	}
 	if pushed.Lost() {
 		return Reply{}, reported(sabot.WithKind(sabot.Retry, fmt.Errorf(
-			"the invocation has ended (%s) before a checkpoint had the %d messages of the event: they must be sent again",
+			"the invocation ended (%s) before the event's %d messages were committed: they must be sent again",
 			res.End, len(pushed.Messages))))
 	}
 	return reply, nil

@@ -187,9 +187,7 @@ func (f *function) published(t *testing.T) (minutes int) {
 // from which CloudWatch takes metrics.
 func (f *function) metrics(t *testing.T, invocations int) {
 	t.Helper()
-	for end := time.Now().Add(tier.Timeout); strings.Count(f.logged(), "_aws") < invocations && time.Now().Before(end); {
-		time.Sleep(time.Millisecond) // the log comes through a pipe
-	}
+	tier.Wait(t, "the metrics in the log", func() bool { return strings.Count(f.logged(), "_aws") >= invocations })
 	for line := range strings.Lines(f.logged()) {
 		var l struct {
 			AWS struct {

@@ -1,9 +1,9 @@
-// Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function under AWS's
-// Runtime Interface Emulator, and a schedule that starts an invocation every few seconds. localstack/up builds the
-// programs and starts it.
+// Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function
+// under AWS's Runtime Interface Emulator, and a schedule that starts an invocation every few
+// seconds. localstack/up builds the programs and starts it.
 //
-// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. The logs of the function and the
-// store go to standard error.
+// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. The logs of the
+// function and the store go to standard error.
 package main
 
 import (
@@ -97,7 +97,7 @@ func run(ctx context.Context, bootstrap string) error {
 	}
 	// Print the addresses only after the first invocation, so that they signal readiness.
 	s := schedule{every: every, url: "http://" + functions + "/2015-03-31/functions/function/invocations"}
-	if err := s.begin(ctx); err != nil {
+	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
 	}
 	fmt.Printf("INPUT=s3://%[1]s/input\nOUTPUT=s3://%[1]s/output\n", bucket)
@@ -114,7 +114,7 @@ func interval() (time.Duration, error) {
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(seconds >= 0.1 && seconds <= 3600) {
-		return 0, fmt.Errorf("EVERY=%s: it must be the seconds between two ticks, such as 5", text)
+		return 0, fmt.Errorf("EVERY=%s: it must be the invocation interval in seconds, such as 5", text)
 	}
 	return time.Duration(seconds * float64(time.Second)), nil
 }
@@ -134,8 +134,14 @@ func createBucket(ctx context.Context, endpoint string) error {
 		return err
 	}
 	defer b.Close()
+	return untilReady(ctx, b.Create)
+}
+
+// untilReady retries a request while its server starts.
+func untilReady(ctx context.Context, request func(context.Context) error) error {
 	for began := time.Now(); ; {
-		if err = b.Create(ctx); err == nil || time.Since(began) > startupTimeout {
+		err := request(ctx)
+		if err == nil || time.Since(began) > startupTimeout {
 			return err
 		}
 		select {

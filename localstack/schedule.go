@@ -16,21 +16,6 @@ type schedule struct {
 	url   string
 }
 
-// begin takes the first invocation, as soon as the function answers.
-func (s schedule) begin(ctx context.Context) error {
-	for began := time.Now(); ; {
-		err := s.invoke(ctx)
-		if err == nil || time.Since(began) > startupTimeout {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
 // run invokes the function periodically until ctx is done.
 func (s schedule) run(ctx context.Context) error {
 	ticks := time.NewTicker(s.every)

@@ -34,7 +34,7 @@ func (s *servers) start(path string, args []string, more ...string) error {
 	s.running = append(s.running, cmd)
 	s.done.Go(func() {
 		err := cmd.Wait()
-		s.ended(fmt.Errorf("%s has ended: %v", filepath.Base(path), err))
+		s.ended(fmt.Errorf("%s exited: %v", filepath.Base(path), err))
 	})
 	return nil
 }

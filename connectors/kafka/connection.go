@@ -128,7 +128,7 @@ func (t *TLS) config() (*tls.Config, error) {
 		}
 	}
 	if (t.Cert == "") != (t.Key == "") {
-		return nil, errors.New("a client certificate needs both cert and key")
+		return nil, errors.New("a client certificate needs both the certificate file and its key")
 	}
 	if t.Cert != "" {
 		cert, err := tls.LoadX509KeyPair(t.Cert, t.Key)

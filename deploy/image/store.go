@@ -46,8 +46,8 @@ func (i *Image) Write(dir string) error {
 	return nil
 }
 
-// Push sends the image and its SBOMs to a registry such as ghcr.io/me/flights:1, with the credentials
-// of docker login. It returns the reference by digest.
+// Push sends the image and its SBOMs to a registry such as ghcr.io/me/flights:1, with the
+// credentials of docker login. It returns the reference by digest.
 func (i *Image) Push(ctx context.Context, to string) (string, error) {
 	ref, err := name.ParseReference(to)
 	if err != nil {

@@ -27,10 +27,11 @@ Priority: optional
 Homepage: %s
 Description: %s
  %s
-`, name, version, p.Arch, maintainer, size>>10, homepage, summary, description) // Go's names of amd64 and arm64 are Debian's
+`, name, version, p.Arch, maintainer, size>>10, homepage, summary, description) // Debian uses the same arch names
 
 	var about, content bytes.Buffer
-	if err := files.TarGz(&about, p.Time, []files.File{{Path: "./control", Mode: 0o644, Body: []byte(control)}}); err != nil {
+	if err := files.TarGz(&about, p.Time,
+		[]files.File{{Path: "./control", Mode: 0o644, Body: []byte(control)}}); err != nil {
 		return nil, err
 	}
 	if err := files.TarGz(&content, p.Time, paths); err != nil {

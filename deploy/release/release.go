@@ -45,7 +45,7 @@ func New(root string, programs []program.Program) (*Release, error) {
 	}
 	version := programs[0].Version
 	if version == "" || strings.HasSuffix(version, "+dirty") {
-		return nil, fmt.Errorf("the program has the version %q: build a release from a clone without changed files", version)
+		return nil, fmt.Errorf("the program has the version %q: build a release from a clean checkout", version)
 	}
 	r := &Release{strings.TrimPrefix(version, "v"), root, map[string][]byte{}}
 	archives := map[string]string{}
@@ -96,7 +96,8 @@ func (r *Release) add(p program.Program) (string, error) {
 	legal = append(legal, files.File{Path: "LICENSES", Mode: 0o644, Body: terms})
 	base := fmt.Sprintf("%s-%s-%s-%s", name, r.version, p.OS, p.Arch)
 	var archive bytes.Buffer
-	if err := files.TarGz(&archive, p.Time, append([]files.File{{Path: name, Mode: 0o755, Body: executable}}, legal...)); err != nil {
+	if err := files.TarGz(&archive, p.Time,
+		append([]files.File{{Path: name, Mode: 0o755, Body: executable}}, legal...)); err != nil {
 		return "", err
 	}
 	r.files[base+".tar.gz"] = archive.Bytes()
@@ -204,7 +205,8 @@ func (r *Release) checksums() []byte {
 	return b.Bytes()
 }
 
-// Write writes the files into a folder, which must be empty or missing, and lists them with their sizes.
+// Write writes the files into a folder, which must be empty or missing, and lists them with their
+// sizes.
 func (r *Release) Write(dir string, list io.Writer) error {
 	if old, err := os.ReadDir(dir); err == nil && len(old) > 0 {
 		return fmt.Errorf("write the release: the folder %s is not empty", dir)

@@ -18,7 +18,7 @@ var architectures = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
 func rpm(version string, p program.Program, installed []files.File) ([]byte, error) {
 	arch := architectures[p.Arch]
 	if arch == "" {
-		return nil, fmt.Errorf("the name of the architecture %s in RPM packages is unknown", p.Arch)
+		return nil, fmt.Errorf("unknown RPM architecture for %s", p.Arch)
 	}
 	r, err := rpmpack.NewRPM(rpmpack.RPMMetaData{
 		Name:        name,

@@ -45,7 +45,7 @@ func sales(brokers []string) *sabot.Job {
 }
 
 func main() {
-	addrs := flag.String("brokers", "", "brokers of a Kafka, separated by commas (default: an in-process one)")
+	addrs := flag.String("brokers", "", "comma-separated Kafka brokers (default: an embedded broker)")
 	folder := flag.String("folder", "out/live", "folder for the job's state and the in-process broker's topics")
 	rate := flag.Int("rate", 500, "orders per second")
 	every := flag.Duration("every", 0, "how often to print the table (default: 500ms on a terminal, otherwise 5s)")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -50,19 +51,22 @@ func TestJoin(t *testing.T) {
 			ended <- err
 		}()
 		var got []string
-		for deadline := time.Now().Add(30 * time.Second); !slices.Equal(got, want); time.Sleep(20 * time.Millisecond) {
+		defer func() {
+			if t.Failed() {
+				t.Logf("the table (-want +got):\n%s", cmp.Diff(want, got))
+			}
+		}()
+		tier.Wait(t, "the expected rows", func() bool {
 			select {
 			case err := <-ended:
 				t.Fatalf("the job ended: %v", err)
 			default:
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("the table after 30 s (-want +got):\n%s", cmp.Diff(want, got))
-			}
 			if db.Int("select count(*) from pg_tables where tablename = 'sales'") > 0 {
 				got = db.Rows("select order_id, customer, cents, method, overdue from sales order by 1")
 			}
-		}
+			return slices.Equal(got, want)
+		})
 		stop()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
 			t.Fatal(err)

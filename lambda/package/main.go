@@ -26,9 +26,9 @@ const maxZipBytes = 50 << 20
 
 func main() {
 	var p archive
-	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "processors of the function: arm64 or amd64")
+	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "CPU architecture: arm64 or amd64")
 	flag.StringVar(&p.to, "o", "", "zip `file` to write (default bin/lambda/NAME.zip)")
-	files := flag.String("files", "", "further `files` to pack, such as a job file, separated by spaces")
+	files := flag.String("files", "", "additional `files` to include, such as a job file, separated by spaces")
 	flag.Parse()
 	p.program, p.files = flag.Arg(0), strings.Fields(*files)
 	size, err := p.write()
@@ -50,7 +50,7 @@ type archive struct {
 // write builds the program and packs it. It returns the size of the zip file.
 func (p *archive) write() (size int64, err error) {
 	if p.arch != "amd64" && p.arch != "arm64" {
-		return 0, fmt.Errorf("there are no functions for processors of type %q: use -arch arm64 or amd64", p.arch)
+		return 0, fmt.Errorf("unsupported architecture %q: use -arch arm64 or amd64", p.arch)
 	}
 	if p.to == "" {
 		name, err := p.name()
@@ -75,7 +75,7 @@ func (p *archive) write() (size int64, err error) {
 		return 0, fmt.Errorf("write %s: %w", p.to, err)
 	}
 	if size > maxZipBytes {
-		return 0, fmt.Errorf("%s has %d MB, and Lambda takes at most %d: deploy it as a container image",
+		return 0, fmt.Errorf("%s is %d MB, but Lambda's limit is %d MB: deploy it as a container image",
 			p.to, size>>20, maxZipBytes>>20)
 	}
 	return size, nil

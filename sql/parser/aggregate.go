@@ -53,7 +53,7 @@ func ParseAggregate(text string) (a Aggregate, err error) {
 		}
 	}
 	if t := p.peek(); t.kind != end {
-		return a, t.errorf(`expected "where" or the end, not %s; the select of a further operator can compute with results`, t)
+		return a, t.errorf(`expected "where" or the end, not %s; to compute with the result, add another operator`, t)
 	}
 	return a, nil
 }

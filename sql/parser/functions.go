@@ -15,14 +15,14 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 	if n, ok := want[name]; ok && len(args) != n {
 		return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, n, len(args))
 	}
+	all := make([]any, len(args))
+	for i, a := range args {
+		all[i] = a
+	}
 	switch name {
 	case "coalesce":
 		if len(args) == 0 {
 			return plan.Expr{}, errors.New("coalesce takes one argument or more")
-		}
-		all := make([]any, len(args))
-		for i, a := range args {
-			all[i] = a
 		}
 		return plan.Coalesce(all...), nil
 	case "cast":
@@ -50,17 +50,13 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 		t, err := time.Parse(time.RFC3339Nano, s)
 		return plan.Lit(t), err
 	}
-	all := make([]any, len(args))
-	for i, a := range args {
-		all[i] = a
-	}
 	return plan.Call(name, all...), nil // package kernel checks the name and the arguments
 }
 
 // literal returns the value of an argument that must be a string literal.
 func literal(e plan.Expr) (string, error) {
 	if e.Op != plan.OpLit || e.Lit.Kind != "string" {
-		return "", errors.New("this argument must be text in quotes")
+		return "", errors.New("this argument must be a string literal")
 	}
 	return e.Lit.Str, nil
 }

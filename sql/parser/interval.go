@@ -37,7 +37,7 @@ func intervalOf(length string) (sum time.Duration, err error) {
 		}
 		unit := unitOf(m[2])
 		if unit == 0 {
-			return 0, fmt.Errorf("%q is not a unit of an interval: use days, hours, minutes, seconds, milliseconds or microseconds",
+			return 0, fmt.Errorf("%q is not an interval unit: use days, hours, minutes, seconds, milliseconds or microseconds",
 				m[2])
 		}
 		n, _ := strconv.ParseInt(m[1], 10, 64) // has up to nine digits
@@ -52,21 +52,15 @@ func intervalOf(length string) (sum time.Duration, err error) {
 
 // unitOf returns a unit by its name in SQL, or 0. Months and years have no fixed length.
 func unitOf(name string) time.Duration {
-	switch strings.TrimSuffix(strings.ToLower(name), "s") {
-	case "week":
-		return 7 * 24 * time.Hour
-	case "day":
-		return 24 * time.Hour
-	case "hour":
-		return time.Hour
-	case "minute":
-		return time.Minute
-	case "second":
-		return time.Second
-	case "millisecond":
-		return time.Millisecond
-	case "microsecond":
-		return time.Microsecond
-	}
-	return 0
+	return units[strings.TrimSuffix(strings.ToLower(name), "s")]
+}
+
+var units = map[string]time.Duration{
+	"week":        7 * 24 * time.Hour,
+	"day":         24 * time.Hour,
+	"hour":        time.Hour,
+	"minute":      time.Minute,
+	"second":      time.Second,
+	"millisecond": time.Millisecond,
+	"microsecond": time.Microsecond,
 }

@@ -17,11 +17,11 @@
 //	unary -
 //	->>
 //
-// Text is enclosed in single or double quotes, and a quote within it is doubled. Any name that is
-// not a keyword is a column. A column with another name is enclosed in backquotes: `any name`.
+// String literals use single or double quotes, which are escaped by doubling. Backquotes delimit
+// column names that are not plain identifiers.
 //
-// The package checks only the syntax. Whether columns and functions exist, and their types fit, is
-// checked when the expression is compiled; see package kernel.
+// The parser is recursive descent with precedence climbing (Pratt, "Top Down Operator Precedence").
+// It checks only syntax; package kernel resolves names and types.
 package parser
 
 import (
@@ -97,25 +97,25 @@ const (
 
 type binary struct {
 	prec int
-	make func(a, b plan.Expr) plan.Expr
+	make func(a plan.Expr, b any) plan.Expr
 }
 
 var binaries = map[string]binary{
-	"or":  {precOr, func(a, b plan.Expr) plan.Expr { return a.Or(b) }},
-	"and": {precAnd, func(a, b plan.Expr) plan.Expr { return a.And(b) }},
-	"=":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
-	"==":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Eq(b) }},
-	"!=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
-	"<>":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ne(b) }},
-	"<":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Lt(b) }},
-	"<=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Le(b) }},
-	">":   {precCompare, func(a, b plan.Expr) plan.Expr { return a.Gt(b) }},
-	">=":  {precCompare, func(a, b plan.Expr) plan.Expr { return a.Ge(b) }},
-	"+":   {precSum, func(a, b plan.Expr) plan.Expr { return a.Add(b) }},
-	"-":   {precSum, func(a, b plan.Expr) plan.Expr { return a.Sub(b) }},
-	"*":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Mul(b) }},
-	"/":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Div(b) }},
-	"%":   {precProduct, func(a, b plan.Expr) plan.Expr { return a.Mod(b) }},
+	"or":  {precOr, plan.Expr.Or},
+	"and": {precAnd, plan.Expr.And},
+	"=":   {precCompare, plan.Expr.Eq},
+	"==":  {precCompare, plan.Expr.Eq},
+	"!=":  {precCompare, plan.Expr.Ne},
+	"<>":  {precCompare, plan.Expr.Ne},
+	"<":   {precCompare, plan.Expr.Lt},
+	"<=":  {precCompare, plan.Expr.Le},
+	">":   {precCompare, plan.Expr.Gt},
+	">=":  {precCompare, plan.Expr.Ge},
+	"+":   {precSum, plan.Expr.Add},
+	"-":   {precSum, plan.Expr.Sub},
+	"*":   {precProduct, plan.Expr.Mul},
+	"/":   {precProduct, plan.Expr.Div},
+	"%":   {precProduct, plan.Expr.Mod},
 	"||":  {precSum, calling("||")},
 	"->>": {precMember, calling("json_text")},
 
@@ -124,8 +124,8 @@ var binaries = map[string]binary{
 }
 
 // calling returns an operator that calls a function.
-func calling(name string) func(a, b plan.Expr) plan.Expr {
-	return func(a, b plan.Expr) plan.Expr { return plan.Call(name, a, b) }
+func calling(name string) func(a plan.Expr, b any) plan.Expr {
+	return func(a plan.Expr, b any) plan.Expr { return plan.Call(name, a, b) }
 }
 
 // expr parses operators that bind tighter than minPrec, by precedence climbing.

@@ -1,5 +1,5 @@
-// Command release builds the files of a release and the image of Sabot. The version is the tag of the
-// commit, as Go records it in programs.
+// Command release builds the files of a release and the image of Sabot. The version is the tag of
+// the commit, as Go records it in programs.
 //
 //	go run ./cmd/release -output ../bin/release -push ghcr.io/sabot-stream/sabot
 package main

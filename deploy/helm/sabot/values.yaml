@@ -12,7 +12,7 @@ jobFile: ""
 #   parameters: {input: "s3://my-bucket/flights/*.parquet", checkpoint: 5s}
 parameters: {}
 
-# More environment variables of all containers, in Kubernetes' format. Credentials belong into a secret:
+# More environment variables of all containers, in Kubernetes' format. Store credentials in a secret:
 #   envFrom: [{secretRef: {name: aws}}]
 env: []
 envFrom: []
@@ -35,7 +35,7 @@ coordinators:
 workers:
   # Number of workers without autoscaling.
   replicas: 2
-  # The memory limit is also that of --memory. Larger state is read from the bucket.
+  # The memory limit also sets --memory. Larger state is read from the bucket.
   resources:
     requests: {cpu: "1", memory: 2Gi}
     limits: {memory: 2Gi}
@@ -54,7 +54,7 @@ networkPolicy:
   # Peers in Kubernetes' format that can read metrics and the wanted number of workers: Prometheus and KEDA. Empty: all.
   httpFrom: []
 
-# Of all pods, in Kubernetes' format.
+# Applied to all pods, in Kubernetes' format.
 nodeSelector: {}
 tolerations: []
 imagePullSecrets: []

@@ -1,5 +1,6 @@
-// Command schemas writes testdata/schemas.json: JSON schemas of the resources in the chart, made from the
-// API descriptions of Kubernetes and KEDA. Run it in the folder above to move to newer versions.
+// Command schemas writes testdata/schemas.json: JSON schemas of the resources in the chart, made
+// from the API descriptions of Kubernetes and KEDA. Run it in the folder above to move to newer
+// versions.
 //
 //	go run ./schemas
 package main

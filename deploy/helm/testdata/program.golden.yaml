@@ -27,7 +27,7 @@ spec:
 
 ---
 # Source: sabot/templates/worker.yaml
-# A drained node gives up one worker at a time, so that its share can move before the next one. Coordinators have
+# A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
 # no budget: only one of them is ever ready, and a budget would keep its node from being drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -76,7 +76,7 @@ data:
 
 ---
 # Source: sabot/templates/coordinator.yaml
-# Leads to the coordinator that leads, because no other one is ready.
+# Routes to the leader, because standbys are never ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -241,7 +241,7 @@ spec:
             - {name: SABOT_RATE, value: "1000000"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - {name: SABOT_UNTIL_IDLE, value: "false"}
-          # There is no readiness probe: a worker without a share is not ready, and a rollout would wait for it.
+          # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources:
             limits:

@@ -2,7 +2,7 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q0 passes every bid on.
+// Q0 passes all bids through.
 //
 //	SELECT auction, bidder, price, dateTime, extra
 //	FROM bid

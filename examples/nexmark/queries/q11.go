@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Q11 counts the bids of each bidder's sessions. A session ends when no bid has come for 10 seconds.
+// Q11 counts the bids of each bidder's sessions. The session gap is 10 seconds.
 //
 //	SELECT bidder, count(*) AS bid_count, window_start AS starttime, window_end AS endtime
 //	FROM SESSION(bid PARTITION BY bidder, dateTime, INTERVAL '10' SECOND)

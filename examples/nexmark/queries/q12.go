@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Q12 counts the bids of each bidder in every 10 seconds of the machine's clock.
+// Q12 counts the bids of each bidder in 10-second windows of processing time.
 //
 //	SELECT bidder, count(*) AS bid_count, window_start AS starttime, window_end AS endtime
 //	FROM TUMBLE((SELECT *, now() AS seen FROM bid), seen, INTERVAL '10' SECOND)

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 )
 
-// Q13 adds a value to each bid from a table that is no stream, by its auction modulo 10,000.
+// Q13 enriches each bid from a static table, keyed by its auction modulo 10,000.
 //
 //	SELECT b.auction, b.bidder, b.price, b.dateTime, s.value
 //	FROM bid b JOIN side_input s ON b.auction % 10000 = s.key

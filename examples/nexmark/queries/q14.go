@@ -2,7 +2,7 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q14 finds bids in a range of prices, names the time of day at which they came, and counts a letter.
+// Q14 filters bids by price, classifies their time of day, and counts a letter.
 //
 //	SELECT auction, bidder, price * 0.908 AS price,
 //	    CASE WHEN hour(dateTime) BETWEEN 8 AND 18 THEN 'dayTime'

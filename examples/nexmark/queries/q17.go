@@ -13,7 +13,8 @@ import "github.com/sabot-stream/sabot"
 //	FROM bid
 //	GROUP BY auction, day
 func (q query) Q17() {
-	results := append(columns("auction", "day", "total_bids", "rank1_bids", "rank2_bids", "rank3_bids", "min_price", "max_price", "sum_price"),
+	results := append(columns("auction", "day", "total_bids", "rank1_bids", "rank2_bids", "rank3_bids",
+		"min_price", "max_price", "sum_price"),
 		sabot.Col("sum_price").Div(sabot.Col("total_bids")).As("avg_price"))
 	q.bids().
 		Select(append(columns("auction", "price"), dayOf("%Y-%m-%d").As("day"))...).

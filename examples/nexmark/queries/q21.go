@@ -2,7 +2,7 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q21 finds the id of each bid's channel. Four channels have fixed ids, and the urls of others name them.
+// Q21 finds the id of each bid's channel. Four channels have fixed ids; other ids are in the URL.
 //
 //	SELECT auction, bidder, price, channel,
 //	    CASE name WHEN 'apple' THEN '0' WHEN 'google' THEN '1' WHEN 'facebook' THEN '2' WHEN 'baidu' THEN '3'

@@ -2,7 +2,7 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q22 takes the folders out of each bid's url. The first three parts are https:, nothing, and the host.
+// Q22 extracts the directories from each bid's URL. The first three parts precede the path.
 //
 //	SELECT auction, bidder, price, channel,
 //	    split_part(url, '/', 4) AS dir1, split_part(url, '/', 5) AS dir2, split_part(url, '/', 6) AS dir3

@@ -19,7 +19,8 @@ func (q query) Q23() {
 	q.bids().KeyBy("bidder").
 		Join("bidders", sellers.KeyBy("person_id"), sabot.Columns(append(
 			columns("bidder", "price", "channel", "url", "person_id", "name", "emailAddress", "creditCard", "city", "state",
-				"person_extra", "itemName", "description", "initialBid", "reserve", "auction_dateTime", "expires", "seller", "category",
+				"person_extra", "itemName", "description", "initialBid", "reserve", "auction_dateTime", "expires", "seller",
+				"category",
 				"auction_extra"),
 			sabot.Col("extra").As("bid_extra"))...)).
 		Sink("result", q.result())

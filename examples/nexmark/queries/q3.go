@@ -2,7 +2,7 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q3 finds who sells in category 10, in three states.
+// Q3 finds the sellers in category 10 from three states.
 //
 //	SELECT p.name, p.city, p.state, a.id
 //	FROM auction a JOIN person p ON a.seller = p.id

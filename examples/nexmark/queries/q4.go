@@ -2,8 +2,8 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q4 computes the average final price of each category. The final price of an auction is its highest bid
-// while it was open.
+// Q4 computes the average final price of each category. The final price of an auction is its
+// highest bid while it was open.
 //
 //	SELECT category AS id, avg(final) AS final
 //	FROM (
@@ -26,5 +26,6 @@ func (q query) Q4() {
 
 // whileOpen matches bids placed while their auction was open.
 func whileOpen() sabot.JoinOption {
-	return sabot.Where(sabot.Call("between", sabot.Col("bid.dateTime"), sabot.Col("auction.dateTime"), sabot.Col("expires")))
+	return sabot.Where(sabot.Call("between", sabot.Col("bid.dateTime"), sabot.Col("auction.dateTime"),
+		sabot.Col("expires")))
 }

@@ -2,8 +2,8 @@ package queries
 
 import "github.com/sabot-stream/sabot"
 
-// Q6 computes, for each auction that has been sold, the average price of it and the up to 10 auctions that its
-// seller sold before.
+// Q6 computes, for each sold auction, the moving average of its price and up to 10 prices that its
+// seller achieved earlier.
 //
 //	SELECT id, seller, avg(price) OVER (
 //	    PARTITION BY seller ORDER BY sold ROWS BETWEEN 10 PRECEDING AND CURRENT ROW) AS avg_price

@@ -6,7 +6,8 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Q7 finds the highest bids of each 10 seconds. A bid on the boundary of two windows belongs to both.
+// Q7 finds the highest bids of each 10 seconds. A bid on the boundary of two windows belongs to
+// both.
 //
 //	SELECT b.auction, b.price, b.bidder, b.dateTime, b.extra
 //	FROM bid b JOIN (
@@ -29,6 +30,7 @@ func (q query) Q7() {
 		Join("winners", highest.KeyBy("price"),
 			sabot.Between(time.Microsecond, window), // a window's event time is its last microsecond
 			sabot.Where(sabot.Call("between", sabot.Col("dateTime"), sabot.Col("window_start"), sabot.Col("window_end"))),
-			sabot.Columns(sabot.Col("auction"), sabot.Col("bid.price"), sabot.Col("bidder"), sabot.Col("dateTime"), sabot.Col("extra"))).
+			sabot.Columns(sabot.Col("auction"), sabot.Col("bid.price"), sabot.Col("bidder"), sabot.Col("dateTime"),
+				sabot.Col("extra"))).
 		Sink("result", q.result())
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot"
 )
 
-// Q8 finds persons who open an auction in the same 10 seconds in which they have come.
+// Q8 finds persons who open an auction in the same 10-second window in which they register.
 //
 //	SELECT DISTINCT p.id, p.name, p.window_start AS stime
 //	FROM TUMBLE(person, dateTime, INTERVAL '10' SECOND) p

@@ -23,7 +23,7 @@ resource "aws_security_group" "job" {
 
 resource "aws_vpc_security_group_ingress_rule" "job" {
   security_group_id            = aws_security_group.job.id
-  description                  = "Coordinators, and the metrics of all"
+  description                  = "Coordinator API and metrics endpoints"
   referenced_security_group_id = aws_security_group.job.id
   ip_protocol                  = "tcp"
   from_port                    = 7070

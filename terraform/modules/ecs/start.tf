@@ -1,4 +1,4 @@
-# What ECS needs to start the job's containers: the image, the log group and the secrets.
+# The execution role, for access to the image, the log group and the secrets.
 
 data "aws_partition" "current" {}
 
@@ -31,7 +31,7 @@ locals {
       {
         Sid      = "Registry"
         Action   = ["ecr:GetAuthorizationToken"]
-        Resource = ["*"] # this action knows no resources
+        Resource = ["*"] # this action has no resource-level permissions
       },
     ],
   )

@@ -13,7 +13,7 @@ variable "image" {
 }
 
 variable "architecture" {
-  description = "Processors that the image was built for: arm64 or x86_64."
+  description = "CPU architecture of the image: arm64 or x86_64."
   type        = string
   default     = "arm64"
   validation {
@@ -34,13 +34,13 @@ variable "prefix" {
 }
 
 variable "read" {
-  description = "What the job's sources read: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
 }
 
 variable "write" {
-  description = "What the job's sinks write: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
 }
@@ -52,7 +52,7 @@ variable "parameters" {
 }
 
 variable "secrets" {
-  description = "Further environment variables from Secrets Manager, such as { PGPASSWORD = \"arn:...\" }."
+  description = "Additional environment variables from Secrets Manager, such as { PGPASSWORD = \"arn:...\" }."
   type        = map(string)
   default     = {}
 }
@@ -80,7 +80,7 @@ variable "coordinators" {
 }
 
 variable "workers" {
-  description = "Lowest and highest number of workers, and the size of each in CPU units (1024 are one processor) and MB."
+  description = "Minimum and maximum number of workers, and the size of each in CPU units (1024 per vCPU) and MB."
   type = object({
     min    = optional(number, 1)
     max    = optional(number, 16)
@@ -91,13 +91,13 @@ variable "workers" {
 }
 
 variable "spot" {
-  description = "Whether workers use spare capacity, which costs less but may be withdrawn. Others then take over."
+  description = "Whether workers use Fargate Spot, which costs less but may be interrupted. Other workers then take over."
   type        = bool
   default     = true
 }
 
 variable "alarms" {
-  description = "Highest lag of the input and highest age of the last commit in seconds (0: no alarm), and ARNs to notify."
+  description = "Alarm thresholds for input lag and commit age in seconds (0: no alarm), and ARNs to notify."
   type = object({
     lag        = optional(number, 600)
     commit_age = optional(number, 300)

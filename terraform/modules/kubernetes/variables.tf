@@ -37,7 +37,7 @@ variable "service_account_annotations" {
 }
 
 variable "values" {
-  description = "Further values of the chart, such as { jobFile = file(\"job.yaml\") }."
+  description = "Additional chart values, such as { jobFile = file(\"job.yaml\") }."
   type        = any
   default     = {}
 }

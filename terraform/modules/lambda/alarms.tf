@@ -20,7 +20,7 @@ resource "aws_cloudwatch_metric_alarm" "lag" {
   ok_actions          = var.alarms.actions
 }
 
-# An invocation without new input commits nothing, so only the age of a commit behind which input waits is a problem.
+# An invocation without new input commits nothing, so an old commit is a problem only if there is a backlog.
 resource "aws_cloudwatch_metric_alarm" "commit_age" {
   count               = var.alarms.commit_age > 0 ? 1 : 0
   alarm_name          = "${local.name}-commit-age"

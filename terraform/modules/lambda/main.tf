@@ -1,5 +1,5 @@
 # A job as a Lambda function. Each invocation continues the job from its last checkpoint, processes the
-# input that there is, and ends with a checkpoint.
+# available input, and ends with a checkpoint.
 
 terraform {
   required_version = ">= 1.9"
@@ -55,7 +55,7 @@ resource "aws_lambda_function" "job" {
   memory_size      = var.memory
   timeout          = var.timeout
 
-  # Two invocations at a time would not change results, but take the job from each other again and again.
+  # Two invocations at a time would not change results, but would keep fencing each other.
   reserved_concurrent_executions = var.reserve ? 1 : -1
 
   ephemeral_storage {

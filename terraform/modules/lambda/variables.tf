@@ -20,7 +20,7 @@ variable "package" {
 }
 
 variable "architecture" {
-  description = "Processors that the package was built for: arm64 or x86_64."
+  description = "CPU architecture of the package: arm64 or x86_64."
   type        = string
   default     = "arm64"
   validation {
@@ -41,13 +41,13 @@ variable "prefix" {
 }
 
 variable "read" {
-  description = "What the job's sources read: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
 }
 
 variable "write" {
-  description = "What the job's sinks write: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
 }
@@ -59,7 +59,7 @@ variable "parameters" {
 }
 
 variable "memory" {
-  description = "Memory in MB. Lambda adds a processor for each 1769 MB."
+  description = "Memory in MB. Lambda allocates one vCPU per 1769 MB."
   type        = number
   default     = 1769
 }
@@ -71,7 +71,7 @@ variable "disk" {
 }
 
 variable "timeout" {
-  description = "Longest duration of an invocation in seconds."
+  description = "Invocation timeout in seconds."
   type        = number
   default     = 900
   validation {
@@ -81,7 +81,7 @@ variable "timeout" {
 }
 
 variable "every" {
-  description = "Minutes between the starts of two invocations."
+  description = "Invocation interval in minutes."
   type        = number
   default     = 1
   validation {
@@ -97,7 +97,7 @@ variable "reserve" {
 }
 
 variable "alarms" {
-  description = "Highest lag of the input and highest age of the last commit in seconds (0: no alarm), and ARNs to notify."
+  description = "Alarm thresholds for input lag and commit age in seconds (0: no alarm), and ARNs to notify."
   type = object({
     lag        = optional(number, 1800)
     commit_age = optional(number, 1800)

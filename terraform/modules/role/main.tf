@@ -1,5 +1,5 @@
 # The IAM role of a job. It grants access to the job's state, to its input and to its output, and to nothing else.
-# The test TestPolicies runs a job with this role, and again without each of these rights.
+# The test TestPolicies runs a job with this role, and again without each of these permissions.
 
 terraform {
   required_version = ">= 1.9"
@@ -13,7 +13,7 @@ data "aws_partition" "current" {}
 locals {
   s3 = "arn:${data.aws_partition.current.partition}:s3:::"
 
-  # Bucket, path and first wildcard of each URL. What follows a question mark is not a part of the name.
+  # Bucket, path and first wildcard of each URL. The query string is ignored.
   form  = "^s3://(?P<bucket>[^/?]+)/?(?P<path>[^?*\\[{]*)(?P<wildcard>[*\\[{]?)"
   read  = [for url in var.read : regex(local.form, url) if startswith(url, "s3://")]
   write = [for url in var.write : regex(local.form, url) if startswith(url, "s3://")]
@@ -32,7 +32,7 @@ locals {
       Resource = ["${local.s3}${var.bucket}/${var.prefix}/*"]
     },
     {
-      # This right covers the whole bucket: with a condition on the prefix, S3 would answer 403 instead of 404 for
+      # This permission covers the whole bucket: with a condition on the prefix, S3 would answer 403 instead of 404 for
       # an object that does not exist. The other two let the job warn of settings that would delete its state.
       Sid      = "StateBucket"
       Action   = ["s3:ListBucket", "s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"]

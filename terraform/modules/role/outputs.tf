@@ -7,6 +7,6 @@ output "arn" {
   description = "ARN of the role."
   value       = aws_iam_role.job.arn
 
-  # Whoever starts the job with this role needs the rights, too.
+  # Resources that use the role must wait for its policy.
   depends_on = [aws_iam_role_policy.job]
 }

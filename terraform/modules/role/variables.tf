@@ -19,7 +19,7 @@ variable "prefix" {
 }
 
 variable "read" {
-  description = "What the job's sources read: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
+  description = "The job's inputs: URLs of files, folders or patterns in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
   validation {
@@ -29,7 +29,7 @@ variable "read" {
 }
 
 variable "write" {
-  description = "What the job's sinks write: URLs of folders in S3, and ARNs of Kinesis streams."
+  description = "The job's outputs: URLs of folders in S3, and ARNs of Kinesis streams."
   type        = list(string)
   default     = []
   validation {

@@ -45,7 +45,7 @@ spec:
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}
       volumes: {{- include "sabot.volumes" . | nindent 8 }}
 ---
-# Leads to the coordinator that leads, because no other one is ready.
+# Routes to the leader, because standbys are never ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -35,7 +35,7 @@ spec:
             - name: SABOT_MEMORY
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
             {{- end }}
-          # There is no readiness probe: a worker without a share is not ready, and a rollout would wait for it.
+          # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
           resources: {{- toYaml .Values.workers.resources | nindent 12 }}
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}
@@ -43,7 +43,7 @@ spec:
       volumes: {{- include "sabot.volumes" . | nindent 8 }}
         - {name: cache, emptyDir: {sizeLimit: {{ .Values.workers.cache }}}}
 ---
-# A drained node gives up one worker at a time, so that its share can move before the next one. Coordinators have
+# A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
 # no budget: only one of them is ever ready, and a budget would keep its node from being drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
