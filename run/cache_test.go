@@ -35,15 +35,10 @@ func crashMeters(t *testing.T) crashed {
 		ended <- err
 	}()
 	store := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
-	for until := time.Now().Add(tier.Timeout); ; time.Sleep(5 * time.Millisecond) {
+	tier.Wait(t, "a quarter of the input", func() bool {
 		manifest, _, err := store.Read(t.Context())
-		if err == nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/4 {
-			break
-		}
-		if time.Now().After(until) {
-			t.Fatalf("the job has not committed a quarter of its input within a minute: %v", err)
-		}
-	}
+		return err == nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/4
+	})
 	close(abort)
 	if err := <-ended; !errors.Is(err, ErrAborted) {
 		t.Fatalf("the job ended with %v", err)

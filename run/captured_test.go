@@ -188,7 +188,7 @@ func (c *capturedTrial) converge() {
 	if c.mode == "short" && !c.leader.running() {
 		c.start()
 	}
-	for ; ; time.Sleep(50 * time.Millisecond) {
+	tier.Wait(c.t, "the result to converge", func() bool {
 		if c.ctx.Err() != nil {
 			c.t.Fatalf("the result does not converge: %s\n%s", c.difference(), c.leader.status(c.t.Context()))
 		}
@@ -214,15 +214,14 @@ func (c *capturedTrial) converge() {
 			c.workers = append(c.workers, c.worker(fmt.Sprint("worker-", c.ids.Add(1))))
 		}
 		if c.mode == "short" && (c.leader.running() || c.leader.err != nil) {
-			continue
+			return false
 		}
 		d := c.difference()
-		if d == "" {
-			return
-		} else if c.mode == "short" {
+		if d != "" && c.mode == "short" {
 			c.t.Fatalf("after a short run: %s", d)
 		}
-	}
+		return d == ""
+	}, c.difference)
 }
 
 // difference describes the rows that a sink has too many or too few of.

@@ -16,7 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // gated returns the meters job with sinks that publish only while the gate is open.
@@ -77,15 +76,9 @@ func TestClusterChangesItsGraph(t *testing.T) {
 				workers = append(workers, c.worker(fmt.Sprint("worker-", i)))
 			}
 			co := c.coordinator()
-			for began := time.Now(); ; time.Sleep(5 * time.Millisecond) { // until there are unread exchanges midway
-				if manifest := c.manifest(); manifest != nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/3 &&
-					len(manifest.Exchanges) > 0 {
-					break
-				}
-				if !co.running() || time.Since(began) > tier.Timeout {
-					t.Fatalf("no unread exchanges after a third of the input: %s", c.stuck())
-				}
-			}
+			c.wait(co, "unread exchanges after a third of the input", func(m *pb.Manifest) bool {
+				return checkpoint.RowsRead(m) > meterSplits*meterRows/3 && len(m.Exchanges) > 0
+			})
 			switch how {
 			case "stop":
 				co.driver.Load().RequestStop()
@@ -96,7 +89,7 @@ func TestClusterChangesItsGraph(t *testing.T) {
 				for _, w := range workers {
 					w.kill()
 				}
-				c.drainAlone(l)
+				c.drainStandalone(l)
 			}
 			<-co.ended
 			if how != "crash" && (co.err != nil || co.res.Finished) {
@@ -126,8 +119,8 @@ func TestClusterChangesItsGraph(t *testing.T) {
 	}
 }
 
-// drainAlone drains a crashed cluster with a single process.
-func (c *cluster) drainAlone(l *ledger) {
+// drainStandalone drains a crashed cluster with a single process.
+func (c *cluster) drainStandalone(l *ledger) {
 	c.t.Helper()
 	opt := c.opt
 	opt.Store, opt.Partitions = c.bucket, 0
@@ -155,22 +148,12 @@ func TestCoordinatorDiesDuringDrain(t *testing.T) {
 	c.opt.Rate = 8000
 	c.worker("worker") // a single one: rows from other workers would ask for a snapshot
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Manifest) bool) {
-		t.Helper()
-		for began := time.Now(); ; time.Sleep(time.Millisecond) {
-			if manifest := c.manifest(); manifest != nil && ok(manifest) {
-				return
-			}
-			if !co.running() || time.Since(began) > tier.Timeout {
-				gate.Unlock()
-				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-			}
-		}
-	}
 	gate.Lock()
-	wait("a part of the input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > meterSplits*meterRows/4 })
+	unlock := sync.OnceFunc(gate.Unlock)
+	defer unlock()
+	c.wait(co, "a part of the input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > meterSplits*meterRows/4 })
 	co.driver.Load().RequestDrain()
-	wait("a root with only outputs to publish", func(r *pb.Manifest) bool {
+	c.wait(co, "a manifest with only outputs to publish", func(r *pb.Manifest) bool {
 		open := slices.ContainsFunc(r.Outputs, func(o *pb.Output) bool { return !o.Closed })
 		return len(r.Exchanges) == 0 && !open
 	})
@@ -178,8 +161,8 @@ func TestCoordinatorDiesDuringDrain(t *testing.T) {
 	co.kill()
 	read := checkpoint.RowsRead(c.manifest())
 	co = c.coordinator()
-	wait("more input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > read })
-	gate.Unlock()
+	c.wait(co, "more input", func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) > read })
+	unlock()
 	<-co.ended
 	if co.err != nil || !co.res.Finished {
 		t.Fatalf("the next coordinator ended with %+v, %v", co.res, co.err)

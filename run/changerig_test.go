@@ -26,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -199,15 +200,17 @@ func (r *changeRig) until(n int, job *sabot.Job, opts ...func(*Options)) {
 	ctx, cancel := context.WithCancelCause(r.t.Context())
 	defer cancel(nil)
 	opt := r.options(opts)
+	ended := make(chan error, 1)
 	go func() {
-		for ctx.Err() == nil {
-			if manifest, _, err := r.store(cmp.Or(opt.As, "change")).Read(ctx); err == nil && enough(manifest, int64(n)) {
-				cancel(errEnough)
-			}
-			time.Sleep(time.Millisecond) // until the next checkpoint
-		}
+		_, err := Run(ctx, job, opt)
+		ended <- err
 	}()
-	if _, err := Run(ctx, job, opt); !errors.Is(err, errEnough) {
+	tier.Wait(r.t, fmt.Sprint(n, " rows"), func() bool {
+		manifest, _, err := r.store(cmp.Or(opt.As, "change")).Read(ctx)
+		return len(ended) > 0 || err == nil && enough(manifest, int64(n))
+	})
+	cancel(errEnough)
+	if err := <-ended; !errors.Is(err, errEnough) {
 		r.t.Fatalf("the job ended with %v before %d rows were read", err, n)
 	}
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // The tests in this file run a cluster in one process: a coordinator and workers over a bucket in
@@ -137,8 +137,8 @@ type byTen struct {
 // ledger records the published output of the sinks, by output id.
 type ledger struct {
 	t       testing.TB
-	direct  string // of meetingJob: the digit whose measures are not summed by minute
-	meets   sync.Once
+	direct  string // of twoShuffleJob: the digit whose measures are not summed by minute
+	setup   sync.Once
 	mu      sync.Mutex
 	raw     map[string][]measure // of rawMeterJob
 	minutes map[string][]byMeter
@@ -208,11 +208,11 @@ func sumTens(l *ledger, digits *sabot.Keyed) {
 		}))
 }
 
-// meetingJob is the meters job with streams that pass different KeyBys and then meet. The measures
+// twoShuffleJob is the meters job with streams that pass different KeyBys and then meet. The measures
 // of one digit skip the sums by minute, so they reach the last stage from an earlier one than the
 // others.
-func meetingJob(l *ledger) *sabot.Job {
-	l.meets.Do(func() { l.direct = "7" }) // each process builds the job
+func twoShuffleJob(l *ledger) *sabot.Job {
+	l.setup.Do(func() { l.direct = "7" }) // each process builds the job
 	job := sabot.NewJob("meters")
 	measures := measuresOf(job, metering{})
 	direct := sabot.FlatMap(measures, "direct", func(m measure, emit func(digit)) error {
@@ -221,8 +221,8 @@ func meetingJob(l *ledger) *sabot.Job {
 		}
 		return nil
 	}).KeyBy("digit")
-	low, high := measures.Filter(sabot.Col("value").Lt(100)), measures.Filter(sabot.Col("value").Ge(100))
-	minutes := sumMinutes(l, low.KeyBy("meter").Union(high.KeyBy("meter")))
+	watermark, high := measures.Filter(sabot.Col("value").Lt(100)), measures.Filter(sabot.Col("value").Ge(100))
+	minutes := sumMinutes(l, watermark.KeyBy("meter").Union(high.KeyBy("meter")))
 	summed := sabot.FlatMap(minutes, "digit", func(m byMeter, emit func(digit)) error {
 		if m.Meter[2:] != l.direct {
 			emit(digit{m.Meter[2:], m.Sum})
@@ -362,11 +362,7 @@ func TestClusterIsRescaled(t *testing.T) {
 			}
 			wait := func(what string, ok func() bool) {
 				t.Helper()
-				for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
-					if !co.running() || time.Since(began) > tier.Timeout {
-						t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-					}
-				}
+				c.wait(co, what, func(*pb.Manifest) bool { return ok() })
 			}
 			wait("the first checkpoint", func() bool { return c.manifest() != nil && c.manifest().Epoch > 3 })
 			for _, n := range []int{16, 5, 12} {
@@ -403,7 +399,7 @@ func TestClusterOfWorkersThatDie(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			l := newLedger(t)
-			job := []func(*ledger) *sabot.Job{meterJob, meetingJob}[(seed+1)/2%2]
+			job := []func(*ledger) *sabot.Job{meterJob, twoShuffleJob}[(seed+1)/2%2]
 			c := newCluster(t, func() *sabot.Job { return job(l) })
 			// Half of the seeds allow so few unread exchange bytes that sources must wait for consumers.
 			c.opt.Rate, c.opt.maxInFlight = 8000, []int64{0, 4 << 10}[seed%2]

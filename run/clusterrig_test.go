@@ -26,19 +26,19 @@ import (
 
 // cluster runs the coordinator and the workers of a job in one process.
 type cluster struct {
-	t      testing.TB
-	ctx    context.Context
-	bucket objstore.Bucket
-	job    func() *sabot.Job
-	opt    Options
-	meet   chan arrival // workers that connect to the coordinator
-	ids    atomic.Int64
-	wg     sync.WaitGroup
+	t        testing.TB
+	ctx      context.Context
+	bucket   objstore.Bucket
+	job      func() *sabot.Job
+	opt      Options
+	arrivals chan arrival // workers that connect to the coordinator
+	ids      atomic.Int64
+	wg       sync.WaitGroup
 }
 
 func newCluster(t testing.TB, job func() *sabot.Job) *cluster {
 	ctx, cancel := context.WithTimeout(context.Background(), tier.Timeout)
-	c := &cluster{t: t, ctx: ctx, bucket: mem.New(), job: job, meet: make(chan arrival)}
+	c := &cluster{t: t, ctx: ctx, bucket: mem.New(), job: job, arrivals: make(chan arrival)}
 	level := slog.LevelError
 	if os.Getenv("SABOT_TEST_LOG") != "" {
 		level = slog.LevelDebug
@@ -128,7 +128,7 @@ func (c *cluster) coordinator() *process {
 				}()
 				for {
 					select {
-					case a := <-c.meet:
+					case a := <-c.arrivals:
 						hangUp = append(hangUp, a.hangUp)
 						if !driver.Attach(ctx, coord.WorkerID(fmt.Sprint("w", c.ids.Add(1))), a.conn) {
 							return nil
@@ -140,6 +140,21 @@ func (c *cluster) coordinator() *process {
 			})
 	})
 	return p
+}
+
+// wait waits for a committed manifest that satisfies ok. It fails the test if the coordinator exits first.
+func (c *cluster) wait(co *process, what string, ok func(*pb.Manifest) bool) {
+	c.t.Helper()
+	tier.Wait(c.t, what, func() bool {
+		running := co.running()
+		if manifest := c.manifest(); manifest != nil && ok(manifest) {
+			return true
+		}
+		if !running {
+			c.t.Fatalf("the coordinator exited with %v while waiting for %s: %s", co.err, what, c.stuck())
+		}
+		return false
+	}, c.stuck)
 }
 
 // wire is a connection that either end can hang up.
@@ -224,7 +239,7 @@ func (c *cluster) worker(name string) *process {
 			there, here := coord.NewPipe()
 			l := newWire()
 			select {
-			case c.meet <- arrival{coordinatorEnd{there, l}, l.hangUp}:
+			case c.arrivals <- arrival{coordinatorEnd{there, l}, l.hangUp}:
 			case <-time.After(50 * time.Millisecond):
 				return nil, errors.New("no coordinator accepts connections")
 			case <-p.abort:

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -185,11 +186,7 @@ func libraryJob(s *library, out connectors.Sink, opts ...sabot.SourceOption) *sa
 
 func (p *pages) until(t *testing.T, want string) {
 	t.Helper()
-	for end := time.Now().Add(tier.Timeout); p.text() != want; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the job has published %q, want %q", p.text(), want)
-		}
-	}
+	tier.Wait(t, fmt.Sprintf("the output %q", want), func() bool { return p.text() == want }, p.text)
 }
 
 func TestSplitsComeAndGo(t *testing.T) {
@@ -219,11 +216,9 @@ func TestSplitsComeAndGo(t *testing.T) {
 	p.until(t, "a0 a1 b0 b1 c0")
 	s.remove("a")
 	s.remove("b")
-	for end := time.Now().Add(tier.Timeout); len(c.manifest().Sources[0].Splits) > 1; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("splits that have ended are still listed: %v", c.manifest().Sources[0].Splits)
-		}
-	}
+	tier.Wait(t, "the removal of finished splits", func() bool {
+		return len(c.manifest().Sources[0].Splits) <= 1
+	})
 	if err := stop(); err != context.Canceled {
 		t.Fatal(err)
 	}
@@ -297,7 +292,10 @@ func countPages(books *sabot.Stream, p *pages) {
 }
 
 // A split whose source cannot be reached is silent, but not idle: its rows must not become late.
-func TestUnreachableIsNotIdle(t *testing.T) {
+func TestUnreachableIsNotIdle(t *testing.T) { synctest.Test(t, testUnreachableIsNotIdle) }
+
+func testUnreachableIsNotIdle(t *testing.T) {
+	skipToPresent()
 	s, p := newLibrary(), &pages{out: map[string][]measure{}}
 	s.add("a", 1, true)
 	s.add("b", 1, true)
@@ -329,7 +327,10 @@ func TestUnreachableIsNotIdle(t *testing.T) {
 
 // Books arrive while workers and coordinators die. Each window is one book, whose pages are never
 // late, because a new split begins with the watermark of its source.
-func TestSplitsArriveInCluster(t *testing.T) {
+func TestSplitsArriveInCluster(t *testing.T) { synctest.Test(t, testSplitsArriveInCluster) }
+
+func testSplitsArriveInCluster(t *testing.T) {
+	skipToPresent()
 	const books, each = 32, 25
 	s, p := newLibrary(), &pages{out: map[string][]measure{}}
 	s.add("open", 1, true)
@@ -407,7 +408,10 @@ func (e eager) Publish(_ context.Context, _ connectors.OutputID, rows arrow.Reco
 }
 
 // A job without keyed stages goes on when the manifest lists no split any more, and reads what comes later.
-func TestNoSplitsLeft(t *testing.T) {
+func TestNoSplitsLeft(t *testing.T) { synctest.Test(t, testNoSplitsLeft) }
+
+func testNoSplitsLeft(t *testing.T) {
+	skipToPresent()
 	s := newLibrary()
 	s.add("first", 3, false)
 	rows := make(eager, 10)
@@ -433,16 +437,16 @@ func TestNoSplitsLeft(t *testing.T) {
 			}
 		}
 	}
-	for begun := false; !begun; time.Sleep(time.Millisecond) {
+	tier.Wait(t, "the first rows", func() bool {
 		manifest, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
-		begun = err == nil && checkpoint.RowsRead(manifest) == 3
-	}
+		return err == nil && checkpoint.RowsRead(manifest) == 3
+	})
 	s.remove("first") // before its rows are published
 	read(3)
-	for empty := false; !empty; time.Sleep(10 * time.Millisecond) {
+	tier.Wait(t, "the removal of the split", func() bool {
 		manifest, _, err := (checkpoint.Store{Bucket: store, Paths: checkpoint.NewPaths("copy")}).Read(t.Context())
-		empty = err == nil && len(manifest.Sources[0].Splits) == 0
-	}
+		return err == nil && len(manifest.Sources[0].Splits) == 0
+	})
 	time.Sleep(100 * time.Millisecond) // several checkpoints
 	s.add("second", 2, false)
 	read(2)
@@ -451,3 +455,6 @@ func TestNoSplitsLeft(t *testing.T) {
 		t.Errorf("the job ended with %v", err)
 	}
 }
+
+// skipToPresent advances synctest's clock, which starts in 2000, past the event times of the test data.
+func skipToPresent() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }

@@ -48,7 +48,7 @@ func sums(p *sabot.Proc[string, measure, byMeter]) {
 func newScript(t *testing.T) *script {
 	s := &script{calls: fault.Wrap(mem.New(), nil), in: channel.New[measure]()}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.cluster = &cluster{t: t, ctx: ctx, bucket: s.calls, meet: make(chan arrival), job: func() *sabot.Job {
+	s.cluster = &cluster{t: t, ctx: ctx, bucket: s.calls, arrivals: make(chan arrival), job: func() *sabot.Job {
 		job := sabot.NewJob("meters")
 		sabot.Process(job.Source("measures", s.in, sabot.EventTime("at")).KeyBy("meter"), "sums", sums).
 			Immediate("out", callback.Immediate(func(context.Context, []byMeter) error { return nil }))

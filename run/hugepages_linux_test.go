@@ -19,10 +19,10 @@ func TestHugePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("the kernel has no transparent huge pages")
 	}
-	const alone = "SABOT_TEST_ALONE"
-	if os.Getenv(alone) == "" {
+	const standalone = "SABOT_TEST_ALONE"
+	if os.Getenv(standalone) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestHugePages$")
-		cmd.Env = append(os.Environ(), alone+"=1")
+		cmd.Env = append(os.Environ(), standalone+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v:\n%s", err, out)
 		}

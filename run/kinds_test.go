@@ -212,20 +212,9 @@ func (s *sampled) survive() {
 	s.source.here.Store(s.source.count() * 2 / 3) // the job cannot end before it has another number of partitions
 	workers := []*process{c.worker("worker-0"), c.worker("worker-1")}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Manifest) bool) {
-		t.Helper()
-		for began := time.Now(); ; time.Sleep(2 * time.Millisecond) {
-			if manifest := c.manifest(); manifest != nil && ok(manifest) {
-				return
-			}
-			if !co.running() || time.Since(began) > tier.Timeout {
-				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-			}
-		}
-	}
 	read := func(percent int64) {
 		t.Helper()
-		wait(fmt.Sprint(percent, "% of the input"), func(r *pb.Manifest) bool {
+		c.wait(co, fmt.Sprint(percent, "% of the input"), func(r *pb.Manifest) bool {
 			return checkpoint.RowsRead(r) >= s.source.count()*meterSplits*percent/100
 		})
 	}
@@ -236,7 +225,7 @@ func (s *sampled) survive() {
 	if err := (inside{c, co}).Create(c.ctx, "s1", "mid"); err != nil {
 		t.Fatal(err)
 	}
-	wait("another number of partitions", func(r *pb.Manifest) bool {
+	c.wait(co, "another number of partitions", func(r *pb.Manifest) bool {
 		co.rescale(c.ctx, 5) // refused while the splits of a new worker are being assigned
 		return len(r.Stages[0].Partitions) == 5
 	})

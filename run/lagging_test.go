@@ -92,9 +92,9 @@ func TestUntimedInputOfStage(t *testing.T) {
 	}
 	a := job.Source("a", library("x", "y"), at).KeyBy("meter")
 	b := job.Source("b", library("z", "z2"), at).KeyBy("meter")
-	alone := a.AntiJoin("alone", b, sabot.Within(10*time.Second))
-	alone.Sink("out", callbackEachSnapshot{p.sink()})
-	alone.KeyBy("meter").Join("both", job.Source("names", library("x")).KeyBy("meter")).Sink("named",
+	standalone := a.AntiJoin("alone", b, sabot.Within(10*time.Second))
+	standalone.Sink("out", callbackEachSnapshot{p.sink()})
+	standalone.KeyBy("meter").Join("both", job.Source("names", library("x")).KeyBy("meter")).Sink("named",
 		callback.Committed(func(context.Context, connectors.OutputID, []measure) error { return nil }))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)

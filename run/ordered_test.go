@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -81,47 +82,49 @@ func (s *lastNumber) wrong() (n int) {
 func TestOrderedOutputs(t *testing.T) {
 	for _, ordered := range []bool{true, false} {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
-			t.Parallel() // it mostly waits
-			read, passed := newLastNumber(), newLastNumber()
-			sink := func(s *lastNumber) connectors.Sink {
-				if ordered {
-					return inOrder{s}
+			synctest.Test(t, func(t *testing.T) {
+				skipToPresent()
+				read, passed := newLastNumber(), newLastNumber()
+				sink := func(s *lastNumber) connectors.Sink {
+					if ordered {
+						return inOrder{s}
+					}
+					return s
 				}
-				return s
-			}
-			c := newCluster(t, func() *sabot.Job {
-				job := sabot.NewJob("meters")
-				rows := job.Source("measures", rising{}, sabot.EventTime("at"))
-				rows.Sink("read", sink(read))
-				sabot.Process(rows.KeyBy("meter"), "pass", func(p *sabot.Proc[string, measure, measure]) {
-					p.OnRow(func(m measure) error { p.Emit(m); return nil })
-				}).Sink("passed", sink(passed))
-				return job
+				c := newCluster(t, func() *sabot.Job {
+					job := sabot.NewJob("meters")
+					rows := job.Source("measures", rising{}, sabot.EventTime("at"))
+					rows.Sink("read", sink(read))
+					sabot.Process(rows.KeyBy("meter"), "pass", func(p *sabot.Proc[string, measure, measure]) {
+						p.OnRow(func(m measure) error { p.Emit(m); return nil })
+					}).Sink("passed", sink(passed))
+					return job
+				})
+				c.opt.Rate = 8000
+				coordinator := c.coordinator()
+				workers := []*process{c.worker("w0"), c.worker("w1")}
+				for i := 0; coordinator.running(); i++ {
+					time.Sleep(300 * time.Millisecond)
+					switch i {
+					case 1:
+						workers = append(workers, c.worker("w2"))
+					case 2, 4:
+						workers[i/2-1].kill()
+						workers = append(workers, c.worker(fmt.Sprint("w", i+1)))
+					case 3:
+						coordinator.rescale(t.Context(), 12)
+					}
+				}
+				if coordinator.err != nil {
+					t.Fatal(coordinator.err)
+				}
+				switch wrong := read.wrong() + passed.wrong(); {
+				case ordered && wrong > 0:
+					t.Errorf("%d keys lack rows, or have them twice or out of order", wrong)
+				case !ordered && wrong == 0:
+					t.Error("the control has lost nothing, so the test shows nothing")
+				}
 			})
-			c.opt.Rate = 8000
-			coordinator := c.coordinator()
-			workers := []*process{c.worker("w0"), c.worker("w1")}
-			for i := 0; coordinator.running(); i++ {
-				time.Sleep(300 * time.Millisecond)
-				switch i {
-				case 1:
-					workers = append(workers, c.worker("w2"))
-				case 2, 4:
-					workers[i/2-1].kill()
-					workers = append(workers, c.worker(fmt.Sprint("w", i+1)))
-				case 3:
-					coordinator.rescale(t.Context(), 12)
-				}
-			}
-			if coordinator.err != nil {
-				t.Fatal(coordinator.err)
-			}
-			switch wrong := read.wrong() + passed.wrong(); {
-			case ordered && wrong > 0:
-				t.Errorf("%d keys lack rows, or have them twice or out of order", wrong)
-			case !ordered && wrong == 0:
-				t.Error("the control has lost nothing, so the test shows nothing")
-			}
 		})
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // manyKeys is the number of meters in TestManyPartitions, enough for rows in every partition.
@@ -60,15 +60,13 @@ func TestManyPartitions(t *testing.T) {
 	largest, slowest, epoch, last := 0, time.Duration(0), uint64(0), time.Now()
 	wait := func(what string, ok func() bool) {
 		t.Helper()
-		for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
-			if !co.running() || time.Since(began) > tier.Timeout {
-				t.Fatalf("waiting for %s: %s", what, co.status(c.ctx))
-			}
-			if manifest := c.manifest(); manifest != nil && manifest.Epoch != epoch {
+		c.wait(co, what, func(manifest *pb.Manifest) bool {
+			if manifest.Epoch != epoch {
 				largest, slowest = max(largest, proto.Size(manifest)), max(slowest, time.Since(last))
 				epoch, last = manifest.Epoch, time.Now()
 			}
-		}
+			return ok()
+		})
 	}
 	have := func(n int) func() bool {
 		return func() bool { return checkpoint.Summarize(c.manifest()).Partitions == n }

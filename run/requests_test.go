@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sabot-stream/sabot"
@@ -17,8 +18,9 @@ import (
 )
 
 // While no rows arrive, a job sends no requests to its bucket, however many workers it has.
-func TestIdleClusterSendsNoRequests(t *testing.T) {
-	t.Parallel()
+func TestIdleClusterSendsNoRequests(t *testing.T) { synctest.Test(t, testIdleClusterSendsNoRequests) }
+
+func testIdleClusterSendsNoRequests(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)
 	c := newCluster(t, func() *sabot.Job {
 		job := sabot.NewJob("meters")
@@ -33,11 +35,9 @@ func TestIdleClusterSendsNoRequests(t *testing.T) {
 		c.worker(fmt.Sprint("worker-", i))
 	}
 	co := c.coordinator()
-	for began := time.Now(); !strings.Contains(co.status(c.ctx), "worker-2 Group:"); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > tier.Timeout {
-			t.Fatalf("timed out waiting for the workers: %s", co.status(c.ctx))
-		}
-	}
+	tier.Wait(t, "the workers", func() bool {
+		return strings.Contains(co.status(c.ctx), "worker-2 Group:")
+	}, c.stuck)
 	var calls []fault.Call
 	for range 5 { // at first, the coordinator still assigns shares
 		before := len(bucket.Calls())

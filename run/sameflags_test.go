@@ -34,7 +34,7 @@ func samples(f *kong.Flag) (a, b string) {
 	switch f.Target.Type().String() {
 	case "time.Duration":
 		return "17s", "18s"
-	case "run.share":
+	case "run.percentage":
 		return "17%", "18%"
 	case "run.byteSize", "run.memorySize":
 		return "17MiB", "18GB"

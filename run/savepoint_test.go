@@ -17,7 +17,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // inside sends requests to a cluster's coordinator as savepoint.Live does, but without a
@@ -33,12 +32,7 @@ func (k inside) do(f func(*coord.Machine, time.Time) error, done func(*pb.Manife
 	if err != nil || refused != nil {
 		return fmt.Errorf("%w, %w", err, refused)
 	}
-	for !done(k.c.manifest()) {
-		if !k.co.running() {
-			return fmt.Errorf("the coordinator has ended: %w", k.co.err)
-		}
-		time.Sleep(2 * time.Millisecond) // until the change is in the manifest
-	}
+	k.c.wait(k.co, "the change to be committed", done)
 	return nil
 }
 
@@ -71,18 +65,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 		c.worker(fmt.Sprint("worker-", i))
 	}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Manifest) bool) {
-		t.Helper()
-		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			if manifest := c.manifest(); manifest != nil && ok(manifest) {
-				return
-			}
-			if !co.running() || time.Since(began) > tier.Timeout {
-				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-			}
-		}
-	}
-	wait("a third of the input", func(r *pb.Manifest) bool {
+	c.wait(co, "a third of the input", func(r *pb.Manifest) bool {
 		return checkpoint.RowsRead(r) > meterSplits*meterRows/3 && len(r.Exchanges) > 0
 	})
 	k := inside{c, co}
@@ -90,7 +73,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 		t.Fatal(err)
 	}
 	co.rescale(c.ctx, 5)
-	wait("another number of partitions", func(r *pb.Manifest) bool { return len(r.Stages[0].Partitions) == 5 })
+	c.wait(co, "another number of partitions", func(r *pb.Manifest) bool { return len(r.Stages[0].Partitions) == 5 })
 	if _, err := savepoint.Clone(c.ctx, k, s, "mid", "copy"); err != nil {
 		t.Fatal(err)
 	}

@@ -150,9 +150,9 @@ func TestSpilling(t *testing.T) {
 			if i >= 6 {
 				tier.Integration(t)
 			}
-			want, roomy := j.run(t, 4<<30)
-			if roomy.state.Lookups+roomy.state.Spills > 0 {
-				t.Errorf("state that fits was paged: %+v", roomy.state)
+			want, unconstrained := j.run(t, 4<<30)
+			if unconstrained.state.Lookups+unconstrained.state.Spills > 0 {
+				t.Errorf("state that fits was paged: %+v", unconstrained.state)
 			}
 			got, tight := j.run(t, spillMemory)
 			if got != want {

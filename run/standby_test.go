@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -88,11 +89,7 @@ func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f coordi
 // says waits until the output of the process contains text.
 func (w *watcher) says(text string) {
 	w.t.Helper()
-	for began := time.Now(); w.out.count(text) == 0; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > tier.Timeout {
-			w.t.Fatalf("timed out waiting for the output %q:\n%s", text, w.out.String())
-		}
-	}
+	tier.Wait(w.t, fmt.Sprintf("the output %q", text), func() bool { return w.out.count(text) > 0 }, w.out.String)
 }
 
 // dies ends the process like a crash: from now on, its requests to the bucket fail.
@@ -132,11 +129,7 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 	first := startWatcher(t, all, 3*time.Second, f)
 	first.says(leads)
 	// The second write of the lease adds the leader's address.
-	for began := time.Now(); made(all, 0, fault.PutIf, "/LEASE") < 2; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > tier.Timeout {
-			t.Fatal("the leader has not published its address")
-		}
-	}
+	tier.Wait(t, "the leader's address", func() bool { return made(all, 0, fault.PutIf, "/LEASE") >= 2 })
 	second := startWatcher(t, all, 3*time.Second, f)
 	second.says("Waiting: the job is being run by")
 	before := len(all.Calls())
@@ -166,11 +159,12 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 	second.says("does not answer this one")
 	second.says("the token is missing")
 	renewed := made(all, 0, fault.PutIf, "/LEASE")
-	for began := time.Now(); made(all, 0, fault.PutIf, "/LEASE") < renewed+10; time.Sleep(10 * time.Millisecond) {
-		if second.out.count(leads) > 0 || time.Since(began) > tier.Timeout {
-			t.Fatal("the leader does not renew its lease, or the standby took over from a live leader")
+	tier.Wait(t, "ten lease renewals", func() bool {
+		if second.out.count(leads) > 0 {
+			t.Fatal("the standby took over from a live leader")
 		}
-	}
+		return made(all, 0, fault.PutIf, "/LEASE") >= renewed+10
+	})
 	if n := second.out.count("does not answer this one"); n != 1 {
 		t.Errorf("the standby reports %d times that the leader does not answer, want once", n)
 	}

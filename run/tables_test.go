@@ -6,11 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A cluster looks rows up in a table whose file gets a column and a row while the job runs. Neither is a change of
@@ -39,11 +38,7 @@ func TestTableGrowsWhileClusterRuns(t *testing.T) {
 	})
 	c.worker("first")
 	co := c.coordinator()
-	for began := time.Now(); c.manifest() == nil || c.manifest().Epoch < 3; time.Sleep(5 * time.Millisecond) {
-		if !co.running() || time.Since(began) > tier.Timeout {
-			t.Fatalf("there is no checkpoint: %v", co.err)
-		}
-	}
+	c.wait(co, "three checkpoints", func(m *pb.Manifest) bool { return m.Epoch >= 3 })
 	write(",room", ",hall")
 	co.kill()
 	c.worker("second")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"go.uber.org/goleak"
@@ -14,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // opened is a metering source that counts the readers it opens.
@@ -40,18 +38,7 @@ func TestTakeoverKeepsReaders(t *testing.T) {
 		c.worker(fmt.Sprint("worker-", i))
 	}
 	co := c.coordinator()
-	wait := func(what string, ok func(*pb.Manifest) bool) {
-		t.Helper()
-		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			if manifest := c.manifest(); manifest != nil && ok(manifest) {
-				return
-			}
-			if !co.running() || time.Since(began) > tier.Timeout {
-				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-			}
-		}
-	}
-	wait("a share for each worker", func(manifest *pb.Manifest) bool {
+	c.wait(co, "a share for each worker", func(manifest *pb.Manifest) bool {
 		return len(checkpoint.Owners(manifest)) == 3 && checkpoint.RowsRead(manifest) > 2000
 	})
 	before := opens.Load()
@@ -59,7 +46,7 @@ func TestTakeoverKeepsReaders(t *testing.T) {
 		co.kill()
 		co = c.coordinator()
 		rows := checkpoint.RowsRead(c.manifest())
-		wait("progress under the next coordinator", func(manifest *pb.Manifest) bool {
+		c.wait(co, "progress under the next coordinator", func(manifest *pb.Manifest) bool {
 			return checkpoint.RowsRead(manifest) > rows
 		})
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -215,9 +214,8 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 	// wait reads the state again and again until the manifest meets the condition.
 	wait := func(what string, ok func(*pb.Manifest) bool) {
 		t.Helper()
-		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-			manifest := c.manifest()
-			if manifest != nil && checkpoint.RowsRead(manifest) > 0 {
+		c.wait(co, what, func(manifest *pb.Manifest) bool {
+			if checkpoint.RowsRead(manifest) > 0 {
 				v := open()
 				l, err := look(c.ctx, v)
 				reads++
@@ -229,13 +227,8 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 					t.FailNow()
 				}
 			}
-			if manifest != nil && ok(manifest) {
-				return
-			}
-			if !co.running() || time.Since(began) > tier.Timeout {
-				t.Fatalf("timed out waiting for %s: %s", what, c.stuck())
-			}
-		}
+			return ok(manifest)
+		})
 	}
 	groups := func(manifest *pb.Manifest) int { return len(checkpoint.Owners(manifest)) }
 	more := func(r *pb.Manifest) bool { return checkpoint.RowsRead(r) >= rows.rows.Load()*int64(seenSource.Splits) }

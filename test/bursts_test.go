@@ -106,17 +106,13 @@ type sampler struct {
 func (s *sampler) until(what string, f func() bool) {
 	s.t.Helper()
 	last := time.Now()
-	for began := last; ; time.Sleep(100 * time.Millisecond) {
+	tier.Wait(s.t, what, func() bool {
 		s.sample()
 		now := time.Now()
 		s.seconds += float64(s.workers) * now.Sub(last).Seconds()
-		if last = now; f() {
-			return
-		}
-		if now.Sub(began) > 3*time.Minute {
-			s.t.Fatalf("timed out until %s: %d workers, %d rows left", what, s.workers, s.lag)
-		}
-	}
+		last = now
+		return f()
+	}, func() string { return fmt.Sprintf("%d workers, %d rows left", s.workers, s.lag) })
 }
 
 func (s *sampler) sample() {

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/clicks/expect"
 )
 
@@ -23,8 +24,8 @@ import (
 // a test to inject faults before the input ends.
 const clusterRate = 5000
 
-// patience is the limit for every wait of these tests.
-const patience = time.Minute
+// exitTimeout is how long a process may take to exit.
+const exitTimeout = time.Minute
 
 // cluster is a job on a bucket, with each coordinator and worker in its own process.
 type cluster struct {
@@ -126,10 +127,10 @@ func (c *cluster) exited(name string) int {
 	}()
 	select {
 	case <-ended:
-	case <-time.After(patience):
+	case <-time.After(exitTimeout):
 		_ = cmd.Process.Signal(syscall.SIGQUIT) // writes its goroutines to the log
 		<-ended
-		c.t.Errorf("%s has not exited after %s", name, patience)
+		c.t.Errorf("%s has not exited after %s", name, exitTimeout)
 	}
 	delete(c.procs, name)
 	return cmd.ProcessState.ExitCode()
@@ -187,13 +188,11 @@ func (c *cluster) sharing() (names []string) {
 // until waits until ok returns true.
 func (c *cluster) until(what string, ok func() bool) {
 	c.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > patience {
-			out, _ := c.sabot("inspect", "--bucket", c.url)
-			status, _ := c.sabot("status", "--coordinator", strings.Join(c.addrs, ",")) // errors are part of the output
-			c.t.Fatalf("waited %s for %s:\n%s%s", patience, what, out, status)
-		}
-	}
+	tier.Wait(c.t, what, ok, func() string {
+		out, _ := c.sabot("inspect", "--bucket", c.url)
+		status, _ := c.sabot("status", "--coordinator", strings.Join(c.addrs, ",")) // errors are part of the output
+		return out + status
+	})
 }
 
 // reach waits until the job has committed this number of rows read.

@@ -182,7 +182,7 @@ func (f *folder) observe(name string) {
 func (f *folder) publishedOnce() {
 	f.t.Helper()
 	want := f.files * rowsPerFile
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+	tier.Wait(f.t, fmt.Sprint(want, " published rows"), func() bool {
 		seen, rows := map[int]int{}, 0
 		paths, _ := filepath.Glob(filepath.Join(f.dir, "out", "*.jsonl")) // the pattern is valid
 		for _, p := range paths {
@@ -199,11 +199,9 @@ func (f *folder) publishedOnce() {
 				rows++
 			}
 		}
-		if len(seen) == want && rows == want {
-			return
-		}
-		if rows > len(seen) || time.Since(began) > patience {
+		if rows > len(seen) {
 			f.t.Fatalf("%d rows are published, %d of them different, want each of %d once", rows, len(seen), want)
 		}
-	}
+		return rows == want
+	})
 }

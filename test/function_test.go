@@ -71,16 +71,10 @@ func (s *sandbox) start(t *testing.T) {
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	tier.Wait(t, "the emulator to listen", func() bool {
 		answer, err := http.Get(s.url[:strings.Index(s.url, "/2015")]) // which invokes nothing
-		if err == nil {
-			answer.Body.Close()
-			return
-		}
-		if time.Since(began) > 30*time.Second {
-			t.Fatalf("the emulator does not listen: %v", err)
-		}
-	}
+		return err == nil && answer.Body.Close() == nil
+	})
 }
 
 // invocation is the reply of an invocation.

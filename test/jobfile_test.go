@@ -55,14 +55,10 @@ func TestJobFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if s, ok := j.inspect(); ok && s.Epoch > 0 {
-			break
-		}
-		if time.Since(began) > tier.Timeout {
-			t.Fatalf("no checkpoint within a minute: %s", &logs[0])
-		}
-	}
+	tier.Wait(t, "a checkpoint", func() bool {
+		s, ok := j.inspect()
+		return ok && s.Epoch > 0
+	}, logs[0].String)
 	err = start(3, "worker", "--job-file", other, "--coordinator", addr).Wait()
 	if err == nil || !strings.Contains(logs[3].String(), "differs from the committed one") {
 		t.Errorf("a worker with another job: %v, want an error\n%s", err, &logs[3])
@@ -75,12 +71,12 @@ func TestJobFile(t *testing.T) {
 	j.exact(written)
 	j.clean()
 
-	alone := newJob(t, "flights", pattern)
+	standalone := newJob(t, "flights", pattern)
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "sabot"), "run", "--job-file", file, "--param",
-		"input="+pattern+";output="+alone.output(), "--bucket", alone.bucket())
-	cmd.Dir = alone.dir
+		"input="+pattern+";output="+standalone.output(), "--bucket", standalone.bucket())
+	cmd.Dir = standalone.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("sabot run: %v\n%s", err, out)
 	}
-	alone.exact(written)
+	standalone.exact(written)
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -82,19 +81,15 @@ func TestLocalStack(t *testing.T) {
 	}
 	want := oracle.Hourly(oracle.Closed(mustFlights(t, slice)))
 	differ := ""
-	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(200 * time.Millisecond) {
+	tier.Wait(t, "the output to match brute force", func() bool {
 		got, err := oracle.Published(download(t, open(at["OUTPUT"])))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if differ = oracle.Diff(want, got); differ == "" {
-			t.Logf("the results came after %s", time.Since(began))
-			break
-		}
-	}
-	if differ != "" {
-		t.Errorf("the output differs from brute force:\n%s", differ)
-	}
+		differ = oracle.Diff(want, got)
+		return differ == ""
+	}, func() string { return differ })
+
 	if err := up.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

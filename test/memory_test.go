@@ -71,7 +71,7 @@ func TestLargeRows(t *testing.T) {
 	tier.Full(t)
 	const rows, size, bound = 400, 1 << 20, 160
 	dir := t.TempDir()
-	writeTexts(t, filepath.Join(dir, "in.parquet"), rows, size)
+	writeStrings(t, filepath.Join(dir, "in.parquet"), rows, size)
 	job := filepath.Join(dir, "copy.yaml")
 	text := "job: copy\nsources:\n  in: {file: {url: in.parquet}}\nsinks:\n  out: {from: in, file: {url: out}}\n"
 	if err := os.WriteFile(job, []byte(text), 0o600); err != nil {
@@ -83,13 +83,13 @@ func TestLargeRows(t *testing.T) {
 	if took := measured(t, cmd); took > bound*5/4 {
 		t.Errorf("%d rows of 1 MiB took %d MiB with --memory %dMiB", rows, took, bound)
 	}
-	if n := countTexts(t, filepath.Join(dir, "out"), size); n != rows {
+	if n := countStrings(t, filepath.Join(dir, "out"), size); n != rows {
 		t.Errorf("%d rows were published, want %d", n, rows)
 	}
 }
 
-// writeTexts writes a Parquet file with a single column, which has the same text in every row.
-func writeTexts(t *testing.T, path string, rows, size int) {
+// writeStrings writes a Parquet file with a single column, which has the same text in every row.
+func writeStrings(t *testing.T, path string, rows, size int) {
 	t.Helper()
 	schema := arrow.NewSchema([]arrow.Field{{Name: "text", Type: arrow.BinaryTypes.String}}, nil)
 	f, err := os.Create(path)
@@ -120,9 +120,9 @@ func writeTexts(t *testing.T, path string, rows, size int) {
 	}
 }
 
-// countTexts returns the number of rows in the Parquet files of a folder, and checks that the text
+// countStrings returns the number of rows in the Parquet files of a folder, and checks that the text
 // in their first column has this size.
-func countTexts(t *testing.T, dir string, size int) (n int) {
+func countStrings(t *testing.T, dir string, size int) (n int) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.parquet"))
 	if err != nil {

@@ -50,7 +50,7 @@ func TestOutputOfAnotherRun(t *testing.T) {
 func TestOutputOfAnotherJob(t *testing.T) {
 	j := newJob(t, "flights", slice)
 	j.finish()
-	alone := len(files(t, j.output()))
+	perJob := len(files(t, j.output()))
 	_, stderr, code := j.run("--as", "other")
 	if code != 2 {
 		t.Errorf("a start in another job's folder exited with %d, want 2", code)
@@ -59,8 +59,8 @@ func TestOutputOfAnotherJob(t *testing.T) {
 	j.finish("--as", "other", "--existing-output=adopt")
 	j.finish("--fresh", "--yes")
 	j.finish("--as", "other", "--fresh", "--yes")
-	if n := len(files(t, j.output())); n != 2*alone {
-		t.Errorf("the shared folder has %d files, want %d", n, 2*alone)
+	if n := len(files(t, j.output())); n != 2*perJob {
+		t.Errorf("the shared folder has %d files, want %d", n, 2*perJob)
 	}
 }
 

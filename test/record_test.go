@@ -3,6 +3,7 @@ package test
 import (
 	"archive/tar"
 	"flag"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -10,9 +11,10 @@ import (
 	"regexp"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var record = flag.String("record", "", "version for which TestRecordBuckets writes an archive to testdata")
@@ -58,15 +60,13 @@ func (j *job) killedAfter(epoch uint64) {
 // reaches waits until a running job has committed the checkpoint with a number.
 func (j *job) reaches(epoch uint64, inspect func() (summary, bool)) {
 	j.t.Helper()
-	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
-		if s, ok := inspect(); ok && s.Epoch >= epoch {
-			if s.Ended {
-				j.t.Fatalf("%s had read all its input before it was killed", j.example)
-			}
-			return
+	tier.Wait(j.t, fmt.Sprint("checkpoint ", epoch, " of ", j.example), func() bool {
+		s, ok := inspect()
+		if ok && s.Ended {
+			j.t.Fatalf("%s had read all its input before it was killed", j.example)
 		}
-	}
-	j.t.Fatalf("%s has no checkpoint %d after a minute", j.example, epoch)
+		return ok && s.Epoch >= epoch
+	})
 }
 
 // pack writes the files of a folder to an archive.

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // workersAt names the folder in which each worker of TestAutoscale has a file while it runs.
@@ -73,18 +75,13 @@ func TestAutoscale(t *testing.T) {
 	}()
 	until := func(n int, why string) {
 		t.Helper()
-		for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		tier.Wait(t, fmt.Sprintf("%d workers (%s)", n, why), func() bool {
 			running, err := filepath.Glob(filepath.Join(dir, "worker-*"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(running) == n {
-				return
-			}
-			if time.Since(began) > 20*time.Second {
-				t.Fatalf("%s: %d workers run, want %d", why, len(running), n)
-			}
-		}
+			return len(running) == n
+		})
 	}
 	write := func(path, text string) {
 		t.Helper()

@@ -14,6 +14,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var browser context.Context // nil without Chromium
@@ -123,15 +125,13 @@ func (b tab) wait(wanted ...string) {
 		b.t.Fatal(err)
 	}
 	missing := ""
-	for range 200 {
+	tier.Wait(b.t, "the page", func() bool {
 		missing = eval[string](b, fmt.Sprintf(`%s.find((t) => !document.body.innerText.includes(t)) ?? ""`, list))
-		if missing == "" {
-			return
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	b.picture("failed")
-	b.t.Fatalf("the page does not show %q:\n%s", missing, eval[string](b, `document.body.innerText`))
+		return missing == ""
+	}, func() string {
+		b.picture("failed")
+		return fmt.Sprintf("the page does not show %q:\n%s", missing, eval[string](b, `document.body.innerText`))
+	})
 }
 
 // picture writes a screenshot to the folder of -pictures.

@@ -12,6 +12,8 @@ import (
 	"github.com/chromedp/cdproto/performance"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestNoJobs(t *testing.T) {
@@ -55,9 +57,9 @@ func TestRestart(t *testing.T) {
 	b.picture("no-answer")
 	s, _ = listen(address)
 	defer s.Close()
-	for strings.Contains(eval[string](b, `document.body.innerText`), "No answer") {
-		time.Sleep(50 * time.Millisecond)
-	}
+	tier.Wait(t, "the page to reconnect", func() bool {
+		return !strings.Contains(eval[string](b, `document.body.innerText`), "No answer")
+	})
 	b.wait("It keeps up with its input.")
 }
 
@@ -88,9 +90,9 @@ func TestKeyboard(t *testing.T) {
 		t.Errorf("the focus moved to %q", focus)
 	}
 	b.do(chromedp.KeyEvent(kb.Escape))
-	for eval[bool](b, `document.querySelector(".details") !== null`) {
-		time.Sleep(20 * time.Millisecond)
-	}
+	tier.Wait(t, "the details to close", func() bool {
+		return eval[bool](b, `document.querySelector(".details") === null`)
+	})
 }
 
 // A table of 1,000 splits sorts and filters, and only the rows in sight are in the document.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 )
@@ -35,18 +35,16 @@ func TestWorkersStandBy(t *testing.T) {
 	})
 	first := c.worker("first")
 	co := c.coordinator()
-	for c.manifest() == nil || checkpoint.RowsRead(c.manifest()) == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	c.wait(co, "the first rows", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) > 0 })
 	owner := checkpoint.Owners(c.manifest())
 	c.worker("second")
 	c.worker("third")
-	for len(c.manifest().Groups) < 3 {
-		if !first.running() || !co.running() {
+	c.wait(co, "the other workers", func(m *pb.Manifest) bool {
+		if !first.running() {
 			t.Fatal("the job ended before the other workers had joined: give it more rows")
 		}
-		time.Sleep(time.Millisecond)
-	}
+		return len(m.Groups) >= 3
+	})
 	if now := checkpoint.Owners(c.manifest()); len(now) != 1 || now[0] != owner[0] {
 		t.Errorf("the job belongs to groups %v, want %v", now, owner)
 	}
