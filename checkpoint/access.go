@@ -111,7 +111,7 @@ func Sections(manifest *pb.Manifest) iter.Seq[*pb.Section] {
 }
 
 // CopySplits returns a deep copy of a source's splits.
-func CopySplits(src *pb.Source) []*pb.Split { return proto.Clone(src).(*pb.Source).Splits }
+func CopySplits(src *pb.Source) []*pb.Split { return proto.CloneOf(src).Splits }
 
 // GroupOf returns the group with the given id, or nil.
 func GroupOf(manifest *pb.Manifest, id uint32) *pb.Group {
@@ -126,6 +126,11 @@ func SourceOf(manifest *pb.Manifest, name string) *pb.Source {
 // StageOf returns the keyed stage with the given id, or nil.
 func StageOf(manifest *pb.Manifest, id uint32) *pb.Stage {
 	return find(manifest.GetStages(), func(st *pb.Stage) bool { return st.Id == id })
+}
+
+// operatorOf returns the counts of the operator with the given name, or nil.
+func operatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
+	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })
 }
 
 func find[T any](all []*T, match func(*T) bool) *T {
@@ -175,4 +180,29 @@ func BytesOf(e *pb.Exchange) (n int64) {
 		n += b.Length
 	}
 	return n
+}
+
+// objectIndex adds objects to a manifest without creating duplicates.
+type objectIndex struct {
+	manifest *pb.Manifest
+	byKey    map[string]uint32
+}
+
+func newObjectIndex(manifest *pb.Manifest) objectIndex {
+	x := objectIndex{manifest, make(map[string]uint32, len(manifest.Objects))}
+	for i, o := range manifest.Objects {
+		x.byKey[o.Key] = uint32(i)
+	}
+	return x
+}
+
+// intern returns the index of an object, adding a copy of it if necessary.
+func (x objectIndex) intern(o *pb.Object) uint32 {
+	i, ok := x.byKey[o.Key]
+	if !ok {
+		i = uint32(len(x.manifest.Objects))
+		x.manifest.Objects = append(x.manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
+		x.byKey[o.Key] = i
+	}
+	return i
 }

@@ -91,7 +91,7 @@ type applier struct {
 	splits map[splitID]*pb.Split         // the group's splits
 	past   map[*pb.ReportSplit]bool      // splits of the report that the manifest no longer lists
 	parts  map[partitionID]*pb.Partition // the group's partitions
-	index  map[string]uint32             // indexes of the manifest's objects by key, set by apply
+	index  objectIndex                   // set by apply
 }
 
 type splitID struct{ source, id string }

@@ -48,7 +48,6 @@ func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Sour
 		if src.GetArchive() == nil {
 			return
 		}
-		gone := src.Archive.Gone
 		key := archiveKey(manifest, src)
 		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}
 		for split, err := range readArchive(in, src.Archive.Versions) {
@@ -56,13 +55,7 @@ func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Sour
 				yield(nil, fmt.Errorf("read %s, the splits that source %q has read: %w", key, src.Name, err))
 				return
 			}
-			for len(gone) > 0 && gone[0] < split.Id {
-				gone = gone[1:]
-			}
-			if len(gone) > 0 && gone[0] == split.Id {
-				continue
-			}
-			if !yield(split, nil) {
+			if _, gone := slices.BinarySearch(src.Archive.Gone, split.Id); !gone && !yield(split, nil) {
 				return
 			}
 		}
@@ -136,10 +129,7 @@ func (s Store) WriteArchive(ctx context.Context, manifest *pb.Manifest, l Listin
 			return nil, err
 		}
 		id := split.Id
-		for len(gone) > 0 && gone[0] < id {
-			gone = gone[1:]
-		}
-		if len(gone) > 0 && gone[0] == id {
+		if _, deleted := slices.BinarySearch(gone, id); deleted {
 			continue
 		}
 		for len(add) > 0 && add[0].Id < id {

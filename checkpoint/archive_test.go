@@ -52,7 +52,7 @@ func (f *inbox) list(manifest *pb.Manifest) Listing {
 func (f *inbox) commit(l Listing) {
 	f.t.Helper()
 	old := f.manifest
-	f.manifest = proto.Clone(old).(*pb.Manifest)
+	f.manifest = proto.CloneOf(old)
 	Discovered(f.manifest, l, func() uint32 { return 0 })
 	b, err := EncodeManifest(f.manifest)
 	if err == nil {

@@ -21,7 +21,7 @@ type Change struct {
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
 // every group. The old manifest must have no unread exchanges.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
-	manifest := proto.Clone(old).(*pb.Manifest)
+	manifest := proto.CloneOf(old)
 	manifest.Term++
 	manifest.Nonce, manifest.Cloned = "", false
 	manifest.Plan, manifest.Fingerprint = c.Plan, c.Fingerprint

@@ -53,12 +53,8 @@ type Found struct {
 // Discovered applies a listing to the next manifest, calling owner to choose the group of each new
 // split. Workers pick up new splits from the committed manifest without a restart.
 func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found) {
-	i := slices.IndexFunc(manifest.Sources, func(s *pb.Source) bool { return s.Name == l.Source })
-	if i < 0 {
-		return f
-	}
-	src := manifest.Sources[i]
-	if l.stale(manifest, src) {
+	src := SourceOf(manifest, l.Source)
+	if src == nil || l.stale(manifest, src) {
 		return f
 	}
 	was, now, ended := byID(src.Splits), byID(l.Now), byID(l.Known)

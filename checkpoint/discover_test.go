@@ -89,7 +89,7 @@ func TestDiscoveredSuccessors(t *testing.T) {
 	other := &pb.Split{Id: "o", Rows: 9, WatermarkUs: 90, HasWatermark: true}
 	manifest := liveManifest(parent, other)
 	src := manifest.Sources[0]
-	known := proto.Clone(src).(*pb.Source).Splits
+	known := proto.CloneOf(src).Splits
 	parent.Ended = true
 	if watermark, idle := SourceWatermark(src); watermark != 60 || idle {
 		t.Errorf("the watermark is %d, want 60 until the successors of the ended shard are known", watermark)

@@ -89,7 +89,7 @@ func allEnded(manifest *pb.Manifest) bool {
 func (f *applier) checkExchanges() error {
 	type place struct {
 		stage, input, object uint32
-		summaries            bool
+		partial              bool
 	}
 	seen := map[place]bool{}
 	for _, e := range f.r.Exchanges {

@@ -11,10 +11,7 @@ import (
 
 // apply changes the manifest. It cannot fail, because everything has been checked before.
 func (f *applier) apply() {
-	f.index = make(map[string]uint32, len(f.manifest.Objects))
-	for i, o := range f.manifest.Objects {
-		f.index[o.Key] = uint32(i)
-	}
+	f.index = newObjectIndex(f.manifest)
 	// Partitions come first: a compaction whose inputs have just expired is rejected, and the new
 	// read positions decide which exchanges are dropped.
 	f.applySplits()
@@ -37,16 +34,7 @@ func (f *applier) apply() {
 }
 
 // intern maps a report's object index to the manifest's, adding the object if necessary.
-func (f *applier) intern(object uint32) uint32 {
-	o := f.r.Objects[object]
-	i, ok := f.index[o.Key]
-	if !ok {
-		i = uint32(len(f.manifest.Objects))
-		f.manifest.Objects = append(f.manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
-		f.index[o.Key] = i
-	}
-	return i
-}
+func (f *applier) intern(object uint32) uint32 { return f.index.intern(f.r.Objects[object]) }
 
 // section returns a copy of a section of the report with the manifest's object index.
 func (f *applier) section(s *pb.Section) *pb.Section {
@@ -106,10 +94,7 @@ func (f *applier) applyPartitions() {
 		p := f.parts[partitionID{rp.Stage, rp.Lo, rp.Hi}]
 		p.WatermarkUs, p.HasWatermark = rp.WatermarkUs, rp.HasWatermark
 		p.InputWatermarksUs = slices.Clone(rp.InputWatermarksUs)
-		p.Inputs = nil
-		for _, in := range rp.Inputs {
-			p.Inputs = append(p.Inputs, &pb.Input{Group: in.Group, Snapshot: in.Snapshot})
-		}
+		p.Inputs = copyInputs(rp.Inputs)
 		for _, ref := range rp.Refs {
 			p.Refs = append(p.Refs, f.reference(ref))
 		}
@@ -178,12 +163,11 @@ func (f *applier) applyCounts() {
 	f.manifest.Lost += f.r.Lost
 	f.manifest.TimersDropped += f.r.TimersDropped
 	for _, o := range f.r.Operators {
-		i := slices.IndexFunc(f.manifest.Operators, func(c *pb.OperatorCounts) bool { return c.Name == o.Name })
-		if i < 0 {
-			i = len(f.manifest.Operators)
-			f.manifest.Operators = append(f.manifest.Operators, &pb.OperatorCounts{Name: o.Name})
+		c := operatorOf(f.manifest, o.Name)
+		if c == nil {
+			c = &pb.OperatorCounts{Name: o.Name}
+			f.manifest.Operators = append(f.manifest.Operators, c)
 		}
-		c := f.manifest.Operators[i]
 		c.RowsIn += o.RowsIn
 		c.RowsOut += o.RowsOut
 		c.Late += o.Late

@@ -185,8 +185,8 @@ func TestApplyTwoCompactions(t *testing.T) {
 	manifest := sampleManifest()
 	r, k := compaction(manifest, 2, 4)
 	tile(k)
-	twice := proto.Clone(k).(*pb.Compaction)
-	w := proto.Clone(k).(*pb.Compaction)
+	twice := proto.CloneOf(k)
+	w := proto.CloneOf(k)
 	w.Inputs = []*pb.Reference{proto.Clone(manifest.Stages[0].Partitions[0].Refs[1]).(*pb.Reference)}
 	w.Inputs[0].Object++
 	w.Outputs = nil

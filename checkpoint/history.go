@@ -122,7 +122,7 @@ func follows(a, b *pb.Sample) bool { return b.FromUs-a.ToUs < firstStep.Microsec
 
 // merged returns a sample that covers a and its successor b.
 func merged(a, b *pb.Sample) *pb.Sample {
-	s := proto.Clone(b).(*pb.Sample)
+	s := proto.CloneOf(b)
 	s.FromUs = a.FromUs
 	s.Commits += a.Commits
 	s.RowsIn += a.RowsIn

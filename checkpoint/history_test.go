@@ -20,7 +20,7 @@ func commits(rng *rand.Rand, from time.Time, lasting time.Duration) (manifest *p
 	last := from
 	for now := from; now.Before(from.Add(lasting)); {
 		now = now.Add(time.Duration(1+rng.IntN(1500)) * time.Millisecond)
-		next := proto.Clone(manifest).(*pb.Manifest)
+		next := proto.CloneOf(manifest)
 		next.Epoch++
 		n := rng.Int64N(1000)
 		in += n
@@ -81,7 +81,7 @@ func TestHistoryForgets(t *testing.T) {
 	if d := time.Duration(last.ToUs-first.FromUs) * time.Microsecond; d < historySpan || d > historySpan+2*lastStep {
 		t.Errorf("the history of a job that ran for 90 minutes spans %s", d)
 	}
-	resumed := proto.Clone(manifest).(*pb.Manifest)
+	resumed := proto.CloneOf(manifest)
 	at := time.UnixMicro(last.ToUs).Add(10 * time.Minute)
 	Record(resumed, manifest, Observed{}, at, at.Add(time.Millisecond))
 	samples = resumed.History.Samples

@@ -201,7 +201,7 @@ func (l *Ledger) Resubmit(n uint64, id string, random func() string) *Submission
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.uncommitted
-	c := proto.Clone(was.Report).(*pb.Report)
+	c := proto.CloneOf(was.Report)
 	c.Term, c.Generation, c.Snapshot, c.SnapshotId = l.term, l.generation, n, id
 	// Compactions are valid only in the term that scheduled them.
 	c.Compactions = nil

@@ -41,22 +41,12 @@ func formatOf(manifest *pb.Manifest) uint32 {
 	if slices.ContainsFunc(manifest.Exchanges, func(e *pb.Exchange) bool { return e.PartialAggregates }) {
 		return 4
 	}
-	for _, src := range manifest.Sources {
-		if src.Archive != nil {
-			return 3
-		}
+	if slices.ContainsFunc(manifest.Sources, func(s *pb.Source) bool { return s.Archive != nil }) {
+		return 3
 	}
-	for _, e := range manifest.Exchanges {
-		if e.Signs {
-			return 2
-		}
-	}
-	for _, o := range manifest.Outputs {
-		for _, s := range o.Sections {
-			if s.Signs {
-				return 2
-			}
-		}
+	retracts := func(o *pb.Output) bool { return slices.ContainsFunc(o.Sections, (*pb.Section).GetSigns) }
+	if slices.ContainsFunc(manifest.Exchanges, (*pb.Exchange).GetSigns) || slices.ContainsFunc(manifest.Outputs, retracts) {
+		return 2
 	}
 	return 1
 }
@@ -133,7 +123,7 @@ func manifestChecksum(b []byte) uint32 {
 // WithFormat returns a copy of an encoded manifest with another format in its header. Tests use it to
 // check that readers refuse manifests of a newer format.
 func WithFormat(b []byte, format uint32) []byte {
-	c := append([]byte(nil), b...)
+	c := slices.Clone(b)
 	binary.LittleEndian.PutUint32(c[8:], format)
 	binary.LittleEndian.PutUint32(c[20:], manifestChecksum(c))
 	return c

@@ -61,7 +61,7 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 // TakeOver returns a new coordinator's first manifest. It increments the term and all generations
 // to fence off reports in flight. Running workers may still claim their groups; see CanResume.
 func TakeOver(old *pb.Manifest) *pb.Manifest {
-	manifest := proto.Clone(old).(*pb.Manifest)
+	manifest := proto.CloneOf(old)
 	manifest.Term++
 	manifest.Layout++
 	manifest.Nonce = ""

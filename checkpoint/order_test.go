@@ -59,7 +59,7 @@ func TestLayoutRises(t *testing.T) {
 		"takeover":    TakeOver,
 		"changed job": func(r *pb.Manifest) *pb.Manifest { return Changed(r, Change{Sources: r.Sources, Stages: r.Stages}) },
 	} {
-		if now := next(proto.Clone(manifest).(*pb.Manifest)); now.Layout <= manifest.Layout {
+		if now := next(proto.CloneOf(manifest)); now.Layout <= manifest.Layout {
 			t.Errorf("%s: the layout is %d after %d", name, now.Layout, manifest.Layout)
 		}
 	}

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -68,41 +69,20 @@ func (p Paths) Pack(term, n uint64, random string) string {
 
 // ParsePack extracts the term and snapshot number from a key, if it is a pack of this job.
 func (p Paths) ParsePack(key string) (term, n uint64, ok bool) {
-	rest, ok := strings.CutPrefix(key, p.Packs())
-	if !ok {
-		return 0, 0, false
-	}
-	return parseNumbered(rest)
+	return parseNumbered(key, p.Packs())
 }
 
-// parseNumbered parses <number>-<number>-<random>, the last part of the keys of packs and copies.
-func parseNumbered(rest string) (term, n uint64, ok bool) {
-	if len(rest) < 35 || rest[16] != '-' || rest[33] != '-' {
+// numbered matches the last element of the keys of packs and copies.
+var numbered = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-z]+$`)
+
+func parseNumbered(key, prefix string) (term, n uint64, ok bool) {
+	rest, ok := strings.CutPrefix(key, prefix)
+	if !ok || !numbered.MatchString(rest) {
 		return 0, 0, false
 	}
-	if term, ok = parseHex(rest[:16]); !ok {
-		return 0, 0, false
-	}
-	if n, ok = parseHex(rest[17:33]); !ok {
-		return 0, 0, false
-	}
-	for _, c := range []byte(rest[34:]) {
-		if (c < '0' || c > '9') && (c < 'a' || c > 'z') {
-			return 0, 0, false
-		}
-	}
+	term, _ = strconv.ParseUint(rest[:16], 16, 64) // 16 hex digits always fit
+	n, _ = strconv.ParseUint(rest[17:33], 16, 64)
 	return term, n, true
-}
-
-// parseHex parses 16 lower-case hexadecimal digits.
-func parseHex(s string) (uint64, bool) {
-	for _, c := range []byte(s) {
-		if (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return 0, false
-		}
-	}
-	v, err := strconv.ParseUint(s, 16, 64)
-	return v, err == nil
 }
 
 // Copies returns the common prefix of the keys of all copies of manifests.
@@ -115,11 +95,7 @@ func (p Paths) Copy(pin *pb.Pin) string {
 
 // ParseCopy returns the term in the key of a copy of this job. ok is false for any other key.
 func (p Paths) ParseCopy(key string) (term uint64, ok bool) {
-	rest, ok := strings.CutPrefix(key, p.Copies())
-	if !ok {
-		return 0, false
-	}
-	term, _, ok = parseNumbered(rest)
+	term, _, ok = parseNumbered(key, p.Copies())
 	return term, ok
 }
 

@@ -2,8 +2,12 @@ package checkpoint
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -25,11 +29,7 @@ const maxPinID = 64
 // CheckPinID returns an Invalid error unless id is a valid id of a pin: at most 64 lower-case
 // letters and digits.
 func CheckPinID(id string) error {
-	ok := id != "" && len(id) <= maxPinID
-	for _, c := range []byte(id) {
-		ok = ok && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9')
-	}
-	if !ok {
+	if id == "" || len(id) > maxPinID || strings.Trim(id, "0123456789abcdefghijklmnopqrstuvwxyz") != "" {
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"savepoint id %.80q: it must be 1 to %d lower-case letters and digits", id, maxPinID))
 	}
@@ -38,12 +38,7 @@ func CheckPinID(id string) error {
 
 // PinOf returns the pin with the given id, or nil.
 func PinOf(manifest *pb.Manifest, id string) *pb.Pin {
-	for _, p := range manifest.Pins {
-		if p.Id == id {
-			return p
-		}
-	}
-	return nil
+	return find(manifest.Pins, func(p *pb.Pin) bool { return p.Id == id })
 }
 
 // FindPin looks up a pin by savepoint name or by id. It returns an Invalid error if there is none.
@@ -76,11 +71,7 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 	named := map[uint32]bool{}
 	eachLive(manifest, func(i *uint32) { named[*i] = true })
 	p := &pb.Pin{Id: id, Term: manifest.Term, Epoch: manifest.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}
-	for i := range manifest.Objects {
-		if named[uint32(i)] {
-			p.Objects = append(p.Objects, uint32(i))
-		}
-	}
+	p.Objects = slices.Sorted(maps.Keys(named))
 	manifest.Pins = append(manifest.Pins, p)
 	return p, nil
 }
@@ -155,34 +146,14 @@ func Retain(manifest *pb.Manifest, n int) bool {
 
 // takePins copies the selected pins and their objects from old to a manifest without pins.
 func takePins(manifest, old *pb.Manifest, keep func(*pb.Pin) bool) {
-	at := map[string]uint32{}
-	for i, o := range manifest.Objects {
-		at[o.Key] = uint32(i)
-	}
+	objects := newObjectIndex(manifest)
 	for _, p := range old.Pins {
 		if !keep(p) {
 			continue
 		}
-		c := &pb.Pin{
-			Id:        p.Id,
-			Term:      p.Term,
-			Epoch:     p.Epoch,
-			Kind:      p.Kind,
-			Name:      p.Name,
-			CreatedUs: p.CreatedUs,
-			Written:   p.Written,
-			Unapplied: slices.Clone(p.Unapplied),
-			Abandoned: p.Abandoned,
-		}
-		for _, i := range p.Objects {
-			o := old.Objects[i]
-			n, ok := at[o.Key]
-			if !ok {
-				n = uint32(len(manifest.Objects))
-				manifest.Objects = append(manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
-				at[o.Key] = n
-			}
-			c.Objects = append(c.Objects, n)
+		c := proto.CloneOf(p)
+		for i, object := range p.Objects {
+			c.Objects[i] = objects.intern(old.Objects[object])
 		}
 		manifest.Pins = append(manifest.Pins, c)
 	}

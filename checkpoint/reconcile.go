@@ -11,22 +11,12 @@ const ResultKind = "result"
 
 // ResultOf returns the result table of a sink, or nil if it has none.
 func ResultOf(manifest *pb.Manifest, sink string) *pb.Table {
-	for _, t := range manifest.Tables {
-		if t.Kind == ResultKind && t.Name == sink {
-			return t
-		}
-	}
-	return nil
+	return find(manifest.Tables, func(t *pb.Table) bool { return t.Kind == ResultKind && t.Name == sink })
 }
 
 // RowsInto returns the number of rows that an operator or sink has received in the run.
 func RowsInto(manifest *pb.Manifest, name string) int64 {
-	for _, o := range manifest.Operators {
-		if o.Name == name {
-			return o.RowsIn
-		}
-	}
-	return 0
+	return operatorOf(manifest, name).GetRowsIn()
 }
 
 // Reconciles reports whether an output was created by Reconcile.

@@ -15,7 +15,7 @@ import (
 // closed, so new rows for them are late. latest is the assumed time of their last row if an old
 // manifest did not record it.
 func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
-	manifest := proto.Clone(old).(*pb.Manifest)
+	manifest := proto.CloneOf(old)
 	manifest.Ended, manifest.FinishedUs = false, 0
 	for _, g := range manifest.Groups {
 		g.Ended = false
@@ -24,10 +24,8 @@ func Reopened(old *pb.Manifest, latest base.Time) *pb.Manifest {
 	for _, src := range manifest.Sources {
 		recordWatermark(src)
 	}
-	for _, st := range manifest.Stages {
-		for _, p := range st.Partitions {
-			SetInputWatermarks(p, []base.Time{watermark})
-		}
+	for _, p := range Partitions(manifest) {
+		SetInputWatermarks(p, []base.Time{watermark})
 	}
 	for _, o := range manifest.Operators {
 		switch {
@@ -85,10 +83,8 @@ func closeReaders(manifest *pb.Manifest, stage uint32, p *pb.Partition, input ui
 			floor = max(floor, w)
 			continue
 		}
-		for _, o := range manifest.Operators {
-			if o.Name == t.Operator && o.LatestUs != nil {
-				o.ClosedUs = proto.Int64(*o.LatestUs)
-			}
+		if o := operatorOf(manifest, t.Operator); o != nil && o.LatestUs != nil {
+			o.ClosedUs = proto.Int64(*o.LatestUs)
 		}
 	}
 	return floor
@@ -121,10 +117,9 @@ func Closing(manifest *pb.Manifest) bool {
 // ClosedOf returns the event time up to which an earlier end of input closed an operator's windows,
 // or nil if its input has never ended.
 func ClosedOf(manifest *pb.Manifest, operator string) *base.Time {
-	i := slices.IndexFunc(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == operator })
-	if i < 0 || manifest.Operators[i].ClosedUs == nil {
-		return nil
+	if o := operatorOf(manifest, operator); o != nil && o.ClosedUs != nil {
+		closed := base.Time(*o.ClosedUs)
+		return &closed
 	}
-	closed := base.Time(manifest.Operators[i].GetClosedUs())
-	return &closed
+	return nil
 }

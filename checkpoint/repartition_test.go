@@ -61,7 +61,7 @@ func TestRepartition(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		manifest := quietManifest(r, 1+r.IntN(12))
-		was := proto.Clone(manifest).(*pb.Manifest)
+		was := proto.CloneOf(manifest)
 		for range 4 {
 			if err := Repartition(manifest, 1+r.IntN(20), 1+r.IntN(20)); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -126,7 +126,7 @@ func TestFit(t *testing.T) {
 			p.Inputs = []*pb.Input{{Group: uint32(r.IntN(2)), Snapshot: 3}, {Group: 2, Snapshot: 4}}
 			far[positions(p)] = true
 		}
-		was := proto.Clone(manifest).(*pb.Manifest)
+		was := proto.CloneOf(manifest)
 		for range 4 {
 			listed := 1 + r.IntN(40)
 			changed := Fit(manifest, listed)
@@ -174,7 +174,7 @@ func ownerOf(manifest *pb.Manifest, hash uint64) *pb.Partition {
 // and uniting it again restores the manifest.
 func TestRepartitionMaximum(t *testing.T) {
 	manifest := quietManifest(rand.New(rand.NewPCG(1, 3)), 8)
-	was := proto.Clone(manifest).(*pb.Manifest)
+	was := proto.CloneOf(manifest)
 	if err := Repartition(manifest, MaxPartitions, TargetEntries(6)); err != nil {
 		t.Fatal(err)
 	}

@@ -111,14 +111,14 @@ func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, 
 
 // Moved returns a clone's manifest with a JSON plan that differs only in its sink destinations.
 func Moved(manifest *pb.Manifest, plan []byte, fingerprint string) *pb.Manifest {
-	c := proto.Clone(manifest).(*pb.Manifest)
+	c := proto.CloneOf(manifest)
 	c.Plan, c.Fingerprint, c.Cloned = plan, fingerprint, false
 	return c
 }
 
 // withoutCommit returns a copy of manifest without its pins, its nonce and its commit time.
 func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
-	c := proto.Clone(manifest).(*pb.Manifest)
+	c := proto.CloneOf(manifest)
 	c.Nonce, c.CommittedUs = "", 0
 	c.Pins = nil
 	dropUnreferenced(c)

@@ -17,7 +17,7 @@ func savedAndCurrent(t *testing.T) (copied, current *pb.Manifest) {
 	copied = sampleManifest()
 	copied.Plan = []byte(`{"job":"job"}`)
 	pinned(t, copied)
-	current = proto.Clone(copied).(*pb.Manifest)
+	current = proto.CloneOf(copied)
 	MarkWritten(current, "p1")
 	mustApply(t, current, sampleReport())
 	dropFirstTable(current)
@@ -26,7 +26,7 @@ func savedAndCurrent(t *testing.T) (copied, current *pb.Manifest) {
 
 func TestRestored(t *testing.T) {
 	copied, current := savedAndCurrent(t)
-	before := proto.Clone(current).(*pb.Manifest)
+	before := proto.CloneOf(current)
 	manifest, rep, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestRestoredVoidsEarlierReports(t *testing.T) {
 	}
 	old := sampleReport()
 	old.Snapshot, old.SnapshotId, old.Base, old.BaseId = 7, "c7", 5, "c5"
-	if out := Apply(proto.Clone(manifest).(*pb.Manifest), old); out.Reason == Applied {
+	if out := Apply(proto.CloneOf(manifest), old); out.Reason == Applied {
 		t.Error("a report of before was folded")
 	}
 	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", CanResubmit: true}
@@ -164,7 +164,7 @@ func TestRestoredFromAnAbandonedBranch(t *testing.T) {
 		}
 		x.Written = true
 	}
-	later := proto.Clone(current).(*pb.Manifest)
+	later := proto.CloneOf(current)
 	manifest, _, err := Restored(current, copied, PinOf(current, "p1"))
 	if err != nil {
 		t.Fatal(err)

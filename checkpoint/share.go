@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"slices"
+	"sort"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -13,9 +14,10 @@ import (
 // broadcast after each commit small. Other groups are reduced to hash ranges, watermarks and unread
 // exchanges. The result aliases the manifest, so neither may be modified.
 func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
-	s := &projection{manifest: manifest, group: group, out: shallow(manifest), index: map[uint32]uint32{}}
+	s := &projection{manifest: manifest, group: group, out: shallow(manifest)}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History = nil, nil
+	s.index = newObjectIndex(s.out)
 	s.sources()
 	s.stages()
 	s.exchanges()
@@ -39,18 +41,19 @@ type projection struct {
 	manifest *pb.Manifest
 	group    uint32
 	out      *pb.Manifest
-	index    map[uint32]uint32 // from an object's index in manifest to its index in out
+	index    objectIndex // of out
 }
 
 // object maps an object index to the projected manifest, adding the object if necessary.
-func (s *projection) object(i uint32) uint32 {
-	at, ok := s.index[i]
-	if !ok {
-		at = uint32(len(s.out.Objects))
-		s.index[i] = at
-		s.out.Objects = append(s.out.Objects, s.manifest.Objects[i])
+func (s *projection) object(i uint32) uint32 { return s.index.intern(s.manifest.Objects[i]) }
+
+func (s *projection) references(refs []*pb.Reference) (out []*pb.Reference) {
+	for _, r := range refs {
+		r = CopyReference(r)
+		r.Object = s.object(r.Object)
+		out = append(out, r)
 	}
-	return at
+	return out
 }
 
 // sources keeps the group's splits. Other splits collapse into one summary per group and state,
@@ -120,12 +123,7 @@ func (s *projection) stages() {
 				continue
 			}
 			x := shallow(p)
-			x.Refs = nil
-			for _, r := range p.Refs {
-				r = CopyReference(r)
-				r.Object = s.object(r.Object)
-				x.Refs = append(x.Refs, r)
-			}
+			x.Refs = s.references(p.Refs)
 			c.Partitions = append(c.Partitions, x)
 		}
 		s.out.Stages = append(s.out.Stages, c)
@@ -165,12 +163,7 @@ func blocksFor(blocks []*pb.Block, own []*pb.Partition) (out []*pb.Block) {
 
 // overlaps reports whether one of the partitions, which are in ascending order, overlaps [lo,hi).
 func overlaps(parts []*pb.Partition, lo, hi uint64) bool {
-	i, _ := slices.BinarySearchFunc(parts, lo, func(p *pb.Partition, lo uint64) int {
-		if p.Hi <= lo {
-			return -1
-		}
-		return 1
-	})
+	i := sort.Search(len(parts), func(i int) bool { return parts[i].Hi > lo })
 	return i < len(parts) && parts[i].Lo < hi
 }
 
@@ -198,12 +191,7 @@ func (s *projection) sections() {
 			continue
 		}
 		c := shallow(o)
-		c.Sections, c.Result = nil, nil
-		for _, r := range o.Result {
-			r = CopyReference(r)
-			r.Object = s.object(r.Object)
-			c.Result = append(c.Result, r)
-		}
+		c.Sections, c.Result = nil, s.references(o.Result)
 		for _, x := range o.Sections {
 			c.Sections = append(c.Sections, section(x))
 		}

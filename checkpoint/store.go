@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,10 +137,7 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 
 // wait backs off exponentially. It returns an error after the timeout or when ctx ends.
 func (c *commit) wait(ctx context.Context, cause error) error {
-	timeout := c.Timeout
-	if timeout == 0 {
-		timeout = defaultTimeout
-	}
+	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	if timeout > 0 && c.Clock.Now().Sub(c.began) >= timeout {
 		return base.WithKind(base.Retry, fmt.Errorf(
 			"gave up after %v, and the effect of the last request is unknown: %w", timeout, cause))

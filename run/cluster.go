@@ -314,7 +314,7 @@ func (r *jobProcess) limitShutdown(ctx, life context.Context, end context.Cancel
 	t := r.opt.Clock.NewTimer(drainTimeout)
 	defer t.Stop()
 	select {
-	case <-t.C():
+	case <-t.C:
 	case <-r.opt.Abort:
 	case <-life.Done():
 	}

@@ -321,7 +321,7 @@ func (r *jobProcess) supervise(ctx, work context.Context, leader objstore.Leader
 			timeout = r.finalCheckpointTimeout()
 			timer := r.opt.Clock.NewTimer(timeout)
 			defer timer.Stop()
-			shutdown, expired = nil, timer.C()
+			shutdown, expired = nil, timer.C
 		case <-expired:
 			stop(fmt.Errorf("the last checkpoint did not complete within %s; "+
 				"the next start replays from the previous checkpoint: %w", timeout, context.Cause(ctx)))

@@ -232,7 +232,7 @@ func (t *streamText) Read(b []byte) (int, error) {
 		pause := clock.Real().NewTimer(streamPause)
 		select {
 		case <-changed:
-		case <-pause.C():
+		case <-pause.C:
 			if t.lines > 1 { // a header and a row
 				return 0, io.EOF
 			}

@@ -223,7 +223,7 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 		case <-ctx.Done():
 			keepalive.Stop()
 			err = ctx.Err()
-		case <-keepalive.C():
+		case <-keepalive.C:
 			if f.stream != nil {
 				err = f.sendStatus()
 			}

@@ -36,8 +36,7 @@ func WithKind(k Kind, err error) error {
 
 // KindOf returns the outermost kind in err's chain, or Internal if there is none.
 func KindOf(err error) Kind {
-	var e *kindError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*kindError](err); ok {
 		return e.kind
 	}
 	return Internal

@@ -14,15 +14,9 @@ type Clock interface {
 	// Sleep waits for d. It returns the context's error if the context ends first.
 	Sleep(ctx context.Context, d time.Duration) error
 	// NewTimer returns a timer that fires once.
-	NewTimer(d time.Duration) Timer
+	NewTimer(d time.Duration) *time.Timer
 	// Random returns n random bytes in hexadecimal.
 	Random(n int) string
-}
-
-// Timer is a time.Timer behind an interface.
-type Timer interface {
-	C() <-chan time.Time
-	Stop() bool
 }
 
 // Real returns the system clock, with cryptographic randomness.
@@ -43,15 +37,10 @@ func (real) Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (real) NewTimer(d time.Duration) Timer { return realTimer{time.NewTimer(d)} }
+func (real) NewTimer(d time.Duration) *time.Timer { return time.NewTimer(d) }
 
 func (real) Random(n int) string {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails: it crashes the program instead
 	return hex.EncodeToString(b)
 }
-
-type realTimer struct{ t *time.Timer }
-
-func (t realTimer) C() <-chan time.Time { return t.t.C }
-func (t realTimer) Stop() bool          { return t.t.Stop() }

@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,7 +50,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 		b.WriteString(
 			"\nTo continue without these records, raise the limit, up to --max-bad 100%; they are then kept as " +
 				"dead letters.")
-		return base.WithKind(base.Invalid, fmt.Errorf("%s", b.String()))
+		return base.WithKind(base.Invalid, errors.New(b.String()))
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package coord
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -29,33 +30,20 @@ func clusters(stage uint32, part *pb.Partition) (out []cluster) {
 		table  string
 		lo, hi int64
 	}
-	index := map[period]int{}
-	var all []periodRefs
-	var tables []string
+	positions := map[period][]int{}
 	for i, r := range part.Refs {
-		b := period{r.Table, r.PeriodLo, r.PeriodHi}
-		k, ok := index[b]
-		if !ok {
-			k = len(all)
-			index[b] = k
-			all, tables = append(all, periodRefs{lo: r.PeriodLo, hi: r.PeriodHi}), append(tables, r.Table)
-		}
-		all[k].at = append(all[k].at, i)
+		p := period{r.Table, r.PeriodLo, r.PeriodHi}
+		positions[p] = append(positions[p], i)
 	}
 	// Sort the periods by start, then merge overlapping intervals in one sweep.
-	order := make([]int, len(all))
-	for k := range order {
-		order[k] = k
+	byStart := func(a, b period) int {
+		return cmp.Or(cmp.Compare(a.table, b.table), cmp.Compare(a.lo, b.lo), cmp.Compare(b.hi, a.hi))
 	}
-	slices.SortFunc(order, func(a, b int) int {
-		return cmp.Or(
-			cmp.Compare(tables[a], tables[b]), cmp.Compare(all[a].lo, all[b].lo), cmp.Compare(all[b].hi, all[a].hi))
-	})
-	for _, k := range order {
-		b := all[k]
+	for _, p := range slices.SortedFunc(maps.Keys(positions), byStart) {
+		b := periodRefs{p.lo, p.hi, positions[p]}
 		n := len(out) - 1
-		if n < 0 || out[n].table != tables[k] || b.lo >= out[n].periodHi {
-			out = append(out, cluster{keySpace: keySpace{stage, part.Lo, part.Hi, tables[k], b.lo, b.hi}})
+		if n < 0 || out[n].table != p.table || b.lo >= out[n].periodHi {
+			out = append(out, cluster{keySpace: keySpace{stage, part.Lo, part.Hi, p.table, b.lo, b.hi}})
 			n++
 		}
 		c := &out[n]

@@ -114,7 +114,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	var body *pb.Manifest
 	begun := func() {
 		if body == nil {
-			body = proto.Clone(m.manifest).(*pb.Manifest)
+			body = proto.CloneOf(m.manifest)
 			body.Nonce = ""
 		}
 	}
@@ -194,10 +194,7 @@ func (m *Machine) openNumbers() (ns []uint64) {
 			ns = append(ns, t.n)
 		}
 	}
-	for _, n := range m.archives {
-		ns = append(ns, n)
-	}
-	return ns
+	return slices.AppendSeq(ns, maps.Values(m.archives))
 }
 
 // applyReport applies a report to the next manifest. If that fails, it answers the worker and
@@ -347,31 +344,14 @@ func (m *Machine) collect(old *pb.Manifest) {
 	for _, k := range checkpoint.Garbage(old, m.manifest) {
 		m.garbage[k] = true
 	}
-	keys := make([]string, 0, len(m.garbage))
-	for k := range m.garbage {
-		keys = append(keys, k)
-	}
-	m.ready.Garbage = append(m.ready.Garbage, m.release(keys)...)
-}
-
-// release returns the collectable keys in order, and removes them from the garbage.
-func (m *Machine) release(keys []string) []string {
-	keys = checkpoint.Collectable(m.manifest, keys)
-	slices.Sort(keys)
-	for _, k := range keys {
+	for _, k := range checkpoint.Collectable(m.manifest, slices.Sorted(maps.Keys(m.garbage))) {
+		m.ready.Garbage = append(m.ready.Garbage, k)
 		delete(m.garbage, k)
 	}
 	// A refused report may have been applied on redelivery, which makes its objects live.
-	named := map[string]bool{}
 	for _, o := range m.manifest.Objects {
-		named[o.Key] = true
+		delete(m.garbage, o.Key)
 	}
-	for k := range m.garbage {
-		if named[k] {
-			delete(m.garbage, k)
-		}
-	}
-	return keys
 }
 
 // scheduleCompactions sends new tasks to the workers. Each task takes the next snapshot number, and
@@ -385,12 +365,7 @@ func (m *Machine) scheduleCompactions(now time.Time) {
 		if !w.assigned || m.restarts[w.group] || w.progress != nil && w.progress.Ended {
 			continue
 		}
-		var busy []task
-		for _, t := range m.tasks {
-			if t.group == w.group {
-				busy = append(busy, t)
-			}
-		}
+		busy := slices.DeleteFunc(slices.Clone(m.tasks), func(t task) bool { return t.group != w.group })
 		for _, t := range m.set.Policy.tasks(m.manifest, use, w.group, m.next, busy) {
 			m.tasks = append(m.tasks, task{
 				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes, inputs: inputsOf(t.Compaction, t.Objects),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -63,7 +64,7 @@ func (d *deleter) add(keys []string) {
 	d.mu.Lock()
 	d.keys, d.queued = append(d.keys, keys...), d.clock.Now()
 	d.mu.Unlock()
-	d.nudge()
+	base.Signal(d.wake)
 }
 
 // sweep queues a search for objects that earlier processes left behind.
@@ -71,14 +72,7 @@ func (d *deleter) sweep() {
 	d.mu.Lock()
 	d.list = true
 	d.mu.Unlock()
-	d.nudge()
-}
-
-func (d *deleter) nudge() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	base.Signal(d.wake)
 }
 
 // drain waits until everything queued has been deleted, but no longer than drainTimeout.
@@ -88,7 +82,7 @@ func (d *deleter) drain(ctx context.Context) {
 	defer timeout.Stop()
 	select {
 	case <-d.done:
-	case <-timeout.C():
+	case <-timeout.C:
 	case <-ctx.Done():
 	}
 }

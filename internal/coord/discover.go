@@ -48,7 +48,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 			return
 		}
 		manifest := d.Manifest()
-		if sourceOf(manifest, x.Source) == nil {
+		if checkpoint.SourceOf(manifest, x.Source) == nil {
 			return
 		}
 		l, err := x.List(ctx, manifest)
@@ -115,7 +115,7 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 		if err := d.opt.Clock.Sleep(ctx, min(left, firstRelist)); err != nil {
 			return false
 		}
-		src, unread := sourceOf(d.Manifest(), source), 0
+		src, unread := checkpoint.SourceOf(d.Manifest(), source), 0
 		for _, s := range src.GetSplits() {
 			if !s.Ended {
 				unread++
@@ -155,25 +155,16 @@ func (m *Machine) reserve(source string) uint64 {
 	return m.next
 }
 
-func sourceOf(manifest *pb.Manifest, name string) *pb.Source {
-	for _, s := range manifest.GetSources() {
-		if s.Name == name {
-			return s
-		}
-	}
-	return nil
-}
-
 // Discovered handles the result of a discovery.
 func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
-	src := sourceOf(m.manifest, l.Source)
+	src := checkpoint.SourceOf(m.manifest, l.Source)
 	if m.end != nil || m.stopping || src == nil {
 		m.releaseArchive(l)
 		return
 	}
 	m.releaseArchive(m.listings[l.Source])
 	// A dry run on a copy avoids a commit if nothing has changed.
-	trial := &pb.Manifest{Sources: []*pb.Source{proto.Clone(src).(*pb.Source)}, Objects: slices.Clip(m.manifest.Objects)}
+	trial := &pb.Manifest{Sources: []*pb.Source{proto.CloneOf(src)}, Objects: slices.Clip(m.manifest.Objects)}
 	f := checkpoint.Discovered(trial, l, func() uint32 { return 0 })
 	if m.handleMissing(src, f.Missing, now); m.end != nil {
 		return
@@ -257,11 +248,9 @@ func (m *Machine) discover(body *pb.Manifest, restart map[uint32]bool, now time.
 func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
 	owners := checkpoint.Owners(body)
 	open := map[uint32]int{}
-	for _, src := range body.Sources {
-		for _, s := range src.Splits {
-			if !s.Ended {
-				open[s.Group]++
-			}
+	for _, s := range checkpoint.Splits(body) {
+		if !s.Ended {
+			open[s.Group]++
 		}
 	}
 	var live []uint32

@@ -341,7 +341,7 @@ func (l *loop) run(ctx context.Context) error {
 		disarm := func() bool { return false }
 		if at := l.m.Next(now); !at.IsZero() {
 			t := l.opt.Clock.NewTimer(max(0, at.Sub(now)))
-			due, disarm = t.C(), t.Stop
+			due, disarm = t.C, t.Stop
 		}
 		select {
 		case c := <-l.arrived:

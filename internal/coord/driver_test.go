@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -219,6 +220,10 @@ func firstManifest() *pb.Manifest {
 // stop and at a restart.
 func TestRequests(t *testing.T) {
 	defer goleak.VerifyNone(t)
+	synctest.Test(t, testRequests)
+}
+
+func testRequests(t *testing.T) {
 	const pack1, pack2 = "job/packs/0000000000000001-0000000000000001", "job/packs/0000000000000001-0000000000000002"
 	b := &recording{Bucket: mem.New()}
 	h := begin(t, b, firstManifest(), objstore.Absent)

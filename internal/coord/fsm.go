@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -218,7 +220,7 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 			m.scheduleReassignment(now, true)
 		}
 	case *pb.FromWorker_Failed:
-		m.failed(from, w, in.Failed, now)
+		m.failed(w, in.Failed, now)
 	}
 	if m.end == nil {
 		m.advance(now)
@@ -234,17 +236,8 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	}
 	w.progress = p
 	if p.Load != nil {
-		w.progress = &pb.Progress{
-			Generation: p.Generation,
-			Rows:       p.Rows,
-			Bytes:      p.Bytes,
-			Pending:    p.Pending,
-			Ended:      p.Ended,
-			Urgent:     p.Urgent,
-			CaughtUp:   p.CaughtUp,
-			Compacted:  p.Compacted,
-			Spills:     p.Spills,
-		}
+		w.progress = proto.CloneOf(p)
+		w.progress.Load = nil
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
 	}
 }

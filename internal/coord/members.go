@@ -71,7 +71,7 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 			"worker %q runs another job than the one committed (its plan has fingerprint %s, the job has %s): "+
 				"start it with the job's own program",
 			r.Worker, r.Fingerprint, have))
-		m.refuse(id, err, now)
+		m.refuse(id, err)
 		return
 	}
 	if w != nil {
@@ -129,7 +129,7 @@ func (m *Machine) allClaimed() bool {
 const claimWindow = 2 * time.Second
 
 // refuse rejects a worker. In a local run, that ends the job.
-func (m *Machine) refuse(id WorkerID, err error, now time.Time) {
+func (m *Machine) refuse(id WorkerID, err error) {
 	if len(m.members) == 0 && m.set.Settle == 0 {
 		m.finish(&End{Err: err}, "the worker runs another plan")
 		return
@@ -159,7 +159,7 @@ func (m *Machine) leave(w *member, now time.Time) {
 
 // failed handles a worker that cannot continue. If another worker would fail in the same way, the
 // job ends.
-func (m *Machine) failed(id WorkerID, w *member, f *pb.Failed, now time.Time) {
+func (m *Machine) failed(w *member, f *pb.Failed, now time.Time) {
 	kind := kindNamed(f.Kind)
 	if m.set.Settle > 0 && kind != base.Invalid && kind != base.Corrupt {
 		m.log(true, "worker failed", "error", f.Error)

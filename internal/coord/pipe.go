@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Conn is the coordinator's end of a connection to a worker. Messages must not be modified after
@@ -79,10 +80,7 @@ func (q *queue[T]) put(m T, supersedes func(last T) bool) {
 		q.items = append(q.items, m)
 	}
 	q.mu.Unlock()
-	select {
-	case q.some <- struct{}{}:
-	default:
-	}
+	base.Signal(q.some)
 }
 
 // take removes and returns the first item, and waits for it if necessary.

@@ -38,7 +38,7 @@ func (m *Machine) timesOf(r *pb.Report) *pb.SnapshotTimes {
 	if r.Times == nil {
 		return nil
 	}
-	t := proto.Clone(r.Times).(*pb.SnapshotTimes)
+	t := proto.CloneOf(r.Times)
 	t.Snapshot = r.Snapshot
 	if w := m.holder(r); w != nil {
 		t.Worker = w.name

@@ -179,7 +179,7 @@ func (m *Machine) stop(now time.Time) {
 		if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
 			return
 		}
-		body := proto.Clone(m.manifest).(*pb.Manifest)
+		body := proto.CloneOf(m.manifest)
 		body.Nonce, body.Floor = "", floor
 		m.begin(body, commitInFlight{}, now)
 		return

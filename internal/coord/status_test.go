@@ -43,7 +43,7 @@ func TestStatusLoads(t *testing.T) {
 	}
 	r.sendLoad("w", load)
 	r.now = r.now.Add(4 * time.Second)
-	r.sendLoad("w", proto.Clone(load).(*pb.Load)) // nothing has changed
+	r.sendLoad("w", proto.CloneOf(load)) // nothing has changed
 	r.now = r.now.Add(time.Second)
 	st := r.m.Status(r.now)
 	want := SplitStatus{

@@ -114,8 +114,7 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 // failed logs a task's error, unless an input merely expired or was replaced during the task.
 func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error) {
 	c.storage.forget(err, compaction.Inputs(t))
-	var gone *missingError
-	if errors.As(err, &gone) {
+	if gone, ok := errors.AsType[*missingError](err); ok {
 		err = c.storage.checkMissing(ctx, c.manifest(), gone, base.WithKind(base.Corrupt, err))
 		if k := base.KindOf(err); k == base.Retry || k == base.Fenced {
 			return

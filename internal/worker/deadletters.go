@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // deadSink is the sink name in the output ids of dead letters.
@@ -100,7 +101,7 @@ func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, ke
 		}
 	}
 	accepted := connectors.Accepted(rec, refused)
-	defer releaseAll(accepted)
+	defer pack.Release(accepted)
 	if len(accepted) == 0 {
 		return nil
 	}

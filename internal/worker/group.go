@@ -231,11 +231,7 @@ func (g *group) committed(manifest *pb.Manifest) {
 	g.ledger.Committed(manifest)
 	g.manifest.Store(manifest)
 	g.outputs.layout.Store(manifest.Layout)
-	select {
-	case <-g.manifests: // an older manifest that has not been taken
-	default:
-	}
-	g.manifests <- manifest
+	base.SendLatest(g.manifests, manifest)
 	g.lanes.Adopt(manifest)
 }
 

@@ -7,15 +7,12 @@ import (
 
 // Stats returns the state of the job for status displays, or false before the first assignment.
 func (w *Worker) Stats() (st Stats, ok bool) {
-	w.mu.Lock()
-	g, restarts := w.group, w.restarts
-	w.mu.Unlock()
-	if g == nil {
-		return Stats{Restarts: restarts}, false
+	g := w.group.Load()
+	if g != nil {
+		st = g.stats()
 	}
-	st = g.stats()
-	st.Restarts = restarts
-	return st, true
+	st.Restarts = int(w.restarts.Load())
+	return st, g != nil
 }
 
 // Flow counts the rows and bytes through a source or sink of this worker, including replays.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // readPart returns the next part of an output, such as a section, and whether more may follow. The
@@ -68,9 +69,7 @@ func (r *outputRows) Release() {}
 // close releases the records that the sink has not read.
 func (r *outputRows) close() {
 	r.drop()
-	for _, rec := range r.recs {
-		rec.Release()
-	}
+	pack.Release(r.recs)
 	r.recs, r.done = nil, true
 }
 

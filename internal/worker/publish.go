@@ -12,7 +12,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -313,11 +312,7 @@ func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID
 		return s.PublishAll(ctx, id, rows)
 	}
 	var recs []arrow.RecordBatch
-	defer func() {
-		for _, r := range recs {
-			r.Release()
-		}
-	}()
+	defer func() { pack.Release(recs) }()
 	for rows.Next() {
 		rows.RecordBatch().Retain()
 		recs = append(recs, rows.RecordBatch())
@@ -325,39 +320,15 @@ func publishTo(ctx context.Context, sink connectors.Sink, id connectors.OutputID
 	if rows.Err() != nil {
 		return rows.Err()
 	}
-	one, err := concatenate(recs)
+	if len(recs) == 1 {
+		return sink.Publish(ctx, id, recs[0])
+	}
+	one, err := pack.Concatenate(recs)
 	if err != nil {
 		return err
 	}
 	defer one.Release()
 	return sink.Publish(ctx, id, one)
-}
-
-// concatenate returns the rows of all records as one record. The caller releases it.
-func concatenate(recs []arrow.RecordBatch) (arrow.RecordBatch, error) {
-	if len(recs) == 1 {
-		recs[0].Retain()
-		return recs[0], nil
-	}
-	schema := recs[0].Schema()
-	rows := int64(0)
-	for _, r := range recs {
-		rows += r.NumRows()
-	}
-	cols := make([]arrow.Array, schema.NumFields())
-	for c := range cols {
-		parts := make([]arrow.Array, len(recs))
-		for i, r := range recs {
-			parts[i] = r.Column(c)
-		}
-		col, err := array.Concatenate(parts, memory.DefaultAllocator)
-		if err != nil {
-			return nil, fmt.Errorf("concatenate column %q: %w", schema.Field(c).Name, err)
-		}
-		defer col.Release()
-		cols[c] = col
-	}
-	return array.NewRecordBatch(schema, cols, rows), nil
 }
 
 // section returns the records of a section, from the cache if possible.

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // rejectFilter diverts the rows of one output that its sink refuses to the dead letters.
@@ -41,14 +42,14 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 		return recs, nil
 	}
 	// The sink may ask its server about each batch, so small batches are combined.
-	if len(recs) > 1 && rowsIn(recs) < smallBatch*len(recs) && !connectors.TakesDictionaries(s.sink) {
-		one, err := concatenate(recs)
-		if releaseAll(recs); err != nil {
+	if len(recs) > 1 && pack.CountRows(recs) < smallBatch*len(recs) && !connectors.TakesDictionaries(s.sink) {
+		one, err := pack.Concatenate(recs)
+		if pack.Release(recs); err != nil {
 			return nil, err
 		}
 		recs = []arrow.RecordBatch{one}
 	}
-	defer releaseAll(recs)
+	defer pack.Release(recs)
 	var accepted []arrow.RecordBatch
 	var letters []byte
 	for _, rec := range recs {
@@ -59,7 +60,7 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 			letters, err = s.letters(letters, rec, s.rows, refused)
 		}
 		if err != nil {
-			releaseAll(accepted)
+			pack.Release(accepted)
 			return nil, err
 		}
 		accepted = append(accepted, connectors.Accepted(rec, refused)...)
@@ -71,7 +72,7 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 		return accepted, nil
 	}
 	if err := s.write(ctx, s.id.Range, index, letters); err != nil {
-		releaseAll(accepted)
+		pack.Release(accepted)
 		return nil, err
 	}
 	return accepted, nil
@@ -94,19 +95,6 @@ func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters
 }
 
 const smallBatch = 512 // rows
-
-func rowsIn(recs []arrow.RecordBatch) (n int) {
-	for _, r := range recs {
-		n += int(r.NumRows())
-	}
-	return n
-}
-
-func releaseAll(recs []arrow.RecordBatch) {
-	for _, r := range recs {
-		r.Release()
-	}
-}
 
 // letters appends the dead letters of the refused rows of a batch.
 func (s *rejectFilter) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal) ([]byte, error) {

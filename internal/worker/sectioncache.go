@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // sectionCache is a bounded write-through cache that saves reading output rows back to publish
@@ -33,9 +35,7 @@ func (c *sectionCache) put(object string, offset int64, recs []arrow.RecordBatch
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.free < bytes {
-		for _, r := range recs {
-			r.Release()
-		}
+		pack.Release(recs)
 		return
 	}
 	c.free -= bytes
@@ -46,14 +46,7 @@ func (c *sectionCache) put(object string, offset int64, recs []arrow.RecordBatch
 func (c *sectionCache) get(object string, offset int64) []arrow.RecordBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	it, ok := c.items[sectionAt{object, offset}]
-	if !ok {
-		return nil
-	}
-	for _, r := range it.recs {
-		r.Retain()
-	}
-	return append([]arrow.RecordBatch(nil), it.recs...)
+	return pack.Retain(c.items[sectionAt{object, offset}].recs)
 }
 
 // clear drops all records. Their sections are then read from the bucket.
@@ -61,9 +54,7 @@ func (c *sectionCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, it := range c.items {
-		for _, r := range it.recs {
-			r.Release()
-		}
+		pack.Release(it.recs)
 		c.free += it.bytes
 	}
 	clear(c.items)
@@ -73,9 +64,7 @@ func (c *sectionCache) drop(object string, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at := sectionAt{object, offset}
-	for _, r := range c.items[at].recs {
-		r.Release()
-	}
+	pack.Release(c.items[at].recs)
 	c.free += c.items[at].bytes
 	delete(c.items, at)
 }

@@ -68,8 +68,7 @@ func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Sect
 	key := manifest.Objects[x.Object].Key
 	b, err := s.GetRange(ctx, key, x.Offset, x.Length)
 	if err != nil {
-		var gone *missingError
-		if errors.As(err, &gone) {
+		if _, ok := errors.AsType[*missingError](err); ok {
 			err = base.WithKind(base.Corrupt, err)
 		}
 		return nil, fmt.Errorf("output section: %w", err)
@@ -117,8 +116,7 @@ func viaFetcher(ctx context.Context, read func(context.Context, []fetch.Range) (
 			ranges[i] = fetch.Range{Object: s.Object, Off: s.Off, N: s.N, Size: s.Size}
 		}
 		b, err := read(ctx, ranges)
-		var failed *fetch.Error
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*fetch.Error](err); ok {
 			return nil, readFailed(failed.Object, failed.Off, failed.Err)
 		}
 		return b, err

@@ -46,8 +46,7 @@ func (t *retryState) failed(now time.Time, err error) {
 		t.since = now
 	}
 	t.err, t.sink = err, ""
-	var of *sinkError
-	if errors.As(err, &of) {
+	if of, ok := errors.AsType[*sinkError](err); ok {
 		t.sink = of.sink
 	}
 	if t.of.active == nil {

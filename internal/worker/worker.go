@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,10 +35,8 @@ type Worker struct {
 	reported     atomic.Bool // forces a heartbeat after a report
 
 	lastLoad atomic.Pointer[pb.Load] // nil: no group
-
-	mu       sync.Mutex
-	group    *group
-	restarts int
+	group    atomic.Pointer[group]
+	restarts atomic.Int64
 }
 
 // maxPanics is the number of restarts after a panic in user code before the job stops.
@@ -48,12 +45,7 @@ const maxPanics = 3
 // New returns a worker without a group. Serve or Run start it.
 func New(cfg Config) *Worker {
 	w := &Worker{resources: newResources(cfg), notifications: make(chan struct{}, 1)}
-	w.notify = func() {
-		select {
-		case w.notifications <- struct{}{}:
-		default:
-		}
-	}
+	w.notify = func() { base.Signal(w.notifications) }
 	w.resources.send = func(ctx context.Context, r *pb.Report) {
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r}})
 		w.reported.Store(true)
@@ -85,14 +77,12 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	defer w.conn.Store(nil)
 	err := w.serve(ctx, inner, conn)
 	if errors.Is(err, ErrLost) && ctx.Err() == nil {
-		if g := w.current(); g != nil {
+		if g := w.group.Load(); g != nil {
 			g.lanes.Detach()
 		}
 		return err
 	}
-	if g := w.setGroup(nil); g != nil {
-		g.stop()
-	}
+	w.stopGroup()
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) { // a refused worker must not end the job
 		failed := &pb.Failed{Error: err.Error(), Kind: base.KindOf(err).String()}
 		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
@@ -102,9 +92,7 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 
 // Close stops the worker's group and closes the connections of sinks.
 func (w *Worker) Close(context.Context) {
-	if g := w.setGroup(nil); g != nil {
-		g.stop()
-	}
+	w.stopGroup()
 	for _, n := range w.cfg.Graph.Nodes {
 		w.closeSink(n.Spec.Name, n.Spec.Impl)
 	}
@@ -164,7 +152,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 	drain := w.cfg.Drain
 	for {
 		var ended <-chan error
-		g := w.current()
+		g := w.group.Load()
 		if g != nil {
 			ended = g.failed
 		}
@@ -180,8 +168,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 			}
 			return lost(err)
 		case err := <-ended:
-			w.setGroup(nil)
-			g.stop()
+			w.stopGroup()
 			if full := w.cfg.Guard.Exceeded(); full != nil {
 				return g.outOfMemory(full)
 			}
@@ -190,7 +177,7 @@ func (w *Worker) serve(ctx, conns context.Context, conn Coordinator) error {
 			}
 		case <-w.notifications:
 			w.progress(ctx)
-		case <-tick.C():
+		case <-tick.C:
 			tick = w.cfg.Clock.NewTimer(progressEvery)
 			w.progress(ctx)
 		case <-drain:
@@ -245,7 +232,7 @@ const snapshotTimeout = 2 * time.Second
 
 func (w *Worker) awaitSnapshot(ctx context.Context) error {
 	for until := w.cfg.Clock.Now().Add(snapshotTimeout); w.cfg.Clock.Now().Before(until); {
-		if g := w.current(); g == nil || !g.snapshotting.Load() {
+		if g := w.group.Load(); g == nil || !g.snapshotting.Load() {
 			return nil
 		}
 		if err := w.cfg.Clock.Sleep(ctx, progressEvery); err != nil {
@@ -257,7 +244,7 @@ func (w *Worker) awaitSnapshot(ctx context.Context) error {
 
 // claim returns the worker's claim to the group that it holds, or nil.
 func (w *Worker) claim() *pb.Claim {
-	if g := w.current(); g != nil {
+	if g := w.group.Load(); g != nil {
 		return g.claim()
 	}
 	return nil
@@ -266,7 +253,7 @@ func (w *Worker) claim() *pb.Claim {
 // resume continues the worker's group under a new coordinator. If the group has failed in the
 // meantime, the worker registers again, without a claim.
 func (w *Worker) resume(ctx context.Context, manifest *pb.Manifest, id uint32) error {
-	if g := w.current(); g == nil || g.id != id || !g.resume(manifest) {
+	if g := w.group.Load(); g == nil || g.id != id || !g.resume(manifest) {
 		return w.send(ctx, w.registration())
 	}
 	w.cfg.Log.Info("resumed under a new coordinator", "group", id, "term", manifest.Term)
@@ -275,7 +262,7 @@ func (w *Worker) resume(ctx context.Context, manifest *pb.Manifest, id uint32) e
 
 // handle dispatches a coordinator message and reports whether the session is over.
 func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err error) {
-	g := w.current()
+	g := w.group.Load()
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
 		if m.Assignment.Resume {
@@ -316,28 +303,19 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 
 // restart replaces the worker's group by a new one that starts from manifest.
 func (w *Worker) restart(ctx context.Context, manifest *pb.Manifest, id uint32) error {
-	if g := w.setGroup(nil); g != nil {
-		g.stop()
-	}
+	w.stopGroup()
 	g, err := startGroup(ctx, w.resources, manifest, id)
 	if err != nil {
 		return err
 	}
-	w.setGroup(g)
+	w.group.Store(g)
 	return nil
 }
 
-func (w *Worker) current() *group {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.group
-}
-
-func (w *Worker) setGroup(g *group) (old *group) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	old, w.group = w.group, g
-	return old
+func (w *Worker) stopGroup() {
+	if g := w.group.Swap(nil); g != nil {
+		g.stop()
+	}
 }
 
 // backoff counts the failures of a group, to space its restarts.
@@ -353,8 +331,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 		return context.Cause(ctx)
 	}
 	// A missing object may only mean that this worker's manifest is out of date.
-	var gone *missingError
-	if errors.As(err, &gone) {
+	if gone, ok := errors.AsType[*missingError](err); ok {
 		if err = w.storage.checkMissing(ctx, manifest, gone, err); base.KindOf(err) == base.Fenced {
 			return err
 		}
@@ -381,9 +358,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	}
 	wait := min(50*time.Millisecond<<min(b.n, 10), 10*time.Second)
 	w.cfg.Log.Warn("restarting from the last commit", "wait", wait, "error", err)
-	w.mu.Lock()
-	w.restarts++
-	w.mu.Unlock()
+	w.restarts.Add(1)
 	if err := w.cfg.Clock.Sleep(ctx, wait); err != nil {
 		return err
 	}
@@ -393,7 +368,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 // progress sends a heartbeat if one is due or the progress has changed.
 func (w *Worker) progress(ctx context.Context) {
 	now, p := w.cfg.Clock.Now(), &pb.Progress{}
-	g := w.current()
+	g := w.group.Load()
 	if g != nil {
 		p = g.progress(now)
 	}
@@ -405,7 +380,7 @@ func (w *Worker) progress(ctx context.Context) {
 		w.lastLoad.Store(nil)
 	} else if load := g.load(now); load != nil {
 		w.lastLoad.Store(load)
-		p = proto.Clone(p).(*pb.Progress)
+		p = proto.CloneOf(p)
 		p.Load = load
 	}
 	// If the connection is lost, Recv returns the error.

@@ -188,7 +188,7 @@ func (l *leadership) run() {
 	for {
 		t := l.bucket.opt.Clock.NewTimer(touchEvery)
 		select {
-		case <-t.C():
+		case <-t.C:
 		case <-l.stop:
 			t.Stop()
 			return

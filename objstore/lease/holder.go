@@ -102,7 +102,7 @@ func (h *Holder) run() {
 		select {
 		case h.rec.Addrs = <-h.announced:
 			due = true
-		case <-t.C():
+		case <-t.C:
 		case <-h.stop:
 		}
 		t.Stop()

@@ -98,16 +98,9 @@ type Past struct {
 // Decide returns the number of workers for the given measurements.
 func Decide(l Limits, f Facts, p Past) Decision {
 	lo := max(1, l.Min)
-	hi := max(lo, l.Max)
-	if l.Max == 0 {
-		hi = math.MaxInt
-	}
+	hi := max(lo, cmp.Or(l.Max, math.MaxInt))
 	bound := func(n int) int { return min(max(n, lo), hi) }
-	now := p.Workers
-	if now == 0 {
-		now = f.Workers
-	}
-	now = bound(now)
+	now := bound(cmp.Or(p.Workers, f.Workers))
 	d := Decision{Workers: now, Wanted: now}
 	switch {
 	case f.Stale:

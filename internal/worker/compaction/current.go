@@ -36,7 +36,7 @@ func Obsolete(t *pb.CompactionTask) *Result {
 		Stage:    k.Stage,
 		Lo:       k.Lo,
 		Hi:       k.Hi,
-		Inputs:   proto.Clone(k).(*pb.Compaction).Inputs,
+		Inputs:   proto.CloneOf(k).Inputs,
 	}, Inputs: t.Objects}
 }
 

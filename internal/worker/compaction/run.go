@@ -109,11 +109,8 @@ type sharedObject struct {
 }
 
 func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
-	d := &Result{Task: proto.Clone(t.Compaction).(*pb.Compaction), Inputs: t.Objects, asked: t}
-	m := objstate.Compaction{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: b.Output, Limit: b.Limit}
-	if m.Target == 0 {
-		m.Target = outputBytes
-	}
+	d := &Result{Task: proto.CloneOf(t.Compaction), Inputs: t.Objects, asked: t}
+	m := objstate.Compaction{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: cmp.Or(b.Output, outputBytes), Limit: b.Limit}
 	wide := widest(d.Task.Inputs)
 	if b.TTLs != nil {
 		m.TTLs = b.TTLs(wide.Table)

@@ -56,13 +56,7 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 		if s.retry.After(now) || best.retry.After(now) {
 			order = s.retry.Compare(best.retry)
 		}
-		if order == 0 {
-			order = cmp.Compare(watermark(s), watermark(best))
-		}
-		if order == 0 {
-			order = cmp.Compare(s.lastRead, best.lastRead)
-		}
-		if order < 0 {
+		if cmp.Or(order, cmp.Compare(watermark(s), watermark(best)), cmp.Compare(s.lastRead, best.lastRead)) < 0 {
 			best = s
 		}
 	}

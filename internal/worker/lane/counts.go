@@ -45,21 +45,17 @@ func (n *node) take() counts {
 func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 	for name, n := range ops {
 		worst := why.worst(name)
-		o := &pb.OperatorCounts{
-			Name:    name,
-			RowsIn:  n.in,
-			RowsOut: n.out,
-			Late:    n.late,
-			Dead:    n.dead,
-			Unknown: n.unknown,
-			Cause:   worst.example,
-			Remedy:  worst.remedy,
-		}
-		if n.latest != nil {
-			us := int64(*n.latest)
-			o.LatestUs = &us
-		}
-		r.Operators = append(r.Operators, o)
+		r.Operators = append(r.Operators, &pb.OperatorCounts{
+			Name:     name,
+			RowsIn:   n.in,
+			RowsOut:  n.out,
+			Late:     n.late,
+			Dead:     n.dead,
+			Unknown:  n.unknown,
+			Cause:    worst.example,
+			Remedy:   worst.remedy,
+			LatestUs: (*int64)(n.latest),
+		})
 		r.Late += n.late
 		r.Dead += n.dead
 		r.Lost += n.lost

@@ -1,13 +1,13 @@
 package lane
 
 import (
-	"slices"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // sameTypes reports whether two batches of a stream have dictionaries in the same columns.
@@ -82,10 +82,7 @@ func withDictionary(c, from *array.Dictionary) arrow.Array {
 // setColumn replaces column i of a batch with c, and takes ownership of c.
 func setColumn(schema *arrow.Schema, to **batch.Batch, i int, c arrow.Array) {
 	b := *to
-	cols := slices.Clone(b.Cols)
-	for _, x := range cols {
-		x.Retain()
-	}
+	cols := pack.Retain(b.Cols)
 	cols[i].Release()
 	cols[i] = c
 	*to = batch.Derive(b, batch.SchemaOf(schema, cols), cols)

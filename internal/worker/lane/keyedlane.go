@@ -22,8 +22,8 @@ type keyedLane struct {
 	progress     *progress
 	snapshots    *snapshotter
 	backpressure *backpressure
-	wake         chan struct{} // signalled after a commit, upon which the lane may evict state, and before a barrier
-	ticked       atomic.Bool   // the processing-time timers that were due at the start have fired
+	wake         chan struct{} // signaled after a commit and before a barrier
+	ticked       atomic.Bool   // the timers that were due at startup have fired
 
 	copying  *part // the lane's part of the last snapshot, until all its state is copied
 	prepares int   // early flush steps taken for the next barrier
@@ -72,18 +72,8 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 // announce propagates the committed watermarks through the lane. Operators with several inputs and
 // downstream stages need them, and an input that has ended will not send its watermark again.
 func (l *keyedLane) announce() error {
-	for input := range l.watermarks {
-		if err := l.propagate(input); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// propagate passes the watermark of an input to the operators that read it.
-func (l *keyedLane) propagate(input int) error {
-	for _, t := range l.entry[input] {
-		if err := t.advance(l.watermarks[input]); err != nil {
+	for input, w := range l.watermarks {
+		if err := advanceAll(l.entry[input], w); err != nil {
 			return err
 		}
 	}
@@ -113,7 +103,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	l.watermarks[ev.Input] = ev.Watermark
 	l.watermark = slices.Min(l.watermarks)
 	l.dirty.Store(true)
-	if err := l.propagate(ev.Input); err != nil {
+	if err := advanceAll(l.entry[ev.Input], ev.Watermark); err != nil {
 		return err
 	}
 	l.meter.watermark.Store(int64(l.watermark))
@@ -222,7 +212,7 @@ func (l *keyedLane) wait(ctx context.Context) {
 	if some {
 		t := l.clock.NewTimer(max(0, next.UTC().Sub(l.clock.Now())))
 		defer t.Stop()
-		due = t.C()
+		due = t.C
 	}
 	l.meter.begin(forInput)
 	defer l.meter.end()

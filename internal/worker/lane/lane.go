@@ -25,7 +25,7 @@ type lane struct {
 	held      *backlog         // shared by the lanes of the group
 	watermark base.Time        // watermark up to which the lane has processed its input
 	ended     bool             // whether all input has been processed
-	dirty     *atomic.Bool     // whether a snapshot would commit more than rows: time has passed, a split has ended
+	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
 
 	watermarks []base.Time // keyed stages only, by input; watermark is their minimum
 

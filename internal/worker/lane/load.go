@@ -29,12 +29,8 @@ func NewLoads(s *Set, now time.Time) *Loads {
 		times:  map[*atomic.Int64]int64{},
 		lags:   map[*activeSplit]*splitLag{},
 	}
-	begin := func(m *meter) { _, l.meters[m] = m.utilization(meterReading{}, now) }
-	for _, x := range s.sources {
-		begin(x.meter)
-	}
-	for _, x := range s.keyed {
-		begin(x.meter)
+	for _, x := range s.lanes {
+		l.meters[x.meter] = x.meter.waited(now)
 	}
 	return l
 }

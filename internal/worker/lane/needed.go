@@ -64,8 +64,7 @@ func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
 		}
 		var err error
 		rows, err = p.Select(columns, n, nil, rows[:0])
-		var failed *kernel.RowErrors
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*kernel.RowErrors](err); ok {
 			rows = append(rows, failed.Rows...)
 			slices.Sort(rows)
 			rows = slices.Compact(rows)

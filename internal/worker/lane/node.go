@@ -73,12 +73,15 @@ func (n *node) advance(w base.Time) error {
 			return err
 		}
 	}
-	for _, t := range n.to {
-		if err := t.advance(w); err != nil {
-			return err
-		}
+	if err := advanceAll(n.to, w); err != nil {
+		return err
 	}
-	for _, t := range n.late {
+	return advanceAll(n.late, w)
+}
+
+// advanceAll passes a watermark to each target until one fails.
+func advanceAll(to []target, w base.Time) error {
+	for _, t := range to {
 		if err := t.advance(w); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // scope is the execution context that a lane's operators share. Only the lane's goroutine uses it.
@@ -51,10 +52,6 @@ func (s *scope) keyValues(key []byte) map[string]any {
 		return nil
 	}
 	cols := b.Build()
-	defer func() {
-		for _, c := range cols {
-			c.Release()
-		}
-	}()
+	defer pack.Release(cols)
 	return columnsOf(schema, cols, 0)
 }

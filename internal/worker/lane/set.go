@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
@@ -59,6 +60,7 @@ type Set struct {
 	clients       connectors.SharedClients // clients and the like, by source
 	splitAssigner *splitAssigner           // nil if the job has read all input
 	keyed         []*keyedLane
+	lanes         []*lane             // the common parts of sources and keyed
 	receivers     []exchange.Receiver // of the keyed stages, upstream first
 	snapshots     *snapshotter
 	backpressure  backpressure
@@ -80,7 +82,7 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 			s.snapshots.buffering = append(s.snapshots.buffering, l.wake)
 		}
 	}
-	s.snapshots.lanes = len(s.sources) + len(s.keyed)
+	s.snapshots.lanes = len(s.lanes)
 	s.progress.lanes = int64(s.snapshots.lanes)
 	s.goroutines.Go(func() {
 		for _, r := range slices.Backward(s.receivers) {
@@ -144,11 +146,11 @@ func (s *Set) CaughtUp() uint64 {
 			return 0
 		}
 	}
-	watermark := uint64(math.MaxUint64)
+	lowest := uint64(math.MaxUint64)
 	for _, l := range s.sources {
-		watermark = min(watermark, l.caughtUp.Load())
+		lowest = min(lowest, l.caughtUp.Load())
 	}
-	return watermark
+	return lowest
 }
 
 // Written releases the memory budget of an uploaded snapshot.
@@ -179,10 +181,7 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	// Committed state can now be evicted, so wake idle lanes.
 	if s.backpressure.memory != nil {
 		for _, l := range s.keyed {
-			select {
-			case l.wake <- struct{}{}:
-			default:
-			}
+			base.Signal(l.wake)
 		}
 	}
 }
@@ -206,17 +205,7 @@ func (s *Set) NotifyReaders(manifest *pb.Manifest) {
 
 // Dirty reports whether a snapshot would commit anything besides rows.
 func (s *Set) Dirty() bool {
-	for _, l := range s.keyed {
-		if l.dirty.Load() {
-			return true
-		}
-	}
-	for _, l := range s.sources {
-		if l.dirty.Load() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() })
 }
 
 // WantsSnapshot reports whether memory pressure calls for an early snapshot.
@@ -251,10 +240,7 @@ func (s *Set) TTLs(table string) []objstate.TTL {
 // Largest returns the operator with the most memory over all lanes, which must have stopped.
 func (s *Set) Largest() (op string, bytes int64) {
 	var nodes []*node
-	for _, l := range s.sources {
-		nodes = append(nodes, l.nodes...)
-	}
-	for _, l := range s.keyed {
+	for _, l := range s.lanes {
 		nodes = append(nodes, l.nodes...)
 	}
 	totals := map[string]int64{}

@@ -179,7 +179,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 // releases rec. needed is the reader's selection, or nil, and first is the number of the first row.
 func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, needed []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
-	if s.dictionaries {
+	if s.in.dictionaries {
 		normalize = batch.NormalizeKeepDictionaries
 	}
 	norm, err := normalize(rec)

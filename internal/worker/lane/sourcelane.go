@@ -94,12 +94,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			if full {
 				waits = forBackpressure
 			}
-			l.meter.begin(waits)
-			select {
-			case <-l.wake:
-			case <-ctx.Done():
-			}
-			l.meter.end()
+			l.pause(ctx, waits, 0, nil)
 			continue
 		}
 		// Sleep until the next poll if no split is readable.
@@ -185,7 +180,7 @@ func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration,
 	if d > 0 {
 		t := l.clock.NewTimer(d)
 		defer t.Stop()
-		due = t.C()
+		due = t.C
 	}
 	l.meter.begin(why)
 	defer l.meter.end()
@@ -214,10 +209,8 @@ func (l *sourceLane) advance() error {
 		w := l.watermarkOf(in)
 		if w > in.sent {
 			in.sent = w
-			for _, t := range in.to {
-				if err := t.advance(w); err != nil {
-					return err
-				}
+			if err := advanceAll(in.to, w); err != nil {
+				return err
 			}
 		}
 		l.watermark = min(l.watermark, in.sent)
@@ -266,8 +259,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	for _, s := range l.splits {
 		s.idling = s.idle()
-		st := s.splitState
-		p.splits = append(p.splits, st)
+		p.splits = append(p.splits, s.splitState)
 	}
 	p.partial = l.openTransaction() != nil
 	l.snapshots.add(n, p)

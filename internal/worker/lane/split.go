@@ -71,21 +71,20 @@ type activeSplit struct {
 	log      *changeLog // reads a captured table in place of reader
 	deferred base.Time  // watermark of unordered rows, which applies once they end
 	splitState
-	dictionaries bool                // its chunks may have dictionaries of text
-	waits        bool                // blocked until its predecessors end
-	settled      bool                // it has ended, and its successors are known
-	caught       bool                // it has had no rows left to read, at least once
-	from         int64               // rows before this event time are ignored
-	until        int64               // and so are rows from this one on
-	lastRead     uint64              // value of sourceLane.reads at the last read
-	silence      timers.IdleDetector // how long the reader has had no rows
-	retry        time.Time           // time of the next poll
-	parked       bool                // closed by the scheduler; reopens at its position
-	notifies     bool                // the reader is a connectors.Notifier
-	notified     atomic.Bool
-	listener     atomic.Pointer[connectors.CommitListener]
-	lagger       atomic.Pointer[connectors.Lagger]
-	status       atomic.Pointer[splitStatus] // nil: not read since the group started
+	waits    bool                // blocked until its predecessors end
+	settled  bool                // it has ended, and its successors are known
+	caught   bool                // it has had no rows left to read, at least once
+	from     int64               // rows before this event time are ignored
+	until    int64               // and so are rows from this one on
+	lastRead uint64              // value of sourceLane.reads at the last read
+	silence  timers.IdleDetector // how long the reader has had no rows
+	retry    time.Time           // time of the next poll
+	parked   bool                // closed by the scheduler; reopens at its position
+	notifies bool                // the reader is a connectors.Notifier
+	notified atomic.Bool
+	listener atomic.Pointer[connectors.CommitListener]
+	lagger   atomic.Pointer[connectors.Lagger]
+	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
@@ -117,18 +116,14 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	return nothing
 }
 
-// open opens the split at its position unless it is open.
-func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan<- struct{}) error {
-	if s.reader != nil {
-		return nil
-	}
+// open opens the split at its position.
+func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan struct{}) error {
 	env.Columns, env.SharedClient = s.in.columns, s.in.sharedClient
 	needed, err := s.in.needed(env.Now())
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
-	s.dictionaries = s.in.dictionaries
-	env.Needed, env.Dictionaries = needed, s.dictionaries
+	env.Needed, env.Dictionaries = needed, s.in.dictionaries
 	r, err := s.in.impl.Open(ctx, env, s.in.schema, s.split, s.position)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
@@ -139,7 +134,7 @@ func (s *activeSplit) open(ctx context.Context, env connectors.Env, wake chan<- 
 }
 
 // attach connects the split to the optional interfaces of its reader.
-func (s *activeSplit) attach(r any, wake chan<- struct{}) {
+func (s *activeSplit) attach(r any, wake chan struct{}) {
 	if c, ok := r.(connectors.CommitListener); ok {
 		s.listener.Store(&c)
 		c.Committed(s.position)
@@ -151,10 +146,7 @@ func (s *activeSplit) attach(r any, wake chan<- struct{}) {
 		s.notifies = true
 		n.Notify(func() {
 			s.notified.Store(true)
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
+			base.Signal(wake)
 		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 // wire builds a lane's operator chain and returns each plan node's targets by node id.
 func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int][]target, error) {
+	b.set.lanes = append(b.set.lanes, l)
 	to := map[int][]target{} // by node id: the targets of its rows
 	// Build from the sinks backward, because a node needs its targets.
 	for _, n := range slices.Backward(st.Nodes) {

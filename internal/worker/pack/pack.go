@@ -172,39 +172,40 @@ func encodedSize(batches []*batch.Batch) int {
 
 // combine returns the rows of batches as one record, and releases the batches.
 func combine(schema *arrow.Schema, batches []*batch.Batch) (arrow.RecordBatch, error) {
+	recs := make([]arrow.RecordBatch, len(batches))
 	for i, b := range batches {
 		batches[i] = batch.Compact(b)
+		recs[i] = array.NewRecordBatch(schema, batches[i].Cols, int64(batches[i].N))
 	}
-	defer func() {
-		for _, b := range batches {
-			b.Release()
-		}
-	}()
+	defer Release(batches)
 	if len(batches) == 1 && !batches[0].Pooled() {
-		return array.NewRecordBatch(schema, batches[0].Cols, int64(batches[0].N)), nil
+		return recs[0], nil
 	}
-	rows := 0
-	for _, b := range batches {
-		rows += b.N
-	}
-	cols := make([]arrow.Array, len(schema.Fields()))
-	defer func() {
-		for _, c := range cols {
-			if c != nil {
-				c.Release()
-			}
-		}
-	}()
+	defer Release(recs)
+	return Concatenate(recs)
+}
+
+// Concatenate copies one or more records into a new one. The caller releases all of them.
+func Concatenate(recs []arrow.RecordBatch) (arrow.RecordBatch, error) {
+	schema := recs[0].Schema()
+	cols, parts := make([]arrow.Array, schema.NumFields()), make([]arrow.Array, len(recs))
 	for c := range cols {
-		parts := make([]arrow.Array, len(batches))
-		for i, b := range batches {
-			parts[i] = b.Cols[c]
+		for i, r := range recs {
+			parts[i] = r.Column(c)
 		}
-		col, err := array.Concatenate(parts, memory.DefaultAllocator)
-		if err != nil {
-			return nil, fmt.Errorf("concatenate column %q of output rows: %w", schema.Field(c).Name, err)
+		var err error
+		if cols[c], err = array.Concatenate(parts, memory.DefaultAllocator); err != nil {
+			return nil, fmt.Errorf("concatenate column %q: %w", schema.Field(c).Name, err)
 		}
-		cols[c] = col
+		defer cols[c].Release()
 	}
-	return array.NewRecordBatch(schema, cols, int64(rows)), nil
+	return array.NewRecordBatch(schema, cols, int64(CountRows(recs))), nil
+}
+
+// CountRows returns the total number of rows in records.
+func CountRows(recs []arrow.RecordBatch) (n int) {
+	for _, r := range recs {
+		n += int(r.NumRows())
+	}
+	return n
 }

@@ -15,9 +15,9 @@ import (
 func EncodeSchema(s *arrow.Schema) []byte {
 	p := ipc.GetSchemaPayload(s, memory.DefaultAllocator)
 	defer p.Release()
-	var buf byteWriter
+	var buf bytes.Buffer
 	_, _ = p.WritePayload(&buf) // writes to memory and cannot fail
-	return buf
+	return buf.Bytes()
 }
 
 // DecodeSchema decodes the result of EncodeSchema.
@@ -28,12 +28,4 @@ func DecodeSchema(b []byte) (*arrow.Schema, error) {
 	}
 	defer r.Release()
 	return r.Schema(), nil
-}
-
-// byteWriter appends to a slice.
-type byteWriter []byte
-
-func (w *byteWriter) Write(b []byte) (int, error) {
-	*w = append(*w, b...)
-	return len(b), nil
 }

@@ -37,9 +37,7 @@ func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
 			err = checkLengths(rec)
 		}
 		if err != nil {
-			for _, rec := range recs {
-				rec.Release()
-			}
+			Release(recs)
 			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode output section: %w", err))
 		}
 		rec.Retain()
