@@ -58,6 +58,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 // badOf returns the run's bad and total record counts for a source or operator.
 func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
 	if src := checkpoint.SourceOf(manifest, name); src != nil {
+		bad, all = src.PastDead, src.PastRows
 		for _, s := range src.Splits {
 			bad, all = bad+s.Dead, all+s.Rows
 		}

@@ -14,6 +14,8 @@ func TestTooManyBad(t *testing.T) {
 			{Name: "hopeless", Splits: []*pb.Split{{Rows: 3, Dead: 3, Ended: true}, {Ended: true}}},
 			{Name: "early", Splits: []*pb.Split{{Rows: 3, Dead: 3, Ended: true}, {}}},
 			{Name: "small", Splits: []*pb.Split{{Rows: 3, Dead: 2, Ended: true}}},
+			{Name: "mostly good", PastRows: 1e6, Splits: []*pb.Split{{Rows: 3, Dead: 3, Ended: true}}},
+			{Name: "mostly bad", PastRows: 2000, PastDead: 1500, Splits: []*pb.Split{{Rows: 3, Dead: 2}}},
 		},
 		Operators: []*pb.OperatorCounts{
 			{Name: "in", RowsIn: 1300, Dead: 200},
@@ -34,6 +36,8 @@ func TestTooManyBad(t *testing.T) {
 		{"hopeless", 1, ""},
 		{"early", 0.1, ""},
 		{"small", 0.1, ""},
+		{"mostly good", 0.1, ""},
+		{"mostly bad", 0.1, "1502 of 2003 records"},
 		{"few", 0.1, ""},
 		{"clean", 0.1, ""},
 		{"odd", 0.1, `600 of 1300 rows of operator "odd"`},
