@@ -26,16 +26,16 @@ const (
 )
 
 var reasons = [...]string{
-	Applied:          "folded",
+	Applied:          "applied",
 	Duplicate:        "committed already",
 	WrongGroup:       "unknown group",
 	WrongTerm:        "another term",
 	WrongRun:         "another run",
 	WrongGeneration:  "another generation",
-	WrongBase:        "another base cut",
-	BeforeGeneration: "cut is older than its generation",
-	BelowFloor:       "cut is below the floor",
-	BadName:          "object name has a wrong term or cut",
+	WrongBase:        "another base snapshot",
+	BeforeGeneration: "snapshot is older than its generation",
+	BelowFloor:       "snapshot is below the floor",
+	BadName:          "object name has a wrong term or snapshot",
 	BadLayout:        "wrong splits or partitions",
 	BadContent:       "inconsistent content",
 }
@@ -105,9 +105,10 @@ type partitionID struct {
 func (f *applier) refuse(why Reason, detail string) ApplyOutcome {
 	if g := f.group; g != nil && detail == "" && why != Duplicate {
 		detail = fmt.Sprintf(
-			"the report is cut %d of term %d and generation %d, built on cut %d; the root is at term %d, "+
-				"generation %d, cut %d, with floor %d",
-			f.r.Snapshot, f.r.Term, f.r.Generation, f.r.Base, f.manifest.Term, g.Generation, g.Snapshot, f.manifest.Floor)
+			"the report is snapshot %d of term %d, generation %d, base %d; the manifest is at term %d, "+
+				"generation %d, snapshot %d, with floor %d",
+			f.r.Snapshot, f.r.Term, f.r.Generation, f.r.Base, f.manifest.Term, g.Generation,
+			g.Snapshot, f.manifest.Floor)
 	}
 	return ApplyOutcome{Reason: why, Detail: detail}
 }

@@ -15,7 +15,7 @@ import (
 
 const mid = HashSpace / 2
 
-// sampleReport returns a report of snapshot 5 that can be folded into sampleManifest.
+// sampleReport returns a report of snapshot 5 that can be applied into sampleManifest.
 func sampleReport() *pb.Report {
 	p := NewPaths("job")
 	return &pb.Report{Group: 0, Term: 2, Generation: 5, Run: "run1", Snapshot: 5, SnapshotId: "c5", Base: 4, BaseId: "c4",
@@ -54,12 +54,12 @@ func TestApplyRefusals(t *testing.T) {
 		{"earlier base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Base = 3 }},
 		{"later base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Base, r.Snapshot = 6, 7 }},
 		{"same base number of another life", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.BaseId = "c4'" }},
-		{"cut not above its base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Snapshot = 4 }},
-		{"cut without an id", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.SnapshotId = "" }},
+		{"snapshot not above its base", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.Snapshot = 4 }},
+		{"snapshot without an id", WrongBase, func(_ *pb.Manifest, r *pb.Report) { r.SnapshotId = "" }},
 		{"duplicate", Duplicate, func(_ *pb.Manifest, r *pb.Report) {
 			r.Snapshot, r.SnapshotId, r.Base, r.BaseId = 4, "c4", 2, "c2"
 		}},
-		{"not above the generation's root", BeforeGeneration, func(o *pb.Manifest, _ *pb.Report) { o.Groups[0].Since = 5 }},
+		{"not above the generation's manifest", BeforeGeneration, func(o *pb.Manifest, _ *pb.Report) { o.Groups[0].Since = 5 }},
 		{"below the floor", BelowFloor, func(o *pb.Manifest, _ *pb.Report) { o.Floor = 6 }},
 		{"object of an earlier term", BadName, func(_ *pb.Manifest, r *pb.Report) { r.Objects[0].Key = p.Pack(1, 5, "e") }},
 		{"object of a later term", BadName, func(_ *pb.Manifest, r *pb.Report) { r.Objects[0].Key = p.Pack(3, 5, "e") }},
@@ -88,10 +88,10 @@ func TestApplyRefusals(t *testing.T) {
 		}},
 		{"rows fall", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.Splits[0].Rows = 9 }},
 		{"ended split goes on", BadContent, func(o *pb.Manifest, _ *pb.Report) { o.Sources[0].Splits[0].Ended = true }},
-		{"clip outside of the partition", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.Partitions[0].Refs[0].Hi++ }},
+		{"hash range outside of the partition", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.Partitions[0].Refs[0].Hi++ }},
 		{"bytes beyond the object", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.Partitions[0].Refs[0].Length = 41 }},
 		{"output opens without schema", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.Outputs[0].Key.Number = 5 }},
-		{"output opens under the number of another cut", BadContent, func(_ *pb.Manifest, r *pb.Report) {
+		{"output opens under the number of another snapshot", BadContent, func(_ *pb.Manifest, r *pb.Report) {
 			r.Outputs[0].Key.Number, r.Outputs[0].Schema = 4, []byte("s")
 		}},
 		{"output is closed", BadContent, func(_ *pb.Manifest, r *pb.Report) {
@@ -105,7 +105,7 @@ func TestApplyRefusals(t *testing.T) {
 		{"section beyond the object", BadContent, func(_ *pb.Manifest, r *pb.Report) {
 			r.Outputs[0].Sections[0].Offset = 31
 		}},
-		{"dead letters of another cut", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.DeadSections[0].Snapshot = 4 }},
+		{"dead letters of another snapshot", BadContent, func(_ *pb.Manifest, r *pb.Report) { r.DeadSections[0].Snapshot = 4 }},
 		{"dead letters without section", BadContent, func(_ *pb.Manifest, r *pb.Report) {
 			r.DeadSections[0].Section = nil
 		}},
@@ -123,13 +123,13 @@ func TestApplyRefusals(t *testing.T) {
 				t.Errorf("%v, want %v", out, c.want)
 			}
 			if d := cmp.Diff(before, manifest, protocmp.Transform()); d != "" {
-				t.Errorf("a refused report changed the root: %s", d)
+				t.Errorf("a refused report changed the manifest: %s", d)
 			}
 		})
 	}
 }
 
-// mustApply folds a report, and checks that the manifest stays valid and the report is not modified.
+// mustApply applies a report, and checks that the manifest stays valid and the report is not modified.
 func mustApply(t *testing.T, manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
 	t.Helper()
 	before := proto.Clone(r)
@@ -138,7 +138,7 @@ func mustApply(t *testing.T, manifest *pb.Manifest, r *pb.Report) ApplyOutcome {
 		t.Fatalf("refused: %v", out)
 	}
 	if err := Validate(manifest); err != nil {
-		t.Fatalf("the root is broken: %v", err)
+		t.Fatalf("the manifest is broken: %v", err)
 	}
 	if d := cmp.Diff(before, r, protocmp.Transform()); d != "" {
 		t.Fatalf("the report was changed: %s", d)
@@ -192,7 +192,7 @@ func TestApplyAppliesEverything(t *testing.T) {
 		t.Errorf("dead sections %v, ended %v", manifest.DeadSections, manifest.Ended)
 	}
 	if out := Apply(manifest, sampleReport()); out.Reason != Duplicate {
-		t.Errorf("folded again: %v", out)
+		t.Errorf("applied again: %v", out)
 	}
 }
 

@@ -52,7 +52,7 @@ func (s Store) Archived(ctx context.Context, manifest *pb.Manifest, src *pb.Sour
 		in := &rangeReader{ctx: ctx, bucket: s.Bucket, key: key, left: src.Archive.Ids}
 		for split, err := range readArchive(in, src.Archive.Versions) {
 			if err != nil {
-				yield(nil, fmt.Errorf("read %s, the splits that source %q has read: %w", key, src.Name, err))
+				yield(nil, fmt.Errorf("read %s, the split archive of source %q: %w", key, src.Name, err))
 				return
 			}
 			if _, gone := slices.BinarySearch(src.Archive.Gone, split.Id); !gone && !yield(split, nil) {

@@ -130,7 +130,7 @@ func TestArchive(t *testing.T) {
 		f.commit(l)                    // a file that returns before this look would count as the same
 		f.commit(stale)
 		if n := len(f.manifest.Sources[0].Splits) + len(f.manifest.Sources[0].Archive.GetGone()); n > archiveAfter+100 {
-			t.Fatalf("the root lists %d files", n)
+			t.Fatalf("the manifest lists %d files", n)
 		}
 	}
 	for of, n := range f.reads {
@@ -139,10 +139,10 @@ func TestArchive(t *testing.T) {
 		}
 	}
 	if len(f.reads) != created || RowsRead(f.manifest) != int64(created) {
-		t.Errorf("%d files were read, and the root counts %d rows, want %d", len(f.reads), RowsRead(f.manifest), created)
+		t.Errorf("%d files were read, and the manifest counts %d rows, want %d", len(f.reads), RowsRead(f.manifest), created)
 	}
 	if f.manifest.Format != 5 || len(f.manifest.Objects) != 1 {
-		t.Errorf("the root has format %d and %d objects, want 5 and 1", f.manifest.Format, len(f.manifest.Objects))
+		t.Errorf("the manifest has format %d and %d objects, want 5 and 1", f.manifest.Format, len(f.manifest.Objects))
 	}
 	if _, err := f.store.Commit(t.Context(), f.manifest, ""); err != nil {
 		t.Fatal(err)

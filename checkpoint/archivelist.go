@@ -89,7 +89,13 @@ func readArchive(in io.Reader, versions bool) iter.Seq2[*pb.Split, error] {
 			if versions && err == nil {
 				position, err = nextField(r, position)
 			}
-			s := &pb.Split{Id: string(id), Version: string(version), Position: string(position), Bounded: true, Ended: true}
+			s := &pb.Split{
+				Id:       string(id),
+				Version:  string(version),
+				Position: string(position),
+				Bounded:  true,
+				Ended:    true,
+			}
 			if !yield(s, err) || err != nil {
 				return
 			}

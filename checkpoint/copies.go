@@ -35,7 +35,7 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) 
 	b, _, err := s.Bucket.Get(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf(
-			"%s is missing, although the job's root lists it as written", key))
+			"%s is missing, although the job's manifest lists it as written", key))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", key, err)
@@ -44,8 +44,9 @@ func (s Store) ReadCopy(ctx context.Context, pin *pb.Pin) (*pb.Manifest, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
-	if p := PinOf(manifest, pin.Id); manifest.Job != s.Paths.Job() || p == nil || p.Term != pin.Term || p.Epoch != pin.Epoch {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("%s holds the copy of another root", key))
+	if p := PinOf(manifest, pin.Id); manifest.Job != s.Paths.Job() || p == nil || p.Term != pin.Term ||
+		p.Epoch != pin.Epoch {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("%s holds the copy of another manifest", key))
 	}
 	return manifest, nil
 }

@@ -37,7 +37,7 @@ func split(id string) *pb.Split { return &pb.Split{Id: id} }
 func wantSplits(t *testing.T, manifest *pb.Manifest, want ...string) {
 	t.Helper()
 	if got := ids(manifest.Sources[0].Splits); !slices.Equal(got, want) {
-		t.Errorf("the root lists splits %q, want %q", got, want)
+		t.Errorf("the manifest lists splits %q, want %q", got, want)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestDiscovered(t *testing.T) {
 		t.Errorf("rows are %d and %d of the group, want %d and %d as before", RowsRead(manifest), RowsOf(manifest)[0], rows, ofGroup)
 	}
 	if f := discover(manifest, split("kept"), split("open"), &pb.Split{Id: "new", Version: "v"}); f.Changed {
-		t.Errorf("the same splits changed the root: %+v", f)
+		t.Errorf("the same splits changed the manifest: %+v", f)
 	}
 }
 

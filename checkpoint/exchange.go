@@ -96,7 +96,7 @@ func (f *applier) checkExchanges() error {
 		at := place{e.Stage, e.Input, e.Object, e.PartialAggregates}
 		if e.Group != f.group.Id || e.Snapshot != f.r.Snapshot || StageOf(f.manifest, e.Stage) == nil || seen[at] {
 			return fmt.Errorf(
-				"exchange for input %d of stage %d, from group %d at cut %d, does not belong to this report or "+
+				"exchange for input %d of stage %d, from group %d at snapshot %d, does not belong to this report or "+
 					"is listed twice",
 				e.Input, e.Stage, e.Group, e.Snapshot)
 		}
@@ -116,14 +116,16 @@ func (f *applier) checkInputs(old *pb.Partition, now []*pb.Input) error {
 		g := GroupOf(f.manifest, in.Group)
 		if _, twice := at[in.Group]; twice || g == nil || in.Snapshot > g.Snapshot {
 			return fmt.Errorf(
-				"it has read the exchanges of group %d up to cut %d, which is not committed", in.Group, in.Snapshot)
+				"it has read the exchanges of group %d up to snapshot %d, which is not committed",
+				in.Group, in.Snapshot)
 		}
 		at[in.Group] = in.Snapshot
 	}
 	for _, in := range old.Inputs {
 		if at[in.Group] < in.Snapshot {
 			return fmt.Errorf(
-				"its read position for group %d falls from cut %d to cut %d", in.Group, in.Snapshot, at[in.Group])
+				"its read position for group %d falls from snapshot %d to snapshot %d",
+				in.Group, in.Snapshot, at[in.Group])
 		}
 	}
 	return nil
@@ -148,7 +150,8 @@ func checkExchange(objects []*pb.Object, e *pb.Exchange) error {
 func (v *validator) exchanges() error {
 	for i, e := range v.manifest.Exchanges {
 		if !v.groups[e.Group] || e.Snapshot > v.manifest.Epoch {
-			return fmt.Errorf("exchange %d is from group %d at cut %d, which the root does not have", i, e.Group, e.Snapshot)
+			return fmt.Errorf(
+				"exchange %d is from group %d at snapshot %d, which the manifest does not have", i, e.Group, e.Snapshot)
 		}
 		if err := checkExchange(v.manifest.Objects, e); err != nil {
 			return fmt.Errorf("exchange %d: %w", i, err)

@@ -113,7 +113,7 @@ func TestGarbage(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	if got := Garbage(old, old); len(got) > 0 {
-		t.Errorf("of one root: %q", got)
+		t.Errorf("of one manifest: %q", got)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestCollectable(t *testing.T) {
 	for key, want := range map[string]bool{
 		p.Pack(1, 99, "x"):                true,
 		p.Pack(2, 2, "x"):                 true,
-		p.Pack(2, 3, "x"):                 false, // may still be folded
+		p.Pack(2, 3, "x"):                 false, // may still be applied
 		p.Pack(3, 1, "x"):                 false, // of a newer term
 		manifest.Objects[0].Key:           false, // named
 		p.Current():                       false,

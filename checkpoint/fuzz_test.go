@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// FuzzApply checks that any report is either refused, which leaves the manifest unchanged, or folded
+// FuzzApply checks that any report is either refused, which leaves the manifest unchanged, or applied
 // into a valid manifest.
 func FuzzApply(f *testing.F) {
 	add := func(r *pb.Report) {
@@ -35,19 +35,19 @@ func FuzzApply(f *testing.F) {
 		out := Apply(manifest, r)
 		if out.Reason != Applied {
 			if !proto.Equal(manifest, sampleManifest()) {
-				t.Fatalf("a refused report (%v) changed the root", out)
+				t.Fatalf("a refused report (%v) changed the manifest", out)
 			}
 			return
 		}
 		if err := Validate(manifest); err != nil {
-			t.Fatalf("a folded report made the root invalid: %v", err)
+			t.Fatalf("a applied report made the manifest invalid: %v", err)
 		}
 		enc, err := EncodeManifest(manifest)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := DecodeManifest(enc); err != nil {
-			t.Fatalf("the root cannot be read: %v", err)
+			t.Fatalf("the manifest cannot be read: %v", err)
 		}
 	})
 }

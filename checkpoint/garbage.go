@@ -49,7 +49,8 @@ func Collectable(manifest *pb.Manifest, keys []string) []string {
 			continue
 		}
 		term, n, ok := paths.ParsePack(k)
-		if ok && !named[k] && (term < manifest.Term || term == manifest.Term && (n < manifest.Floor || manifest.FinishedUs != 0)) {
+		if ok && !named[k] &&
+			(term < manifest.Term || term == manifest.Term && (n < manifest.Floor || manifest.FinishedUs != 0)) {
 			out = append(out, k)
 		}
 	}

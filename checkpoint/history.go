@@ -38,7 +38,8 @@ func Record(next, before *pb.Manifest, o Observed, since, now time.Time) {
 		next.History = h
 	}
 	s := sampleOf(next, before, o, since, now)
-	if last := len(h.Samples) - 1; last >= 0 && s.ToUs-h.Samples[last].FromUs <= h.StepUs && follows(h.Samples[last], s) {
+	if last := len(h.Samples) - 1; last >= 0 && s.ToUs-h.Samples[last].FromUs <= h.StepUs &&
+		follows(h.Samples[last], s) {
 		s.StateBytes = h.Samples[last].StateBytes // too expensive to recompute at every commit
 		h.Samples[last] = merged(h.Samples[last], s)
 		return

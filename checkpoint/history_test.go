@@ -94,9 +94,9 @@ func TestHistoryKeepsTheSlowestSnapshot(t *testing.T) {
 	a := &pb.Sample{Slowest: &pb.SnapshotTimes{Snapshot: 1, UploadUs: 5, EncodeUs: 2}}
 	b := &pb.Sample{Slowest: &pb.SnapshotTimes{Snapshot: 2, AlignUs: 6}}
 	if got := merged(a, b).Slowest.Snapshot; got != 1 {
-		t.Errorf("the slowest cut is %d, want 1", got)
+		t.Errorf("the slowest snapshot is %d, want 1", got)
 	}
 	if got := merged(b, &pb.Sample{}).Slowest.GetSnapshot(); got != 2 {
-		t.Errorf("the slowest cut is %d, want 2", got)
+		t.Errorf("the slowest snapshot is %d, want 2", got)
 	}
 }

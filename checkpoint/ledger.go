@@ -64,8 +64,8 @@ func (l *Ledger) Fence() (term, generation uint64) {
 }
 
 // Request handles a snapshot request. take is false if the request is stale or a duplicate. If
-// again is true, the group must answer with Resubmit instead of taking a new snapshot.
-func (l *Ledger) Request(c *pb.Snapshot) (take, again bool) {
+// resubmit is true, the group must answer with Resubmit instead of taking a new snapshot.
+func (l *Ledger) Request(c *pb.Snapshot) (take, resubmit bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.Term != l.term || c.Generation != l.generation || c.Snapshot <= l.requested {
@@ -179,7 +179,8 @@ func CanResume(manifest *pb.Manifest, c *pb.Claim) bool {
 	if g == nil || c.Run != manifest.Run || g.Previous < 0 || uint64(g.Previous) != c.Generation {
 		return false
 	}
-	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId || c.CanResubmit && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
+	return g.Snapshot == c.Snapshot && g.SnapshotId == c.SnapshotId ||
+		c.CanResubmit && g.Snapshot == c.Base && g.SnapshotId == c.BaseId
 }
 
 // Resume adopts a new coordinator's term and generation. If it returns false, the group must

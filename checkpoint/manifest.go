@@ -29,7 +29,8 @@ func formatOf(manifest *pb.Manifest) uint32 {
 		return 5
 	}
 	for _, src := range manifest.Sources {
-		if src.Archive.GetVersions() || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
+		if src.Archive.GetVersions() ||
+			slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return s.Problem != "" }) {
 			return 5
 		}
 	}
@@ -45,7 +46,8 @@ func formatOf(manifest *pb.Manifest) uint32 {
 		return 3
 	}
 	retracts := func(o *pb.Output) bool { return slices.ContainsFunc(o.Sections, (*pb.Section).GetSigns) }
-	if slices.ContainsFunc(manifest.Exchanges, (*pb.Exchange).GetSigns) || slices.ContainsFunc(manifest.Outputs, retracts) {
+	if slices.ContainsFunc(manifest.Exchanges, (*pb.Exchange).GetSigns) ||
+		slices.ContainsFunc(manifest.Outputs, retracts) {
 		return 2
 	}
 	return 1
@@ -64,12 +66,12 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 		manifest.Format = f
 	}
 	if err := Validate(manifest); err != nil {
-		return nil, fmt.Errorf("encode root: %w", err)
+		return nil, fmt.Errorf("encode manifest: %w", err)
 	}
 	b := make([]byte, headerSize, headerSize+proto.Size(manifest))
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, manifest)
 	if err != nil {
-		return nil, fmt.Errorf("encode root: %w", err)
+		return nil, fmt.Errorf("encode manifest: %w", err)
 	}
 	copy(b, magic)
 	binary.LittleEndian.PutUint32(b[8:], manifest.Format)
@@ -78,11 +80,11 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged, the
-// error is Corrupt; if its format is newer than Format, the error is Invalid.
+// DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged,
+// the error is Corrupt; if its format is newer than Format, the error is Invalid.
 func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	corrupt := func(format string, args ...any) (*pb.Manifest, error) {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("root is corrupt: "+format, args...))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("manifest is corrupt: "+format, args...))
 	}
 	if len(b) < headerSize {
 		return corrupt("%d bytes are too short for a header", len(b))
@@ -115,13 +117,14 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	return manifest, nil
 }
 
-// manifestChecksum returns the CRC32C of an encoded manifest, leaving out the checksum field itself.
+// manifestChecksum returns the CRC32C of an encoded manifest, leaving out the checksum field
+// itself.
 func manifestChecksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:20], castagnoli), castagnoli, b[headerSize:])
 }
 
-// WithFormat returns a copy of an encoded manifest with another format in its header. Tests use it to
-// check that readers refuse manifests of a newer format.
+// WithFormat returns a copy of an encoded manifest with another format in its header. Tests use it
+// to check that readers refuse manifests of a newer format.
 func WithFormat(b []byte, format uint32) []byte {
 	c := slices.Clone(b)
 	binary.LittleEndian.PutUint32(c[8:], format)

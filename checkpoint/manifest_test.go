@@ -77,7 +77,7 @@ func encoded(t testing.TB, manifest *pb.Manifest) []byte {
 func TestManifestRoundTrip(t *testing.T) {
 	b := encoded(t, sampleManifest())
 	if !bytes.Equal(b, encoded(t, sampleManifest())) {
-		t.Fatal("equal roots give different bytes")
+		t.Fatal("equal manifests give different bytes")
 	}
 	got, err := DecodeManifest(b)
 	if err != nil {
@@ -122,21 +122,21 @@ func TestFormatOfRows(t *testing.T) {
 	written := func(r *pb.Manifest) uint32 { return binary.LittleEndian.Uint32(encoded(t, r)[8:]) }
 	r := sampleManifest()
 	if f := written(r); f != 1 {
-		t.Errorf("a root without retractions has format %d, want 1", f)
+		t.Errorf("a manifest without retractions has format %d, want 1", f)
 	}
 	r.Outputs[0].Sections[0].Signs = true
 	if f := written(r); f != 2 {
-		t.Errorf("a root whose output has retractions has format %d, want 2", f)
+		t.Errorf("a manifest whose output has retractions has format %d, want 2", f)
 	}
 	r.Outputs[0].Sections[0].Signs = false
 	if f := written(r); f != 1 {
-		t.Errorf("after the retractions have been published, the root has format %d, want 1", f)
+		t.Errorf("after the retractions have been published, the manifest has format %d, want 1", f)
 	}
 	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{}, {Signs: true}}}); f != 2 {
-		t.Errorf("a root whose exchange has retractions has format %d, want 2", f)
+		t.Errorf("a manifest whose exchange has retractions has format %d, want 2", f)
 	}
 	if f := formatOf(&pb.Manifest{Exchanges: []*pb.Exchange{{Signs: true}, {PartialAggregates: true}}}); f != 4 {
-		t.Errorf("a root whose exchange has sums has format %d, want 4", f)
+		t.Errorf("a manifest whose exchange has sums has format %d, want 4", f)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestValidate(t *testing.T) {
 		{"job name", func(r *pb.Manifest) { r.Job = "../x" }},
 		{"is listed twice", func(r *pb.Manifest) { r.Objects[1].Key = r.Objects[0].Key }},
 		{"group 0 is listed twice", func(r *pb.Manifest) { r.Groups = append(r.Groups, &pb.Group{}) }},
-		{"cut 9 above epoch", func(r *pb.Manifest) { r.Groups[0].Snapshot = 9 }},
+		{"snapshot 9 above epoch", func(r *pb.Manifest) { r.Groups[0].Snapshot = 9 }},
 		{"since 9", func(r *pb.Manifest) { r.Groups[0].Since = 9 }},
 		{"split \"a\"", func(r *pb.Manifest) { r.Sources[0].Splits[1].Id = "a" }},
 		{"group 3, which is not listed", func(r *pb.Manifest) { r.Sources[0].Splits[1].Group = 3 }},
@@ -170,8 +170,8 @@ func TestValidate(t *testing.T) {
 		{"partitions end at", func(r *pb.Manifest) { r.Stages[0].Partitions = r.Stages[0].Partitions[:1] }},
 		{"group 8, which is not listed", func(r *pb.Manifest) { part(r).Group = 8 }},
 		{"names no table", func(r *pb.Manifest) { part(r).Refs[0].Table = "" }},
-		{"clip", func(r *pb.Manifest) { part(r).Refs[0].Hi++ }},
-		{"clip", func(r *pb.Manifest) { part(r).Refs[0].Hi = 0 }},
+		{"hash range", func(r *pb.Manifest) { part(r).Refs[0].Hi++ }},
+		{"hash range", func(r *pb.Manifest) { part(r).Refs[0].Hi = 0 }},
 		{"period", func(r *pb.Manifest) { part(r).Refs[1].PeriodHi = -5 }},
 		{"names object 4", func(r *pb.Manifest) { part(r).Refs[0].Object = 4 }},
 		{"10 bytes at offset 15", func(r *pb.Manifest) { part(r).Refs[0].Offset = 15 }},
@@ -218,7 +218,7 @@ func FuzzDecodeManifest(f *testing.F) {
 		dropUnreferenced(manifest)
 		TakeOver(manifest)
 		if _, err := EncodeManifest(manifest); err != nil {
-			t.Fatalf("the decoded root cannot be encoded: %v", err)
+			t.Fatalf("the decoded manifest cannot be encoded: %v", err)
 		}
 	})
 }

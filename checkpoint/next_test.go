@@ -18,7 +18,7 @@ func TestFreshManifest(t *testing.T) {
 	}
 	if first.Term != 1 || first.Epoch != 0 || first.Floor != 1 || first.Groups[0].Generation != 1 ||
 		first.StartedUs != 77 || len(first.OldRuns) != 0 {
-		t.Errorf("first root %v", first)
+		t.Errorf("first manifest %v", first)
 	}
 	old := sampleManifest()
 	old.OldRuns = []string{"run0"}
@@ -33,7 +33,7 @@ func TestFreshManifest(t *testing.T) {
 		t.Errorf("term %d", again.Term)
 	case again.Epoch != old.Epoch || again.Floor != old.Floor || g.Snapshot != old.Epoch || g.SnapshotId != "" ||
 		g.Since != old.Epoch:
-		t.Errorf("cut numbers restart: epoch %d, floor %d, group %v", again.Epoch, again.Floor, g)
+		t.Errorf("snapshot numbers restart: epoch %d, floor %d, group %v", again.Epoch, again.Floor, g)
 	case g.Generation <= old.Groups[0].Generation:
 		t.Errorf("generation %d", g.Generation)
 	case !slices.Equal(again.OldRuns, []string{"run0", "run1"}):

@@ -60,7 +60,8 @@ func describeWindows(t *pb.Table) {
 		function, of, _ := strings.Cut(c.Meaning, " of ")
 		c.Aggregate = &pb.Aggregate{Function: function}
 		end := strings.LastIndex(of, " ")
-		if i := strings.LastIndex(of, " decimal("); i >= 0 && strings.HasSuffix(of, ")") { // "decimal(12, 2)" has a space
+		// "decimal(12, 2)" has a space
+		if i := strings.LastIndex(of, " decimal("); i >= 0 && strings.HasSuffix(of, ")") {
 			end = i
 		}
 		if end >= 0 {
@@ -69,7 +70,7 @@ func describeWindows(t *pb.Table) {
 	}
 }
 
-// describeLastUse recognises the column "x.used" or "x.used.clock" of a value x with a TTL.
+// describeLastUse recognizes the column "x.used" or "x.used.clock" of a value x with a TTL.
 func describeLastUse(t *pb.Table, c *pb.Column) {
 	for _, suffix := range []string{".used", ".used.clock"} {
 		of, ok := strings.CutSuffix(c.Name, suffix)
@@ -91,7 +92,9 @@ func describeEntries(t *pb.Table, part string) {
 	} else {
 		value = t.Columns[0].Type
 	}
-	t.Terms = []*pb.Term{{Name: "kind", Value: kind}, {Name: "key type", Value: key}, {Name: "value type", Value: value}}
+	t.Terms = []*pb.Term{
+		{Name: "kind", Value: kind}, {Name: "key type", Value: key}, {Name: "value type", Value: value},
+	}
 	for _, c := range t.Columns[1:] {
 		c.Role, c.Of = pb.Role_LAST_USE, t.Columns[0].Name
 	}

@@ -11,7 +11,9 @@ import (
 //
 // An output of an ordered sink waits for its predecessors in the same range. It also waits for all
 // outputs of earlier layouts, in which its keys may have belonged to another range.
-func Publishable(manifest *pb.Manifest, group uint32, ordered map[string]bool, done func(*pb.Output) bool) []*pb.Output {
+func Publishable(
+	manifest *pb.Manifest, group uint32, ordered map[string]bool, done func(*pb.Output) bool,
+) []*pb.Output {
 	type rangeOf struct {
 		sink, rng string
 		layout    uint64

@@ -61,8 +61,8 @@ func (p Paths) Lease() string { return p.job + "/LEASE" }
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 
-// Pack returns the key of a pack of snapshot n under a term. random makes the key unique: it must be new
-// for each pack, and consist of lower-case letters and digits.
+// Pack returns the key of a pack of snapshot n under a term. random makes the key unique: it must
+// be new for each pack, and consist of lower-case letters and digits.
 func (p Paths) Pack(term, n uint64, random string) string {
 	return fmt.Sprintf("%s/packs/%016x-%016x-%s", p.job, term, n, random)
 }

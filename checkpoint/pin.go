@@ -49,7 +49,7 @@ func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 		}
 	}
 	return nil, base.WithKind(base.Invalid, fmt.Errorf(
-		"job %s has no savepoint %q; sabot savepoint ls lists what there is", manifest.Job, nameOrID))
+		"job %s has no savepoint %q; sabot savepoint ls lists them", manifest.Job, nameOrID))
 }
 
 // AddPin protects all objects of the next manifest from garbage collection. The id must be new, and
@@ -167,7 +167,7 @@ func (v *validator) pins() error {
 			return fmt.Errorf("pin %q has an invalid id or is listed twice", p.Id)
 		case p.Term > v.manifest.Term || p.Epoch > v.manifest.Epoch:
 			return fmt.Errorf(
-				"pin %q has term %d and epoch %d, which is above those of the root", p.Id, p.Term, p.Epoch)
+				"pin %q has term %d and epoch %d, which is ahead of the manifest", p.Id, p.Term, p.Epoch)
 		}
 		seen[p.Id] = true
 		for _, i := range p.Objects {

@@ -175,7 +175,7 @@ func TestCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.ReadCopy(ctx, p); base.KindOf(err) != base.Corrupt {
-		t.Errorf("another root in the copy's place: %v", err)
+		t.Errorf("another manifest in the copy's place: %v", err)
 	}
 	later := &pb.Pin{Id: "later", Term: manifest.Term + 1, Epoch: 9}
 	if err := b.Put(ctx, s.Paths.Copy(later), encoded(t, manifest)); err != nil {

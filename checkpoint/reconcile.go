@@ -55,7 +55,9 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	if table != nil {
 		table.Exclusive, table.Complete = truncate, table.Complete || truncate
 	}
-	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool { return truncate && o.Sink == sink })
+	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool {
+		return truncate && o.Sink == sink
+	})
 	for _, o := range manifest.Outputs {
 		o.Closed = o.Closed || o.Sink == sink // newer rows must not precede the result
 	}
@@ -72,7 +74,8 @@ func Replace(manifest *pb.Manifest, sink string, schema []byte) {
 	manifest.Rewound = slices.DeleteFunc(manifest.Rewound, func(name string) bool { return name == sink })
 }
 
-// rewound returns the sinks whose destinations may differ from copied, an earlier manifest of current.
+// rewound returns the sinks whose destinations may differ from copied, an earlier manifest of
+// current.
 func rewound(current, copied *pb.Manifest) []string {
 	sinks := slices.Concat(current.Rewound, copied.Rewound)
 	for _, n := range slices.Concat(current.Described, copied.Described) {

@@ -28,7 +28,7 @@ func Repartition(manifest *pb.Manifest, n, listed int) error {
 		return fmt.Errorf("invalid number of partitions %d: it must be between 1 and %d", n, MaxPartitions)
 	}
 	if !Quiescent(manifest) {
-		return errors.New("rows are on their way between stages, or partitions have different watermarks")
+		return errors.New("rows are in flight between stages, or partitions have different watermarks")
 	}
 	for _, st := range manifest.Stages {
 		redivide(st, boundsOf(n, listed))
@@ -107,7 +107,9 @@ func sameProgress(a, b *pb.Partition) bool {
 		return false
 	}
 	for _, x := range a.Inputs {
-		if !slices.ContainsFunc(b.Inputs, func(y *pb.Input) bool { return x.Group == y.Group && x.Snapshot == y.Snapshot }) {
+		if !slices.ContainsFunc(b.Inputs, func(y *pb.Input) bool {
+			return x.Group == y.Group && x.Snapshot == y.Snapshot
+		}) {
 			return false
 		}
 	}

@@ -100,7 +100,7 @@ func TestRepartitionNeedsQuiet(t *testing.T) {
 		spoil(manifest)
 		was := proto.Clone(manifest)
 		if err := Repartition(manifest, 8, 8); err == nil || !proto.Equal(was, manifest) {
-			t.Errorf("%s: %v; the root is changed: %v", name, err, !proto.Equal(was, manifest))
+			t.Errorf("%s: %v; the manifest is changed: %v", name, err, !proto.Equal(was, manifest))
 		}
 	}
 	for _, n := range []int{0, -1, MaxPartitions + 1} {
@@ -193,7 +193,7 @@ func TestRepartitionMaximum(t *testing.T) {
 }
 
 // Earlier versions stored an entry with its own references for every partition. Fit shrinks such a
-// manifest to the size that the lanes need, because adjacent clips of a segment become one.
+// manifest to the size that the lanes need, because adjacent hash ranges of a segment become one.
 func TestFitOfManyEntries(t *testing.T) {
 	manifest := quietManifest(rand.New(rand.NewPCG(1, 4)), 4096)
 	for _, p := range manifest.Stages[0].Partitions {

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A split is one version of its data. If a file is renamed, grows or is repaired, its source lists a
-// successor that starts at the committed position, and one commit exchanges the two.
+// A split is one version of its data. If a file is renamed, grows or is repaired, its source lists
+// a successor that starts at the committed position, and one commit exchanges the two.
 
 // maxWarnings is the number of warnings that a manifest keeps for each source.
 const maxWarnings = 100

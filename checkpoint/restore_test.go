@@ -35,7 +35,7 @@ func TestRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !proto.Equal(before, current) {
-		t.Error("the current root was changed")
+		t.Error("the current manifest was changed")
 	}
 	if manifest.Term != 3 || manifest.Epoch != 6 || manifest.Floor != 3 || manifest.Run != "run1" || manifest.Nonce != "" {
 		t.Errorf("term %d, epoch %d, floor %d, run %s", manifest.Term, manifest.Epoch, manifest.Floor, manifest.Run)
@@ -94,7 +94,7 @@ func TestRestoredVoidsEarlierReports(t *testing.T) {
 	old := sampleReport()
 	old.Snapshot, old.SnapshotId, old.Base, old.BaseId = 7, "c7", 5, "c5"
 	if out := Apply(proto.CloneOf(manifest), old); out.Reason == Applied {
-		t.Error("a report of before was folded")
+		t.Error("a report of before was applied")
 	}
 	claim := &pb.Claim{Run: "run1", Generation: 5, Snapshot: 4, SnapshotId: "c4", CanResubmit: true}
 	if CanResume(manifest, claim) || CanResume(TakeOver(manifest), claim) {
@@ -113,7 +113,7 @@ func TestRestoredFromAnEarlierRun(t *testing.T) {
 	MarkWritten(current, "p1")
 	fresh := FreshManifest(current, Start{Job: "job", Run: "run2", Now: pinTime})
 	if manifest, _, err := Restored(fresh, copied, PinOf(current, "p1")); base.KindOf(err) != base.Invalid {
-		t.Errorf("root %v, %v; what that run published is removed", manifest, err)
+		t.Errorf("manifest %v, %v; what that run published is removed", manifest, err)
 	}
 }
 

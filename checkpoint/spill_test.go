@@ -8,7 +8,7 @@ import (
 )
 
 // After a takeover, a spilled pack of an uncommitted snapshot is garbage, so its group must restart.
-func TestSpilledSnapshotIsNotFiledAgain(t *testing.T) {
+func TestSpilledSnapshotIsNotResubmitted(t *testing.T) {
 	for _, inMemory := range []bool{true, false} {
 		manifest := FreshManifest(nil, Start{Job: "job", Run: "run"})
 		l := NewLedger(manifest, 0)

@@ -44,7 +44,7 @@ func (s Store) Read(ctx context.Context) (*pb.Manifest, objstore.Version, error)
 	}
 	if manifest.Job != s.Paths.Job() {
 		return nil, objstore.Absent, base.WithKind(base.Corrupt, fmt.Errorf(
-			"read %s: it holds the root of another job, %q", key, manifest.Job))
+			"read %s: it holds the manifest of another job, %q", key, manifest.Job))
 	}
 	return manifest, v, nil
 }
@@ -125,7 +125,7 @@ func (c *commit) readBack(ctx context.Context, cause error) (v objstore.Version,
 			return objstore.Absent, false, nil
 		case errors.Is(err, objstore.ErrNotFound):
 			return objstore.Absent, false, base.WithKind(base.Corrupt, fmt.Errorf(
-				"the root was deleted while the job was running: %w", err))
+				"the manifest was deleted while the job was running: %w", err))
 		case base.KindOf(err) == base.Corrupt || base.KindOf(err) == base.Invalid:
 			return objstore.Absent, false, err
 		}

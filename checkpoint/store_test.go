@@ -88,14 +88,14 @@ func (b *scripted) Get(ctx context.Context, key string) ([]byte, objstore.Versio
 func TestCommit(t *testing.T) {
 	fenced, retry, invalid := base.Fenced, base.Retry, base.Invalid
 	for _, c := range []struct {
-		name        string
-		puts, gets  []string
-		other       bool // another process commits before the first request
-		tries       int
-		reads       int
-		err         *base.Kind
-		lateFirst   bool // the first request takes effect during the first wait
-		patienceOut bool
+		name       string
+		puts, gets []string
+		other      bool // another process commits before the first request
+		tries      int
+		reads      int
+		err        *base.Kind
+		lateFirst  bool // the first request takes effect during the first wait
+		timedOut   bool
 	}{
 		{name: "success", tries: 1},
 		{name: "conflict twice", puts: []string{"conflict", "conflict"}, tries: 3},
@@ -110,7 +110,7 @@ func TestCommit(t *testing.T) {
 		{name: "deposed", other: true, tries: 1, reads: 1, err: &fenced},
 		{name: "deposed, ambiguous", other: true, puts: []string{"before"}, tries: 1, reads: 1, err: &fenced},
 		{name: "denied", puts: []string{"invalid"}, tries: 1, err: &invalid},
-		{name: "bucket gone for long", puts: many("unknown", 500), gets: many("unknown", 500), patienceOut: true,
+		{name: "bucket gone for long", puts: many("unknown", 500), gets: many("unknown", 500), timedOut: true,
 			tries: 1, err: &retry},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -146,7 +146,7 @@ func TestCommit(t *testing.T) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			if len(b.bodies) != c.tries || !c.patienceOut && b.reads != c.reads {
+			if len(b.bodies) != c.tries || !c.timedOut && b.reads != c.reads {
 				t.Errorf("%d writes and %d reads, want %d and %d", len(b.bodies), b.reads, c.tries, c.reads)
 			}
 			for _, x := range b.bodies {
@@ -214,7 +214,7 @@ func TestRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := s.Read(ctx); base.KindOf(err) != base.Corrupt {
-		t.Errorf("the root of another job: %v", err)
+		t.Errorf("the manifest of another job: %v", err)
 	}
 }
 

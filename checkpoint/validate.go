@@ -60,10 +60,10 @@ func (v *validator) checkGroups() error {
 		case v.groups[g.Id]:
 			return fmt.Errorf("group %d is listed twice", g.Id)
 		case g.Snapshot > v.manifest.Epoch:
-			return fmt.Errorf("group %d has cut %d above epoch %d", g.Id, g.Snapshot, v.manifest.Epoch)
+			return fmt.Errorf("group %d has snapshot %d above epoch %d", g.Id, g.Snapshot, v.manifest.Epoch)
 		case g.Since > v.manifest.Epoch:
 			return fmt.Errorf(
-				"group %d has its generation since %d, which is above epoch %d", g.Id, g.Since, v.manifest.Epoch)
+				"group %d started its generation at %d, which is above epoch %d", g.Id, g.Since, v.manifest.Epoch)
 		}
 		v.groups[g.Id] = true
 	}
@@ -191,7 +191,7 @@ func checkReference(objects []*pb.Object, lo, hi uint64, r *pb.Reference) error 
 	case r.Table == "":
 		return errors.New("it names no table")
 	case r.Lo < lo || r.Hi > hi || r.Lo >= r.Hi:
-		return fmt.Errorf("table %q: clip [%d,%d) is not within the partition", r.Table, r.Lo, r.Hi)
+		return fmt.Errorf("table %q: hash range [%d,%d) is not within the partition", r.Table, r.Lo, r.Hi)
 	case hasPeriod(r) && r.PeriodLo >= r.PeriodHi:
 		return fmt.Errorf("table %q: period [%d,%d) is empty", r.Table, r.PeriodLo, r.PeriodHi)
 	case r.Rows < 0:

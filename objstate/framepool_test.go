@@ -33,7 +33,7 @@ func snapshotOf(t *testing.T, s *Store, p *plain, snapshot uint64, keys int) {
 		return nil
 	})
 	if err != nil || rows != keys {
-		t.Fatalf("cut %d has %d rows, want %d: %v", snapshot, rows, keys, err)
+		t.Fatalf("snapshot %d has %d rows, want %d: %v", snapshot, rows, keys, err)
 	}
 }
 
@@ -66,11 +66,11 @@ func TestFramePool(t *testing.T) {
 	}
 	snapshotOf(t, s, p, 2, 9_000)
 	if got := s.frames.bytes(); got != kept {
-		t.Errorf("%d bytes are kept after another cut, want the same %d", got, kept)
+		t.Errorf("%d bytes are kept after another snapshot, want the same %d", got, kept)
 	}
 	snapshotOf(t, s, p, 3, 100)
 	if got := s.frames.bytes(); got != 0 {
-		t.Errorf("%d bytes are kept after a cut that needed a hundredth of them", got)
+		t.Errorf("%d bytes are kept after a snapshot that needed a hundredth of them", got)
 	}
 	snapshotOf(t, s, p, 4, 10_000)
 	tables = p.table(0).usage().allocated
@@ -80,6 +80,6 @@ func TestFramePool(t *testing.T) {
 	}
 	snapshotOf(t, s, p, 5, 10_000)
 	if f := s.Freeze(base.NoTime, 6); f.frames[0] != nil || s.frames.bytes() != 0 {
-		t.Errorf("%d bytes are kept after a cut without changes", s.frames.bytes())
+		t.Errorf("%d bytes are kept after a snapshot without changes", s.frames.bytes())
 	}
 }

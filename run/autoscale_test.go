@@ -312,7 +312,7 @@ func TestClusterServesHTTP(t *testing.T) {
 		"lag of the job":    {coordinator + "/metrics", `sabot_lag_rows{job_name="meters",source="measures"}`},
 		"lag of a worker": {worker + "/metrics",
 			`sabot_worker_lag_seconds{job_name="meters",source="measures"}`},
-		"phases of a worker's cuts": {worker + "/metrics",
+		"phases of a worker's snapshots": {worker + "/metrics",
 			`sabot_cut_seconds_count{job_name="meters",phase="upload"}`},
 		"load of a worker's lanes": {worker + "/metrics", `sabot_worker_busy_ratio{job_name="meters",stage="0"}`},
 		"rows read by a worker": {worker + "/metrics",

@@ -289,7 +289,7 @@ func (r *changeRig) refused(job *sabot.Job, help string, lines ...string) {
 		r.t.Errorf("refused (-want +got):\n%s", diff)
 	}
 	if after := r.manifest(); after.Nonce != before.Nonce {
-		r.t.Error("a refused start has changed the root")
+		r.t.Error("a refused start has changed the manifest")
 	}
 }
 

@@ -287,7 +287,7 @@ func (c *cluster) manifest() *pb.Manifest {
 func (c *cluster) stuck() string {
 	manifest := c.manifest()
 	if manifest == nil {
-		return "there is no root"
+		return "there is no manifest"
 	}
 	manifest = proto.Clone(manifest).(*pb.Manifest)
 	manifest.Plan, manifest.Objects, manifest.Operators, manifest.OldRuns = nil, nil, nil, nil

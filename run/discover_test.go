@@ -227,7 +227,7 @@ func TestSplitsComeAndGo(t *testing.T) {
 	s.add("c", 1, true)
 	p.until(t, "a0 a1 b0 b1 c0 c1 d0")
 	if n := checkpoint.RowsRead(c.manifest()); n != 7 {
-		t.Errorf("the root counts %d rows, want 7 with those of the splits that are gone", n)
+		t.Errorf("the manifest counts %d rows, want 7 with those of the splits that are gone", n)
 	}
 	if err := stop(); err != context.Canceled {
 		t.Fatal(err)

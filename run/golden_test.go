@@ -166,12 +166,12 @@ func TestRequestsOfOneWorker(t *testing.T) {
 			w = s.worker("worker-0")
 		}
 		s.step("first start", start)
-		s.step("steady cut", s.send)
+		s.step("steady snapshot", s.send)
 		s.step("idle minute", func() { time.Sleep(time.Minute) })
 		for range 6 {
-			s.step("steady cut", s.send)
+			s.step("steady snapshot", s.send)
 		}
-		s.step("steady cut, followed by a compaction of small segments", s.send)
+		s.step("steady snapshot, followed by a compaction of small segments", s.send)
 		s.step("savepoint", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error { return m.Savepoint("s1", "mid", now) })
 		})
@@ -179,12 +179,12 @@ func TestRequestsOfOneWorker(t *testing.T) {
 			co.kill()
 			co = s.coordinator()
 		})
-		s.step("steady cut under the new coordinator", s.send)
+		s.step("steady snapshot under the new coordinator", s.send)
 		s.step("the worker dies, and another joins", func() {
 			w.kill()
 			w = s.worker("worker-1")
 		})
-		s.step("steady cut of the new worker, which looks up the keys' state", s.send)
+		s.step("steady snapshot of the new worker, which looks up the keys' state", s.send)
 		s.step("stop", func() { s.stop(co) })
 		s.step("resume", start)
 		s.step("end of input", func() {
@@ -208,13 +208,13 @@ func TestRequestsOfTwoWorkers(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			s.worker("worker-1")
 		})
-		s.step("steady cuts: of the rows, then of their exchange", s.send)
+		s.step("steady snapshots: of the rows, then of their exchange", s.send)
 		s.step("idle minute", func() { time.Sleep(time.Minute) })
 		s.step("from 2 partitions to 6", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error { return m.Rescale(6, now) })
 		})
 		s.partitions(6)
-		s.step("steady cut", s.send)
+		s.step("steady snapshot", s.send)
 		s.step("from 6 partitions to 3", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error { return m.Rescale(3, now) })
 		})
@@ -223,7 +223,7 @@ func TestRequestsOfTwoWorkers(t *testing.T) {
 			co.kill()
 			co = s.coordinator()
 		})
-		s.step("steady cut under the new coordinator", s.send)
+		s.step("steady snapshot under the new coordinator", s.send)
 		s.step("stop with a savepoint", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error {
 				return m.StopWithSavepoint("s1", "last", false, now, now.Add(time.Minute))

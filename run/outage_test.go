@@ -76,7 +76,7 @@ func TestStartWithAmbiguousWrites(t *testing.T) {
 	w.says(leads)
 	w.ends()
 	if len(seen) != 3 {
-		t.Errorf("ambiguous writes of %v, want the lease, the probe and the root", seen)
+		t.Errorf("ambiguous writes of %v, want the lease, the probe and the manifest", seen)
 	}
 }
 

@@ -84,9 +84,9 @@ func TestManyPartitions(t *testing.T) {
 	if co.err != nil || !co.res.Finished {
 		t.Fatalf("the coordinator ended with %+v, %v", co.res, co.err)
 	}
-	t.Logf("largest root: %d bytes; longest time between two commits: %v", largest, slowest)
+	t.Logf("largest manifest: %d bytes; longest time between two commits: %v", largest, slowest)
 	if largest > 128<<10 {
-		t.Errorf("the largest root has %d bytes, want at most 128 KiB", largest)
+		t.Errorf("the largest manifest has %d bytes, want at most 128 KiB", largest)
 	}
 	want, got := map[string]int64{}, map[string]int64{}
 	for s := range meterSplits {

@@ -61,7 +61,7 @@ func TestPlanTranscript(t *testing.T) {
 		})
 	}, "--diff")
 	if r.manifest().Nonce != nonce {
-		t.Error("plan --diff has changed the root")
+		t.Error("plan --diff has changed the manifest")
 	}
 	golden(t, filepath.Join("testdata", "plan.golden"),
 		checkpointNumber.ReplaceAllString(transcript.String(), "checkpoint N"))

@@ -64,9 +64,9 @@ func TestFolder(t *testing.T) {
 			for name := range f.procs {
 				f.observe(name)
 			}
-			t.Logf("%d files, %d kills; most memory: %d MiB; largest root: %d KiB", f.files, f.kills, f.memory>>20, f.manifest>>10)
+			t.Logf("%d files, %d kills; most memory: %d MiB; largest manifest: %d KiB", f.files, f.kills, f.memory>>20, f.manifest>>10)
 			if f.memory > folderMemory || f.manifest > folderManifest {
-				t.Errorf("a process took %d MiB, and a root %d KiB; the bounds are %d and %d", f.memory>>20, f.manifest>>10,
+				t.Errorf("a process took %d MiB, and a manifest %d KiB; the bounds are %d and %d", f.memory>>20, f.manifest>>10,
 					folderMemory>>20, folderManifest>>10)
 			}
 		})

@@ -282,11 +282,11 @@ func TestBadManifest(t *testing.T) {
 			}
 			_, stderr, code := j.run()
 			if code == 0 {
-				t.Error("the job ran with a corrupt root")
+				t.Error("the job ran with a corrupt manifest")
 			}
 			mustContain(t, stderr, "CURRENT")
 			if now, err := os.ReadFile(current); err != nil || string(now) != string(bad) {
-				t.Errorf("the corrupt root was overwritten: %v", err)
+				t.Errorf("the corrupt manifest was overwritten: %v", err)
 			}
 		})
 	}

@@ -323,6 +323,6 @@ func TestNewerFormat(t *testing.T) {
 		}
 	}
 	if now, err := os.ReadFile(current); err != nil || !bytes.Equal(now, newer) {
-		t.Errorf("the root was changed: %v", err)
+		t.Errorf("the manifest was changed: %v", err)
 	}
 }

@@ -30,7 +30,8 @@ func assign(manifest *pb.Manifest, live []uint32, loads loads) (changed []uint32
 			case !sp.Ended:
 				open = append(open, &sp.Group)
 			case !slices.Contains(live, sp.Group):
-				// An ended split causes no load, but reports must still cover it, so it needs a live owner.
+				// An ended split causes no load, but reports must still cover it, so it needs a
+				// live owner.
 				sp.Group = live[0]
 			}
 		}

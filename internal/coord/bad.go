@@ -25,8 +25,11 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, r *pb.Report) error {
 		if ends := ended(manifest, o.Name) && !ended(m.manifest, o.Name); o.Dead == 0 && !ends {
 			continue // the report cannot have raised the fraction
 		}
-		// The rows that a sink refuses are already committed, so every restart would stop here again.
-		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool { return n.Publishes && n.Name == o.Name }) {
+		// The rows that a sink refuses are already committed, so every restart would stop here
+		// again.
+		if slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool {
+			return n.Publishes && n.Name == o.Name
+		}) {
 			continue
 		}
 		bad, all, what := badOf(manifest, o.Name)

@@ -27,16 +27,16 @@ func takenOver(t *testing.T) *rig {
 	return &rig{t: t, m: m, now: now}
 }
 
-func (r *rig) come(id WorkerID, c *pb.Claim) (goesOn bool) {
+func (r *rig) come(id WorkerID, c *pb.Claim) (resumes bool) {
 	r.m.Step(
 		id,
 		&pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{Worker: string(id), Fingerprint: "fp",
 			Claim: c}}},
 		r.now)
 	for _, msg := range r.m.Ready().Messages {
-		goesOn = goesOn || msg.To == id && msg.Body.GetAssignment() != nil && msg.Body.GetAssignment().Resume
+		resumes = resumes || msg.To == id && msg.Body.GetAssignment() != nil && msg.Body.GetAssignment().Resume
 	}
-	return goesOn
+	return resumes
 }
 
 func claimOf(group uint32, generation, snapshot uint64, id string) *pb.Claim {
@@ -66,10 +66,10 @@ func TestMachineAcceptsClaims(t *testing.T) {
 		CanResubmit: true,
 	}
 	if !r.come("w1", frozen) {
-		t.Error("the claim of a worker whose last cut is not committed is refused")
+		t.Error("the claim of a worker whose last snapshot is not committed is refused")
 	}
 	if r.m.next != 13 {
-		t.Errorf("the next cut is %d, want one above the highest that was requested", r.m.next)
+		t.Errorf("the next snapshot is %d, want one above the highest that was requested", r.m.next)
 	}
 }
 
@@ -92,9 +92,9 @@ func TestMachineWaitsForClaims(t *testing.T) {
 	}
 }
 
-// A snapshot that is filed again contains only rows that were read before it was first taken. Another
+// A snapshot that is resubmitted contains only rows that were read before it was first taken. Another
 // snapshot must follow for the rows read since, even if no more arrive.
-func TestMachineSnapshotsAgainAfterRefiledSnapshot(t *testing.T) {
+func TestMachineSnapshotsAgainAfterResubmission(t *testing.T) {
 	r := takenOver(t)
 	r.come("w1", claimOf(1, 2, 4, "c4"))
 	if !r.come("w", &pb.Claim{
@@ -108,23 +108,23 @@ func TestMachineSnapshotsAgainAfterRefiledSnapshot(t *testing.T) {
 		Requested:   5,
 		CanResubmit: true,
 	}) {
-		t.Fatal("the claim of a worker whose last cut is not committed is refused")
+		t.Fatal("the claim of a worker whose last snapshot is not committed is refused")
 	}
 	r.progress(&pb.Progress{Rows: 6, Pending: true})
 	r.wait(time.Second)
 	w := r.m.member("w")
 	if w.open == nil {
-		t.Fatalf("no cut is requested: %q", r.log)
+		t.Fatalf("no snapshot is requested: %q", r.log)
 	}
 	again := r.fit(w.open.n, 4)
 	r.report(again)
 	r.wait(time.Second)
 	if g := r.m.group(0); g.SnapshotId != again.SnapshotId {
-		t.Fatalf("group 0 is %v, want cut %d", g, again.Snapshot)
+		t.Fatalf("group 0 is %v, want snapshot %d", g, again.Snapshot)
 	}
 	r.progress(&pb.Progress{Rows: 6})
 	r.wait(time.Second)
 	if w.open == nil {
-		t.Errorf("no cut follows for the two rows that the refiled one does not contain: %q", r.log)
+		t.Errorf("no snapshot follows for the two rows that the refiled one does not contain: %q", r.log)
 	}
 }

@@ -32,7 +32,7 @@ func (m *Machine) advance(now time.Time) {
 		return
 	}
 	if m.set.UntilIdle > 0 && !m.stopping && m.caughtUp() && (m.inOneSnapshot() || m.quiescent()) {
-		m.log(false, "the present input has been read")
+		m.log(false, "caught up with the input")
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))
 		return
 	}
@@ -53,8 +53,9 @@ func (m *Machine) advance(now time.Time) {
 	}
 }
 
-// publishTime returns the extra time that a drain gets for the outputs of manifest. A sink rolls back an
-// output that is interrupted, so with a fixed timeout no drain could ever publish a large one.
+// publishTime returns the extra time that a drain gets for the outputs of manifest. A sink rolls
+// back an output that is interrupted, so with a fixed timeout no drain could ever publish a large
+// one.
 func publishTime(manifest *pb.Manifest) time.Duration {
 	const rowsPerSecond, bytesPerSecond = 2000, 1 << 20 // of a slow destination
 	var rows, bytes int64
@@ -80,10 +81,10 @@ func (m *Machine) stopTimedOut() {
 		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
 	case late || m.commit != nil || !m.unfinished():
 		err := errors.New("stopped before the last checkpoint was committed, because it took too long; " +
-			"the job resumes from the one before")
+			"the job will resume from the previous checkpoint")
 		m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")
 	default:
-		m.log(true, "stopped with rows on their way between stages; they are read when the job resumes")
+		m.log(true, "stopped with rows in flight between stages; they will be read when the job resumes")
 		m.finish(&End{}, "stop")
 	}
 }
@@ -182,7 +183,8 @@ func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	m.ready.Commit = body
 }
 
-// openNumbers returns the numbers of the open snapshots, the running compactions and the new archives.
+// openNumbers returns the numbers of the open snapshots, the running compactions and the new
+// archives.
 func (m *Machine) openNumbers() (ns []uint64) {
 	for _, w := range m.members {
 		if w.open != nil {
@@ -200,7 +202,7 @@ func (m *Machine) openNumbers() (ns []uint64) {
 // applyReport applies a report to the next manifest. If that fails, it answers the worker and
 // returns false. Success is acknowledged only after the commit, in CommitDone.
 func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
-	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this cut was not requested"}
+	out := checkpoint.ApplyOutcome{Reason: checkpoint.BadContent, Detail: "this snapshot was not requested"}
 	if r.Snapshot < m.next {
 		out = m.apply(body, r)
 	}
@@ -226,11 +228,11 @@ func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
 		return true
 	case checkpoint.Duplicate:
 		if w != nil {
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
+			m.sendCommitted(w)
 		}
 		return false
 	}
-	m.log(true, "report refused", "group", r.Group, "cut", r.Snapshot, "reason", out.String())
+	m.log(true, "report refused", "group", r.Group, "snapshot", r.Snapshot, "reason", out.String())
 	// The objects of a refused report are garbage candidates; Collectable has the last word.
 	for _, o := range r.Objects {
 		m.garbage[o.Key] = true
@@ -249,7 +251,8 @@ func (m *Machine) applyReport(body *pb.Manifest, r *pb.Report) bool {
 	if w.open != nil && r.Snapshot == w.open.n && r.Generation == m.group(w.group).Generation {
 		m.reset(w)
 		if w.refusals++; w.refusals > maxRefusals {
-			err := fmt.Errorf("the worker's reports cannot be committed: cut %d was refused like the %d before it: %s",
+			err := fmt.Errorf(
+				"the worker's reports cannot be committed: snapshot %d was refused after %d earlier refusals: %s",
 				r.Snapshot, maxRefusals, out)
 			m.finish(&End{Err: base.WithKind(base.Internal, err)}, "reports are refused")
 		}
@@ -300,6 +303,10 @@ func (m *Machine) manifestFor(w *member) *pb.Manifest {
 	return checkpoint.Project(m.manifest, w.group)
 }
 
+func (m *Machine) sendCommitted(w *member) {
+	m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
+}
+
 // CommitDone records that the manifest from Ready is durable. It sends the manifest to the workers,
 // which may now publish its outputs, and starts garbage collection and compactions.
 func (m *Machine) CommitDone(now time.Time) {
@@ -322,7 +329,7 @@ func (m *Machine) CommitDone(now time.Time) {
 		case c.assign[w.group] && !w.leaving:
 			m.start(w)
 		case w.assigned:
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Committed{Committed: &pb.Committed{Manifest: m.manifestFor(w)}}})
+			m.sendCommitted(w)
 		}
 	}
 	if c.applied {
@@ -368,7 +375,8 @@ func (m *Machine) scheduleCompactions(now time.Time) {
 		busy := slices.DeleteFunc(slices.Clone(m.tasks), func(t task) bool { return t.group != w.group })
 		for _, t := range m.set.Policy.tasks(m.manifest, use, w.group, m.next, busy) {
 			m.tasks = append(m.tasks, task{
-				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes, inputs: inputsOf(t.Compaction, t.Objects),
+				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes,
+				inputs: inputsOf(t.Compaction, t.Objects),
 			})
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Compaction{Compaction: t.CompactionTask}})
 		}

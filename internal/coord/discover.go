@@ -60,7 +60,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 				return
 			}
 			failing = min(max(firstRelist, 2*failing), lastRelist)
-			d.opt.Log.Warn("cannot find out whether the source has new splits; trying again",
+			d.opt.Log.Warn("split discovery failed, retrying",
 				"source", x.Source, "wait", failing, "error", err)
 			wait = failing
 			continue
@@ -138,8 +138,9 @@ func (d *Driver) archive(ctx context.Context, manifest *pb.Manifest, l checkpoin
 	}
 	a, err := d.store.WriteArchive(ctx, manifest, l, n)
 	if err != nil {
-		d.opt.Log.Warn("cannot archive the splits that have been read; trying again later", "source", l.Source, "error", err)
-		_ = d.Do(ctx, func(m *Machine, _ time.Time) { delete(m.archives, l.Source) }) // fails only if the machine has ended
+		d.opt.Log.Warn("cannot archive finished splits, will retry", "source", l.Source, "error", err)
+		// fails only if the machine has ended
+		_ = d.Do(ctx, func(m *Machine, _ time.Time) { delete(m.archives, l.Source) })
 		return nil
 	}
 	return a
@@ -269,5 +270,7 @@ func (m *Machine) groupForSplit(body *pb.Manifest, now time.Time) uint32 {
 	if len(live) == 0 {
 		return body.Groups[0].Id
 	}
-	return slices.MinFunc(live, func(a, b uint32) int { return cmp.Or(cmp.Compare(open[a], open[b]), cmp.Compare(a, b)) })
+	return slices.MinFunc(live, func(a, b uint32) int {
+		return cmp.Or(cmp.Compare(open[a], open[b]), cmp.Compare(a, b))
+	})
 }

@@ -39,7 +39,7 @@ func TestMachineDiscovery(t *testing.T) {
 	r.want() // nothing new, so nothing is committed
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
-	r.want("cut 1 gen=1 final=false")
+	r.want("snapshot 1 gen=1 final=false")
 	// The worker learns of the new split after it has been asked for the snapshot, and goes on.
 	r.discover("a", "b")
 	r.want("commit epoch=0 floor=1 gen=1", "committed epoch=0")
@@ -56,7 +56,7 @@ func TestMachineDiscovery(t *testing.T) {
 	x.Splits = append(x.Splits, &pb.ReportSplit{Source: "src", Id: "b", Added: 1})
 	r.report(x)
 	r.discover("b")
-	r.want("cut 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2",
+	r.want("snapshot 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2",
 		"commit epoch=2 floor=3 gen=1", "committed epoch=2")
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(time.Hour)
@@ -87,7 +87,7 @@ func TestMachineMissingSplit(t *testing.T) {
 	r.discover("b")
 	r.want("commit epoch=0 floor=1 gen=2", "assign gen=2")
 	if all := r.m.manifest.Sources[0].Splits; len(all) != 1 || all[0].Id != "b" {
-		t.Errorf("the root lists %v, want b alone", all)
+		t.Errorf("the manifest lists %v, want b alone", all)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestMachineArchive(t *testing.T) {
 	n := r.m.reserve("src")
 	first, second := archive(n), archive(n)
 	if again := r.m.reserve("src"); again != 0 {
-		t.Errorf("the number %d is given out while no root names the archive of the last one", again)
+		t.Errorf("the number %d is given out while no manifest names the archive of the last one", again)
 	}
 	snapshot(2, true)
 	snapshot(3, true)

@@ -18,7 +18,7 @@ func opened(t *testing.T) *rig {
 	x := r.fit(1, 10)
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Schema: []byte("x")}}
 	r.report(x)
-	r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	return r
 }
 
@@ -30,7 +30,7 @@ func (r *rig) snapshotAsked() *pb.Snapshot {
 			return c
 		}
 	}
-	r.t.Fatal("no cut is requested")
+	r.t.Fatal("no snapshot is requested")
 	return nil
 }
 
@@ -41,7 +41,7 @@ func TestMachineDrains(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.m.RequestDrain(r.now, r.now.Add(time.Minute))
 	if c := r.snapshotAsked(); !c.Hold || !c.Close || c.Final || c.Snapshot != 2 {
-		t.Fatalf("the cut does not close the output: %v", c)
+		t.Fatalf("the snapshot does not close the output: %v", c)
 	}
 	x := r.fit(2, 10)
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Close: true}}
@@ -56,7 +56,7 @@ func TestMachineDrains(t *testing.T) {
 	x = r.fit(3, 10)
 	x.Published = []*pb.OutputKey{{Sink: "s", Number: 1}}
 	r.report(x)
-	r.want("cut 3 gen=1 final=false", "commit epoch=3 floor=4 gen=1", "committed epoch=3", "stop", "end finished=false")
+	r.want("snapshot 3 gen=1 final=false", "commit epoch=3 floor=4 gen=1", "committed epoch=3", "stop", "end finished=false")
 	if r.end.Err != nil {
 		t.Error(r.end.Err)
 	}
@@ -92,7 +92,7 @@ func TestMachineStopReadsExchanges(t *testing.T) {
 		t.Errorf("waiting for an exchange to be read, but a tick is due at %v, now is %v", at, r.now)
 	}
 	r.progress(&pb.Progress{Rows: 11})
-	r.want("cut 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1 final=false")
 	x := r.fit(2, 11)
 	x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
 	r.report(x)
@@ -125,14 +125,14 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	caughtUp(&pb.Progress{})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=1 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=1 gen=1", "committed epoch=1")
 	caughtUp(&pb.Progress{Pending: true})
 	r.wait(time.Second)
 	x := r.fit(2, 10)
 	x.Objects, x.Compactions = objects, []*pb.Compaction{{Snapshot: 1, Hi: 9, Inputs: []*pb.Reference{in}, Failed: true}}
 	r.report(x)
 	caughtUp(&pb.Progress{})
-	r.want("cut 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
+	r.want("snapshot 2 gen=1 final=false", "commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
 }
 
 // The results of compactions are committed as soon as the last one is there, if nothing else keeps the job from ending.
@@ -143,7 +143,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now}, {at: keySpace{table: "u"}, n: 1, since: r.now}}
 	progress := func(compacted uint32) {
 		r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1, Pending: true, Compacted: compacted})
@@ -151,7 +151,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	progress(1)
 	r.want()
 	progress(2)
-	r.want("cut 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1 final=false")
 }
 
 // Progress that comes with the load of a worker is as urgent as any other.
@@ -161,9 +161,9 @@ func TestUrgentSnapshotWithLoad(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.progress(&pb.Progress{Rows: 12, Pending: true, Urgent: true, Load: &pb.Load{}})
-	r.want("cut 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1 final=false")
 }
 
 // A short run that catches up while a snapshot is in flight takes another snapshot, if the first one may lack
@@ -183,7 +183,7 @@ func TestShortRunCatchesUpDuringSnapshot(t *testing.T) {
 		x := r.fit(1, 10)
 		x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
 		r.report(x)
-		r.want("assign gen=1", "cut 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1",
-			"cut 2 gen=1 final=false")
+		r.want("assign gen=1", "snapshot 1 gen=1 final=false", "commit epoch=1 floor=2 gen=1", "committed epoch=1",
+			"snapshot 2 gen=1 final=false")
 	}
 }

@@ -38,8 +38,8 @@ type Options struct {
 	// UntilIdle ends the job once it has caught up with its input and published all outputs.
 	UntilIdle bool
 	Flow      checkpoint.Flow // the inputs of the job's stages, for UntilIdle
-	// Invocation is for a process that runs the job for a short time. It commits its takeover together with its
-	// first checkpoint, and does not list the bucket for garbage each time.
+	// Invocation is for a process that runs the job for a short time. It commits its takeover
+	// together with its first checkpoint, and does not list the bucket for garbage each time.
 	Invocation bool
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
@@ -144,8 +144,8 @@ func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
 // StopTimeout returns the maximum duration of a stop.
 func (d *Driver) StopTimeout() time.Duration { return d.opt.StopTimeout }
 
-// RequestStop asks Run to commit a last snapshot, if there is anything new, and to return. It may be
-// called repeatedly, from any goroutine, and before Run.
+// RequestStop asks Run to commit a last snapshot, if there is anything new, and to return. It may
+// be called repeatedly, from any goroutine, and before Run.
 func (d *Driver) RequestStop() { d.once.Do(func() { close(d.stop) }) }
 
 // RequestDrain is like RequestStop, but first publishes all outputs and dead letters.
@@ -156,8 +156,8 @@ func (d *Driver) RequestDrain() {
 
 // Run commits body, the result of checkpoint.FreshManifest or checkpoint.TakeOver, on top of the
 // expected version of CURRENT. It then coordinates the job until the job has finished, RequestStop
-// was called, ctx is done, or the job cannot continue. It returns the last committed manifest, or nil
-// if there is none; FinishedUs is set if the job is finished. If the error is Fenced, another
+// was called, ctx is done, or the job cannot continue. It returns the last committed manifest, or
+// nil if there is none; FinishedUs is set if the job is finished. If the error is Fenced, another
 // process leads the job.
 //
 // Run must be called only once. When it returns, all of its goroutines have ended, and the workers

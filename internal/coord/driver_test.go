@@ -141,7 +141,7 @@ func (h *hand) snapshot(rows int64, ended, expire bool) {
 	h.t.Helper()
 	c := h.recv().GetSnapshot()
 	if c == nil {
-		h.t.Fatal("no cut was requested")
+		h.t.Fatal("no snapshot was requested")
 	}
 	g := h.manifest.Groups[0]
 	o := &pb.Object{Key: h.paths.Pack(c.Term, c.Snapshot, fmt.Sprintf("%016d", c.Snapshot)), Size: 1}
@@ -172,7 +172,7 @@ func (h *hand) snapshot(rows int64, ended, expire bool) {
 func (h *hand) committed() {
 	h.t.Helper()
 	if h.recv().GetCommitted() == nil {
-		h.t.Fatal("the worker was not sent the committed root")
+		h.t.Fatal("the worker was not sent the committed manifest")
 	}
 }
 
@@ -232,7 +232,7 @@ func testRequests(t *testing.T) {
 	h.progress(5, false)
 	h.snapshot(5, false, false)
 	h.committed()
-	wantRequests(t, "steady cut", b, "PUT "+pack1, "PUT-IF job/CURRENT")
+	wantRequests(t, "steady snapshot", b, "PUT "+pack1, "PUT-IF job/CURRENT")
 	for range 50 {
 		h.progress(5, false)
 	}
@@ -255,7 +255,7 @@ func testRequests(t *testing.T) {
 	}
 	h.wait()
 	wantRequests(
-		t, "removal of the savepoint, cut that drops a pack, and stop", b,
+		t, "removal of the savepoint, snapshot that drops a pack, and stop", b,
 		"DELETE job/copies/0000000000000001-0000000000000001-s1", "DELETE "+pack1, "DELETE "+pack2, "PUT "+pack2,
 		"PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
 
@@ -276,7 +276,7 @@ func testRequests(t *testing.T) {
 		t, "resume and end", b, "GET job/CURRENT", "LIST job/copies/", "LIST job/packs/",
 		"PUT job/packs/0000000000000002-0000000000000003", "PUT-IF job/CURRENT", "PUT-IF job/CURRENT")
 	if h.last.FinishedUs == 0 || h.last.Term != 2 || h.last.Epoch != 3 {
-		t.Errorf("last root %v", h.last)
+		t.Errorf("last manifest %v", h.last)
 	}
 	rep, err := checkpoint.Fsck(context.Background(), b, "job")
 	if err != nil || !rep.OK() || rep.GarbageBytes != 0 {
@@ -308,7 +308,7 @@ func TestDriverFenced(t *testing.T) {
 	}
 	second := begin(t, b, firstManifest(), objstore.Absent)
 	if <-second.done; base.KindOf(second.err) != base.Fenced || second.last != nil {
-		t.Errorf("a start on an outdated version: root %v, error %v", second.last, second.err)
+		t.Errorf("a start on an outdated version: manifest %v, error %v", second.last, second.err)
 	}
 }
 

@@ -265,24 +265,24 @@ func (m *Machine) Tick(now time.Time) {
 	}
 	for _, w := range slices.Clone(m.members) {
 		if m.set.Silence > 0 && now.Sub(w.seen) >= m.set.Silence {
-			m.log(true, "worker is silent, its share goes to others", "worker", w.name, "after", now.Sub(w.seen))
+			m.log(true, "worker is silent, reassigning its work", "worker", w.name, "after", now.Sub(w.seen))
 			m.leave(w, now)
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{
-				Reason:    "the coordinator has heard nothing from this worker",
+				Reason:    "the worker missed its heartbeats",
 				Reconnect: true,
 			}}})
 			continue
 		}
 		if o := w.open; o != nil && now.Sub(o.at) >= m.set.SnapshotTimeout {
-			m.log(true, "cut open for too long, starting the group again",
-				"cut", o.n, "worker", w.name, "after", now.Sub(o.at))
+			m.log(true, "snapshot open for too long, restarting the group",
+				"snapshot", o.n, "worker", w.name, "after", now.Sub(o.at))
 			m.restart(w)
 		}
 	}
 	m.tasks = slices.DeleteFunc(m.tasks, func(t task) bool {
 		late := now.Sub(t.since) >= m.set.CompactionTimeout
 		if late {
-			m.log(true, "compaction takes too long, giving up", "table", t.at.table, "cut", t.n)
+			m.log(true, "compaction timed out", "table", t.at.table, "snapshot", t.n)
 		}
 		return late
 	})
@@ -378,12 +378,12 @@ func (m *Machine) anyOpen() bool {
 func (m *Machine) finish(e *End, why string) {
 	m.end = e
 	kind := base.KindOf(e.Err)
-	again := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
-	if e.Err != nil && !again {
+	reconnect := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
+	if e.Err != nil && !reconnect {
 		why += ": " + e.Err.Error()
 	}
 	for _, w := range m.members {
-		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: why, Reconnect: again}}})
+		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Reason: why, Reconnect: reconnect}}})
 	}
 	m.ready.End = e
 }

@@ -38,7 +38,7 @@ func (r *rig) act(commit bool) {
 			case *pb.ToWorker_Assignment:
 				r.note("assign gen=%d", m.Assignment.Manifest.Groups[0].Generation)
 			case *pb.ToWorker_Snapshot:
-				r.note("cut %d gen=%d final=%v", m.Snapshot.Snapshot, m.Snapshot.Generation, m.Snapshot.Final)
+				r.note("snapshot %d gen=%d final=%v", m.Snapshot.Snapshot, m.Snapshot.Generation, m.Snapshot.Final)
 			case *pb.ToWorker_Committed:
 				r.note("committed epoch=%d", m.Committed.Manifest.Epoch)
 			case *pb.ToWorker_Refused:
@@ -77,7 +77,7 @@ func (r *rig) progress(p *pb.Progress) {
 }
 func (r *rig) wait(d time.Duration) { r.now = r.now.Add(d); r.m.Tick(r.now); r.act(true) }
 
-// fit returns a report of a snapshot that can be folded into the committed manifest.
+// fit returns a report of a snapshot that can be applied into the committed manifest.
 func (r *rig) fit(snapshot uint64, rows int64) *pb.Report {
 	g := r.m.group(0)
 	return &pb.Report{
@@ -111,12 +111,12 @@ func TestMachineSteadySnapshots(t *testing.T) {
 		t.Errorf("next tick at %v", at)
 	}
 	r.wait(time.Second)
-	r.want("cut 1 gen=1 final=false")
+	r.want("snapshot 1 gen=1 final=false")
 	r.progress(&pb.Progress{Rows: 12})
 	r.wait(5 * time.Second)
 	r.want() // a snapshot is already open
 	r.report(r.fit(1, 11))
-	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "cut 2 gen=1 final=false")
+	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "snapshot 2 gen=1 final=false")
 	r.report(r.fit(2, 12))
 	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
 	r.wait(time.Hour)
@@ -127,14 +127,14 @@ func TestMachineSteadySnapshots(t *testing.T) {
 		t.Errorf("idle, but a tick is due at %v", at)
 	}
 	r.progress(&pb.Progress{Rows: 12, Pending: true})
-	r.want("cut 3 gen=1 final=false")
+	r.want("snapshot 3 gen=1 final=false")
 }
 
 func TestMachineEndOfInput(t *testing.T) {
 	r := newRig(t)
 	r.register()
 	r.progress(&pb.Progress{Rows: 10, Ended: true})
-	r.want("assign gen=1", "cut 1 gen=1 final=true")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=true")
 	x := r.fit(1, 10)
 	x.Ended = true
 	x.Outputs = []*pb.ReportOutput{{Key: &pb.OutputKey{Sink: "s", Number: 1}, Schema: []byte("x"), Close: true}}
@@ -143,7 +143,7 @@ func TestMachineEndOfInput(t *testing.T) {
 	r.wait(time.Hour)
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.progress(&pb.Progress{Rows: 10, Ended: true, Pending: true})
-	r.want("cut 2 gen=1 final=true")
+	r.want("snapshot 2 gen=1 final=true")
 	x = r.fit(2, 10)
 	x.Ended, x.Published = true, []*pb.OutputKey{{Sink: "s", Number: 1}}
 	r.report(x)
@@ -159,13 +159,13 @@ func TestMachineRestarts(t *testing.T) {
 	r.wait(time.Second)
 	old := r.fit(1, 10)
 	r.log = nil
-	r.register() // it has lost its group, so earlier reports must not be folded
+	r.register() // it has lost its group, so earlier reports must not be applied
 	r.want("commit epoch=0 floor=2 gen=2", "assign gen=2")
 	r.report(old)
 	r.want("refused 1")
 	r.progress(&pb.Progress{Rows: 3})
 	r.wait(time.Second)
-	r.want("cut 2 gen=2 final=false")
+	r.want("snapshot 2 gen=2 final=false")
 	r.wait(time.Minute) // the worker does not answer
 	r.want("commit epoch=0 floor=3 gen=3", "assign gen=3")
 }
@@ -182,14 +182,14 @@ func TestMachineContinuesAfterRefusal(t *testing.T) {
 	r.want("refused 1")
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
-	r.want("cut 2 gen=1 final=false")
+	r.want("snapshot 2 gen=1 final=false")
 	r.report(r.fit(7, 10))
 	r.want("refused 7") // this snapshot was not requested
 	good := r.fit(2, 10)
 	r.report(good)
 	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2")
 	r.report(good)
-	r.want("committed epoch=2") // a duplicate is answered, but not folded
+	r.want("committed epoch=2") // a duplicate is answered, but not applied
 }
 
 func TestMachineGivesUpOnRefusals(t *testing.T) {
@@ -239,7 +239,7 @@ func TestMachineStops(t *testing.T) {
 		r.register()
 		r.progress(&pb.Progress{Rows: 10})
 		stop(r)
-		r.want("assign gen=1", "cut 1 gen=1 final=false")
+		r.want("assign gen=1", "snapshot 1 gen=1 final=false")
 		r.report(r.fit(1, 10))
 		r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "stop", "end finished=false")
 	})
@@ -263,7 +263,7 @@ func TestMachineStops(t *testing.T) {
 		r.progress(&pb.Progress{Rows: 10})
 		stop(r)
 		r.wait(time.Minute)
-		r.want("assign gen=1", "cut 1 gen=1 final=false", "stop", "end finished=false")
+		r.want("assign gen=1", "snapshot 1 gen=1 final=false", "stop", "end finished=false")
 		if r.end.Err == nil {
 			t.Error("the missing last checkpoint is not reported")
 		}
@@ -291,7 +291,7 @@ func TestMachinePacesCommits(t *testing.T) {
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
-	r.want("assign gen=1", "cut 1 gen=1 final=false")
+	r.want("assign gen=1", "snapshot 1 gen=1 final=false")
 	if at := r.m.Next(r.now); !at.Equal(r.now.Add(time.Second)) {
 		t.Errorf("next tick at %v", at)
 	}

@@ -45,7 +45,7 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 			r.now)
 		act()
 		if len(open) != i+1 {
-			t.Fatalf("%d cuts were requested, want %d", len(open), i+1)
+			t.Fatalf("%d snapshots were requested, want %d", len(open), i+1)
 		}
 		x := r.fit(open[i].Snapshot, int64(i+1))
 		x.Objects = []*pb.Object{{Key: checkpoint.NewPaths("job").Pack(x.Term, x.Snapshot, fmt.Sprint("x", i)), Size: 10}}
@@ -61,6 +61,6 @@ func TestMachineDeletesWhileAGroupIsSilent(t *testing.T) {
 		act()
 	}
 	if deleted < snapshots-2 {
-		t.Errorf("%d objects are deleted after %d cuts, and %d kept", deleted, snapshots, len(r.m.garbage))
+		t.Errorf("%d objects are deleted after %d snapshots, and %d kept", deleted, snapshots, len(r.m.garbage))
 	}
 }

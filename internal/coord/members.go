@@ -44,7 +44,8 @@ type reassignment struct {
 	until   time.Time // when to stop waiting for them
 }
 
-// lastSnapshotTimeout bounds how long a planned reassignment waits for the last snapshots of the groups.
+// lastSnapshotTimeout bounds how long a planned reassignment waits for the last snapshots of the
+// groups.
 const lastSnapshotTimeout = 10 * time.Second
 
 // due returns when the reassignment must be considered again.
@@ -68,14 +69,14 @@ func (m *Machine) member(id WorkerID) *member {
 func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time) {
 	if have := m.manifest.Fingerprint; have != "" && r.Fingerprint != "" && have != r.Fingerprint {
 		err := base.WithKind(base.Invalid, fmt.Errorf(
-			"worker %q runs another job than the one committed (its plan has fingerprint %s, the job has %s): "+
+			"worker %q runs a different job from the committed one (its plan has fingerprint %s, the job has %s): "+
 				"start it with the job's own program",
 			r.Worker, r.Fingerprint, have))
 		m.refuse(id, err)
 		return
 	}
 	if w != nil {
-		m.log(false, "worker starts its group again", "worker", r.Worker)
+		m.log(false, "worker is restarting its group", "worker", r.Worker)
 		if w.hasGroup {
 			m.restart(w)
 		}
@@ -218,7 +219,8 @@ func (m *Machine) Rescale(n int, now time.Time) error {
 		return base.WithKind(base.Invalid, fmt.Errorf(
 			"invalid number of partitions %d: it must be between 1 and %d", n, checkpoint.MaxPartitions))
 	case len(m.manifest.Stages) == 0:
-		return base.WithKind(base.Invalid, fmt.Errorf("job %s has no keyed stage, and so no partitions", m.manifest.Job))
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"job %s has no keyed stage, and so no partitions", m.manifest.Job))
 	case m.manifest.Ended || m.end != nil || m.stopping:
 		return base.WithKind(base.Invalid, fmt.Errorf("job %s is about to end", m.manifest.Job))
 	case m.reassign != nil && m.rescale == 0 || !running:
@@ -226,7 +228,8 @@ func (m *Machine) Rescale(n int, now time.Time) error {
 			"the splits and partitions of job %s are being reassigned; try again in a few seconds", m.manifest.Job))
 	case m.rescale != 0:
 		return base.WithKind(base.Retry, fmt.Errorf(
-			"job %s is already being rescaled to %d partitions; try again when that is done", m.manifest.Job, m.rescale))
+			"job %s is already being rescaled to %d partitions; try again when that is done",
+			m.manifest.Job, m.rescale))
 	}
 	if checkpoint.CountOf(m.manifest.Stages[0]) == n {
 		return nil
@@ -243,7 +246,8 @@ const rescaleTimeout = 20 * time.Second
 // unknownLanes is the number of lanes assumed for a worker whose version does not report it.
 const unknownLanes = 8
 
-// targetEntries returns how many entries a stage should have for the lanes of the workers that stay.
+// targetEntries returns how many entries a stage should have for the lanes of the workers that
+// stay.
 func (m *Machine) targetEntries() int {
 	lanes := 0
 	for _, w := range m.members {
@@ -264,7 +268,7 @@ func (m *Machine) repartition(body *pb.Manifest) (starts []uint32) {
 		if !checkpoint.Fit(body, m.targetEntries()) {
 			return nil
 		}
-		m.log(false, "partitions are regrouped for the workers' lanes", "entries", len(body.Stages[0].Partitions))
+		m.log(false, "regrouped partitions to match the number of lanes", "entries", len(body.Stages[0].Partitions))
 	} else if err := checkpoint.Repartition(body, n, m.targetEntries()); err != nil {
 		m.log(true, "gave up rescaling", "partitions", n, "error", err)
 	} else {

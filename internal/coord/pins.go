@@ -35,8 +35,8 @@ type Copy struct {
 }
 
 // Savepoint creates a savepoint of the next committed manifest, which includes all reports received
-// until then. The savepoint can be used once the manifest marks it as written. Repeating a request with
-// the same id has no effect.
+// until then. The savepoint can be used once the manifest marks it as written. Repeating a request
+// with the same id has no effect.
 func (m *Machine) Savepoint(id, name string, now time.Time) error {
 	return m.requestPin(pinRequest{kind: pb.PinKind_SAVEPOINT, id: id, name: name}, now)
 }
@@ -73,7 +73,9 @@ func (m *Machine) requestPin(r pinRequest, now time.Time) error {
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.id == r.id }) {
 		return nil
 	}
-	taken := slices.ContainsFunc(m.manifest.Pins, func(p *pb.Pin) bool { return p.Kind == r.kind && p.Name == r.name }) ||
+	taken := slices.ContainsFunc(m.manifest.Pins, func(p *pb.Pin) bool {
+		return p.Kind == r.kind && p.Name == r.name
+	}) ||
 		slices.ContainsFunc(m.pins.wanted, func(x pinRequest) bool { return x.kind == r.kind && x.name == r.name })
 	switch {
 	case taken:
@@ -177,7 +179,7 @@ func (m *Machine) addPin(body *pb.Manifest, r pinRequest, now time.Time) (*pb.Pi
 	for n := range m.unapplied {
 		switch {
 		case n < body.Floor:
-			delete(m.unapplied, n) // it can never be folded
+			delete(m.unapplied, n) // it can never be applied
 		case n <= body.Epoch:
 			p.Unapplied = append(p.Unapplied, n)
 		}

@@ -116,7 +116,7 @@ func TestMachineStopsWithSavepoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.act(true)
-	r.want("cut 1 gen=1 final=false")
+	r.want("snapshot 1 gen=1 final=false")
 	r.report(r.fit(1, 10))
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	if p := checkpoint.PinOf(r.m.manifest, "s1"); p == nil || p.Epoch != 1 {
@@ -140,7 +140,7 @@ func TestMachineFinishesAfterItsSavepoint(t *testing.T) {
 	r.report(x)
 	if r.end != nil || !r.m.manifest.Ended {
 		t.Fatalf(
-			"end %v, root %v: want the input ended, but the job running until the savepoint is written",
+			"end %v, manifest %v: want the input ended, but the job running until the savepoint is written",
 			r.end, r.m.manifest)
 	}
 	r.copied("s1")
@@ -178,7 +178,7 @@ func TestMachineRetainsManifests(t *testing.T) {
 	}
 }
 
-// Groups commit independently: a snapshot with a lower number may be folded later and leaves the epoch
+// Groups commit independently: a snapshot with a lower number may be applied later and leaves the epoch
 // as it is.
 func TestMachineRetainsAnEpochOnce(t *testing.T) {
 	r := newRig(t)

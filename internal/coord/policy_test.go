@@ -130,14 +130,14 @@ func TestPolicyChooses(t *testing.T) {
 			}
 			if from != c.from || from+n != c.to || k.Bottom != c.bottom || k.Term != 1 || k.Snapshot != 7 {
 				t.Errorf(
-					"references %d-%d, bottom %v, term %d, cut %d; want %d-%d, bottom %v",
+					"references %d-%d, bottom %v, term %d, snapshot %d; want %d-%d, bottom %v",
 					from, from+n, k.Bottom, k.Term, k.Snapshot, c.from, c.to, c.bottom)
 			}
 		})
 	}
 }
 
-func TestPolicyLeavesAlone(t *testing.T) {
+func TestPolicySkips(t *testing.T) {
 	p := Policy{}.withDefaults()
 	manifest := sized(repeat(8, 100)...)
 	part := manifest.Stages[0].Partitions[0]
@@ -193,7 +193,7 @@ func TestPolicyApportionsSegments(t *testing.T) { // a quarter of a segment coun
 }
 
 // When there are many dead bytes, the objects with the smallest live share are rewritten. Small
-// references in them are merged with their small neighbours.
+// references in them are merged with their small neighbors.
 func TestPolicyEmptiesSparseObjects(t *testing.T) {
 	const mb = int64(1 << 20)
 	p := Policy{}.withDefaults()

@@ -33,7 +33,8 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 	checkpoint.Record(body, m.manifest, o, m.lastCommit, now)
 }
 
-// timesOf returns the durations of a snapshot with the name of its worker, or nil if the report has none.
+// timesOf returns the durations of a snapshot with the name of its worker, or nil if the report has
+// none.
 func (m *Machine) timesOf(r *pb.Report) *pb.SnapshotTimes {
 	if r.Times == nil {
 		return nil

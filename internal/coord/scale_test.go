@@ -155,11 +155,11 @@ func (f *fleet) report(id WorkerID, c *pb.Snapshot) *pb.Report {
 		BaseId:     g.SnapshotId,
 		Objects:    []*pb.Object{{Key: checkpoint.NewPaths(manifest.Job).Pack(c.Term, c.Snapshot, "x"), Size: 1000}},
 	}
-	share := f.rows[id] - f.snapshot[id]
+	fraction := f.rows[id] - f.snapshot[id]
 	for _, sp := range manifest.Sources[0].Splits {
 		if sp.Group == group {
-			r.Splits = append(r.Splits, &pb.ReportSplit{Source: "src", Id: sp.Id, Rows: sp.Rows + share})
-			share = 0
+			r.Splits = append(r.Splits, &pb.ReportSplit{Source: "src", Id: sp.Id, Rows: sp.Rows + fraction})
+			fraction = 0
 		}
 	}
 	for _, p := range manifest.Stages[0].Partitions {

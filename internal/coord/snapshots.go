@@ -31,8 +31,9 @@ func (m *Machine) wantsSnapshot(w *member) bool {
 		m.draining && !last && (m.hasOpenOutput(w.group) || m.watermarksLag())
 }
 
-// watermarksLag reports whether a short run has committed source positions without the watermark that
-// follows from them. A lane may have taken its barrier just before another lane read its last row.
+// watermarksLag reports whether a short run has committed source positions without the watermark
+// that follows from them. A lane may have taken its barrier just before another lane read its last
+// row.
 func (m *Machine) watermarksLag() bool { return m.set.UntilIdle > 0 && !m.set.Flow.Settled(m.manifest) }
 
 // caughtUp reports whether every discovered split has reached the end of its available rows once.
@@ -56,7 +57,8 @@ func (m *Machine) inOneSnapshot() bool {
 // watermarksNeedCommit reports whether some watermarks propagate only through the manifest: between
 // groups, or from active sources to idle ones.
 func (m *Machine) watermarksNeedCommit() bool {
-	return checkpoint.Distributed(m.manifest) || slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
+	return checkpoint.Distributed(m.manifest) ||
+		slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
 }
 
 // quiescent reports whether nothing is left to commit and all watermarks have propagated.

@@ -26,7 +26,12 @@ type segmentAt struct {
 // measure returns the usage of the objects of manifest.
 func measure(manifest *pb.Manifest) usage {
 	n := len(manifest.Objects)
-	u := usage{refCount: map[segmentAt]int64{}, live: make([]int64, n), pinned: make([]bool, n), sparse: make([]bool, n)}
+	u := usage{
+		refCount: map[segmentAt]int64{},
+		live:     make([]int64, n),
+		pinned:   make([]bool, n),
+		sparse:   make([]bool, n),
+	}
 	add := func(object uint32, offset, length int64) {
 		at := segmentAt{object, offset}
 		if u.refCount[at] == 0 {
@@ -77,8 +82,10 @@ func (u usage) markSparse(manifest *pb.Manifest, slack, least int64) {
 	if dead <= may {
 		return
 	}
-	share := func(i int) float64 { return float64(u.live[i]) / float64(manifest.Objects[i].Size) }
-	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(share(a), share(b)), cmp.Compare(a, b)) })
+	fraction := func(i int) float64 { return float64(u.live[i]) / float64(manifest.Objects[i].Size) }
+	slices.SortFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(fraction(a), fraction(b)), cmp.Compare(a, b))
+	})
 	for _, i := range order {
 		if dead <= may/2 {
 			return

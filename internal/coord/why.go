@@ -142,7 +142,7 @@ func (e *explanation) bucket() {
 		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf(
 			"bucket, as the coordinator sees it: %s, for %s", e.Trouble, seconds(e.TroubleFor)))
 	} else if e.CommitFor >= slowCommit {
-		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf("a commit has been under way for %s", seconds(e.CommitFor)))
+		e.why.Stuck = append(e.why.Stuck, fmt.Sprintf("a commit has been in progress for %s", seconds(e.CommitFor)))
 	}
 	var found []string
 	for _, w := range e.Workers {
@@ -289,7 +289,7 @@ func (e *explanation) partitions() {
 		for i, l := range w.Load.GetLanes() {
 			if l.HasWatermark && l.WatermarkUs < lowest && w.LaneStill[i] >= stuckAfter {
 				found = append(found, fmt.Sprintf(
-					"the watermark of %s of stage %d at %s has been at %s for %s, behind that of the sources",
+					"the watermark of %s of stage %d at %s has been at %s for %s, behind the sources",
 					e.partitionsOf(l), l.Stage, w.Name, checkpoint.Instant(l.WatermarkUs), seconds(w.LaneStill[i])))
 			}
 		}
@@ -318,14 +318,14 @@ func (e *explanation) flow() {
 	var full, blocked, throttled []string
 	for _, w := range e.Workers {
 		var behind *pb.LaneLoad // the bottleneck is the last stage with a full queue
-		var blockedFraction, throttledFraction float64
+		var maxBlocked, maxThrottled float64
 		for _, l := range w.Load.GetLanes() {
 			if l.Full >= fullQueue &&
 				(behind == nil || l.Stage > behind.Stage || l.Stage == behind.Stage && l.Full > behind.Full) {
 				behind = l
 			}
 			if l.Hi == 0 {
-				blockedFraction, throttledFraction = max(blockedFraction, l.Blocked), max(throttledFraction, l.Throttled)
+				maxBlocked, maxThrottled = max(maxBlocked, l.Blocked), max(maxThrottled, l.Throttled)
 			}
 		}
 		switch {
@@ -334,15 +334,16 @@ func (e *explanation) flow() {
 				"the queue of stage %d at %s is full: the lane of %s is busy for %s of the time",
 				behind.Stage, w.Name, e.partitionsOf(behind), percent(behind.Busy))
 			if behind.Blocked >= mostly {
-				text += fmt.Sprintf(", and blocked by the queue behind it for %s", percent(behind.Blocked))
+				text += fmt.Sprintf(", and blocked by the downstream queue for %s", percent(behind.Blocked))
 			}
 			full = append(full, text)
-		case blockedFraction >= mostly:
+		case maxBlocked >= mostly:
 			blocked = append(blocked, fmt.Sprintf(
-				"the sources at %s are blocked by full queues behind them for %s of the time", w.Name, percent(blockedFraction)))
-		case throttledFraction >= mostly:
+				"the sources at %s are blocked by full downstream queues for %s of the time",
+				w.Name, percent(maxBlocked)))
+		case maxThrottled >= mostly:
 			throttled = append(throttled, fmt.Sprintf(
-				"the sources at %s are held to --rate for %s of the time", w.Name, percent(throttledFraction)))
+				"the sources at %s are held to --rate for %s of the time", w.Name, percent(maxThrottled)))
 		}
 	}
 	addFindings(&e.why.Slow, full)

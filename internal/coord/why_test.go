@@ -75,7 +75,7 @@ func TestWhy(t *testing.T) {
 		}},
 		"a commit takes long": {func(s *Status) {
 			s.CommitFor = 7 * sec
-		}, []string{"a commit has been under way for 7s"}, nil},
+		}, []string{"a commit has been in progress for 7s"}, nil},
 		"a commit is young": {change: func(s *Status) { s.CommitFor = sec }},
 		"the coordinator's bucket fails": {func(s *Status) {
 			s.CommitFor, s.Trouble, s.TroubleFor = 7*sec, "put_if of job/CURRENT is not answered", 7*sec
@@ -107,25 +107,25 @@ func TestWhy(t *testing.T) {
 		"a sink has just begun to fail": {change: func(s *Status) {
 			s.Workers[1].Load.Troubles = []*pb.Trouble{{Name: "out", Sink: true, Error: "connection refused", Us: 1e6}}
 		}},
-		"a cut is open in a phase": {func(s *Status) {
+		"a snapshot is open in a phase": {func(s *Status) {
 			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "upload"
 		},
 			[]string{"checkpoint 7 has been open at w1 for 12s: it is being written to the bucket (phase " +
 				"upload)"}, nil},
-		"a cut waits for a failing bucket": {func(s *Status) {
+		"a snapshot waits for a failing bucket": {func(s *Status) {
 			w := &s.Workers[1]
 			w.Open, w.OpenFor, w.Load.SnapshotPhase, w.Load.Trouble, w.Load.TroubleUs, w.LaneStill[1] =
 				7, 12*sec, "upload", "put of k is not answered", 12e6, 11*sec
 		}, []string{"bucket, as w1 sees it: put of k is not answered, for 12s"}, nil},
-		"a cut is not aligned": {func(s *Status) {
+		"a snapshot is not aligned": {func(s *Status) {
 			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "align"
 		},
 			[]string{"checkpoint 7 has been open at w1 for 12s: the barrier has not reached every lane (phase " +
 				"align)"}, nil},
-		"a cut has not been started": {func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 12*sec },
+		"a snapshot has not been started": {func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 12*sec },
 			[]string{"checkpoint 7 has been open at w1 for 12s: the worker has not started it, or waits for its " +
 				"commit"}, nil},
-		"a cut is young": {change: func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 2*sec }},
+		"a snapshot is young": {change: func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 2*sec }},
 		"a split has returned nothing": {func(s *Status) {
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
 		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it`}, nil},
@@ -157,7 +157,7 @@ func TestWhy(t *testing.T) {
 		}},
 		"partitions hold the watermark": {func(s *Status) { s.Workers[1].LaneStill[1] = 11 * sec },
 			[]string{"the watermark of partitions 2 to 3 of stage 1 at w1 has been at 1970-01-01T00:00:50Z for " +
-				"11s, behind that of the sources"}, nil},
+				"11s, behind the sources"}, nil},
 		"partitions wait for their sources": {change: func(s *Status) {
 			for i := range s.Splits {
 				s.Splits[i].WatermarkUs = 50e6
@@ -179,9 +179,9 @@ func TestWhy(t *testing.T) {
 			w.Lanes = append(w.Lanes, &pb.LaneLoad{Stage: 2, Full: 0.95, Busy: 0.1, Blocked: 0.9, Hi: 1 << 32})
 			s.Workers[0].LaneStill = append(s.Workers[0].LaneStill, 0)
 		}, nil, []string{"the queue of stage 2 at w0 is full: the lane of partitions from hash 0 is busy for 10 % " +
-			"of the time, and blocked by the queue behind it for 90 %"}},
+			"of the time, and blocked by the downstream queue for 90 %"}},
 		"sources are blocked": {func(s *Status) { s.Workers[0].Load.Lanes[0].Blocked = 0.7 }, nil,
-			[]string{"the sources at w0 are blocked by full queues behind them for 70 % of the time"}},
+			[]string{"the sources at w0 are blocked by full downstream queues for 70 % of the time"}},
 		"sources are throttled": {func(s *Status) {
 			s.Workers[0].Load.Lanes[0].Busy, s.Workers[0].Load.Lanes[0].Throttled = 1, 0.97
 		}, nil, []string{"the sources at w0 are held to --rate for 97 % of the time"}},

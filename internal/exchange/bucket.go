@@ -165,7 +165,8 @@ func (s *bucketSender) Take() []Buffer {
 	return []Buffer{rows, partials}
 }
 
-// withoutDictionaries decodes dictionary columns, which blocks cannot store. It takes ownership of b.
+// withoutDictionaries decodes dictionary columns, which blocks cannot store. It takes ownership of
+// b.
 func withoutDictionaries(b *batch.Batch, schema *arrow.Schema) (*batch.Batch, error) {
 	if !slices.ContainsFunc(b.Cols, func(c arrow.Array) bool { return c.DataType().ID() == arrow.DICTIONARY }) {
 		return b, nil

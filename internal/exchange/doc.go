@@ -15,8 +15,9 @@
 //
 // # Stored format
 //
-// A pb.Exchange is a run of adjacent blocks in one pack, ordered by key hash. Each block is an Arrow
-// IPC stream with the columns of the stream, followed by metadata columns (see pack.WithMetadata).
+// A pb.Exchange is a run of adjacent blocks in one pack, ordered by key hash. Each block is an
+// Arrow IPC stream with the columns of the stream, followed by metadata columns (see
+// pack.WithMetadata).
 //
 // # Invariants
 //

@@ -35,15 +35,15 @@ type Receiver interface {
 	NewSender(input int, p Producer) (Sender, error)
 	// Inboxes returns the inbox of each lane of the stage.
 	Inboxes() []*Inbox
-	// Recover delivers committed rows that must precede any new ones. The lanes of the stage must be
-	// running, and upstream lanes must not start before it returns.
+	// Recover delivers committed rows that must precede any new ones. The lanes of the stage must
+	// be running, and upstream lanes must not start before it returns.
 	Recover(context.Context) error
 	// Run delivers rows from other processes. It returns at the latest when the context ends.
 	Run(context.Context) error
 	// Committed announces a new manifest without blocking. Only one goroutine may call it.
 	Committed(*pb.Manifest)
-	// Positions returns the read positions at the last barrier, by the first hash of each partition.
-	// A lane calls it while it handles that barrier, and must not modify the result.
+	// Positions returns the read positions at the last barrier, by the first hash of each
+	// partition. A lane calls it while it handles that barrier, and must not modify the result.
 	Positions() map[uint64][]*pb.Input
 }
 
@@ -90,8 +90,8 @@ type Combiner interface {
 // Producer is the lane that owns a Sender. The callbacks run on the lane's goroutine.
 type Producer struct {
 	Lane int
-	// Yield does a step of the work that the lane must finish before it may block, and returns false
-	// if none is left.
+	// Yield does a step of the work that the lane must finish before it may block, and returns
+	// false if none is left.
 	Yield func() bool
 	// Block runs wait and accounts for the time as backpressure.
 	Block func(wait func() error) error

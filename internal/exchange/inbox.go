@@ -39,9 +39,9 @@ type Inbox struct {
 
 	mu      sync.Mutex
 	queues  []queue
-	inputs  []input
-	next    int // round-robin cursor
-	blocked int // queues that are aligning
+	inputs  []*timers.Tracker // combine the watermarks of each input
+	next    int               // round-robin cursor
+	blocked int               // queues that are aligning
 	ready   chan struct{}
 }
 
@@ -51,12 +51,7 @@ type queue struct {
 	items           []Message     // too short to need a ring buffer
 	bytes           int64         // size of their batches
 	aligning        bool          // blocked until the other queues deliver their barriers
-	space           chan struct{} // signalled when a message is taken
-}
-
-// input is an input of the stage. Its watermark does not depend on that of other inputs.
-type input struct {
-	tracker *timers.Tracker
+	space           chan struct{} // signaled when a message is taken
 }
 
 // NewInbox returns an inbox for inputs with the given numbers of producers. The producers are
@@ -65,7 +60,7 @@ type input struct {
 func NewInbox(producers []int, capacity int, bytes int64) *Inbox {
 	in := &Inbox{capacity: capacity, bytes: bytes, ready: make(chan struct{}, 1)}
 	for e, n := range producers {
-		in.inputs = append(in.inputs, input{timers.NewTracker(n)})
+		in.inputs = append(in.inputs, timers.NewTracker(n))
 		for i := range n {
 			in.queues = append(in.queues, queue{input: e, producer: i, space: make(chan struct{}, 1)})
 		}
@@ -171,7 +166,7 @@ func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 		return Event{Barrier: m.Barrier}, true
 	}
 	ev := Event{Input: q.input, Batch: m.Batch}
-	ev.Watermark, ev.Advanced = in.inputs[q.input].tracker.Set(q.producer, m.Watermark)
+	ev.Watermark, ev.Advanced = in.inputs[q.input].Set(q.producer, m.Watermark)
 	return ev, ev.Batch != nil || ev.Advanced
 }
 
@@ -183,7 +178,7 @@ func (in *Inbox) unblock() {
 	}
 }
 
-// Ready is signalled when a message may have arrived.
+// Ready is signaled when a message may have arrived.
 func (in *Inbox) Ready() <-chan struct{} { return in.ready }
 
 // Full returns the average fill level of the queues, from 0 to 1. Any goroutine may call it.

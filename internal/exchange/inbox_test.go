@@ -154,7 +154,7 @@ func TestSnapshotsAreConsistentUnderConcurrency(t *testing.T) {
 			}
 			for p := range producers {
 				if got[p] != sent[p][c-1] {
-					t.Fatalf("cut %d: %d rows of producer %d, want %d", c, got[p], p, sent[p][c-1])
+					t.Fatalf("snapshot %d: %d rows of producer %d, want %d", c, got[p], p, sent[p][c-1])
 				}
 			}
 			c++

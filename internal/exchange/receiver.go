@@ -81,7 +81,8 @@ func (r *reader) readSnapshot(ctx context.Context, manifest *pb.Manifest, first 
 			continue
 		}
 		if err := r.readExchange(ctx, manifest.Objects[e.Object].Key, e); err != nil {
-			return fmt.Errorf("read rows for stage %d from group %d, snapshot %d: %w", e.Stage, e.Group, e.Snapshot, err)
+			return fmt.Errorf(
+				"read rows for stage %d from group %d, snapshot %d: %w", e.Stage, e.Group, e.Snapshot, err)
 		}
 	}
 	r.cursor.Done(first.Group, first.Snapshot)

@@ -63,8 +63,8 @@ func limitIn(root fs.FS, fsType, group string, files ...string) (limit int64) {
 	return limit
 }
 
-// parseLimit returns the limit in a cgroup's file, or 0. For no limit, v2 writes "max" and v1 a huge
-// number. In v1, memory.stat also covers the ancestors that a container cannot see.
+// parseLimit returns the limit in a cgroup's file, or 0. For no limit, v2 writes "max" and v1 a
+// huge number. In v1, memory.stat also covers the ancestors that a container cannot see.
 func parseLimit(text string) int64 {
 	if _, rest, ok := strings.Cut(text, "hierarchical_memory_limit "); ok {
 		text = rest

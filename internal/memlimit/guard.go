@@ -29,8 +29,8 @@ const (
 )
 
 // Guard measures the resident memory of the process. Above a threshold it pauses its callers and
-// collects garbage, and if that does not help, it fails for good. A nil Guard never fails. A Guard is
-// safe for concurrent use.
+// collects garbage, and if that does not help, it fails for good. A nil Guard never fails. A Guard
+// is safe for concurrent use.
 type Guard struct {
 	limit, available int64
 	clock            clock.Clock
@@ -129,8 +129,8 @@ func (g *Guard) Exceeded() *ExceededError {
 	return g.exceeded.Load()
 }
 
-// Watch covers code that never calls Check, such as connectors. It returns when the context ends, or
-// after it has passed an error to fail.
+// Watch covers code that never calls Check, such as connectors. It returns when the context ends,
+// or after it has passed an error to fail.
 func (g *Guard) Watch(ctx context.Context, fail func(error)) {
 	for g != nil && g.clock.Sleep(ctx, watchEvery) == nil {
 		if err := g.Check(); err != nil {

@@ -34,12 +34,12 @@ var wanted = []string{
 	"409", "412", "answers lost", "applied late", "clocks that jump", "clones", "pins of clones removed", "commits",
 	"commits refused or lost", "compactions applied", "compactions over a change of partitions",
 	"compactions too late", "compactions with two outputs", "coordinators killed", "copies",
-	"snapshots of several objects", "snapshots too large to keep", "cut open for too long, starting the group again",
+	"snapshots of several objects", "snapshots too large to keep", "snapshot open for too long, restarting the group",
 	"deletes", "drains", "snapshots renumbered", "applied below the epoch", "fresh", "groups that continue", "idle splits",
 	"late rows", "published", "puts refused or lost", "refused: another generation", "refused: another term",
-	"refused: committed already", "partitions are regrouped for the workers' lanes", "reports duplicated",
+	"refused: committed already", "regrouped partitions to match the number of lanes", "reports duplicated",
 	"reports late", "reports lost", "rescaled", "savepoints", "splits that pause", "stale reads", "swept",
-	"takeovers", "restores", "worker is silent, its share goes to others", "workers killed",
+	"takeovers", "restores", "worker is silent, reassigning its work", "workers killed",
 }
 
 func TestSeeds(t *testing.T) {

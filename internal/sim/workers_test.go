@@ -37,7 +37,7 @@ func workerScenarios() []scenario {
 			s.shared()
 			s.reports(lost, anyReport)
 			s.sees("reports lost")
-			s.sees("cut open for too long, starting the group again")
+			s.sees("snapshot open for too long, restarting the group")
 		}},
 		{"report duplicated", 3, func(s *script) {
 			s.shared()
@@ -81,7 +81,7 @@ func workerScenarios() []scenario {
 			s.reports(late, anyReport)
 			c := s.leads("a report is delayed", func(c *coordinator) bool { return len(c.delayed) > 0 })
 			r := c.delayed[0].msg.GetReport()
-			s.sees("cut open for too long, starting the group again")
+			s.sees("snapshot open for too long, restarting the group")
 			s.until("the group has committed another snapshot on the same base",
 				func() bool { return checkpoint.GroupOf(s.current, r.Group).Snapshot > r.Snapshot })
 			s.after(c.deliverDelayed, "refused: another generation")
@@ -220,7 +220,7 @@ func workerScenarios() []scenario {
 			s.worker("a snapshot is in progress", uploading)
 			c := s.leads("a coordinator", func(*coordinator) bool { return true })
 			c.skew += time.Hour
-			s.after(func() { c.m.Tick(c.now()); c.act() }, "worker is silent, its share goes to others")
+			s.after(func() { c.m.Tick(c.now()); c.act() }, "worker is silent, reassigning its work")
 			s.now = s.now.Add(time.Hour)
 			s.sees("published")
 		}},

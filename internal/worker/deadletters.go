@@ -57,7 +57,13 @@ func (p *publisher) nextDead(ctx context.Context) {
 
 // deadID returns the id under which a sink gets the dead letters of a section.
 func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered bool) connectors.OutputID {
-	id := connectors.OutputID{Job: manifest.Job, Run: p.run, Sink: deadSink, Range: fmt.Sprint(d.Index), Number: d.Snapshot}
+	id := connectors.OutputID{
+		Job:    manifest.Job,
+		Run:    p.run,
+		Sink:   deadSink,
+		Range:  fmt.Sprint(d.Index),
+		Number: d.Snapshot,
+	}
 	if ordered {
 		id.Range = cmp.Or(d.Range, id.Range) // earlier versions recorded no range
 	}
@@ -65,7 +71,9 @@ func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered boo
 }
 
 // writeDead writes the dead letters of a snapshot.
-func (p *publisher) writeDead(ctx context.Context, manifest *pb.Manifest, d *pb.DeadSection, id connectors.OutputID) error {
+func (p *publisher) writeDead(
+	ctx context.Context, manifest *pb.Manifest, d *pb.DeadSection, id connectors.OutputID,
+) error {
 	lines, err := p.storage.section(ctx, manifest, d.Section)
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ type group struct {
 // startGroup builds a group from a manifest and starts its goroutines. They run until stop.
 func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id uint32) (*group, error) {
 	if checkpoint.GroupOf(manifest, id) == nil {
-		return nil, base.WithKind(base.Internal, fmt.Errorf("the root has no group %d", id))
+		return nil, base.WithKind(base.Internal, fmt.Errorf("the manifest has no group %d", id))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ledger := checkpoint.NewLedger(manifest, id)
@@ -145,7 +145,7 @@ func (g *group) stop() {
 	g.publisher.wg.Wait()
 	stats, err := g.lanes.Close()
 	if err != nil {
-		g.res.cfg.Log.Warn("closing the clients of the sources", "error", err)
+		g.res.cfg.Log.Warn("closing source clients failed", "error", err)
 	}
 	for _, s := range stats {
 		g.res.cfg.OnState(s)
@@ -156,7 +156,8 @@ func (g *group) stop() {
 func (g *group) outOfMemory(err *memlimit.ExceededError) error {
 	cause := "most of it is in the buffers of sources and sinks, or in user code"
 	if name, bytes := g.lanes.Largest(); bytes >= 1<<20 {
-		cause = fmt.Sprintf("operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
+		cause = fmt.Sprintf(
+			"operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
 			name, bytes>>20)
 	}
 	return base.WithKind(base.Invalid, fmt.Errorf(
@@ -199,12 +200,12 @@ func (g *group) serveSnapshots(ctx context.Context) {
 
 // snapshot handles a snapshot request. After a failover, it may resubmit the previous snapshot.
 func (g *group) snapshot(c *pb.Snapshot) {
-	take, again := g.ledger.Request(c)
+	take, resubmit := g.ledger.Request(c)
 	if !take {
 		return
 	}
 	g.snapshotting.Store(true)
-	if again {
+	if resubmit {
 		g.resubmits <- c.Snapshot
 		return
 	}

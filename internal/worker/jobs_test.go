@@ -149,7 +149,7 @@ func TestPanicNamesTheKey(t *testing.T) {
 
 // Streams with keys of different names may meet in one stage. Messages use the name that the
 // operator's own stream has.
-func TestNamesOfKeysThatMeet(t *testing.T) {
+func TestKeyNamesAcrossInputs(t *testing.T) {
 	type order struct {
 		At    time.Time
 		Store string

@@ -53,8 +53,8 @@ func TestMissingObjects(t *testing.T) {
 		known     *pb.Manifest
 		want      base.Kind
 	}{
-		{"dropped, and the worker has the latest root", s.paths.Pack(1, 1, "0123456789abcdef"), last, base.Retry},
-		{"named by the latest root", kept, last, base.Corrupt},
+		{"dropped, and the worker has the latest manifest", s.paths.Pack(1, 1, "0123456789abcdef"), last, base.Retry},
+		{"named by the latest manifest", kept, last, base.Corrupt},
 		{"named, but by a newer term", kept, earlier, base.Fenced},
 	} {
 		_, err := s.GetRange(t.Context(), c.key, 0, 10)

@@ -24,7 +24,7 @@ func TestSectionsOfOneOutput(t *testing.T) {
 		o.report(r, p, c, time.Now(), closing)
 		if len(r.Outputs) != 1 || len(r.Outputs[0].Sections) != 2 || r.Outputs[0].Key.Number != 7 ||
 			r.Outputs[0].Close != closing {
-			t.Errorf("cut %d reports %v, want two sections of output 7", r.Snapshot, r.Outputs)
+			t.Errorf("snapshot %d reports %v, want two sections of output 7", r.Snapshot, r.Outputs)
 		}
 	}
 }

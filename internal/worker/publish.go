@@ -95,14 +95,18 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
 	if checkpoint.SweepDue(manifest) && firstOwner(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
-		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() { p.swept, p.last = true, p.last || last })
+		p.work(ctx, false, func() error { return p.sweep(ctx, manifest) }, func() {
+			p.swept, p.last = true, p.last || last
+		})
 	}
 }
 
 // next launches the outputs that are publishable now. The caller holds the lock.
 func (p *publisher) next(ctx context.Context) {
 	manifest := p.manifest
-	for _, o := range checkpoint.Publishable(manifest, p.group, p.ordered, func(o *pb.Output) bool { return p.known[keyOf(o)] }) {
+	for _, o := range checkpoint.Publishable(manifest, p.group, p.ordered, func(o *pb.Output) bool {
+		return p.known[keyOf(o)]
+	}) {
 		if _, begun := p.known[keyOf(o)]; begun {
 			continue
 		}
@@ -223,8 +227,9 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
 		// The planner rejects retractions for such a sink, but reopening a finished job can cause
 		// them.
-		err := fmt.Errorf("publish %s: the input had ended and has gone on, and rows that were final have changed, but "+
-			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)", id)
+		err := fmt.Errorf("publish %s: new input after the job finished has changed rows that were final, but "+
+			"this sink can only add rows: start again with --fresh, or publish the changes (Changes, or changes: true)",
+			id)
 		return refused, base.WithKind(base.Invalid, err)
 	}
 	filter := newRejectFilter(p, sink, id)
@@ -249,7 +254,9 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 }
 
 // deliver streams one output part to a sink. filter may be nil.
-func deliver(ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, filter *rejectFilter) (err error) {
+func deliver(
+	ctx context.Context, sink connectors.Sink, id connectors.OutputID, next readPart, filter *rejectFilter,
+) (err error) {
 	read := func() ([]arrow.RecordBatch, bool, error) {
 		recs, more, err := next()
 		if err == nil && !connectors.TakesDictionaries(sink) { // the sink may have changed since the snapshot

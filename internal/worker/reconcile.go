@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate, if
-// the output has one, and then the rows of the result table.
+// reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate,
+// if the output has one, and then the rows of the result table.
 func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o *pb.Output) (readPart, error) {
 	schema, err := pack.DecodeSchema(o.Schema)
 	if err != nil {

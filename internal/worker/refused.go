@@ -78,8 +78,8 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	return accepted, nil
 }
 
-// reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is named
-// after its row.
+// reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is
+// named after its row.
 func (s *rejectFilter) reject(ctx context.Context, batch arrow.RecordBatch, offset int, r connectors.Refusal) error {
 	letter, err := s.letters(nil, batch, offset, []connectors.Refusal{r})
 	if err != nil {
@@ -97,7 +97,9 @@ func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters
 const smallBatch = 512 // rows
 
 // letters appends the dead letters of the refused rows of a batch.
-func (s *rejectFilter) letters(to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal) ([]byte, error) {
+func (s *rejectFilter) letters(
+	to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal,
+) ([]byte, error) {
 	for _, r := range refused {
 		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
 		letter := lane.RefusedRow(s.id.Sink, rows, r.Row, r.Reason, where)

@@ -69,7 +69,7 @@ func (x *reporter) submit(ctx context.Context, f *checkpoint.Submission) error {
 	began, bytes := x.clock.Now(), 0
 	for _, key := range f.Keys() {
 		if err := x.storage.putPieces(ctx, key, f.Bodies[key]); err != nil {
-			return fmt.Errorf("upload cut %d: %w", f.Report.Snapshot, err)
+			return fmt.Errorf("upload snapshot %d: %w", f.Report.Snapshot, err)
 		}
 		bytes += f.Bodies[key].Len()
 	}

@@ -115,7 +115,8 @@ func (w *Worker) closeSink(name string, impl any) {
 	}
 }
 
-// send sends a message to the coordinator. It returns ErrLost if the worker is registered with none.
+// send sends a message to the coordinator. It returns ErrLost if the worker is registered with
+// none.
 func (w *Worker) send(ctx context.Context, m *pb.FromWorker) error {
 	c := w.conn.Load()
 	if c == nil {
@@ -273,7 +274,8 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		if g == nil || !g.ledger.Last(m.Refused.SnapshotId) {
 			return false, nil // refers to a group that is gone
 		}
-		w.cfg.Log.Warn("cut refused, restarting from the last commit", "cut", m.Refused.Snapshot, "reason", m.Refused.Reason)
+		w.cfg.Log.Warn("snapshot refused, restarting from the last commit",
+			"snapshot", m.Refused.Snapshot, "reason", m.Refused.Reason)
 		return false, w.restart(ctx, m.Refused.Manifest, g.id)
 	case *pb.ToWorker_Snapshot:
 		if g != nil {

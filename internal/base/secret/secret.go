@@ -42,7 +42,7 @@ func parse(text, place string) (Token, error) {
 	t := strings.TrimSpace(text)
 	if len(t) < shortest {
 		return Token{}, base.WithKind(base.Invalid,
-			fmt.Errorf("the token in %s has %d characters, and needs %d or more", place, len(t), shortest))
+			fmt.Errorf("the token in %s has %d characters, but needs at least %d", place, len(t), shortest))
 	}
 	return Token{t}, nil
 }

@@ -97,7 +97,7 @@ func (w *world) decide(t *testing.T) Decision {
 		t.Fatal(err)
 	}
 	if !proto.Equal(before, w.manifest) {
-		t.Fatal("Decide has modified the root")
+		t.Fatal("Decide has modified the manifest")
 	}
 	return d
 }
@@ -156,7 +156,7 @@ func TestDecide(t *testing.T) {
 		"ended": {func(w *world) { w.manifest.Ended = true }, Refused,
 			[]string{"refused: the job: all its input has been read: start the unchanged job to let it finish, or " +
 				"use --fresh to start again from the beginning"}},
-		"no tables in the root": {func(w *world) { w.manifest.Tables = nil }, Refused,
+		"no tables in the manifest": {func(w *world) { w.manifest.Tables = nil }, Refused,
 			[]string{"refused: the job: its last checkpoint does not describe its tables: " +
 				"start the unchanged job once with this version, then stop it"}},
 		"unread rows": {func(w *world) {

@@ -110,11 +110,17 @@ type sharedObject struct {
 
 func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 	d := &Result{Task: proto.CloneOf(t.Compaction), Inputs: t.Objects, asked: t}
-	m := objstate.Compaction{Inputs: Inputs(t), Bottom: d.Task.Bottom, Target: cmp.Or(b.Output, outputBytes), Limit: b.Limit}
+	m := objstate.Compaction{
+		Inputs: Inputs(t),
+		Bottom: d.Task.Bottom,
+		Target: cmp.Or(b.Output, outputBytes),
+		Limit:  b.Limit,
+	}
 	wide := widest(d.Task.Inputs)
 	if b.TTLs != nil {
 		m.TTLs = b.TTLs(wide.Table)
-		m.Clocks = objstate.Clocks{Event: checkpoint.StageWatermark(checkpoint.StageOf(b.manifest, d.Task.Stage)), Wall: b.Now() - slack}
+		stage := checkpoint.StageOf(b.manifest, d.Task.Stage)
+		m.Clocks = objstate.Clocks{Event: checkpoint.StageWatermark(stage), Wall: b.Now() - slack}
 	}
 	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
 		ref := &pb.Reference{
@@ -133,7 +139,8 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 		d.Task.Outputs = append(d.Task.Outputs, ref)
 		// Small outputs are buffered in a shared object, which finish uploads.
 		if len(seg) < sharedBytes && d.sharedIn == nil {
-			d.small, d.sharedIn = len(d.Task.Outputs)-1, b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
+			d.small, d.sharedIn = len(d.Task.Outputs)-1,
+				b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
 			ref.Offset = int64(len(d.sharedIn.body))
 			d.sharedIn.body = append(d.sharedIn.body, seg...)
 			return nil

@@ -185,6 +185,6 @@ func TestFailedAndObsoleteTasks(t *testing.T) {
 	gone.Compaction.Inputs[0].Hi--
 	done = b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{gone})
 	if len(done) != 1 || done[0].Task.Failed || done[0].Task.Term != 0 || done[0].Task.Snapshot != 7 || len(done[0].Task.Outputs) > 0 {
-		t.Errorf("task whose input has another clip now: %v", done)
+		t.Errorf("task whose input has another hash range now: %v", done)
 	}
 }

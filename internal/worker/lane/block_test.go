@@ -11,21 +11,21 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-var textSchema = arrow.NewSchema([]arrow.Field{
+var stringSchema = arrow.NewSchema([]arrow.Field{
 	{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
 	{Name: "s", Type: arrow.BinaryTypes.String},
 }, nil)
 
-func textRow(text []byte) *batch.Batch {
-	b := batch.NewBuilder(textSchema)
+func stringRow(text []byte) *batch.Batch {
+	b := batch.NewBuilder(stringSchema)
 	b.AppendInt(0, 1)
 	b.AppendBytes(1, text)
-	return batch.New(textSchema, b.Build(), 1, nil)
+	return batch.New(stringSchema, b.Build(), 1, nil)
 }
 
 // Rows between groups are refused if their columns are not those of the stage.
 func TestBlockOfOtherColumns(t *testing.T) {
-	plain, err := pack.Encode(nil, textSchema, []*batch.Batch{textRow([]byte("a"))})
+	plain, err := pack.Encode(nil, stringSchema, []*batch.Batch{stringRow([]byte("a"))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,10 +33,10 @@ func TestBlockOfOtherColumns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := pack.ToBatch(records[0], textSchema, pack.HashField); base.KindOf(err) != base.Corrupt {
+	if _, err := pack.ToBatch(records[0], stringSchema, pack.HashField); base.KindOf(err) != base.Corrupt {
 		t.Errorf("rows without hashes: %v", err)
 	}
-	swapped := arrow.NewSchema([]arrow.Field{textSchema.Field(0)}, nil)
+	swapped := arrow.NewSchema([]arrow.Field{stringSchema.Field(0)}, nil)
 	if _, err := pack.ToBatch(records[0], swapped, pack.HashField); base.KindOf(err) != base.Corrupt {
 		t.Errorf("rows whose hashes are text: %v", err)
 	}
@@ -46,9 +46,9 @@ func TestBlockOfOtherColumns(t *testing.T) {
 func TestLargeOutputHasSeveralSections(t *testing.T) {
 	var batches []*batch.Batch
 	for range 9 {
-		batches = append(batches, textRow(make([]byte, 5<<20)))
+		batches = append(batches, stringRow(make([]byte, 5<<20)))
 	}
-	rows := &pendingRows{place: OutputSlot{"out", "all"}, schema: textSchema, batches: batches, n: 9, bytes: 45 << 20}
+	rows := &pendingRows{slot: OutputSlot{"out", "all"}, schema: stringSchema, batches: batches, n: 9, bytes: 45 << 20}
 	e, err := (&Snapshot{parts: []*part{{rows: []*pendingRows{rows}}}}).Encode(t.Context())
 	if err != nil {
 		t.Fatal(err)

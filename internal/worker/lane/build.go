@@ -46,7 +46,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		allSplits: checkpoint.SoleOwner(manifest, group),
 		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
 	}
-	// Inboxes come first, because the lanes of a stage send to those of the next one.
+	// Plan all stages first, because each lane needs the receivers downstream.
 	for _, st := range opt.Graph.Stages {
 		if !st.Keyed() {
 			b.planSources(st)
@@ -138,7 +138,9 @@ func (b *builder) planKeyed(ctx context.Context, st *planner.Stage) error {
 		cfg.Inputs = append(cfg.Inputs, b.exchangeInput(in))
 	}
 	all := slices.Clone(checkpoint.StageOf(b.manifest, cfg.Stage).GetPartitions())
-	ranges := laneRanges(slices.DeleteFunc(all, func(p *pb.Partition) bool { return p.Group != set.group }), b.opt.Lanes)
+	ranges := laneRanges(slices.DeleteFunc(all, func(p *pb.Partition) bool {
+		return p.Group != set.group
+	}), b.opt.Lanes)
 	for _, r := range ranges {
 		cfg.Lanes = append(cfg.Lanes, r[0].Lo)
 	}
@@ -163,7 +165,8 @@ func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 	return x
 }
 
-// queueBytes sizes the inbox queues so that together they use at most a quarter of the state budget.
+// queueBytes sizes the inbox queues so that together they use at most a quarter of the state
+// budget.
 func (b *builder) queueBytes(queuesInStage int) int64 {
 	if b.opt.Memory == nil {
 		return inboxBytes

@@ -12,9 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A barrier waits this long for the end of a source transaction, or less if the job is stopping. After
-// that, or under backpressure, the checkpoint is partial: it saves state and positions, but sinks that
-// apply checkpoints atomically publish nothing until a later one completes the transaction.
+// A barrier waits this long for the end of a source transaction, or less if the job is stopping.
+// After that, or under backpressure, the checkpoint is partial: it saves state and positions, but
+// sinks that apply checkpoints atomically publish nothing until a later one completes the
+// transaction.
 const (
 	transactionTimeout = 10 * time.Second
 	stoppingTimeout    = time.Second
@@ -22,8 +23,8 @@ const (
 
 func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
 
-// openLogs opens a reader for each change log. It runs before the first barrier, because the committed
-// positions may be inside a transaction.
+// openLogs opens a reader for each change log. It runs before the first barrier, because the
+// committed positions may be inside a transaction.
 func (l *sourceLane) openLogs() error {
 	var names []string
 	splits := map[string][]*activeSplit{}
@@ -92,8 +93,8 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 			return err
 		}
 	}
-	// A truncation may retract more rows than fit into memory. It proceeds in steps, between which the
-	// lane handles barriers and backpressure. No position moves before the last step.
+	// A truncation may retract more rows than fit into memory. It proceeds in steps, between which
+	// the lane handles barriers and backpressure. No position moves before the last step.
 	for i, s := range c.splits {
 		rows := c.pending[i].Rows
 		if !s.in.normalized() || rows == nil || opOf(rows.Columns(), 0) != connectors.OpTruncate {

@@ -22,7 +22,7 @@ func (c causes) add(l *DeadLetter, column, remedy string) {
 	k := causeKey{l.Operator, column}
 	x, known := c[k]
 	if !known {
-		x = causeCount{example: l.place() + ": " + l.Reason, remedy: remedy}
+		x = causeCount{example: l.origin() + ": " + l.Reason, remedy: remedy}
 	}
 	x.n++
 	c[k] = x

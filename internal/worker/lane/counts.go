@@ -19,7 +19,13 @@ type counts struct {
 }
 
 func (c counts) plus(d counts) counts {
-	sum := counts{in: c.in + d.in, out: c.out + d.out, late: c.late + d.late, dead: c.dead + d.dead, lost: c.lost + d.lost}
+	sum := counts{
+		in:   c.in + d.in,
+		out:  c.out + d.out,
+		late: c.late + d.late,
+		dead: c.dead + d.dead,
+		lost: c.lost + d.lost,
+	}
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
 	}

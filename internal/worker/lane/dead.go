@@ -46,11 +46,11 @@ type BadRecordError struct{ Letter DeadLetter }
 
 func (e *BadRecordError) Error() string {
 	return fmt.Sprintf("bad record in %q at %s: %s (stopped by --on-bad-record fail)",
-		e.Letter.Operator, e.Letter.place(), e.Letter.Reason)
+		e.Letter.Operator, e.Letter.origin(), e.Letter.Reason)
 }
 
-// place describes where the record comes from, for messages.
-func (l *DeadLetter) place() string {
+// origin describes where the record comes from, for messages.
+func (l *DeadLetter) origin() string {
 	at := l.Split
 	switch {
 	case l.Position != "":

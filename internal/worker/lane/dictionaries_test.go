@@ -32,8 +32,8 @@ func TestUnifyDictionaries(t *testing.T) {
 		var batches []*batch.Batch
 		var want [][]string
 		for i := range 4 {
-			b, texts := next(50*i, c.rows)
-			batches, want = append(batches, b), append(want, texts)
+			b, values := next(50*i, c.rows)
+			batches, want = append(batches, b), append(want, values)
 		}
 		if err := unifyDictionaries(schema, batches); err != nil {
 			t.Fatal(err)

@@ -45,7 +45,7 @@ type operatorTime struct {
 // barrier. The lane is stalled meanwhile, so sorting, encoding and uploading happen elsewhere.
 func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
-	for _, n := range l.nodes { // in the order of the plan, so each sees the changes of those before it
+	for _, n := range l.nodes { // in topological order, so that flushes cascade
 		if f, ok := n.op.(operator.Flusher); ok {
 			if err := n.flush(f); err != nil {
 				return nil, err
@@ -70,8 +70,8 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 		p.frozen = append(p.frozen, s.Freeze(s.node.watermark, uint64(n)))
 	}
 	for _, s := range l.sinks {
-		p.places = append(p.places, s.place)
-		p.counts[s.place.Sink] = s.counts
+		p.slots = append(p.slots, s.slot)
+		p.counts[s.slot.Sink] = s.counts
 		s.counts = counts{}
 	}
 	for _, n := range l.nodes {

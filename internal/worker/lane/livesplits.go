@@ -20,7 +20,7 @@ type splitAssigner struct {
 // splitUpdate describes the sources as of a committed manifest.
 type splitUpdate struct {
 	splits map[splitKey]*pb.Split // the lane's splits of dynamic sources
-	place  map[splitKey]int       // manifest order, in which new splits are read
+	order  map[splitKey]int       // manifest order, in which new splits are read
 	high   map[string]base.Time   // by source: its recorded watermark
 	found  uint64                 // see checkpoint.Discoveries
 }
@@ -28,7 +28,8 @@ type splitUpdate struct {
 func newSplitAssigner(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *splitAssigner {
 	d := &splitAssigner{group: group, lanes: lanes, lane: map[splitKey]int{}, varies: map[string]bool{}}
 	for _, src := range manifest.Sources {
-		d.varies[src.Name] = src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return len(s.After) > 0 })
+		d.varies[src.Name] = src.Live ||
+			slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return len(s.After) > 0 })
 	}
 	for i, l := range lanes {
 		for _, s := range l.splits {
@@ -49,7 +50,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	for i := range update {
 		update[i] = &splitUpdate{
 			splits: map[splitKey]*pb.Split{},
-			place:  place,
+			order:  place,
 			high:   map[string]base.Time{},
 			found:  checkpoint.Discoveries(manifest),
 		}
@@ -126,7 +127,9 @@ func (l *sourceLane) adopt() bool {
 				joined = append(joined, resumed(in, s))
 			}
 		}
-		slices.SortFunc(joined, func(a, b *activeSplit) int { return cmp.Compare(update.place[a.key()], update.place[b.key()]) })
+		slices.SortFunc(joined, func(a, b *activeSplit) int {
+			return cmp.Compare(update.order[a.key()], update.order[b.key()])
+		})
 		l.splits = append(l.splits, joined...)
 	}
 	l.showSplits()

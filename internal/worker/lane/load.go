@@ -48,7 +48,7 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 			if x := l.split(s, now); x != nil {
 				load.Splits = append(load.Splits, x)
 			}
-			noteTrouble(troubles, s, now)
+			recordOutage(troubles, s, now)
 		}
 		load.Lanes = append(load.Lanes, l.lane(&src.lane, now))
 	}
@@ -65,8 +65,8 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 	return load
 }
 
-// noteTrouble keeps the longest reader outage of each source.
-func noteTrouble(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) {
+// recordOutage keeps the longest reader outage of each source.
+func recordOutage(longest map[string]*pb.Trouble, s *activeSplit, now time.Time) {
 	lagger := s.lagger.Load()
 	if lagger == nil {
 		return

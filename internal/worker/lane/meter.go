@@ -94,7 +94,8 @@ type utilization struct {
 	throttled     float64 // included in busy
 }
 
-// utilization returns how the lane has spent its time since an earlier reading, and the new reading.
+// utilization returns how the lane has spent its time since an earlier reading, and the new
+// reading.
 func (m *meter) utilization(before meterReading, now time.Time) (s utilization, r meterReading) {
 	r = m.waited(now)
 	d := now.Sub(before.at)

@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// runtimeFilter wraps the filter of a downstream operator, so that metrics count the rejected rows as if
-// they had been sent.
+// runtimeFilter wraps the filter of a downstream operator, so that metrics count the rejected rows
+// as if they had been sent.
 type runtimeFilter struct {
 	operator.RuntimeFilter
 	from *node

@@ -292,7 +292,7 @@ func throughExchange(lanes int, atSend, atReceive bool) func(*testing.T, []*batc
 
 // throughOutput passes batches through the sections of an output, which have no event times.
 func throughOutput(t *testing.T, in []*batch.Batch) (out []*batch.Batch) {
-	s := &sinkNode{place: OutputSlot{Sink: "out"}, schema: signedSchema, held: &backlog{}}
+	s := &sinkNode{slot: OutputSlot{Sink: "out"}, schema: signedSchema, held: &backlog{}}
 	signs := false
 	for _, b := range in {
 		signs = signs || slices.ContainsFunc(signedRows(t, b), signedRow.retracts)

@@ -16,7 +16,7 @@ import (
 // sinkNode buffers a committed sink's rows for the next snapshot. They reach the sink after the
 // commit.
 type sinkNode struct {
-	place  OutputSlot
+	slot   OutputSlot
 	schema *arrow.Schema
 	rows   []*batch.Batch
 	n      int64
@@ -27,7 +27,7 @@ type sinkNode struct {
 
 // pendingRows holds one lane's rows for one sink and snapshot. Its owner releases the batches.
 type pendingRows struct {
-	place   OutputSlot
+	slot    OutputSlot
 	schema  *arrow.Schema
 	batches []*batch.Batch
 	n       int64
@@ -54,7 +54,7 @@ func (s *sinkNode) take() *pendingRows {
 	if s.n == 0 {
 		return nil
 	}
-	p := &pendingRows{place: s.place, schema: s.schema, batches: s.rows, n: s.n, bytes: s.bytes}
+	p := &pendingRows{slot: s.slot, schema: s.schema, batches: s.rows, n: s.n, bytes: s.bytes}
 	s.rows, s.n, s.bytes = nil, 0, 0
 	return p
 }
@@ -74,7 +74,8 @@ func newImmediate(ctx context.Context, s *scope, name string, sink connectors.Im
 		write = func(rows arrow.RecordBatch) error {
 			refused, err := refuser.Refused(ctx, rows)
 			for _, r := range refused {
-				err = cmp.Or(err, s.dead.add(RefusedRow(name, rows, r.Row, r.Reason, "a row of its input"), r.Column, r.Remedy))
+				err = cmp.Or(err, s.dead.add(RefusedRow(name, rows, r.Row, r.Reason,
+					"a row of its input"), r.Column, r.Remedy))
 			}
 			for _, part := range connectors.Accepted(rows, refused) {
 				if err == nil {
@@ -92,7 +93,8 @@ func (s *immediateNode) batch(b *batch.Batch) error {
 	c := batch.Compact(b)
 	defer c.Release()
 	if c.Retracts() {
-		return base.WithKind(base.Invalid, fmt.Errorf("write to sink %q: some rows retract earlier ones, but the sink can only append",
+		return base.WithKind(base.Invalid, fmt.Errorf(
+			"write to sink %q: some rows retract earlier ones, but the sink can only append",
 			s.name))
 	}
 	rec := batch.ToRecord(c)

@@ -32,7 +32,7 @@ type Snapshot struct {
 type part struct {
 	stage, index int
 	ranges       []rowkey.Range // of the lane's partitions
-	places       []OutputSlot
+	slots        []OutputSlot
 	watermark    base.Time
 	watermarks   []base.Time        // by input of a keyed stage
 	frozen       []*objstate.Frozen // by operator
@@ -163,7 +163,7 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	})
 	var shuffled []exchange.Buffer
 	for _, x := range e.lanes {
-		e.Slots = append(e.Slots, x.places...)
+		e.Slots = append(e.Slots, x.slots...)
 		e.Outputs = append(e.Outputs, x.outputs...)
 		shuffled = append(shuffled, x.shuffled...)
 		e.exchanges = append(e.exchanges, x.spilled.exchanges...)
@@ -189,14 +189,14 @@ func (e *encoded) encode() error {
 		for len(r.batches) > 0 {
 			n, rows := firstSection(r.batches)
 			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
-				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
+				return fmt.Errorf("sink %q: %w", r.slot.Sink, err)
 			}
 			schema, signs := pack.WithMetadata(r.schema, r.batches[:n])
 			data, recs, err := pack.EncodePieces(schema, r.batches[:n], keep)
 			if err != nil {
-				return fmt.Errorf("sink %q: %w", r.place.Sink, err)
+				return fmt.Errorf("sink %q: %w", r.slot.Sink, err)
 			}
-			e.outputs = append(e.outputs, OutputRows{r.place, r.schema, data, recs, rows, signs, nil})
+			e.outputs = append(e.outputs, OutputRows{r.slot, r.schema, data, recs, rows, signs, nil})
 			r.batches = r.batches[n:]
 		}
 	}

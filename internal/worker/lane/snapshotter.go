@@ -52,7 +52,8 @@ func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	base.Signal(c.buffering...)
 }
 
-// latest returns the number of the last requested snapshot, and a channel that the next request closes.
+// latest returns the number of the last requested snapshot, and a channel that the next request
+// closes.
 func (c *snapshotter) latest() (exchange.Snapshot, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

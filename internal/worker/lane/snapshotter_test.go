@@ -12,11 +12,11 @@ func TestSourcesHoldForOneCoordinator(t *testing.T) {
 		do    func()
 		holds bool
 	}{
-		{"a cut that holds", func() { c.trigger(3, true) }, true},
+		{"a snapshot that holds", func() { c.trigger(3, true) }, true},
 		{"the coordinator is gone", func() { c.setDetached(true) }, true},
 		{"another coordinator takes over", func() { c.setDetached(false) }, false},
 		{"its rescale", func() { c.trigger(4, true) }, true},
-		{"a cut that does not hold", func() { c.trigger(5, false) }, false},
+		{"a snapshot that does not hold", func() { c.trigger(5, false) }, false},
 	} {
 		step.do()
 		if got := c.hold.Load(); got != step.holds {

@@ -45,7 +45,8 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 		return s.close()
 	}
 	if err != nil {
-		return l.lost(s, fmt.Errorf("read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
+		return l.lost(s, fmt.Errorf(
+			"read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
 	}
 	return l.consume(s, chunk)
 }
@@ -123,22 +124,26 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 			"(on_loss: skip in a job file, sabot.SkipLost in Go)", err))
 	}
 	if gap.Next == s.position {
-		return base.WithKind(base.Internal, fmt.Errorf("%w, but the reader names no later position to continue from", err))
+		return base.WithKind(base.Internal, fmt.Errorf(
+			"%w, but the reader names no later position to continue from", err))
 	}
-	l.env.Log.Warn("rows are lost", "source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
+	l.env.Log.Warn("rows are lost",
+		"source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
 	s.in.counts.lost += max(0, gap.Rows)
 	s.position = gap.Next
 	l.dirty.Store(true)
 	return s.close()
 }
 
-// setAside ends a split at its current position, so that the other splits and the watermark continue.
+// setAside ends a split at its current position, so that the other splits and the watermark
+// continue.
 func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	s.ended, s.interrupted = true, why.Interrupted
 	s.problem = fmt.Sprintf("%.1000s", strings.ToValidUTF8(why.Error(), "\uFFFD")) // it may quote damaged data
 	// After an interruption, the lane is behind until a discovery has found the successor.
 	if !s.interrupted {
-		l.env.Log.Warn("a split is set aside until it can be read", "source", s.in.name, "split", s.id, "reason", s.problem)
+		l.env.Log.Warn("a split is set aside until it can be read",
+			"source", s.in.name, "split", s.id, "reason", s.problem)
 		l.caught(s)
 	}
 	l.dirty.Store(true)
@@ -277,8 +282,8 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) (base.
 			sel = append(sel, int32(i))
 			continue
 		}
-		// The change of a captured row must retract its previous version even without a usable time. A delete
-		// needs none, because the retraction has the stored time.
+		// The change of a captured row must retract its previous version even without a usable
+		// time. A delete needs none, because the retraction has the stored time.
 		if s.in.normalized() {
 			sel, times[i], b.Times = append(sel, int32(i)), int64(base.NoTime), nil
 			if opOf(b.Cols, i) == connectors.OpDelete {

@@ -30,7 +30,7 @@ type sourceLane struct {
 	backpressure *backpressure
 	scheduler    splitScheduler
 	front        base.Time     // lowest watermark of the splits that may have rows
-	wake         chan struct{} // signalled for a snapshot, for new rows, and when sources may resume
+	wake         chan struct{} // signaled for a snapshot, for new rows, and when sources may resume
 	reads        uint64        // logical clock for LRU order
 	found        uint64        // discovery count that splits reflects
 	behind       int           // splits that have not caught up with their input since the lane started
@@ -166,7 +166,8 @@ func (l *sourceLane) caught(s *activeSplit) {
 	l.behind--
 }
 
-// noteCaughtUp tells the worker if all splits have caught up, once their watermark has been passed on.
+// noteCaughtUp tells the worker if all splits have caught up, once their watermark has been passed
+// on.
 func (l *sourceLane) noteCaughtUp() {
 	if l.behind == 0 && l.caughtUp.Swap(l.found+1) != l.found+1 {
 		l.progress.notify()

@@ -10,11 +10,12 @@ import (
 )
 
 // One batch or watermark can produce any amount of output, and no barrier can pass meanwhile. A
-// lane that holds too much therefore spills: it uploads data of its next snapshot ahead of the barrier.
-// The upload blocks the lane, which is the backpressure on the operators upstream.
+// lane that holds too much therefore spills: it uploads data of its next snapshot ahead of the
+// barrier. The upload blocks the lane, which is the backpressure on the operators upstream.
 //
-// A spilled pack carries the number of an open snapshot, like any other pack. The floor thus protects it
-// from garbage collection, and it takes effect only if the report of that snapshot is committed.
+// A spilled pack carries the number of an open snapshot, like any other pack. The floor thus
+// protects it from garbage collection, and it takes effect only if the report of that snapshot is
+// committed.
 
 // spiller uploads the packs of one lane.
 type spiller struct {
@@ -28,8 +29,9 @@ type spiller struct {
 	guard        *memlimit.Guard
 }
 
-// openSnapshot returns the number of the lane's next snapshot. If the coordinator has not requested that snapshot
-// yet, openSnapshot asks for it and waits. All earlier snapshots are committed when it returns.
+// openSnapshot returns the number of the lane's next snapshot. If the coordinator has not requested
+// that snapshot yet, openSnapshot asks for it and waits. All earlier snapshots are committed when
+// it returns.
 func (l *lane) openSnapshot() (exchange.Snapshot, error) {
 	for l.copyState() { // the previous snapshot cannot complete without this lane's part
 	}

@@ -187,7 +187,12 @@ func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 		deferred: base.NoTime,
 		waits:    len(s.After) > 0,
 		settled:  s.Settled,
-		split:    connectors.Split{ID: connectors.SplitID(s.Id), Version: s.Version, Bytes: s.Bytes, Bounded: s.Bounded},
+		split: connectors.Split{
+			ID:      connectors.SplitID(s.Id),
+			Version: s.Version,
+			Bytes:   s.Bytes,
+			Bounded: s.Bounded,
+		},
 	}
 	r.from, r.until = timeBounds(in.impl, r.split.ID)
 	r.splitState = splitState{

@@ -8,7 +8,7 @@ import (
 )
 
 // A source that knows only the time by which it is behind still has a lag in rows.
-func TestLagFromTimeAlone(t *testing.T) {
+func TestLagFromTimeOnly(t *testing.T) {
 	var s splitLag
 	now := time.Unix(1000, 0)
 	step := func(read int64, behind time.Duration, want int64) {

@@ -22,7 +22,8 @@ type operatorState struct {
 	node *node
 	fed  bool // the operator has had rows since the last call of relieve
 
-	// The store reads spilled segments on top of the committed state, until their snapshot is committed.
+	// The store reads spilled segments on top of the committed state, until their snapshot is
+	// committed.
 	spilled    []segmentBytes
 	spilledFor exchange.Snapshot
 }
@@ -44,8 +45,8 @@ func (s *operatorState) relieve() error {
 	return s.Reclaim()
 }
 
-// feed passes b to the operator, and takes ownership of one reference. If the state for all its rows
-// may not fit into memory, the operator gets them in several steps.
+// feed passes b to the operator, and takes ownership of one reference. If the state for all its
+// rows may not fit into memory, the operator gets them in several steps.
 func (s *operatorState) feed(in int, b *batch.Batch) error {
 	if s.fed { // an operator upstream is emitting many batches for one event
 		if err := s.relieve(); err != nil {

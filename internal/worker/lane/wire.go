@@ -59,12 +59,12 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	switch {
 	case spec.Publishes():
 		s := &sinkNode{
-			place:  OutputSlot{spec.Name, l.rangeName(b.set.group)},
+			slot:   OutputSlot{spec.Name, l.rangeName(b.set.group)},
 			schema: n.In[0].Columns,
 			held:   l.held,
 		}
 		if connectors.IsTransactional(spec.Impl) {
-			s.place.Range = checkpoint.GroupRange(b.set.group)
+			s.slot.Range = checkpoint.GroupRange(b.set.group)
 		}
 		if l.sinks = append(l.sinks, s); !n.In[0].Upserts {
 			return s, nil
@@ -146,7 +146,12 @@ func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 			continue
 		}
 		to := b.stages[st.ID]
-		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Charge: l.held.addUnsent}
+		producer := exchange.Producer{
+			Lane:   l.index,
+			Yield:  l.copyState,
+			Block:  l.meter.blocked,
+			Charge: l.held.addUnsent,
+		}
 		sender, err := to.receiver.NewSender(i, producer)
 		l.senders = append(l.senders, sender)
 		return shuffleNode{sender}, err
@@ -161,7 +166,7 @@ func (b *builder) spiller(ctx context.Context) spiller {
 			return nil
 		}
 		if p.Object.Key, err = opt.Upload(ctx, n, p.Body); err != nil {
-			return fmt.Errorf("upload part of cut %d: %w", n, err)
+			return fmt.Errorf("upload part of snapshot %d: %w", n, err)
 		}
 		set.progress.spills.Add(1)
 		return nil

@@ -65,8 +65,8 @@ func metadataColumn(f arrow.Field, b *batch.Batch) arrow.Array {
 	return array.MakeFromData(data)
 }
 
-// ToBatch is the inverse of WithMetadata, except that it ignores stored hashes. It returns a Corrupt
-// error if rec has other columns than expected. The caller releases both rec and the batch.
+// ToBatch is the inverse of WithMetadata, except that it ignores stored hashes. It returns a
+// Corrupt error if rec has other columns than expected. The caller releases both rec and the batch.
 func ToBatch(rec arrow.RecordBatch, schema *arrow.Schema, fields ...arrow.Field) (*batch.Batch, error) {
 	got, want := rec.Schema().Fields(), append(schema.Fields(), fields...)
 	if len(got) > len(want) {

@@ -35,8 +35,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the CRC32C of b.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// Writer assembles the objects of one snapshot. State lives long and sections become garbage soon, so
-// they share an object only while both are small.
+// Writer assembles the objects of one snapshot. State lives long and sections become garbage soon,
+// so they share an object only while both are small.
 type Writer struct {
 	name          func() string // returns a new name for an object
 	separateKinds bool          // state and sections have objects of their own
@@ -113,7 +113,9 @@ func Encode(out []byte, schema *arrow.Schema, batches []*batch.Batch) ([]byte, e
 
 // EncodePieces is a zero-copy Encode whose result aliases the column buffers. With keep, it also
 // returns the records, which the caller releases.
-func EncodePieces(schema *arrow.Schema, batches []*batch.Batch, keep bool) (objstore.Pieces, []arrow.RecordBatch, error) {
+func EncodePieces(
+	schema *arrow.Schema, batches []*batch.Batch, keep bool,
+) (objstore.Pieces, []arrow.RecordBatch, error) {
 	var p pieces
 	recs, err := encode(&p, schema, batches, keep)
 	return p.List(), recs, err

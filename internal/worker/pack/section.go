@@ -16,7 +16,7 @@ import (
 
 // Decode returns the records of a section; the caller releases them. The caller must have
 // verified the section's checksum, because arrow-go allocates as much memory as the metadata
-// demands. As a second line of defence, messages and columns get no more memory than a section of
+// demands. As a second line of defense, messages and columns get no more memory than a section of
 // this size can need. The number of columns in a schema is not bounded.
 func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
 	n := int64(len(b))

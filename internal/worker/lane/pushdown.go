@@ -54,7 +54,7 @@ func (in *sourceInput) needed(now time.Time) (*connectors.Needed, error) {
 	// The event time checks are evaluated only for the rare batch that has an invalid time.
 	filter, all := compile(*in.where), compile(where)
 	if err != nil {
-		return nil, fmt.Errorf("compile the condition for its rows: %w", err)
+		return nil, fmt.Errorf("compile the pushed-down filter: %w", err)
 	}
 	var rows []int32
 	return &connectors.Needed{Columns: names, Rows: func(columns []arrow.Array, n int) []int32 {

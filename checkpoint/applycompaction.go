@@ -87,7 +87,8 @@ func (f *applier) locate(p *pb.Partition, inputs []*pb.Reference) []int {
 
 // sameReference compares r from the manifest with in from the report.
 func (f *applier) sameReference(r, in *pb.Reference) bool {
-	return uint64(in.Object) < uint64(len(f.r.Objects)) && f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
+	return uint64(in.Object) < uint64(len(f.r.Objects)) &&
+		f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
 		samePeriod(r, in) && r.Offset == in.Offset && r.Length == in.Length && r.Lo == in.Lo && r.Hi == in.Hi
 }
 

@@ -29,7 +29,7 @@ func TestOpenSplitLimit(t *testing.T) {
 		id := splitState{id: connectors.SplitID("abcde"[i : i+1])}
 		all = append(all, &activeSplit{in: in, split: connectors.Split{Bounded: i > 0}, splitState: id})
 	}
-	turns := splitScheduler{maxOpen: 2}
+	scheduler := splitScheduler{maxOpen: 2}
 	open := func() (ids string) {
 		for _, s := range all {
 			if s.reader != nil {
@@ -44,7 +44,7 @@ func TestOpenSplitLimit(t *testing.T) {
 		open string
 	}{{0, "a"}, {1, "ab"}, {2, "abc"}, {3, "acd"}, {2, "acd"}, {4, "ace"}, {1, "abe"}, {0, "abe"}} {
 		s := all[step.read]
-		if err := turns.admit(s, all); err != nil {
+		if err := scheduler.admit(s, all); err != nil {
 			t.Fatal(err)
 		}
 		if s.reader == nil {
@@ -64,29 +64,29 @@ func TestOpenSplitLimit(t *testing.T) {
 // A reopened split is read for a whole turn. Any other one is read again only to see its end.
 func TestSplitQuantum(t *testing.T) {
 	s := &activeSplit{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
-	turns := splitScheduler{maxOpen: 1}
-	if err := turns.admit(s, []*activeSplit{s}); err != nil {
+	scheduler := splitScheduler{maxOpen: 1}
+	if err := scheduler.admit(s, []*activeSplit{s}); err != nil {
 		t.Fatal(err)
 	}
 	n := 0
 	other := &activeSplit{in: s.in}
-	for turns.done(s); turns.current == s; turns.done(s) {
-		turns.done(other) // a silent split that is asked in between
+	for scheduler.done(s); scheduler.current == s; scheduler.done(s) {
+		scheduler.done(other) // a silent split that is asked in between
 		n++
 	}
 	if n != quantumReads-1 {
 		t.Errorf("a reopened split is read %d times more, want %d", n, quantumReads-1)
 	}
 	s.done = 1
-	if turns.done(s); turns.current != s {
+	if scheduler.done(s); scheduler.current != s {
 		t.Error("a split that has given its last row is not read to its end")
 	}
 	s.silence.RecordEmpty(time.Now(), 0)
-	if turns.done(s); turns.current != nil {
+	if scheduler.done(s); scheduler.current != nil {
 		t.Error("the lane stays with a split that has nothing to give")
 	}
 	s.silence, s.ended = timers.IdleDetector{}, true
-	if turns.done(s); turns.current != nil {
+	if scheduler.done(s); scheduler.current != nil {
 		t.Error("the lane stays with a split that has ended")
 	}
 }
@@ -94,18 +94,18 @@ func TestSplitQuantum(t *testing.T) {
 // A split that took long to reopen is read for as long.
 func TestSplitQuantumAmortizesOpen(t *testing.T) {
 	s := &activeSplit{in: &sourceInput{}, split: connectors.Split{Bounded: true}, parked: true}
-	turns := splitScheduler{maxOpen: 1}
-	if err := turns.admit(s, []*activeSplit{s}); err != nil {
+	scheduler := splitScheduler{maxOpen: 1}
+	if err := scheduler.admit(s, []*activeSplit{s}); err != nil {
 		t.Fatal(err)
 	}
 	now := time.Unix(0, 0)
-	turns.opened(now, now.Add(time.Second))
+	scheduler.opened(now, now.Add(time.Second))
 	now = now.Add(time.Second)
 	n := 0
-	for turns.current = s; turns.current == s; n++ {
+	for scheduler.current = s; scheduler.current == s; n++ {
 		now = now.Add(10 * time.Millisecond)
-		turns.extend(now)
-		turns.done(s)
+		scheduler.extend(now)
+		scheduler.done(s)
 	}
 	if n != 100 && n != 101 {
 		t.Errorf("a split that took 1 s to open has %d reads of 10 ms, want about 100", n)
@@ -134,19 +134,19 @@ func TestBacklog(t *testing.T) {
 	b := backlog{limit: 100}
 	b.add(50)
 	if b.wantsSnapshot() || b.full() {
-		t.Error("a backlog at half of its bound asks for a cut or is full")
+		t.Error("a backlog at half of its bound asks for a snapshot or is full")
 	}
 	b.add(60)
 	if !b.wantsSnapshot() || !b.full() {
-		t.Error("a backlog beyond its bound does not ask for a cut or is not full")
+		t.Error("a backlog beyond its bound does not ask for a snapshot or is not full")
 	}
 	b.snapshot(110)
 	if b.wantsSnapshot() || !b.full() {
-		t.Error("while a cut is being written, the backlog is not full or asks for another cut")
+		t.Error("while a snapshot is being written, the backlog is not full or asks for another snapshot")
 	}
 	b.add(5)
 	if !b.written(110) || b.full() {
-		t.Error("the backlog is still full after the cut was written")
+		t.Error("the backlog is still full after the snapshot was written")
 	}
 	if b.add(1 << 40); (&backlog{}).full() || (&backlog{}).wantsSnapshot() {
 		t.Error("a backlog without a bound is full")

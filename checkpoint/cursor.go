@@ -49,7 +49,8 @@ func (r *ExchangeCursor) Next(manifest *pb.Manifest) *pb.Exchange {
 	return least
 }
 
-// Done records that all partitions have read everything that a group sent to the stage at a snapshot.
+// Done records that all partitions have read everything that a group sent to the stage at a
+// snapshot.
 func (r *ExchangeCursor) Done(group uint32, snapshot uint64) {
 	for _, p := range r.Parts {
 		p.Read[group] = max(p.Read[group], snapshot)

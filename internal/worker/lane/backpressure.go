@@ -21,8 +21,8 @@ type backpressure struct {
 	behind atomic.Bool // other groups have too much to read
 
 	stalled atomic.Int64 // lanes that wait for a snapshot to spill into
-	// State has spilled into the open snapshot. More input would prolong that snapshot, and its segments cannot be
-	// compacted before it commits.
+	// State has spilled into the open snapshot. More input would prolong that snapshot, and its
+	// segments cannot be compacted before it commits.
 	spilled atomic.Bool
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// checkContent checks that the report can be applied: the manifest stays valid, and no read position,
-// count or watermark decreases.
+// checkContent checks that the report can be applied: the manifest stays valid, and no read
+// position, count or watermark decreases.
 func (f *applier) checkContent() error {
 	for _, check := range []func() error{
 		f.checkNewObjects, f.checkSplits, f.checkPartitions, f.checkExchanges, f.checkOutputs, f.checkDead,
@@ -79,8 +79,8 @@ func (f *applier) checkPartitions() error {
 }
 
 // checkOutputs checks that only closed outputs are published, that closed ones are not extended,
-// and that a new output has the number of this snapshot. No two committed snapshots share a number, so the
-// outputs of a run have unique names.
+// and that a new output has the number of this snapshot. No two committed snapshots share a number,
+// so the outputs of a run have unique names.
 func (f *applier) checkOutputs() error {
 	closed := map[outputID]bool{} // for each output of the manifest, whether it is closed
 	for _, o := range f.manifest.Outputs {
@@ -105,7 +105,7 @@ func (f *applier) checkOutputs() error {
 		case !ok && len(o.Schema) == 0:
 			return fmt.Errorf("output %v is new but has no schema", id)
 		case !ok && o.Key.Number != f.r.Snapshot:
-			return fmt.Errorf("output %v is new but does not have the number of its cut, %d", id, f.r.Snapshot)
+			return fmt.Errorf("output %v is new but does not have the number of its snapshot, %d", id, f.r.Snapshot)
 		}
 		seen[id] = true
 		for i, s := range o.Sections {
@@ -125,7 +125,7 @@ func (f *applier) checkDead() error {
 	for _, d := range f.r.DeadSections {
 		id := deadID{d.Snapshot, d.Index}
 		if d.Snapshot != f.r.Snapshot || seen[id] {
-			return fmt.Errorf("dead letters %v do not belong to this cut or are listed twice", id)
+			return fmt.Errorf("dead letters %v do not belong to this snapshot or are listed twice", id)
 		}
 		seen[id] = true
 		if err := checkSection(f.r.Objects, d.Section); err != nil {

@@ -100,7 +100,7 @@ func TestApplyCompaction(t *testing.T) {
 		}, all},
 		{"two outputs", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) { another(k) },
 			[]string{"t@a+0", "w@a+10", "t@k+0", "t@k+0", "w@b+10", "t@e+0"}},
-		{"clip has changed", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, _ *pb.Compaction) {
+		{"hash range has changed", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, _ *pb.Compaction) {
 			o.Stages[0].Partitions[0].Refs[2].Lo = 7
 		}, all},
 		{"input's offset differs", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
@@ -110,7 +110,7 @@ func TestApplyCompaction(t *testing.T) {
 		{"bottom, but an older reference overlaps", []int{2, 4}, func(_ *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Bottom = true
 		}, all},
-		{"bottom, older clip differs", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
+		{"bottom, older hash range differs", []int{2, 4}, func(o *pb.Manifest, _ *pb.Report, k *pb.Compaction) {
 			k.Bottom = true
 			refs := o.Stages[0].Partitions[0].Refs
 			refs[0].Hi, refs[2].Lo, refs[4].Lo = 50, 50, 60
@@ -177,7 +177,7 @@ func TestCompactionOutputKeepsPositionAndBounds(t *testing.T) {
 	mustApply(t, manifest, r)
 	got := manifest.Stages[0].Partitions[0].Refs[2]
 	if got.Table != "t" || got.Lo != 10 || got.Hi != 90 || got.PeriodHi != 0 || got.Crc != 3 {
-		t.Errorf("output %v, want table t and the union [10,90) of the inputs' clips", got)
+		t.Errorf("output %v, want table t and the union [10,90) of the inputs' hash ranges", got)
 	}
 }
 

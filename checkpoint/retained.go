@@ -40,7 +40,8 @@ func (s Store) ReadKept(ctx context.Context, checkpoint string) (*pb.Manifest, *
 	if strconv.FormatUint(manifest.Epoch, 10) == checkpoint {
 		return manifest, nil, nil
 	}
-	return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %s does not keep checkpoint %q; %s", manifest.Job, checkpoint,
+	return nil, nil, base.WithKind(base.Invalid, fmt.Errorf(
+		"job %s does not keep checkpoint %q; %s", manifest.Job, checkpoint,
 		DescribeKept(manifest)))
 }
 

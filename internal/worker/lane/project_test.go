@@ -92,11 +92,11 @@ func TestProjectedManifest(t *testing.T) {
 		for g := range uint32(n) {
 			projected := checkpoint.Project(manifest, g)
 			if got, want := lookups(projected, g), lookups(manifest, g); got != want {
-				t.Fatalf("seed %d: group %d finds\n%s\nin its share, and in the root\n%s", seed, g, got, want)
+				t.Fatalf("seed %d: group %d finds\n%s\nin its share, and in the manifest\n%s", seed, g, got, want)
 			}
 		}
 		if !proto.Equal(was, manifest) {
-			t.Fatalf("seed %d: the root has changed", seed)
+			t.Fatalf("seed %d: the manifest has changed", seed)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestProjectionIsSmall(t *testing.T) {
 		all += proto.Size(checkpoint.Project(manifest, g))
 	}
 	if size := proto.Size(manifest); all > 2*size {
-		t.Errorf("the shares of 16 workers have %d bytes in total, and the root has %d", all, size)
+		t.Errorf("the shares of 16 workers have %d bytes in total, and the manifest has %d", all, size)
 	}
 }
 
