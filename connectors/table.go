@@ -42,8 +42,8 @@ func (t WholeTable) Splits(ctx context.Context, env Env) (*arrow.Schema, []Split
 	h := fnv.New128a()
 	for _, s := range splits {
 		if !s.Bounded {
-			return nil, nil, "", fmt.Errorf("split %q never ends, so the table cannot be loaded: join it as a "+
-				"stream", s.ID)
+			return nil, nil, "", fmt.Errorf("split %q never ends, so the table cannot be loaded: "+
+				"join it as a stream", s.ID)
 		}
 		fmt.Fprintf(h, "%q %q ", s.ID, s.Version)
 	}

@@ -148,8 +148,8 @@ func (g *multiGet) read(p *partitionReader, s *partitionLookup) error {
 }
 
 // show appends a stored row unless it is deleted or expired, and returns the number of output rows.
-func (t *table) show(b *batch.Builder, key, suffix []byte, rows *segment.Rows, i int, at operator.Instant) (int,
-	error) {
+func (t *table) show(b *batch.Builder, key, suffix []byte, rows *segment.Rows, i int,
+	at operator.Instant) (int, error) {
 	if rows.Ops[i] == segment.Delete || !t.rows.Live(suffix, rows, i, at) {
 		return 0, nil
 	}

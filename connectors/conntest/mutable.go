@@ -227,9 +227,8 @@ func (j *modelJob) expectWarning(name string) {
 
 func (j *modelJob) expectSetAside(n int) {
 	j.t.Helper()
-	if aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool {
-		return s.Problem == ""
-	}); len(aside) != n {
+	aside := slices.DeleteFunc(slices.Clone(j.splits), func(s connectors.Split) bool { return s.Problem == "" })
+	if len(aside) != n {
 		j.t.Errorf("%d splits are set aside, want %d: %+v", len(aside), n, aside)
 	}
 }

@@ -120,7 +120,7 @@ type catalog struct {
 	definition
 	table *table
 
-	KeyIDs      map[string]uint32 // by unique index: its id, or that of its constraint
+	KeyIDs      map[string]uint32 // by unique index: the OID of its constraint, or else its own
 	Partitioned bool
 	Logged      bool // an ordinary or partitioned table that is neither unlogged nor temporary
 	RowSecurity bool // policies apply to this user
@@ -228,9 +228,8 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, publications []st
 			db.Config().User)
 	}
 	c, encoded := &catalog{table: t}, ""
-	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(),
-		append([]string{s.publication()}, publications...)).
-		Scan(&encoded)
+	all := append([]string{s.publication()}, publications...)
+	err = db.QueryRow(ctx, catalogQuery, int64(t.oid), s.publication(), all).Scan(&encoded)
 	if errors.Is(err, pgx.ErrNoRows) && db.PgConn().TxStatus() == 'I' { // the table was replaced between the queries
 		return s.readCatalog(ctx, db, publications)
 	}

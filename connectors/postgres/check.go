@@ -83,9 +83,8 @@ func (s *Sink) Check(ctx context.Context, env connectors.Env, rows *arrow.Schema
 		if err != nil {
 			return fmt.Errorf("find the current schema: %w", err)
 		}
-		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key), "table %s does not exist in %s",
-			s.Table,
-			s.database())
+		missing.add(createTable(quoteIfNeeded(schema, name), rows, columns, s.Key),
+			"table %s does not exist in %s", s.Table, s.database())
 	} else {
 		schema = t.schema
 		s.checkColumns(&f, t, rows, columns)
@@ -184,8 +183,8 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 		}
 	}
 	if user := db.Config().User; !d.temporary { // needed for the staging and probe tables
-		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(cmp.Or(db.Config().Database, user)),
-			quoteIfNeeded(user)),
+		name := cmp.Or(db.Config().Database, user)
+		f.add(fmt.Sprintf("grant temporary on database %s to %s", quoteIfNeeded(name), quoteIfNeeded(user)),
 			"user %s lacks permission to create temporary tables", user)
 	}
 	return requirePrivileges(ctx, db, f, t, privileges...)

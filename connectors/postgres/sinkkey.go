@@ -69,8 +69,7 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 			Column: c.name,
 			Reason: fmt.Sprintf("key column %q of table %s (%s) would store the value as %.60q, "+
 				"so it could overwrite another key", c.name, w.table.name, c.sqlType, stored),
-			Remedy: "normalize the key before grouping by it, for example with lower or cast, or change the column's " +
-				"type",
+			Remedy: "normalize the key before grouping by it, with lower or cast, or change the column's type",
 		}
 	}
 	column := rec.Column(c.index)

@@ -22,8 +22,8 @@ type slotState struct {
 func (f *feed) readSlot(ctx context.Context, name string) (s slotState, err error) {
 	var confirmed *int64
 	err = f.queries.QueryRow(ctx, `select (confirmed_flush_lsn - '0/0')::bigint, wal_status is not distinct from 'lost'
-		from pg_replication_slots where slot_name = $1 and database = current_database()`, name).Scan(&confirmed,
-		&s.invalidated)
+		from pg_replication_slots where slot_name = $1 and database = current_database()`, name).
+		Scan(&confirmed, &s.invalidated)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return s, nil

@@ -30,9 +30,8 @@ func (f *feed) snapshot(ctx context.Context) error {
 	}
 	defer closeNow(db)
 	at := slot.confirmed // without a copy, a slot created by the user marks the start
-	if at == 0 || slices.ContainsFunc(f.tables, func(t *capture) bool {
-		return t.Position != "" || !t.source.ChangesOnly
-	}) {
+	needsSnapshot := func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }
+	if at == 0 || slices.ContainsFunc(f.tables, needsSnapshot) {
 		if at, err = f.beginSnapshot(ctx, db, slot.exists); err != nil {
 			return err
 		}
@@ -85,8 +84,8 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, fmt.Errorf("source %q: %w", t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
-			if _, err := f.queries.Exec(ctx, sql); sqlState(err) == uniqueViolation ||
-				sqlState(err) == duplicateObject {
+			_, err := f.queries.Exec(ctx, sql)
+			if sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
 			} else if err != nil {
 				return slot, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)
@@ -178,8 +177,8 @@ func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
 	var stale bool
 	_, err := db.Exec(ctx, "lock table "+sql+" in access share mode")
 	if err == nil {
-		err = db.QueryRow(ctx, `select bool_or(c.relfilenode is distinct
-			from coalesce(pg_relation_filenode(t.relid), 0))
+		err = db.QueryRow(ctx, `
+			select bool_or(c.relfilenode is distinct from coalesce(pg_relation_filenode(t.relid), 0))
 			from (select relid from pg_partition_tree($1::regclass) union select $1::regclass) t
 			left join pg_class c on c.oid = t.relid`, sql).Scan(&stale)
 	}

@@ -124,8 +124,8 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 // Open implements connectors.Source, for a table that is read by itself.
 func (s Source) Open(_ context.Context, env connectors.Env, schema *arrow.Schema, split connectors.Split,
 	at connectors.Position) (connectors.Reader, error) {
-	r, err := newReader(env, []connectors.CapturedTable{{Name: string(split.ID), Source: s, Schema: schema,
-		Position: at}})
+	table := connectors.CapturedTable{Name: string(split.ID), Source: s, Schema: schema, Position: at}
+	r, err := newReader(env, []connectors.CapturedTable{table})
 	if err != nil {
 		return nil, err
 	}

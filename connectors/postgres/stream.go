@@ -61,7 +61,7 @@ func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
 	// its place.
 	defer context.AfterFunc(ctx, func() { _ = conn.Conn().Close() })()
 	f.stream = conn
-	if err := f.checkSlot(ctx); err != nil { // again, now that nobody else can move it
+	if err := f.checkSlot(ctx); err != nil { // again, now that this connection holds the slot
 		return err
 	}
 	var refusal *pgconn.PgError
@@ -72,8 +72,8 @@ func (f *feed) follow(ctx context.Context, stopAt lsn) (err error) {
 		if err := s.verifyAll(ctx); err != nil { // it explains most refusals
 			return err
 		}
-		return f.tables[0].diverged("the server cannot decode its log: %v. Fix the cause, and drop replication slot "+
-			"%s", err, f.slot)
+		return f.tables[0].diverged("the server cannot decode its log: %v. "+
+			"Fix the cause, and drop replication slot %s", err, f.slot)
 	}
 	return err
 }
@@ -87,8 +87,8 @@ func (s *logStream) receive(ctx context.Context) error {
 		}
 		for n := 0; ; n++ {
 			if n < 2 {
-				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add([]time.Duration{statusInterval,
-					linger}[n])); err != nil {
+				timeout := []time.Duration{statusInterval, linger}[n]
+				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add(timeout)); err != nil {
 					return err
 				}
 			}

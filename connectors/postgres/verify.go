@@ -50,8 +50,8 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
 			"without the unread changes, run this SQL and start the job again:\n\n%s;\n", t.Name,
 			t.source.publication(), dropSlot(f.slot))
 	default:
-		return invalid("source %q: publication %s does not include table %s. Run this SQL and start the job "+
-			"again:\n\n%s;\n",
+		return invalid("source %q: publication %s does not include table %s. "+
+			"Run this SQL and start the job again:\n\n%s;\n",
 			t.Name, t.source.publication(), t.source.Table, t.source.publishTable(c))
 	}
 	if was != nil {
@@ -185,9 +185,8 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 		return "", nil
 	}
 	var filled bool
-	err := db.QueryRow(ctx, "select coalesce(bool_or(pg_relation_size(p::oid) > 0), false) from unnest($1::bigint[]) "+
-		"p", added).
-		Scan(&filled)
+	err := db.QueryRow(ctx, `select coalesce(bool_or(pg_relation_size(p::oid) > 0), false)
+		from unnest($1::bigint[]) p`, added).Scan(&filled)
 	if err != nil || !filled {
 		return "", err
 	}

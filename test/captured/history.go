@@ -45,9 +45,8 @@ func (h *History) text() string {
 }
 
 func (h *History) insert(table string) string {
-	return fmt.Sprintf("insert into %s (id, k, v, s) select %d, %s, %s, %s from generate_series(1, %d) on conflict do "+
-		"nothing",
-		table, h.Rand.IntN(16), h.number(), h.number(), h.text(), 1+h.Rand.IntN(2))
+	return fmt.Sprintf("insert into %s (id, k, v, s) select %d, %s, %s, %s from generate_series(1, %d) "+
+		"on conflict do nothing", table, h.Rand.IntN(16), h.number(), h.number(), h.text(), 1+h.Rand.IntN(2))
 }
 
 // Transaction returns the statements of a transaction that may span tables.
@@ -96,8 +95,8 @@ func (h *History) Migration(retype bool) (sql string, stops bool) {
 		"alter table T rename v to w; update T set w = 2 where id > 6; alter table T rename w to v",
 		"alter publication sabot_T set (publish = 'insert'); delete from T where id < 4; " +
 			"alter publication sabot_T set (publish = 'insert, update, delete, truncate')",
-		"alter publication sabot_T drop table T; update T set k = 1 where id > 9; alter publication sabot_T add table " +
-			"T",
+		"alter publication sabot_T drop table T; update T set k = 1 where id > 9; " +
+			"alter publication sabot_T add table T",
 		"drop publication sabot_T; delete from T where id = 3",
 	}
 	if t == "plain" {

@@ -61,11 +61,10 @@ func NewQuery(seed uint64, job, url, slot string, folder connectors.Source) Quer
 	if !x.keyed { // count equal rows, so that the sink has a key
 		key, b.Columns = []string{"id", "k", "v", "s"}, "id, k, v, s, n"
 		x.stream = x.stream.Select(sabot.Coalesce(id, -9).As("id"), sabot.Coalesce(k, -9).As("k"),
-			sabot.Coalesce(v, -9).As("v"),
-			sabot.Coalesce(s, "null").As("s")).KeyBy(key...).Aggregate("copies", sabot.Count().As("n"))
+			sabot.Coalesce(v, -9).As("v"), sabot.Coalesce(s, "null").As("s")).
+			KeyBy(key...).Aggregate("copies", sabot.Count().As("n"))
 		x.sql = "select coalesce(id, -9) id, coalesce(k, -9) k, coalesce(v, -9) v, coalesce(s, 'null') s, count(*) n " +
-			"from (" +
-			x.sql + ") x group by 1, 2, 3, 4"
+			"from (" + x.sql + ") x group by 1, 2, 3, 4"
 	}
 	x.stream.Sink("result", &postgres.Sink{URL: url, Table: "result", Key: key, Create: true})
 	if b.Logs = b.r.IntN(3) == 0; b.Logs {
@@ -127,8 +126,7 @@ func (b *builder) relation(depth int) relation {
 				[]sabot.Agg{sabot.Sum("v"), sabot.Min("v"), sabot.CountDistinct("v")}[agg].As("v"),
 				sabot.Max("s").As("s")),
 			"select coalesce(k, -1) id, count(*) k, " + []string{"sum(v)", "min(v)", "count(distinct v)"}[agg] +
-				" v, max(s) s" +
-				from + " group by 1", true}
+				" v, max(s) s" + from + " group by 1", true}
 	case 4:
 		return relation{
 			x.stream.Aggregate(b.name(), sabot.Count().As("k"), sabot.Sum("v").As("v"), sabot.Min("s").As("s")).
@@ -140,8 +138,8 @@ func (b *builder) relation(depth int) relation {
 				") x where r <= 2", x.keyed}
 	case 6:
 		frame := sabot.RowsBefore(2).By(sabot.Desc("v"), sabot.Asc("id"), sabot.Asc("s"))
-		return relation{x.stream.KeyBy("k").Over(b.name(), frame, sabot.Sum("v").As("w")).Select(id, k,
-			sabot.Col("w").As("v"), s),
+		return relation{x.stream.KeyBy("k").Over(b.name(), frame, sabot.Sum("v").As("w")).
+			Select(id, k, sabot.Col("w").As("v"), s),
 			"select id, k, sum(v) over (partition by k" + order + " rows 2 preceding) v, s" + from, x.keyed}
 	case 7:
 		if b.timed { // a union refuses to mix rows with and without event time

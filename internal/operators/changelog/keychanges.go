@@ -76,8 +76,8 @@ func (c *upsertBuffer) Batch(_ int, b *batch.Batch, _ operator.Collector) error 
 
 // record appends the metadata of a change. The caller appends its row to the buffer.
 func (c *upsertBuffer) record(sign int8, rowHash, keyHash uint64, key []byte) {
-	c.signs, c.rowHashes, c.keyHashes = append(c.signs, sign), append(c.rowHashes, rowHash),
-		append(c.keyHashes, keyHash)
+	c.signs = append(c.signs, sign)
+	c.rowHashes, c.keyHashes = append(c.rowHashes, rowHash), append(c.keyHashes, keyHash)
 	c.keys.Bytes = append(c.keys.Bytes, key...)
 	c.keys.Offsets = append(c.keys.Offsets, int32(len(c.keys.Bytes)))
 	c.bytes += int64(48 + len(key))

@@ -58,8 +58,8 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 
 // Retention implements operator.Retainer.
 func (NormalizeKind) Retention(n *operator.Node) ([]string, error) {
-	return []string{"the current rows of the table, to retract them; " + operator.SizeOfRow(n.Out.Columns.Fields())},
-		nil
+	size := operator.SizeOfRow(n.Out.Columns.Fields())
+	return []string{"the current rows of the table, to retract them; " + size}, nil
 }
 
 // InsertsKind lets a captured table feed an append-only sink for as long as rows are only inserted.

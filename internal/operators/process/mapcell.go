@@ -97,8 +97,8 @@ type mapCell[K, V any] struct {
 	log []mapChange[V] // undo log of the last call that changed the map
 }
 
-func newMapCell[K, V any](e *entries, encode func([]byte, K) []byte, decode func([]byte) K, values *[]V) *mapCell[K,
-	V] {
+func newMapCell[K, V any](e *entries, encode func([]byte, K) []byte, decode func([]byte) K,
+	values *[]V) *mapCell[K, V] {
 	c := &mapCell[K, V]{entries: e, encode: encode, decode: decode, values: values}
 	e.p.states = append(e.p.states, c)
 	return c

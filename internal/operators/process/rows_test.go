@@ -42,7 +42,7 @@ func TestRowsOfAKey(t *testing.T) {
 	}), f, optest.NewDisk(t, f.KeyFields())).(*process)
 	out := &optest.Recorder{T: t}
 	row := func(at, key int64, note any) optest.Row { return optest.Row{at, []any{key, note}} }
-	const unread = `column "note" is null, but field Note of operators.noted is not a pointer`
+	const unread = `column "note" is null, but field Note of process.noted is not a pointer`
 	for _, step := range []struct {
 		rows       []optest.Row
 		sel        []int32
