@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -46,13 +47,18 @@ func copies(p params) *sabot.Job {
 	return job
 }
 
+// hangVariable is the environment variable that keeps a forgetful sink from acknowledging its outputs.
+const hangVariable = "SABOT_TEST_HANG"
+
 // forgetful publishes every output under a new id, so that its number has no effect.
 type forgetful struct{ *postgres.Sink }
 
 func (f forgetful) PublishAll(ctx context.Context, id connectors.OutputID, rows array.RecordReader) error {
 	id.Run = fmt.Sprint(time.Now().UnixNano())
 	err := f.Sink.PublishAll(ctx, id, rows)
-	time.Sleep(100 * time.Millisecond) // so that kills hit jobs that have yet to learn of it
+	if err == nil && os.Getenv(hangVariable) != "" {
+		<-ctx.Done()
+	}
 	return err
 }
 
@@ -110,15 +116,21 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-// Without the number of the output, kills repeat rows. This shows that TestExactlyOnce kills
-// processes at moments that matter.
+// Without the output number, a kill between a commit and its acknowledgment duplicates rows. This is
+// the negative control for TestExactlyOnce.
 func TestNumberMatters(t *testing.T) {
 	db := postgres.Server(t).Database(t)
 	v := conntest.NewChaosJob(t, "forgetful", "--url", db.URL)
 	v.Kills, v.Freezes = 8, 0
 	rows := int64(1000 * v.Kills)
 	t.Setenv(rowsVariable, fmt.Sprint(rows))
-	v.InjectFaults(nil)
+	t.Setenv(hangVariable, "1")
+	v.InjectFaults(func(int) {
+		tier.Wait(t, "an unacknowledged output", func() bool {
+			return db.Int("select count(to_regclass('every_row'))") > 0 && db.Int("select count(*) from every_row") > 0
+		})
+	})
+	t.Setenv(hangVariable, "")
 	if err := v.Start().Wait(); err != nil {
 		t.Fatalf("the last process: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -41,10 +42,8 @@ func (c *boundColumn) roundTrip(from arrow.DataType) (stored, comparedAs string)
 	switch {
 	case c.isString():
 		return "v::" + c.baseType + "::text", "text"
-	case from.ID() == arrow.STRING:
-		return stored, "text"
-	case from.ID() == arrow.TIMESTAMP:
-		return stored, "timestamptz"
+	case !types.IsNumeric(from):
+		return stored, typeFor(from)
 	case strings.HasPrefix(c.output, "time"):
 		return stored, "time"
 	case c.baseType == "money":
