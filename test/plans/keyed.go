@@ -370,9 +370,7 @@ func (b *builder) windows(x relation, late string) (relation, bool) {
 	bounds := []column{{"window_start", timestampKind, dated}, {"window_end", timestampKind, true}}
 	result := x.stream.KeyBy(names(key)...).Window(w).Aggregate(b.name("window"), aggs...).Stream
 	if late != "" {
-		if b.read != nil {
-			result.Late().Select(sabot.Col("n")).Sink("out-"+late, named{b.read, late})
-		}
+		result.Late().Select(sabot.Col("n")).Sink("out-"+late, named{b.read, late})
 	}
 	return relation{
 		stream: result,

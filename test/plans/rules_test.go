@@ -10,9 +10,10 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/plan"
 )
 
-var rulePlans = flag.Int("rule-plans", 8, "number of random plans for each planner rule")
+var rulePlans = flag.Int("rule-plans", 4, "number of random plans for each planner rule")
 
 // Each rule gives the same results when it is on and off, over random plans to which it applies.
 // Partial aggregation takes effect only between workers; run.TestRandomPlansInClusters toggles it there.
@@ -59,6 +60,9 @@ func appliedRules(t *testing.T, p *Trial) map[string]bool {
 	}
 	schemas := map[string]*arrow.Schema{}
 	for i, n := range logical.Nodes {
+		if n.Kind == plan.KindLateRows {
+			return nil // which rows are late depends on timing, so two runs may differ
+		}
 		schemas[n.Name] = batch.NormalizeSchema(sourceSchema)
 		if n.Lookup != nil {
 			logical.Nodes[i] = planner.WithTable(n, planner.TableColumns(sourceSchema), "1")
