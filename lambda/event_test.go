@@ -88,7 +88,7 @@ func TestMessages(t *testing.T) {
 }
 
 // files returns the content of the files that match a pattern.
-func (f *function) files(t *testing.T, pattern string) (texts []string) {
+func (f *function) files(t *testing.T, pattern string) (lines []string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(f.dir, pattern))
 	if err != nil {
@@ -99,7 +99,7 @@ func (f *function) files(t *testing.T, pattern string) (texts []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		texts = append(texts, string(text))
+		lines = append(lines, string(text))
 	}
-	return texts
+	return lines
 }

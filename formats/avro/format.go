@@ -105,7 +105,7 @@ func (f Format) load(ctx context.Context, r registry.Schema) (*schema, error) {
 }
 
 // references returns a schema's transitive references in dependency order.
-func (f Format) references(ctx context.Context, r registry.Schema, seen map[string]bool) (texts []string, err error) {
+func (f Format) references(ctx context.Context, r registry.Schema, seen map[string]bool) (definitions []string, err error) {
 	for _, ref := range r.References {
 		if seen[ref.Name] {
 			continue
@@ -119,9 +119,9 @@ func (f Format) references(ctx context.Context, r registry.Schema, seen map[stri
 		if err != nil {
 			return nil, err
 		}
-		texts = append(append(texts, more...), other.Text)
+		definitions = append(append(definitions, more...), other.Text)
 	}
-	return texts, nil
+	return definitions, nil
 }
 
 // Describe implements formats.Format.
